@@ -206,12 +206,31 @@ static void main_hold_descriptors(struct io_process *process)
     }
 }
 
+/* The failed access cannot continue, so the process ends as in a crash and confirms nothing. */
+static void main_on_bus_error(int number, siginfo_t *info, void *context)
+{
+    static const char text[] =
+        "meshnode: a mapped file such as data.mdb or lock.mdb was truncated, as cp does to its "
+        "target, or the disk has failed; check the disk and restart the node, and restore a copy "
+        "only into an empty directory\n";
+    (void)context;
+    if (info->si_code == BUS_ADRERR) {
+        (void)!write(STDERR_FILENO, text, sizeof text - 1);
+        _exit(CLI_EXIT_STORE);
+    }
+    (void)signal(number, SIG_DFL);
+    (void)raise(number);
+}
+
 int main(int argc, char **argv)
 {
     struct io_process process = {.in_fd = -1};
     main_hold_descriptors(&process);
     (void)signal(SIGXFSZ, SIG_IGN); /* Treat an exceeded file size limit as a write error, like a
                                        full disk. */
+    const struct sigaction on_bus_error = {.sa_sigaction = main_on_bus_error,
+                                           .sa_flags = SA_SIGINFO};
+    (void)sigaction(SIGBUS, &on_bus_error, NULL);
     struct cli_context ctx = {.command = NULL};
     if (!io_init(&ctx.io, &io_process_ops, &process)) {
         (void)fputs("meshnode: out of memory\n", stderr);

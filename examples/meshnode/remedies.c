@@ -27,6 +27,11 @@ static const char *remedy_for_damage(const struct cli_context *ctx, const meshsy
                "'meshnode restore' or 'meshnode space join' in a new directory";
     }
     if (error->status == MESHSYNC_E_STORE_CORRUPT &&
+        strstr(error->message, "the journal is newer") != NULL) {
+        return "; if you have put back an older data.mdb, move the journal away; otherwise run "
+               "'meshnode repair' to rebuild the store from peers";
+    }
+    if (error->status == MESHSYNC_E_STORE_CORRUPT &&
         strstr(error->message, "the journal ") != NULL) {
         return "; run 'meshnode repair' to salvage the commits before the damage";
     }

@@ -18,7 +18,7 @@ MESHSYNC_BEGIN_DECLS
 typedef struct meshsync_journal_damage {
     size_t size;              /**< Set this to sizeof(meshsync_journal_damage). */
     uint64_t lost_count;      /**< Lost commits of the store. Each can hold several changes. */
-    uint64_t corrected_count; /**< Commits in which a flipped bit was corrected. */
+    uint64_t corrected_count; /**< Flipped bits and damaged blocks that were corrected. */
     char message[256];        /**< A description, or "" if there was no damage. */
 } meshsync_journal_damage;
 

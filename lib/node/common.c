@@ -121,6 +121,11 @@ meshsync_status msy_node_begin_read(meshsync_node *node, struct msy_store_txn **
                                     meshsync_error *error)
 {
     meshsync_status status = msy_store_begin(node->store, MSY_TXN_READ, txn);
+    if (status == MESHSYNC_E_STATE && node->read_only) {
+        return msy_fail(error, status,
+                        "the store was deleted, repaired or replaced after this process opened it: "
+                        "close the node and open it again");
+    }
     if (status != MESHSYNC_OK && msy_node_check_folder(node, error) != MESHSYNC_OK) {
         return MESHSYNC_E_IO;
     }

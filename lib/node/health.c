@@ -129,6 +129,14 @@ static meshsync_status health_check_owner(meshsync_node *node, meshsync_error *e
 
 meshsync_status msy_node_check_health(meshsync_node *node, meshsync_error *error)
 {
+    if (node->read_only) {
+        struct msy_store_txn *txn = NULL;
+        const meshsync_status status = msy_node_begin_read(node, &txn, error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        msy_node_end_read(txn);
+    }
     if (node->client != NULL) {
         struct msy_client_call call = {.request = {.code = MSY_SHARE_CHECK}};
         const meshsync_status status = msy_client_call(node, &call, error);

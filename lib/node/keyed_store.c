@@ -13,6 +13,7 @@
 #include "node/outlook_file.h"
 #include "node/private_files.h"
 #include "store/background_flush.h"
+#include "store/reader_watch.h"
 #include "system/clock.h"
 #include "system/thread.h"
 
@@ -140,6 +141,9 @@ static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t
     }
     if (status == MESHSYNC_OK) {
         msy_store_flush_in_background(at->store, at->options->memtable_bytes_max, msy_thread_start);
+    }
+    if (status == MESHSYNC_OK && options.read_only) {
+        msy_store_watch_reader(at->store, MSY_META_STORE_ID, msy_clock_coarse_ms);
     }
     return status;
 }

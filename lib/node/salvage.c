@@ -27,8 +27,8 @@ static meshsync_status salvage_get(struct msy_store *store, struct msy_journal_d
                        (unsigned long long)damage->lost, damage->lost == 1 ? "" : "s");
     } else if (damage->corrected > 0) {
         (void)snprintf(report->message, sizeof report->message,
-                       "the journal was damaged, but no commit was lost: a flipped bit was "
-                       "corrected in %llu record%s; check the disk and the memory",
+                       "the journal was damaged, but no commit was lost: the damage was "
+                       "corrected in %llu place%s; check the disk and the memory",
                        (unsigned long long)damage->corrected, damage->corrected == 1 ? "" : "s");
     }
     return status == MESHSYNC_OK

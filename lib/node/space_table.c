@@ -181,7 +181,7 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
         msy_node_end_read(txn);
     }
     if (status != MESHSYNC_E_END) {
-        return msy_fail(error, status, "cannot list the spaces");
+        return txn == NULL ? status : msy_fail(error, status, "cannot list the spaces");
     }
     spaces->generation = generation;
     return MESHSYNC_OK;

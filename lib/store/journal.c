@@ -275,8 +275,7 @@ struct msy_journal_position msy_journal_switch(struct msy_journal *journal)
 {
     journal->next = journal->half = MSY_JOURNAL_HALF_BYTES - journal->half;
     journal->rows_count = 0;
-    return (struct msy_journal_position){journal->base, journal->salt, journal->count,
-                                         journal->next};
+    return msy_journal_end(journal);
 }
 
 void msy_journal_shrink(struct msy_journal *journal, uint64_t bytes)
@@ -618,6 +617,18 @@ meshsync_status msy_journal_survey(const struct msy_journal *journal,
     return status == MESHSYNC_OK ? reader.status : status;
 }
 
+bool msy_journal_has_remains(const struct msy_journal *journal,
+                             const struct msy_journal_position *end)
+{
+    struct journal_reader reader = {0};
+    const bool has =
+        journal_reader_open(journal, &reader) == MESHSYNC_OK && reader.fd >= 0 &&
+        (journal_is_later(&reader, end->next, end) || journal_is_later(&reader, 0, end) ||
+         journal_is_later(&reader, MSY_JOURNAL_HALF_BYTES, end));
+    journal_reader_close(&reader);
+    return has;
+}
+
 static uint32_t journal_syndrome(const uint8_t *record, size_t len)
 {
     return msy_get_be32(record + 4) ^
@@ -732,7 +743,6 @@ meshsync_status msy_journal_correct(const struct msy_journal *journal,
     meshsync_status status = journal_reader_open(journal, &reader);
     status = reader.fd >= 0 ? journal_check_file(&reader, from->base, &size) : status;
     reader.durable = durable;
-    *count = 0;
     for (bool more = size > 0; more;) {
         if (!journal_step(&reader, &end)) {
             more = journal_correct_next(journal, &reader, &end);

@@ -91,6 +91,12 @@ void msy_journal_advance(struct msy_journal *journal);
 void msy_journal_trim(struct msy_journal *journal);
 /* Durably extends the file to two halves. Returns false if it cannot. */
 bool msy_journal_extend(struct msy_journal *journal);
+/* The position after the last record. */
+static inline struct msy_journal_position msy_journal_end(const struct msy_journal *journal)
+{
+    return (struct msy_journal_position){journal->base, journal->salt, journal->count,
+                                         journal->next};
+}
 /* Continues in the other half, whose records must be obsolete. Returns the new position. */
 struct msy_journal_position msy_journal_switch(struct msy_journal *journal);
 /* Truncates the file to at most `bytes`. All its records must be obsolete. */
@@ -121,11 +127,23 @@ meshsync_status msy_journal_follow(const struct msy_journal *journal, uint64_t c
 meshsync_status msy_journal_survey(const struct msy_journal *journal,
                                    const struct msy_journal_position *from, uint64_t *usable,
                                    uint64_t *last, meshsync_error *error);
-/* Rewrites each record after `from` that differs from its checksum by one bit, and counts them.
+/* Rewrites each record after `from` that differs from its checksum by one bit, and adds to *count.
  * The records up to number `durable` are known to have been complete. */
 meshsync_status msy_journal_correct(const struct msy_journal *journal,
                                     const struct msy_journal_position *from, uint64_t durable,
                                     uint64_t *count, meshsync_error *error);
+/* True if the header of an incomplete record follows `end`. */
+bool msy_journal_has_remains(const struct msy_journal *journal,
+                             const struct msy_journal_position *end);
+
+/* journal_parity.c. Writes the parity of the records in one half, if there is space after them.
+ * Another thread may write to the other half. */
+void msy_journal_protect(const struct msy_journal *journal, struct msy_alloc *alloc,
+                         const struct msy_journal_position *end);
+/* Rebuilds the damaged blocks after `from` that a parity covers. Adds their number to *count. */
+meshsync_status msy_journal_rebuild(const struct msy_journal *journal,
+                                    const struct msy_journal_position *from, uint64_t *count,
+                                    meshsync_error *error);
 
 /* The writer notes the number of durable records in its lock file, which tells a lost record from
  * one that a crash has torn. The note is never synced, so it is a lower bound. */

@@ -140,12 +140,17 @@ meshsync_status msy_journaled_replay(struct journaled_store *store,
                                      const struct msy_journal_checkpoint *checkpoint,
                                      struct msy_journal_position *end, meshsync_error *error)
 {
-    const int lock_fd = ((const struct msy_lmdb_store *)store->tree)->lock_fd;
-    uint64_t durable =
-        salvage_max(msy_journal_count_read(lock_fd, checkpoint->from.base), checkpoint->required);
+    const struct msy_lmdb_store *tree = (const struct msy_lmdb_store *)store->tree;
+    uint64_t durable = salvage_max(msy_journal_count_read(tree->lock_fd, checkpoint->from.base),
+                                   checkpoint->required);
     uint64_t corrected = 0;
     *end = checkpoint->from;
-    meshsync_status status = msy_journal_correct(&store->journal, end, durable, &corrected, error);
+    meshsync_status status = checkpoint->required > end->count
+                                 ? msy_journal_rebuild(&store->journal, end, &corrected, error)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = msy_journal_correct(&store->journal, end, durable, &corrected, error);
+    }
     if (status == MESHSYNC_OK) {
         status = store->loss == MSY_LOSS_SALVAGE
                      ? salvage_replay(store, checkpoint, &durable, end, error)
@@ -155,7 +160,15 @@ meshsync_status msy_journaled_replay(struct journaled_store *store,
     if (status == MESHSYNC_OK && end->count > checkpoint->from.count) {
         msy_memtable_commit(store->memtable);
     }
+    /* Without the lock file, nothing shows that an incomplete record was unacknowledged. */
+    if (status == MESHSYNC_OK && tree->lacked_lock && store->loss != MSY_LOSS_REFUSE &&
+        msy_journal_has_remains(&store->journal, end)) {
+        durable = salvage_max(durable, end->count + 1);
+    }
     const uint64_t lost = salvage_max(durable, end->count) - end->count;
+    if (lost == 0) { /* Otherwise a parity would overwrite the evidence of the loss. */
+        store->flusher.unprotected = *end;
+    }
     if (status != MESHSYNC_OK || lost + corrected == 0) {
         return status;
     }

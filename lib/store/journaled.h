@@ -78,8 +78,9 @@ struct journaled_flusher {
     pthread_t thread;
     bool running; /* True until the writer has joined the thread. */
     struct msy_journal_checkpoint during, after;
-    uint64_t slice_bytes; /* Limit on the changed pages of one transaction. */
-    uint64_t work;        /* An upper bound; see msy_write_back_work(). */
+    struct msy_journal_position unprotected; /* The end of the records that need a parity. */
+    uint64_t slice_bytes;                    /* Limit on the changed pages of one transaction. */
+    uint64_t work;                           /* An upper bound; see msy_write_back_work(). */
     /* The store's `lock` guards these members. */
     pthread_cond_t progress;
     uint64_t work_done, work_awaited; /* work_done is UINT64_MAX once `status` is set. */
@@ -134,6 +135,17 @@ struct journaled_watch {
     char path[PATH_MAX]; /* Of the folder, or empty. */
 };
 
+/* What a read-only store expects to find; see reader_watch.c. Guarded by `turn`. */
+struct journaled_reader {
+    uint64_t (*now_ms)(void); /* NULL if nothing is checked. */
+    const char *id_key;
+    uint64_t id; /* The start of the store's random id, or 0. */
+    uint64_t due_ms;
+    uint64_t commit, commit_id; /* Of the last snapshot. */
+    bool counts_links;          /* Some file systems always report 0. */
+    bool is_lost;
+};
+
 /* Who can read the journal; see journaled_access.c. Guarded by `turn`. */
 struct journaled_access {
     struct stat matched; /* Owner: the data file when the journal last got its permissions. */
@@ -181,6 +193,7 @@ struct journaled_store {
     bool distrusted;
     atomic_bool failing; /* The same, unless that flush only lacks space. */
     struct journaled_watch watch;
+    struct journaled_reader reader;
 
     pthread_mutex_t lock;          /* Guards the members below. */
     struct msy_memtable *memtable; /* Owned. Changes that are not in the B-tree yet. */
@@ -236,6 +249,8 @@ static inline bool journaled_is_lost(const struct journaled_store *store)
 /* journaled_watch.c. All but the first need `turn`. */
 bool msy_journaled_is_moved(const struct journaled_store *store);
 void msy_journaled_watch(struct journaled_store *store, const char *path);
+/* True if the names of the store's files, or its path, no longer lead to this store. */
+bool msy_journaled_is_misplaced(const struct journaled_store *store);
 /* Call it for a durable record, before the journal advances. */
 void msy_journaled_watch_record(struct journaled_store *store);
 /* True if the store's files were overwritten or, with `checks_names`, deleted or replaced. */
@@ -243,6 +258,13 @@ bool msy_journaled_check_lost(struct journaled_store *store, bool checks_names);
 /* For a lost store: saves its commits in its own data file if that is intact, and removes its
  * journal if that would keep a replacement from opening. */
 void msy_journaled_retire(struct journaled_store *store, bool closes);
+
+/* reader_watch.c. All need `turn`. This one checks the files if that is due. */
+bool msy_journaled_reader_is_lost(struct journaled_store *store);
+/* True if a new B-tree snapshot is older than the previous one. */
+bool msy_journaled_reader_went_back(struct journaled_store *store, struct msy_store_txn *rows);
+/* False if a new, complete snapshot has the id of another store. */
+bool msy_journaled_reader_accepts(struct journaled_store *store, struct msy_store_txn *txn);
 
 /* journaled_access.c. Gives the journal the permissions of the data file, if that has changed. */
 void msy_journaled_match_access(struct journaled_store *store);

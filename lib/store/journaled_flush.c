@@ -63,6 +63,13 @@ static meshsync_status flush_commit_slice(struct msy_store_txn **tree,
     return status;
 }
 
+/* Call it before a slice is committed. Only the first call of a flush writes the parity. */
+static void flush_protect(struct journaled_store *store)
+{
+    msy_journal_protect(&store->journal, store->alloc, &store->flusher.unprotected);
+    store->flusher.unprotected.next = 0;
+}
+
 /* Allocates the next memtable in advance, so that flush_replace() cannot fail. */
 static bool flush_has_spare(struct journaled_store *store)
 {
@@ -120,6 +127,7 @@ static void *flush_run(void *user)
         status = status == MESHSYNC_OK ? msy_write_back(&pass, tree) : status;
         flush_report(store, pass.work, status);
         if (status == MESHSYNC_OK && pass.has_row && pass.dirty_bytes >= pass.dirty_bytes_max) {
+            flush_protect(store);
             status = flush_commit_slice(&tree, &store->flusher.during);
         }
     }
@@ -146,6 +154,7 @@ static bool flush_freeze(struct journaled_store *store)
     flusher->slice_bytes = fitting < least ? least : flush_min(fitting, store->dirty_bytes_max / 4);
     flusher->work = msy_write_back_work(journal->rows_count, bytes);
     flusher->work_done = 0;
+    flusher->unprotected = msy_journal_end(journal);
     flusher->during = (struct msy_journal_checkpoint){journal->kept, journal->count};
     flusher->after = (struct msy_journal_checkpoint){msy_journal_switch(journal), journal->count};
     flush_replace(store, store->memtable);
@@ -207,6 +216,7 @@ static meshsync_status flush_memtable(struct journaled_store *store,
         if (!pass->has_row || pass->dirty_bytes < pass->dirty_bytes_max) {
             status = msy_write_back(pass, *tree);
         } else if (flush_allow_checkpoints(store)) {
+            flush_protect(store);
             status = flush_commit_slice(tree, &checkpoint);
             status = status == MESHSYNC_OK ? flush_begin_slice(store, pass, tree) : status;
         } else {
@@ -223,6 +233,10 @@ meshsync_status msy_journaled_flush_begin(struct journaled_store *store, struct 
                                       __atomic_load_n(&store->early_flushes, __ATOMIC_RELAXED) > 0};
     struct msy_store_txn *tree = NULL;
     msy_journaled_flush_wait(store);
+    /* Until its first record, a process has the position that the recovery has left there. */
+    if (store->journal.base != 0) {
+        store->flusher.unprotected = msy_journal_end(&store->journal);
+    }
     meshsync_status status =
         flush_has_spare(store) ? flush_begin_slice(store, &pass, &tree) : MESHSYNC_E_NO_MEMORY;
     status = status == MESHSYNC_OK ? flush_memtable(store, store->frozen, &pass, &tree) : status;

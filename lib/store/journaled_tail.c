@@ -12,6 +12,7 @@
  */
 #include "store/journaled.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <unistd.h>
@@ -170,6 +171,10 @@ static meshsync_status tail_recover(struct journaled_store *store, meshsync_erro
         msy_journal_read(&store->journal, &tail->checkpoint, msy_journaled_replay_row,
                          store->memtable, &tail->at, error);
     tail->missing_count = durable > tail->at.count ? durable - tail->at.count : 0;
+    if (status == MESHSYNC_OK && store->access.count_fd < 0 &&
+        faccessat(store->journal.folder_fd, MSY_LMDB_LOCK_NAME, F_OK, 0) != 0 && errno == ENOENT) {
+        tail->missing_count = msy_journal_has_remains(&store->journal, &tail->at) ? 1 : 0;
+    }
     return status;
 }
 
@@ -259,8 +264,12 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
     int cancel = 0; /* A thread that is cancelled while it reads the journal would keep the lock. */
     (void)pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, &cancel);
     (void)pthread_mutex_lock(&store->turn);
+    status = msy_journaled_reader_is_lost(store) ? MESHSYNC_E_STATE : status;
     for (int i = 0; i < TAIL_TRIES_MAX && status == MESHSYNC_E_BUSY; i++) {
         status = msy_store_begin(store->rows, MSY_TXN_READ, out);
+        if (status == MESHSYNC_OK && msy_journaled_reader_went_back(store, *out)) {
+            status = MESHSYNC_E_STATE;
+        }
         status = status == MESHSYNC_OK ? tail_catch_up(store, *out, error)
                                        : msy_fail(error, status, "%s", meshsync_strerror(status));
         if (status != MESHSYNC_OK) {
@@ -277,6 +286,10 @@ meshsync_status msy_journaled_tail_begin(struct journaled_store *store, struct m
                msy_journaled_overlay(store, msy_memtable_share(store->memtable), out) !=
                    MESHSYNC_OK) {
         status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory for a snapshot");
+    } else if (status == MESHSYNC_OK && !msy_journaled_reader_accepts(store, *out)) {
+        msy_store_abort(*out);
+        *out = NULL;
+        status = MESHSYNC_E_STATE;
     }
     msy_store_notice_replayed(&store->head);
     (void)pthread_mutex_unlock(&store->turn);
@@ -304,6 +317,9 @@ bool msy_journaled_tail_is_current(struct journaled_store *store)
 {
     struct flock lock;
     (void)pthread_mutex_lock(&store->turn);
+    if (msy_journaled_reader_is_lost(store)) {
+        store->tail.state = TAIL_UNKNOWN;
+    }
     const struct journaled_tail tail = store->tail;
     (void)pthread_mutex_unlock(&store->turn);
     return tail.state == TAIL_COMPLETE ||
@@ -314,7 +330,7 @@ bool msy_journaled_tail_is_current(struct journaled_store *store)
 void msy_journaled_tail_trim_locked(struct journaled_store *store)
 {
     uint64_t commit = 0;
-    if (store->tail.state == TAIL_UNKNOWN ||
+    if (msy_journaled_reader_is_lost(store) || store->tail.state == TAIL_UNKNOWN ||
         (msy_memtable_committed(store->memtable) > 0 &&
          msy_journaled_last_commit(store, &commit) == MESHSYNC_OK &&
          commit != store->tail.commit)) {

@@ -89,13 +89,17 @@ static bool watch_has_left_node(const struct journaled_store *store)
     return false;
 }
 
-static bool watch_is_misplaced(const struct journaled_store *store)
+bool msy_journaled_is_misplaced(const struct journaled_store *store)
 {
     const int folder_fd = store->journal.folder_fd;
     const enum watch_place place = watch_locate(store);
-    return msy_fs_is_replaced(folder_fd, MSY_LMDB_DATA_NAME, watch_tree(store)->data_fd) ||
-           msy_fs_is_replaced(folder_fd, MSY_LMDB_LOCK_NAME, watch_tree(store)->lock_fd) ||
-           place == WATCH_TAKEN || (place == WATCH_VACANT && watch_has_left_node(store));
+    if (place == WATCH_TAKEN ||
+        msy_fs_is_replaced(folder_fd, MSY_LMDB_DATA_NAME, watch_tree(store)->data_fd)) {
+        return true;
+    }
+    return !store->head.read_only &&
+           (msy_fs_is_replaced(folder_fd, MSY_LMDB_LOCK_NAME, watch_tree(store)->lock_fd) ||
+            (place == WATCH_VACANT && watch_has_left_node(store)));
 }
 
 static enum msy_health watch_examine(struct journaled_store *store, bool checks_names)
@@ -105,7 +109,7 @@ static enum msy_health watch_examine(struct journaled_store *store, bool checks_
     if (msy_lmdb_is_overwritten(watch_tree(store), checks_names)) {
         return MSY_HEALTH_OVERWRITTEN;
     }
-    if (checks_names && watch_is_misplaced(store)) {
+    if (checks_names && msy_journaled_is_misplaced(store)) {
         return MSY_HEALTH_FILES_LOST;
     }
     if (journal->fd >= 0 &&

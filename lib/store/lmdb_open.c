@@ -222,6 +222,8 @@ bool msy_store_find_writer(int folder_fd, int32_t *pid)
 static meshsync_status open_lock(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
+    store->lacked_lock =
+        faccessat(opening->dir_fd, MSY_LMDB_LOCK_NAME, F_OK, 0) != 0 && errno == ENOENT;
     store->lock_fd = openat(opening->dir_fd, MSY_LMDB_LOCK_NAME,
                             O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (store->lock_fd < 0) {
@@ -689,7 +691,7 @@ static meshsync_status open_journaled(struct opening *opening, struct msy_store 
     meshsync_status status = msy_store_open_journaled(&opening->store->head, opening->options,
                                                       opening->dir_fd, out, &why);
     opening->dir_fd = -1;
-    if (status == MESHSYNC_OK && !opening->options->read_only) {
+    if (status == MESHSYNC_OK) {
         msy_journaled_watch(journaled_store(*out), opening->options->path);
     }
     return status == MESHSYNC_OK ? MESHSYNC_OK

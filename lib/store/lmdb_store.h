@@ -159,7 +159,8 @@ struct msy_lmdb_store {
     struct msy_lmdb_checksum_cache
         *checksums; /* Atomic, owned. Checksum cache; NULL until first used. */
 
-    bool opened; /* True if the store was opened successfully. */
+    bool lacked_lock; /* True if the writer had to create its lock file. */
+    bool opened;      /* True if the store was opened successfully. */
     bool unsure; /* Atomic. If true, no clean-shutdown marker is written, so the next open checks
                     every page. */
 };

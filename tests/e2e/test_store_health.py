@@ -30,6 +30,17 @@ ssize_t pwrite(int fd, const void *bytes, size_t len, off_t at)
 }
 """
 
+# Empties the data file after all checks, just before LMDB reads its map.
+TRUNCATE = """
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <unistd.h>
+int mdb_txn_renew(void *txn)
+{
+    return truncate(DATA, 0) ?: ((int (*)(void *))dlsym(RTLD_NEXT, "mdb_txn_renew"))(txn);
+}
+"""
+
 
 def put(node: Node, key: str, *options: str) -> Answer:
     return node.run("put", "s", "c", key, "v", *options)
@@ -111,6 +122,16 @@ def journal_deleted(scene: Scene, checks: Checks) -> None:
     checks.that(has(node, "last"), "the journal's commits were saved")
 
 
+def truncated_while_read(scene: Scene, checks: Checks) -> None:
+    node, shim = scene.founder(), scene.place.path("truncate.so")
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DDATA="{node.folder}/data.mdb"', "-o", shim,
+                    scene.place.write("truncate.c", TRUNCATE)], check=True)
+    done = subprocess.run(["env", f"LD_PRELOAD={shim}", "ASAN_OPTIONS=verify_asan_link_order=0",
+                           node.program, "-d", node.folder, "put", "s", "c", "k", "v"],
+                          capture_output=True, text=True, timeout=SECONDS, check=False)
+    checks.that(done.returncode == 4 and "as cp does" in done.stderr, "no SIGBUS", done)
+
+
 def part_deleted(pattern: str) -> Scenario:
     def scenario(scene: Scene, checks: Checks) -> None:
         def write(name: str) -> Answer:
@@ -162,7 +183,7 @@ def disk_errors(scene: Scene, checks: Checks) -> None:
 
 
 def test(checks: Checks) -> None:
-    run_scenes(checks, disk_errors, data_deleted, journal_deleted,
+    run_scenes(checks, disk_errors, data_deleted, journal_deleted, truncated_while_read,
                *map(part_deleted, ("content", "content/*/data", "mailboxes")),
                *map(replaced, ("cp old/data.mdb copy && mv copy a/data.mdb", "cp -a old/. a",
                                "dd if=old/data.mdb of=a/data.mdb conv=notrunc status=none",

@@ -9,6 +9,7 @@
 #include <sys/syscall.h>
 
 #include "fault/disk.h"
+#include "store/journal_damage.h"
 #include "store/journaled.h"
 #include "system/thread.h"
 
@@ -211,6 +212,98 @@ static void a_crash_at_any_time_loses_nothing(void **state)
     disk_free(disk);
 }
 
+/* Zeroes bytes of the records that the B-tree has in part. Returns false if there are none. */
+static bool damage_at(const struct disk *disk, int32_t cut, uint32_t kind)
+{
+    static const struct {
+        uint32_t at, len;
+    } kinds[] = {{0, 512}, {4096, 512}, {4096, 64 << 10}, {0, 68 << 10}};
+    static const uint8_t zeros[68 << 10];
+    struct fixture after;
+    struct msy_journal_damage damage;
+    fixture_init(&after, FIXTURE_LMDB);
+    assert_true(disk_rebuild_cached(disk, cut, after.path));
+    after.options.read_only = true;
+    fixture_open(&after);
+    const uint32_t found = check(&after);
+    const struct msy_journal_checkpoint at = journaled_store(after.store)->tail.checkpoint;
+    const bool is_half = at.required > at.from.count;
+    fixture_close(&after);
+    after.options.read_only = false;
+    after.options.loss = MSY_LOSS_SALVAGE;
+    if (is_half) {
+        const int fd = open(path_of(&after, TEST_JOURNAL), O_WRONLY | O_CLOEXEC);
+        assert_int_equal(pwrite(fd, zeros, kinds[kind].len, (off_t)(at.from.next + kinds[kind].at)),
+                         kinds[kind].len);
+        assert_int_equal(close(fd), 0);
+        assert_int_equal(msy_store_open_lmdb(&after.options, &after.store, NULL),
+                         kinds[kind].len < sizeof zeros ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT);
+    }
+    if (is_half && after.store != NULL) {
+        assert_int_equal(check(&after), found);
+        OK(msy_journal_damage_get(after.store, &damage));
+        assert_true(damage.lost == 0 && damage.corrected > 0);
+    }
+    fixture_fini(&after);
+    return is_half;
+}
+
+static void half_flushed_records_are_rebuilt(void **state)
+{
+    struct disk *disk = disk_record(fixture.path, DISK_HONEST);
+    int32_t ends[5];
+    (void)state;
+    open_store();
+    store->flusher.start = NULL;
+    store->dirty_bytes_max /= 16;
+    ends[0] = disk_events_count(disk);
+    for (uint32_t i = 1; i < 5; i++) { /* A complete flush, and then three in the background. */
+        while (i == 1 ? commits < 12 : flushes < i - 1) {
+            OK(commit());
+        }
+        OK(i == 1 ? msy_store_flush(fixture.store) : MESHSYNC_OK);
+        msy_journaled_flush_wait(store);
+        msy_store_flush_in_background(fixture.store, LIMIT_BYTES, start);
+        ends[i] = disk_events_count(disk);
+    }
+    fixture_close(&fixture);
+    disk_stop();
+    for (uint32_t i = 1; i < 5; i++) {
+        int32_t cut = ends[i];
+        do {
+            cut -= 8;
+            assert_true(cut > ends[i - 1]);
+        } while (!damage_at(disk, cut, (i - 1) % 3));
+        assert_true(i > 1 || damage_at(disk, cut, 3));
+    }
+    disk_free(disk);
+}
+
+/* The parity of a single block, as release 0.4 writes it. */
+static void a_stored_parity_is_understood(void **state)
+{
+    enum { BLOCK = 4096, LANES_AT = 24, SUMS_AT = LANES_AT + 16 * BLOCK };
+    static uint8_t stored[SUMS_AT + 4] = "mjp1crc.salt....count...the lost block";
+    struct msy_journal_position from = {.salt = msy_get_be64(stored + 8)};
+    struct msy_journal journal;
+    uint64_t count = 0;
+    char found[16];
+    (void)state;
+    msy_put_be32(stored + SUMS_AT, msy_crc32c(0, stored + LANES_AT, BLOCK));
+    msy_put_be32(stored + 4, msy_crc32c(0, stored + 8, sizeof stored - 8));
+    msy_journal_init(&journal, fixture.options.alloc, open(fixture.path, O_RDONLY | O_CLOEXEC));
+    journal.fd = open(path_of(&fixture, journal.name), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    assert_int_equal(pwrite(journal.fd, stored, sizeof stored, BLOCK), sizeof stored);
+    for (uint64_t needed = 0; needed < 2; needed++) { /* An obsolete parity is ignored. */
+        from.count = msy_get_be64(stored + 16) - needed;
+        OK(msy_journal_rebuild(&journal, &from, &count, NULL));
+        assert_int_equal(count, needed);
+        assert_int_equal(pread(journal.fd, found, sizeof found, 0), sizeof found);
+        assert_string_equal(found, needed ? "the lost block" : "");
+    }
+    msy_journal_fini(&journal);
+}
+
 static void snapshots_and_copies_are_whole(void **state)
 {
     struct fixture copy;
@@ -328,6 +421,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(a_crash_at_any_time_loses_nothing, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(half_flushed_records_are_rebuilt, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_stored_parity_is_understood, set_up, tear_down),
         cmocka_unit_test_setup_teardown(snapshots_and_copies_are_whole, set_up, tear_down),
         cmocka_unit_test_setup_teardown(earlier_releases_never_see_a_checkpoint, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_failed_flush_is_repeated, set_up, tear_down),

@@ -190,6 +190,19 @@ static PyObject *node_owner(struct core_node *self, PyObject *args)
                          PyBool_FromLong(info.started));
 }
 
+static PyObject *node_check_health(struct core_node *self, PyObject *args)
+{
+    meshsync_error error = {.status = 0};
+    (void)args;
+    if (core_check(self) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self);
+    const meshsync_status status = meshsync_node_check(self->handle, &error);
+    core_acquire_gil(self, state);
+    return status == MESHSYNC_OK ? Py_BuildValue("") : core_raise(status, &error);
+}
+
 static PyObject *node_listen(struct core_node *self, PyObject *args)
 {
     char bound[MESHSYNC_ADDRESS_BYTES_MAX];
@@ -419,6 +432,11 @@ static PyObject *node_spaces(struct core_node *self, PyObject *args)
         if (status == MESHSYNC_E_END) {
             break;
         }
+        meshsync_error error = {.status = 0};
+        if (status == MESHSYNC_E_STATE && meshsync_node_check(self->handle, &error) == status) {
+            Py_DECREF(all);
+            return core_raise(status, &error);
+        }
         const char *text = meshsync_space_name(space);
         if (status == MESHSYNC_OK && text == NULL) {
             continue; /* The node has left the space in the meantime. */
@@ -445,6 +463,7 @@ static PyMethodDef node_methods[] = {
     {"start", (PyCFunction)node_start, METH_NOARGS, NULL},
     {"close", (PyCFunction)node_close, METH_NOARGS, NULL},
     {"_share", (PyCFunction)node_share, METH_O, NULL},
+    {"_check_health", (PyCFunction)node_check_health, METH_NOARGS, NULL},
     {"_owner", (PyCFunction)node_owner, METH_NOARGS, NULL},
     {"_listen", (PyCFunction)node_listen, METH_VARARGS, NULL},
     {"_peer", (PyCFunction)node_peer, METH_VARARGS, NULL},

@@ -150,6 +150,7 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
     unsigned cost = 0;
     uint64_t freed = 0;
     uint32_t peers = 0;
+    meshsync_journal_damage damage = {.size = sizeof damage};
     (void)module;
     meshsync_options_init(&options, sizeof options);
     if (!PyArg_ParseTuple(args, "ssO|I", &action, &options.path, &supplier, &cost)) {
@@ -162,12 +163,13 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
         strcmp(action, "protect") == 0     ? meshsync_key_protect(&options, &error)
         : strcmp(action, "unprotect") == 0 ? meshsync_key_unprotect(&options, &error)
         : strcmp(action, "encrypt") == 0   ? meshsync_encrypt(&options, &error)
+        : strcmp(action, "salvage") == 0   ? meshsync_salvage(&options, &damage, &error)
         : strcmp(action, "shrink") == 0    ? meshsync_shrink_with(&options, &freed, &error)
                                            : meshsync_known_peers_with(&options, &peers, &error);
     PyEval_RestoreThread(state);
     return PyErr_Occurred()        ? NULL
            : status != MESHSYNC_OK ? core_raise(status, &error)
-                                   : PyLong_FromUnsignedLongLong(freed + peers);
+                                   : PyLong_FromUnsignedLongLong(freed + peers + damage.lost_count);
 }
 
 /* rotate(folder, supplier, anyway, discard): rotates the key, or discards and counts the old

@@ -137,6 +137,8 @@ _CLASSES: dict[str, type[Error]] = {
     "STORE_LOCKED": Locked, "CLOCK": ClockWrong, "STORE_VERSION": Unsupported,
     "UNREACHABLE": Refused, "AUTH": Refused, "REFUSED": Refused, "SECRET": SecretError,
 }
+SALVAGE = "call meshsync.salvage() to keep the commits before the damage"
+REPAIR = "run `meshnode repair` to rebuild the store from peers, or restore a backup"
 # Remedies in Python terms, appended to the library's message.
 _REMEDIES = {
     "STORE_LOCKED": "open it with read_only=True, or close it in the other process. To write "
@@ -166,6 +168,8 @@ def of_status(code: int, name: str, errno: int, message: str) -> BaseException:
     remedy = None if "snapshot_ms_max" in message else _REMEDIES.get(short)  # Do not repeat it.
     if short == "LIMIT" and message.startswith("a value of "):
         remedy = "store it as a file, with space.files()"
+    if short == "STORE_CORRUPT" and message.startswith("store "):
+        remedy = SALVAGE if "the journal" in message else REPAIR
     error = _CLASSES.get(short, Error)(f"{message}: {remedy}" if remedy else message)
     error.code = code
     error.name = name

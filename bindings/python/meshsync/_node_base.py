@@ -64,6 +64,16 @@ class NodeBase(_core.Node):
         """
         return self._owner()
 
+    def check(self) -> None:
+        """Check that the node can still store data, as for a liveness probe. A full disk passes.
+
+        Raises:
+            WrongState: The node must be closed and opened again, as after its files were replaced.
+            ReadOnly: The node is read-only, so it cannot tell.
+            Error: The disk is failing. The node resumes when the disk works again.
+        """
+        self._check_health()
+
     def close(self) -> None:
         """Close the node. If it owns the folder, its clients wait for the next owner."""
         with self._closing:

@@ -15,7 +15,18 @@ from typing import Any, Literal, NamedTuple
 
 from . import _archives, _arguments, _core, _encryption, _log, _options, _secrets, _takeover
 from ._arguments import DEFAULT, flag, warn
-from ._errors import Error, Locked, NotFound, ReadOnly, Refused, WrongState, mark_exiting
+from ._errors import (
+    REPAIR,
+    SALVAGE,
+    Corrupt,
+    Error,
+    Locked,
+    NotFound,
+    ReadOnly,
+    Refused,
+    WrongState,
+    mark_exiting,
+)
 from ._files import Files
 from ._node import Node, Space, Table
 from ._node_base import NodeBase
@@ -340,11 +351,34 @@ def shrink(folder: str | os.PathLike[str], *, secret: Secret = None, secret_file
         Locked: The node is open in this or another process.
     """
     path = os.path.expanduser(folder)
+    return _maintain("shrink", path, Source(path, secret, secret_file, secret_command))
+
+
+def salvage(folder: str | os.PathLike[str], *, secret: Secret = None,
+            secret_file: SecretFile = None, secret_command: SecretCommand = None) -> int:
+    """Keep the commits before the damage in a closed node's journal, and drop the later ones.
+
+    Returns:
+        The number of commits lost since the last call. Peers return the changes that they have.
+
+    Raises:
+        Locked: The node is open for writing in this or another process.
+        Corrupt: The store cannot be salvaged. `meshnode repair` moves it aside.
+    """
+    path = os.path.expanduser(folder)
     try:
-        return _core.maintain("shrink", path, Source(path, secret, secret_file, secret_command))
+        return _maintain("salvage", path, Source(path, secret, secret_file, secret_command))
+    except Corrupt as error:
+        error.args = (str(error).replace(SALVAGE, REPAIR),)
+        raise
+
+
+def _maintain(action: str, path: str, source: Source) -> int:
+    try:
+        return _core.maintain(action, path, source)
     except Locked as error:  # The usual remedy for this error, read_only=True, does not apply.
         remedy = "call node.close()" if is_open(path) else "close it in the other process"
-        error.args = (f"cannot shrink {path} while its node is open: {remedy} first",)
+        error.args = (f"cannot {action} {path} while its node is open: {remedy} first",)
         raise
 
 

@@ -142,6 +142,65 @@ def test_a_lost_end_is_reported(journal: Path, how: str) -> None:
     assert repair(folder) == (lost, 0)
 
 
+def test_a_lost_end_is_reported_without_the_lock_file(journal: Path) -> None:
+    folder = journal.parent
+    (folder / "writer.lock").unlink()
+    assert ms.salvage(shutil.copytree(folder, folder.with_name("whole")), **secret(folder)) == 0
+    flip(journal, -1, 100, 0xff)
+    assert "lost the last 1 commit" in cli(folder, "get", "s", "t", f"k{ROWS - 1}")
+    assert repair(folder) == (1, 0)
+
+
+def await_refusal(call: Callable[[], object]) -> None:
+    deadline = time.monotonic() + 60
+    with pytest.raises(ms.WrongState, match="replaced"):
+        while time.monotonic() < deadline:
+            call()
+            time.sleep(0.01)
+
+
+def test_salvage_and_check(journal: Path) -> None:
+    folder = journal.parent
+    flip(journal, -3, 100, 0xff)
+    with pytest.raises(ms.Corrupt, match=r"meshsync\.salvage"):
+        ms.open(folder, **secret(folder))
+    assert [ms.salvage(folder, **secret(folder)) for _ in range(2)] == [3, 0]
+    with ms.open(folder, network=False, **secret(folder)) as node:
+        assert len(node.space("s").table("t")) == ROWS - 3
+        node.check()
+        (folder / "data.mdb").unlink()
+        await_refusal(node.check)
+
+
+@pytest.mark.parametrize("line", [
+    "rm -r node", "mv node/data.mdb node/aside", "mv node aside && cp -a old node",
+    "cp old/data.mdb node", ": > node/data.mdb", "salvage"])
+def test_a_reader_notices_a_replaced_store(journal: Path, line: str) -> None:
+    folder = journal.parent
+    shutil.copytree(folder, folder.with_name("old"))
+    write_and_die(folder, 2)
+    with ms.open(folder, read_only=True, **secret(folder)) as node:
+        table = node.space("s").table("t")
+        assert table["k11"] == 2
+        if line == "salvage":
+            flip(journal, -1, 100, 0xff)
+            assert ms.salvage(folder, **secret(folder)) == 1
+        else:
+            subprocess.run(line, shell=True, check=True, cwd=folder.parent)
+        time.sleep(0.05)  # The next read checks the files before it touches the map.
+        for call in (lambda: table["k11"], lambda: table.get("none"), lambda: list(table),
+                     node.spaces, node.check):
+            with pytest.raises(ms.WrongState, match="open it again"):
+                call()
+
+
+def test_a_reader_follows_a_moved_store(journal: Path) -> None:
+    folder = journal.parent
+    with ms.open(folder, read_only=True, **secret(folder)) as node:
+        write_and_die(folder.rename(folder.with_name("moved")), 2)
+        assert node.space("s").table("t")["k11"] == 2
+
+
 def test_the_stored_count_of_records(journal: Path) -> None:
     note = (journal.parent / "writer.lock").read_bytes()
     assert note[:-4] == journal.read_bytes()[16:24] + struct.pack(">Q", len(records(journal)))
