@@ -246,25 +246,19 @@ static inline bool journaled_is_lost(const struct journaled_store *store)
     return store->watch.loss != MSY_HEALTH_GOOD;
 }
 
-/* journaled_watch.c. All but the first need `turn`. */
+/* journaled_place.c */
 bool msy_journaled_is_moved(const struct journaled_store *store);
 void msy_journaled_watch(struct journaled_store *store, const char *path);
 /* True if the names of the store's files, or its path, no longer lead to this store. */
 bool msy_journaled_is_misplaced(const struct journaled_store *store);
-/* Call it for a durable record, before the journal advances. */
+
+/* journaled_watch.c. All need `turn`. Call this for a durable record, before the journal advances. */
 void msy_journaled_watch_record(struct journaled_store *store);
 /* True if the store's files were overwritten or, with `checks_names`, deleted or replaced. */
 bool msy_journaled_check_lost(struct journaled_store *store, bool checks_names);
 /* For a lost store: saves its commits in its own data file if that is intact, and removes its
  * journal if that would keep a replacement from opening. */
 void msy_journaled_retire(struct journaled_store *store, bool closes);
-
-/* reader_watch.c. All need `turn`. This one checks the files if that is due. */
-bool msy_journaled_reader_is_lost(struct journaled_store *store);
-/* True if a new B-tree snapshot is older than the previous one. */
-bool msy_journaled_reader_went_back(struct journaled_store *store, struct msy_store_txn *rows);
-/* False if a new, complete snapshot has the id of another store. */
-bool msy_journaled_reader_accepts(struct journaled_store *store, struct msy_store_txn *txn);
 
 /* journaled_access.c. Gives the journal the permissions of the data file, if that has changed. */
 void msy_journaled_match_access(struct journaled_store *store);

@@ -22,6 +22,7 @@
 #include "fs/fs.h"
 #include "store/encrypted.h"
 #include "store/lmdb_store.h"
+#include "store/reader_watch.h"
 
 /* The lock stays in this range, which ends where the locks of readers begin. */
 #define TAIL_FROM (INT64_C(1) << 61)

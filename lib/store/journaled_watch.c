@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -16,14 +15,6 @@
 static struct msy_lmdb_store *watch_tree(const struct journaled_store *store)
 {
     return (struct msy_lmdb_store *)store->tree;
-}
-
-void msy_journaled_watch(struct journaled_store *store, const char *path)
-{
-    struct journaled_watch *watch = &store->watch;
-    if (realpath(path, watch->path) == NULL || msy_fs_identify(AT_FDCWD, "/", &watch->root) != 0) {
-        watch->path[0] = '\0';
-    }
 }
 
 void msy_journaled_watch_record(struct journaled_store *store)
@@ -46,60 +37,6 @@ static bool watch_lacks_record(const struct msy_journal *journal, uint64_t at, c
     size_t got = 0;
     return msy_fs_read_at(journal->fd, found, sizeof found, at, &got) == 0 &&
            (got < sizeof found || memcmp(found, head, got) != 0);
-}
-
-enum watch_place { WATCH_IN_PLACE, WATCH_VACANT, WATCH_TAKEN };
-
-static enum watch_place watch_locate(const struct journaled_store *store)
-{
-    const struct journaled_watch *watch = &store->watch;
-    struct msy_fs_identity named = {0};
-    const int failure =
-        watch->path[0] != '\0' ? msy_fs_identify(AT_FDCWD, watch->path, &named) : EINVAL;
-    const bool is_vacant = failure == ENOENT || failure == ENOTDIR;
-    const bool is_taken = failure == 0 && msy_fs_differs(store->journal.folder_fd, "", &named);
-    /* After chroot() the path means nothing. */
-    if (!(is_vacant || is_taken) || msy_fs_differs(AT_FDCWD, "/", &watch->root)) {
-        return WATCH_IN_PLACE;
-    }
-    return is_vacant ? WATCH_VACANT : WATCH_TAKEN;
-}
-
-bool msy_journaled_is_moved(const struct journaled_store *store)
-{
-    return watch_locate(store) == WATCH_VACANT;
-}
-
-/* True if a moved store was part of a node's folder, which would start again without it. */
-static bool watch_has_left_node(const struct journaled_store *store)
-{
-    static const char lock[] = "/" MSY_LMDB_LOCK_NAME;
-    char path[PATH_MAX / 2];
-    const size_t len = strlen(store->watch.path);
-    if (len + sizeof lock > sizeof path) {
-        return true; /* Stopping is the safe answer. */
-    }
-    memcpy(path, store->watch.path, len + 1);
-    for (char *slash; (slash = strrchr(path, '/')) != NULL; *slash = '\0') {
-        memcpy(slash, lock, sizeof lock);
-        if (access(path, F_OK) == 0) {
-            return watch_locate(store) != WATCH_IN_PLACE; /* The node may just have moved back. */
-        }
-    }
-    return false;
-}
-
-bool msy_journaled_is_misplaced(const struct journaled_store *store)
-{
-    const int folder_fd = store->journal.folder_fd;
-    const enum watch_place place = watch_locate(store);
-    if (place == WATCH_TAKEN ||
-        msy_fs_is_replaced(folder_fd, MSY_LMDB_DATA_NAME, watch_tree(store)->data_fd)) {
-        return true;
-    }
-    return !store->head.read_only &&
-           (msy_fs_is_replaced(folder_fd, MSY_LMDB_LOCK_NAME, watch_tree(store)->lock_fd) ||
-            (place == WATCH_VACANT && watch_has_left_node(store)));
 }
 
 static enum msy_health watch_examine(struct journaled_store *store, bool checks_names)

@@ -9,4 +9,12 @@
  * META row `id_key` has changed. Call it before other threads use the store. */
 void msy_store_watch_reader(struct msy_store *store, const char *id_key, uint64_t (*now_ms)(void));
 
+struct journaled_store;
+/* The others need the store's `turn`. This one checks the files if that is due. */
+bool msy_journaled_reader_is_lost(struct journaled_store *store);
+/* True if a new B-tree snapshot is older than the previous one. */
+bool msy_journaled_reader_went_back(struct journaled_store *store, struct msy_store_txn *rows);
+/* False if a new, complete snapshot has the id of another store. */
+bool msy_journaled_reader_accepts(struct journaled_store *store, struct msy_store_txn *txn);
+
 #endif
