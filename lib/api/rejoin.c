@@ -4,10 +4,9 @@
  * therefore undoes them with ordinary changes, which nodes of every release apply alike. */
 #include "api/rejoin.h"
 
-#include <meshsync/undo.h>
 #include <string.h>
 
-#include "secure/ticket_format.h"
+#include "api/undo.h"
 
 struct rejoin {
     meshsync_space *space; /* The application's handle. */
@@ -16,20 +15,6 @@ struct rejoin {
     uint32_t role;
     unsigned long long values, tags, tickets; /* The numbers that were undone. */
 };
-
-/* Not inlined, because the ticket nearly fills a stack frame. */
-__attribute__((noinline)) static meshsync_status rejoin_decode(struct rejoin *at, const char *text,
-                                                               meshsync_error *error)
-{
-    struct msy_ticket ticket;
-    const meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
-    if (status == MESHSYNC_OK) {
-        memcpy(at->id, ticket.space, sizeof at->id);
-        at->role = ticket.role;
-    }
-    msy_ticket_wipe(&ticket);
-    return status;
-}
 
 static meshsync_status rejoin_find(struct rejoin *at, meshsync_node *handle, meshsync_error *error)
 {
@@ -43,12 +28,21 @@ static meshsync_status rejoin_find(struct rejoin *at, meshsync_node *handle, mes
     return msy_fail(error, MESHSYNC_E_NOT_FOUND, "the space was erased meanwhile; join again");
 }
 
+/* The columns stay, because this device has not seen the members' rows. */
+static meshsync_status rejoin_keep_columns(const struct msy_undone *undone, meshsync_error *error)
+{
+    (void)undone;
+    (void)error;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status rejoin_undo_values(struct rejoin *at, meshsync_error *error)
 {
     const meshsync_undo_selection selection = {
         .size = sizeof selection, .device = at->self, .why = "joined again as a reader", .mass = 1};
     meshsync_undo_report report = {.size = sizeof report};
-    const meshsync_status status = meshsync_undo(at->space, &selection, &report, error);
+    const meshsync_status status =
+        msy_api_undo(at->space, &selection, rejoin_keep_columns, &report, error);
     at->values = report.changed;
     return status;
 }
@@ -112,7 +106,7 @@ meshsync_status msy_join_within_role(meshsync_node *node, const char *ticket, co
     if (status != MESHSYNC_E_CONFLICT) {
         return status;
     }
-    status = rejoin_decode(&at, ticket, error);
+    status = msy_admin_read_ticket(ticket, at.id, &at.role, error);
     status =
         status == MESHSYNC_OK ? rejoin_find(&at, (meshsync_node *)node->handle, error) : status;
     status = status == MESHSYNC_OK ? rejoin_undo(&at, error) : status;

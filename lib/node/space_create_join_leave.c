@@ -214,6 +214,19 @@ meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char
     return status;
 }
 
+meshsync_status msy_admin_read_ticket(const char *text, uint8_t space[MESHSYNC_SPACE_ID_BYTES],
+                                      uint32_t *role, meshsync_error *error)
+{
+    struct msy_ticket ticket;
+    const meshsync_status status = msy_ticket_decode(text, strlen(text), &ticket, error);
+    if (status == MESHSYNC_OK) {
+        memcpy(space, ticket.space, sizeof ticket.space);
+        *role = ticket.role;
+    }
+    msy_ticket_wipe(&ticket);
+    return status;
+}
+
 /* Deletes the remaining data of erased spaces. */
 static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answer,
                                    meshsync_error *error)
