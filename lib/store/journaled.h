@@ -252,7 +252,7 @@ void msy_journaled_watch(struct journaled_store *store, const char *path);
 /* True if the names of the store's files, or its path, no longer lead to this store. */
 bool msy_journaled_is_misplaced(const struct journaled_store *store);
 
-/* journaled_watch.c. All need `turn`. Call this for a durable record, before the journal advances. */
+/* journaled_watch.c. All need `turn`. Notes a durable record before the journal advances. */
 void msy_journaled_watch_record(struct journaled_store *store);
 /* True if the store's files were overwritten or, with `checks_names`, deleted or replaced. */
 bool msy_journaled_check_lost(struct journaled_store *store, bool checks_names);
