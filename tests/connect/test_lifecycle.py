@@ -3,6 +3,7 @@
 """Connectors draw no conclusions from lost history, and fail over through a relay. The cases wait
 for the real timeouts, all at the same time."""
 
+import json
 import os
 import shutil
 import sys
@@ -316,14 +317,14 @@ def erased_position(checks, place):
            lambda: outside.read("starts") == [None, 1, None], a)
 
 
-def erased_and_repaired(checks, place):
-    a, b, outside = offline(place, "forgotten")
+def removed_and_repaired(checks, place, command):
+    a, b, outside = offline(place, f"forgotten-{command}")
     outside.put("1")
     b.configure(outside.section("source", "in")).start()
     expect(checks, "the source runs", outside.acked, b)
     b.stop()
     carry(place, b, a)
-    a.must("erase", "s", RECORDS, f"source/in/{b.id[:16]}")
+    a.must(command, "s", RECORDS, "--drop" if command == "collection" else f"source/in/{b.id[:16]}")
     a.start()
     b.configure().start(peers=[a.listen])
 
@@ -344,6 +345,89 @@ def erased_and_repaired(checks, place):
     checks.equal(outside.read("starts"), [None], "the driver has not started again")
     b.must("connector", "resync", "in")
     expect(checks, "a resync starts over", lambda: outside.read("starts") == [None, None], b)
+
+
+def erased_and_repaired(checks, place):
+    removed_and_repaired(checks, place, "erase")
+
+
+def deleted_and_repaired(checks, place):
+    removed_and_repaired(checks, place, "del")
+
+
+def dropped_and_repaired(checks, place):
+    removed_and_repaired(checks, place, "collection")
+
+
+def count(checks, node, outside, *deltas, key="n"):
+    for delta in deltas:
+        outside.send(op="incr", collection="sums", key=key, delta=delta)
+    expect(checks, "the source counts", outside.acked, node)
+
+
+def expect_alarms(checks, node, text, number):
+    expect(checks, f"an alarm says '{text}'",
+           lambda: Path(node.log).read_text().count(text) >= number, node)
+
+
+def repeats_after_stale_member(checks, place):
+    """The lost commits arrive in two parts, and were batched differently."""
+    a, b, outside = offline(place, "stale")
+    count(checks, b.configure(outside.section("source", "in")).start(), outside, 1)
+    b.must("backup", b.folder + ".backup")
+    parts = [place.path("stale-1"), place.path("stale-2")]
+    count(checks, b, outside, 5, key="reset")
+    outside.send(op="del", collection="sums", key="reset")
+    count(checks, b, outside, 2, key="reset")
+    for part in parts:
+        count(checks, b, outside, 10, 100)
+        b.must("bundle", "create", "s", part)
+    b.stop()
+    restore(b)
+    carry(place, a, b)
+    count(checks, b.start(), outside, 1000)
+    for number, part in enumerate(parts, 1):
+        b.must("bundle", "apply", part)
+        expect_alarms(checks, b, "increments count once", number)
+        checks.equal(b.values("sums"), {"n": 1221, "reset": 2}, "each message counts once")
+    count(checks, b, outside, 1)
+    carry(place, b, a)
+    checks.equal(a.values("sums")["n"], 1222, "the source continues")
+
+
+def count_in_copy(checks, place, name, upstream, alarm):
+    """Puts a copy back, after which the upstream system has the lines that `upstream` returns."""
+    a, b, outside = offline(place, name)
+    shutil.copytree(b.folder, b.folder + ".copy")
+    outside.send(op="put", key="k", value=1)
+    count(checks, b.configure(outside.section("source", "in")).start(), outside, 1, 10)
+    carry(place, b, a)
+    b.stop()
+    shutil.rmtree(b.folder)
+    os.rename(b.folder + ".copy", b.folder)
+    file = outside.folder / "in"
+    lines = file.read_text().splitlines(keepends=True)
+    file.write_text("".join(upstream(lines)))
+    (outside.folder / "acks").write_text("")
+    outside.count = len(upstream(lines))
+    count(checks, b.start(), outside)
+    carry(place, a, b)
+    expect_alarms(checks, b, alarm, 1)
+    for line in lines[outside.count:]:
+        outside.send(**json.loads(line))
+    count(checks, b, outside, 100)
+    return b.values("sums")["n"]
+
+
+def repeats_in_copy(checks, place):
+    for length in (1, 2, 3):
+        checks.equal(count_in_copy(checks, place, f"replay{length}", lambda x, n=length: x[:n],
+                                   "increments count once"), 111, f"{length} messages were repeated")
+
+
+def no_repeats_after_trimming(checks, place):
+    checks.equal(count_in_copy(checks, place, "trimmed", lambda x: [x[0]] * 3 + [x[2]],
+                               "check its counters"), 121, "nothing is subtracted")
 
 
 def new_source_after_restore(checks, place):
@@ -368,7 +452,8 @@ def test(checks):
             intermittent_link, listening_founder, late_under_another_key,
             late_after_a_second_rotation,
             erased_position, metered_owner, relay_outage, erased_and_repaired,
-            new_source_after_restore], place)
+            deleted_and_repaired, dropped_and_repaired, repeats_after_stale_member,
+            repeats_in_copy, no_repeats_after_trimming, new_source_after_restore], place)
 
 
 if __name__ == "__main__":

@@ -11,6 +11,7 @@
 #include "connect/failover_nodes.h"
 #include "connect/record_copy.h"
 #include "connect/record_late.h"
+#include "connect/record_repeats.h"
 
 #define OVERLAP_REASON "the connector has run in two places at once"
 
@@ -519,7 +520,7 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
     }
     if (value->serial == 0 && own->view.hlc == 0 && own->may_be_lost) {
         return connector_fail(own->connector,
-                              "an earlier position may have been erased; if this source is new or "
+                              "an earlier position may have been removed; if this source is new or "
                               "may start from the beginning, run 'meshnode connector resync'");
     }
     return !rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own);
@@ -564,7 +565,11 @@ static bool standby_claim(struct standby *standby, bool mine)
     if (own->view.overlap && !own->view.rivals && standby->adopt == NULL &&
         connector->settings->nodes.count <= 1 &&
         strcmp(connector->settings->driver, "postgres") != 0) {
-        record_report_overlap(connector, &own->view);
+        const meshsync_status status = record_cancel_repeats(own);
+        if (status != MESHSYNC_E_END) {
+            failover_due(own, own->looked_ms + FAILOVER_LOOK_MS);
+            return status == MESHSYNC_E_CONFLICT || failover_check(own, status);
+        }
         own->view.overlap = false;
     }
     if (own->view.overlap && !connector->resync && !source_rewinds(connector->settings) &&

@@ -9,6 +9,7 @@
 #include "connect/failover.h"
 #include "connect/record_copy.h"
 #include "connect/record_late.h"
+#include "connect/record_repeats.h"
 
 enum { RECORD_SILENCE_MS = 60000 }; /* A standby that works writes 12 receipts in this time. */
 /* Behind a relay, a standby writes after each commit and each silence. */
@@ -314,7 +315,7 @@ bool record_wait(struct record *record, bool lines, struct pollfd *fds, size_t f
 struct record_progress record_progress(const struct record *record)
 {
     const struct record_value *value = &record->failover.view.value;
-    return (struct record_progress){value->position, value->applied, value->partial};
+    return (struct record_progress){value->position, value->applied, value->partial, 0};
 }
 
 bool record_is_rewound(const struct record *record)
@@ -345,6 +346,7 @@ meshsync_status record_put(struct record *record, meshsync_txn *txn,
     staged->metered = own->route.metered;
     staged->patience_ms = own->connector->outages.patience_ms;
     staged->partial = progress->partial;
+    staged->count = record_count_next(own->view.value.count, progress->mark);
     return record_stage(txn, own->key, staged, &own->view, error);
 }
 

@@ -38,6 +38,7 @@ struct record_progress {
     const char *position; /* JSON text, or NULL for null. */
     uint64_t applied;     /* Operations after `position` that are already committed. */
     bool partial;
+    uint64_t mark; /* For record_put(): see struct record_count. */
 };
 
 /* Where to start, valid until the first record_committed(). record_open() has already carried out

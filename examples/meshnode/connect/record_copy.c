@@ -66,24 +66,19 @@ bool record_copy_recall(struct failover *own)
     return good;
 }
 
-/* Sets `may_be_lost` if the space has had records, an erasure and a compaction. */
+/* Sets `may_be_lost` if the space has had records and a compaction, which leaves no trace of a
+ * deleted or erased one. The name of a dropped collection is permanent. */
 static bool record_find_doubt(struct failover *own)
 {
     meshsync_space *space = own->connector->space;
     meshsync_space_info info = {.size = sizeof info};
-    meshsync_collection_info records = {.size = sizeof records};
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_token erased = {.len = 0};
+    meshsync_erasable records = {.size = sizeof records};
     meshsync_status status = meshsync_space_get_info(space, &info, &own->error);
-    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &snapshot, &own->error) : status;
-    status =
-        status == MESHSYNC_OK ? meshsync_snapshot_erased(snapshot, &erased, &own->error) : status;
-    if (status == MESHSYNC_OK) {
-        status = meshsync_snapshot_collection(snapshot, RECORD_COLLECTION, &records, &own->error);
+    while (status == MESHSYNC_OK && strcmp(records.name, RECORD_COLLECTION) != 0) {
+        status = meshsync_erasable_next(space, &records, &own->error);
     }
-    meshsync_snapshot_close(snapshot);
-    own->may_be_lost = status == MESHSYNC_OK && info.readable_ms != 0 && erased.len != 0;
-    return status == MESHSYNC_E_NOT_FOUND || failover_check(own, status);
+    own->may_be_lost = status == MESHSYNC_OK && info.readable_ms != 0;
+    return status == MESHSYNC_E_END || failover_check(own, status);
 }
 
 bool record_check_gap(struct failover *own)
@@ -97,7 +92,7 @@ bool record_check_gap(struct failover *own)
     }
     (void)snprintf(gap, sizeof gap, "%" PRIu64, state->since_ms);
     bool good = connector_load(connector, "checked", &checked);
-    /* Once per gap suffices, as the local copy covers later erasures. */
+    /* Once per gap suffices, as the local copy covers later removals. */
     if (good && (checked == NULL || strcmp(checked, gap) != 0)) {
         good = record_find_doubt(own) &&
                (own->may_be_lost || connector_save(connector, "checked", gap));

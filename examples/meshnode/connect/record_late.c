@@ -33,7 +33,7 @@ static bool late_examine(struct late_search *search, const char *id)
         if (strcmp(connector->settings->driver, "postgres") == 0) {
             search->resync = true;
         } else if (own->view.value.serial == 0 && other.overlap) {
-            record_report_overlap(connector, &other);
+            record_report_overlap(connector, &other, false);
         } else {
             record_report_late(connector, &own->view.value, &other.value);
         }

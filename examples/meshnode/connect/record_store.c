@@ -83,6 +83,7 @@ void record_value_fini(struct record_value *value)
 void record_view_fini(struct record_view *view)
 {
     record_value_fini(&view->value);
+    record_value_fini(&view->other);
     free(view->context);
     *view = (struct record_view){.hlc = 0};
 }
@@ -126,6 +127,16 @@ static meshsync_status value_take_position(char *text, struct record_value *valu
     return MESHSYNC_E_INVALID;
 }
 
+static struct record_count value_take_count(const json_t *json)
+{
+    uint64_t numbers[4];
+    for (size_t i = 0; i < 4; i++) {
+        const json_int_t number = json_integer_value(json_array_get(json, i));
+        numbers[i] = number > 0 ? (uint64_t)number : 0;
+    }
+    return (struct record_count){numbers[0], numbers[1], numbers[2], numbers[3]};
+}
+
 static meshsync_status value_take_members(const char *text, size_t len, struct record_value *value)
 {
     const char *owner = "";
@@ -152,6 +163,7 @@ static meshsync_status value_take_members(const char *text, size_t len, struct r
     const json_int_t patience_ms = json_integer_value(json_object_get(json, "patience_ms"));
     value->patience_ms =
         patience_ms > 0 && patience_ms <= RECORD_PATIENCE_MS_MAX ? (uint64_t)patience_ms : 0;
+    value->count = value_take_count(json_object_get(json, "counted"));
     value->cursors = json_incref(cursors);
     json_decref(json);
     return good ? MESHSYNC_OK : MESHSYNC_E_INVALID;
@@ -188,6 +200,13 @@ static char *value_format(const struct record_value *value)
     char *cursors = value->cursors != NULL ? json_dumps(value->cursors, JSON_COMPACT) : NULL;
     char applied[48] = "";
     char unreached[48] = "";
+    char counted[112] = "";
+    if (value->count.id != 0) {
+        (void)snprintf(counted, sizeof counted,
+                       ",\"counted\":[%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "]",
+                       value->count.id, value->count.cancelled, value->count.parent,
+                       value->count.mark);
+    }
     char patience[48] = "";
     if (value->patience_ms != 0) {
         (void)snprintf(patience, sizeof patience, ",\"patience_ms\":%" PRIu64, value->patience_ms);
@@ -198,13 +217,14 @@ static char *value_format(const struct record_value *value)
     if (value->unreached != 0) {
         (void)snprintf(unreached, sizeof unreached, ",\"unreached\":%" PRIu64, value->unreached);
     }
-    const size_t size = 368 + strlen(position) + (cursors != NULL ? strlen(cursors) : 0);
+    const size_t size =
+        368 + sizeof counted + strlen(position) + (cursors != NULL ? strlen(cursors) : 0);
     char *text = value->cursors == NULL || cursors != NULL ? malloc(size) : NULL;
     if (text != NULL) {
         (void)snprintf(
             text, size,
-            "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s%s%s}",
-            value->owner, value->serial, position, applied, patience,
+            "{\"owner\":\"%s\",\"serial\":%" PRIu64 ",\"position\":%s%s%s%s%s%s%s%s%s%s%s}",
+            value->owner, value->serial, position, applied, counted, patience,
             value->partial ? ",\"partial\":true" : "", value->released ? ",\"released\":true" : "",
             value->rewound ? ",\"rewound\":true" : "", value->metered ? ",\"metered\":true" : "",
             unreached, cursors != NULL ? ",\"cursors\":" : "", cursors != NULL ? cursors : "");
@@ -247,20 +267,22 @@ static void value_abridge(const struct record_value *value, char *text, size_t s
 void record_report_late(const struct connector *connector, const struct record_value *own,
                         const struct record_value *late)
 {
-    struct record_view view = {.value = *own};
-    value_abridge(late, view.other, sizeof view.other);
-    record_report_overlap(connector, &view);
+    record_report_overlap(connector, &(struct record_view){.value = *own, .other = *late}, false);
 }
 
-void record_report_overlap(const struct connector *connector, const struct record_view *view)
+void record_report_overlap(const struct connector *connector, const struct record_view *view,
+                           bool exact)
 {
-    char position[sizeof view->other];
+    char position[33];
+    char other[sizeof position];
     char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     value_abridge(&view->value, position, sizeof position);
+    value_abridge(&view->other, other, sizeof other);
     (void)snprintf(text, sizeof text,
-                   "%.72s: lost commits up to position %s have arrived, so their messages are read "
-                   "twice; continuing at %s",
-                   connector->settings->label, view->other, position);
+                   "%.64s: lost commits up to position %s have arrived, so their messages are read "
+                   "twice; %s; continuing at %s",
+                   connector->settings->label, other,
+                   exact ? "increments count once" : "check its counters", position);
     if (meshsync_node_alarm(connector->node, text, NULL) != MESHSYNC_OK) {
         connector_log(connector, MESHSYNC_LOG_WARN, "%s", text);
     }
@@ -273,15 +295,15 @@ static void view_merge(const struct connector *connector, struct record_view *vi
     const uint64_t before = view->value.serial;
     const uint64_t highest = value->serial > before ? value->serial : before;
     view->overlap = before != 0;
+    view->others += before != 0 ? 1 : 0;
+    record_value_fini(&view->other);
     view->rivals = view->rivals ||
                    (before != 0 && !record_same_origin(connector, value->owner, view->value.owner));
     if (before == 0 || value_order(connector, value) <= value_order(connector, &view->value)) {
-        value_abridge(&view->value, view->other, sizeof view->other);
-        record_value_fini(&view->value);
+        view->other = view->value;
         view->value = *value;
     } else {
-        value_abridge(value, view->other, sizeof view->other);
-        record_value_fini(value);
+        view->other = *value;
     }
     view->value.serial = highest;
 }
@@ -440,10 +462,29 @@ meshsync_status record_write(const struct connector *connector, const char *key,
                                           view != NULL ? MESHSYNC_IF_CONTEXT
                                                        : MESHSYNC_WITH_CONTEXT,
                                           0};
-    char *text = value_format(value);
+    struct record_value alone = *value;
+    alone.count.parent = alone.count.mark = 0; /* This commit has no increments. */
+    char *text = value_format(&alone);
     status = status == MESHSYNC_OK ? store_commit(connector, key, text, &condition, error) : status;
     free(text);
     record_view_fini(&unused);
+    return status;
+}
+
+meshsync_status record_change_count(const struct connector *connector,
+                                    const meshsync_history_change *change,
+                                    struct record_count *count, meshsync_error *error)
+{
+    struct record_value value = {.serial = 0};
+    meshsync_status status = MESHSYNC_OK;
+    if (change->excluded == 0 && change->ops_count > 0 && change->lineage != NULL &&
+        change->lineage->job != NULL &&
+        strcmp(change->lineage->job, connector->settings->label) == 0) {
+        status =
+            value_parse(&change->ops[change->ops_count - 1].value, change->device, &value, error);
+    }
+    *count = value.count;
+    record_value_fini(&value);
     return status;
 }
 

@@ -9,6 +9,14 @@ enum { RECORD_KEY_BYTES = 128, RECORD_ID_BYTES = 2 * MESHSYNC_NODE_ID_BYTES + 1 
 
 enum { RECORD_PATIENCE_MS_MAX = 48 * 3600 * 1000 }; /* Suffices for a daily sync. */
 
+/* Links the commits of a source that have increments (connect/record_repeats.h). */
+struct record_count {
+    uint64_t id;        /* Of the latest such commit, or 0. */
+    uint64_t cancelled; /* The id of the latest commit whose increments were subtracted, or 0. */
+    uint64_t parent;    /* With `mark`, the previous id. */
+    uint64_t mark;      /* Identifies this commit's first increment. 0 if it has none. */
+};
+
 struct record_value {
     char owner[RECORD_ID_BYTES];
     uint64_t serial;      /* Grows with each write of an owner. 0 means that there is no value. */
@@ -18,6 +26,7 @@ struct record_value {
     char *position;
     uint64_t applied;
     bool partial;
+    struct record_count count;
     bool rewound;       /* See record_is_rewound(). */
     json_t *cursors;    /* Sink: maps standbys to the cursors up to which all is delivered. */
     uint64_t unreached; /* Sink: one bit for each entry of `nodes` that the owner sees as dead. */
@@ -27,11 +36,12 @@ struct record_value {
 struct record_view {
     struct record_value value; /* The value that counts. */
     uint64_t hlc;
-    bool overlap;   /* Several owners wrote concurrently. */
-    bool rivals;    /* They are different devices, not one before and after a restore. */
-    bool excluded;  /* A recent write has lost its authorization, together with its data. */
-    bool altered;   /* The key does not hold exactly what its owners wrote last. */
-    char other[33]; /* With `overlap`, the start of a position that does not count. */
+    bool overlap;  /* Several owners wrote concurrently. */
+    bool rivals;   /* They are different devices, not one before and after a restore. */
+    bool excluded; /* A recent write has lost its authorization, together with its data. */
+    bool altered;  /* The key does not hold exactly what its owners wrote last. */
+    struct record_value other; /* With `overlap`, a value that does not count. */
+    uint32_t others;
     uint8_t *context;
     size_t context_len;
 };
@@ -59,7 +69,8 @@ void record_view_fini(struct record_view *view);
 uint64_t record_serial_next(uint64_t serial);
 
 /* Raises the alarm that a source has read the messages of lost commits again. */
-void record_report_overlap(const struct connector *connector, const struct record_view *view);
+void record_report_overlap(const struct connector *connector, const struct record_view *view,
+                           bool exact);
 /* The same for a record under another key of this device. */
 void record_report_late(const struct connector *connector, const struct record_value *own,
                         const struct record_value *late);
@@ -75,6 +86,10 @@ meshsync_status record_write(const struct connector *connector, const char *key,
                              const struct record_value *value, const struct record_view *view,
                              meshsync_error *error);
 
+/* Gets the link in a change of a record's history. It is zero unless this source made the change. */
+meshsync_status record_change_count(const struct connector *connector,
+                                    const meshsync_history_change *change,
+                                    struct record_count *count, meshsync_error *error);
 /* Returns the serial that a PUT wrote, or 0 if its writer is not the owner that it names. */
 uint64_t record_event_serial(const meshsync_event *event);
 /* Whether the history shows that change `lsn` of the key does not come from a source. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "connect/record_repeats.h"
 #include "connect/source.h"
 
 enum {
@@ -26,7 +27,8 @@ struct batch {
     size_t end, at;
     const struct source_item *last;
     uint64_t operations;
-    bool reads; /* The transaction has a view of the store. */
+    uint64_t mark; /* See struct record_count. */
+    bool reads;    /* The transaction has a view of the store. */
 };
 
 struct source_item *source_item_at(const struct source *source, size_t offset)
@@ -226,6 +228,9 @@ static enum outcome build_operation(struct source *source, struct batch *batch,
     }
     item->written = true;
     batch->operations++;
+    if (line->kind == SOURCE_INCR && batch->mark == 0) {
+        batch->mark = RECORD_MARK_UNKNOWN;
+    }
     connector_accepted(source->connector);
     return BUILD_GOOD;
 }
@@ -233,6 +238,12 @@ static enum outcome build_operation(struct source *source, struct batch *batch,
 static enum outcome build_commit(struct source *source, struct batch *batch)
 {
     bool done = true;
+    const struct source_line *line = &batch->last->line;
+    if (batch->mark == RECORD_MARK_UNKNOWN &&
+        (!source_has(line, MEMBER_REPEATABLE) || source_member_is_true(line, MEMBER_REPEATABLE))) {
+        const struct msy_json_span position = source_member(line, MEMBER_MAIN);
+        batch->mark = record_mark(position.at, position.len);
+    }
     if (source->snapshot != NULL && !source_snapshot_sweep(source->snapshot, batch->txn, &done)) {
         return build_error(source);
     }
@@ -271,6 +282,7 @@ static enum outcome build_record(struct source *source, const struct batch *batc
             return BUILD_ENDED;
         }
     }
+    progress.mark = batch->mark;
     source->next = progress;
     const char *run = source->next_position;
     const meshsync_lineage lineage = {
