@@ -75,24 +75,6 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_catch_up_proven(meshsync_space *space, meshsync_status failure,
-                                    meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_unproven_check(txn, space->id, UINT64_MAX);
-    msy_node_end_read(txn);
-    if (status == MESHSYNC_E_BUSY) {
-        return msy_fail(error, failure, "space \"%s\": " MSY_UNPROVEN_MESSAGE, space->name);
-    }
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
-                                            meshsync_strerror(status));
-}
-
 static meshsync_status catch_up_store(meshsync_space *space, meshsync_bytes report,
                                       meshsync_error *error)
 {

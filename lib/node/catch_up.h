@@ -7,9 +7,6 @@
 
 meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state,
                                  meshsync_error *error);
-/* Fails with `failure` while the space lacks values that arrived redacted without an erasure. */
-meshsync_status msy_catch_up_proven(meshsync_space *space, meshsync_status failure,
-                                    meshsync_error *error);
 /* Blocks until the report is stored. It writes nothing if the report changes nothing. */
 meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_report *report,
                                     meshsync_error *error);

@@ -73,7 +73,7 @@ struct msy_notices {
     const struct msy_clock *clock; /* Borrowed. NULL selects the system clock. */
     pthread_mutex_t lock;          /* Guards the mailboxes. */
     struct msy_events *first;
-    _Atomic uint64_t alarms; /* Counts every MESHSYNC_EVENT_ALARM, whoever raises it. */
+    _Atomic uint64_t alarms; /* Counts every MESHSYNC_EVENT_ALARM. */
 };
 
 enum msy_events_flags {

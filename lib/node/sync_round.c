@@ -2,7 +2,6 @@
 /* Requests a sync round from the mesh state machine and waits for it to finish. */
 #include "node/sync_round.h"
 
-#include "node/catch_up.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/share_client.h"
@@ -193,7 +192,7 @@ static meshsync_status round_check_proven(meshsync_node *node, meshsync_error *e
         meshsync_refusal refusal = {.size = sizeof refusal};
         if (msy_wait_refusal(node, space->number, &refusal) != MESHSYNC_OK ||
             refusal.reason != MESHSYNC_REFUSAL_LEFT) {
-            status = msy_catch_up_proven(space, MESHSYNC_E_UNREACHABLE, error);
+            status = msy_wait_check_proven(space, MESHSYNC_E_UNREACHABLE, error);
         }
     }
     return status;

@@ -5,7 +5,6 @@
 
 #include <time.h>
 
-#include "node/catch_up.h"
 #include "node/common.h"
 #include "node/device_keys.h"
 #include "node/share_client.h"
@@ -190,6 +189,24 @@ meshsync_status msy_wait_refusal(meshsync_node *node, uint32_t space, meshsync_r
     (void)pthread_mutex_unlock(&spaces->perms_lock);
     msy_node_end_read(txn);
     return status;
+}
+
+meshsync_status msy_wait_check_proven(meshsync_space *space, meshsync_status failure,
+                                      meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_unproven_check(txn, space->id, UINT64_MAX);
+    msy_node_end_read(txn);
+    if (status == MESHSYNC_E_BUSY) {
+        return msy_fail(error, failure, "space \"%s\": " MSY_UNPROVEN_MESSAGE, space->name);
+    }
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail(error, status, "space \"%s\": %s", space->name,
+                                            meshsync_strerror(status));
 }
 
 bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error)
@@ -451,7 +468,7 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
                                          version, wait->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT &&
             (msy_wait_explain(node, space->number, error) ||
-             (!here && msy_catch_up_proven(space, status, error) == status))) {
+             (!here && msy_wait_check_proven(space, status, error) == status))) {
             return status;
         }
         if (status == MESHSYNC_E_TIMEOUT) {
@@ -559,7 +576,7 @@ static meshsync_status wait_proven(meshsync_space *space, uint64_t deadline_ms,
     }
     while (waited == MESHSYNC_OK) {
         const uint64_t version = msy_progress_version(&node->progress);
-        status = msy_catch_up_proven(space, MESHSYNC_E_TIMEOUT, &why);
+        status = msy_wait_check_proven(space, MESHSYNC_E_TIMEOUT, &why);
         if (status != MESHSYNC_E_TIMEOUT || msy_clock_mono_ms() >= deadline_ms) {
             break;
         }

@@ -86,5 +86,8 @@ uint64_t msy_waits_run(meshsync_node *node, bool committed);
 /* Cancels all waits and refuses new ones. Runs on the network thread, or on any thread if the
  * network is not running. */
 void msy_waits_end(meshsync_node *node);
+/* Fails with `failure` while the space lacks values that arrived redacted without an erasure. */
+meshsync_status msy_wait_check_proven(meshsync_space *space, meshsync_status failure,
+                                      meshsync_error *error);
 
 #endif

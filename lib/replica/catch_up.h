@@ -23,8 +23,8 @@ meshsync_status msy_replica_note_redacted(struct msy_replica *replica,
 /* Looks for the proofs of those redactions. Call at the end of a batch, after msy_authz_end(). */
 meshsync_status msy_replica_prove_redacted(struct msy_replica *replica,
                                            struct msy_space_state *space);
-/* Restores unproven redactions from the duplicates in a delivery. Like msy_exclude(), it invalidates
- * all pointers into the write set. */
+/* Restores unproven redactions from the duplicates in a delivery. Like msy_exclude(), it
+ * invalidates all pointers into the write set. */
 meshsync_status msy_replica_restore_redacted(struct msy_replica *replica,
                                              struct msy_space_state *space, meshsync_bytes changes);
 

@@ -22,8 +22,8 @@ meshsync_status msy_checkpoint_request_merge(struct msy_replica *replica,
  * E_BUSY if that LSN cannot be known until the next batch. */
 meshsync_status msy_checkpoint_limit(struct msy_replica *replica, struct msy_space_state *space,
                                      uint64_t bytes, uint64_t *end);
-/* Sets *implied if another device wrote the change, and is the only administrator and of the highest
- * rank. Nobody else could exclude the change. Call after msy_checkpoint_limit(). */
+/* Sets *implied if another device wrote the change, and is the only administrator and of the
+ * highest rank. Nobody else could exclude the change. Call after msy_checkpoint_limit(). */
 meshsync_status msy_checkpoint_is_implied(struct msy_replica *replica,
                                           const struct msy_space_state *space, uint64_t lsn,
                                           bool *implied);
