@@ -156,6 +156,11 @@ static meshsync_status blobs_collect(struct msy_blobs *blobs)
     const struct msy_mailbox_state *state = msy_mailbox_state(courier->client);
     const struct msy_ledger_numbers *at = &courier->ledger.at;
     const bool erases = blobs->saved.erasures != courier->view.erasures;
+    /* A restored or repaired mailbox may hold erased blobs again. */
+    if (courier->was_reset && courier->view.erasures > 0) {
+        blobs->must_collect = true;
+    }
+    courier->was_reset = false;
     const bool is_renewed =
         blobs->must_collect ||
         (blobs->saved.mailbox != 0 && blobs->saved.secret != blobs_fingerprint(blobs));

@@ -186,6 +186,7 @@ void msy_courier_fault(struct msy_courier *courier, enum msy_fault fault)
     }
     at->faults += 1;
     courier->greets = courier->greets || fault == MSY_FAULT_WIPED;
+    courier->was_reset = courier->was_reset || fault == MSY_FAULT_WIPED;
     if (at->fault == (uint64_t)fault && now_ms - at->fault_ms < COURIER_ALARM_MS) {
         return;
     }

@@ -76,6 +76,7 @@ struct msy_courier {
     uint64_t asked_ms; /* When to empty `asked`, so that its files can be requested again. */
     struct msy_unstored unstored;
     bool greets;     /* The mailbox has lost envelopes, and this node has sent none since. */
+    bool was_reset;  /* The blob collector has yet to learn of such a loss. */
     bool forwarded;  /* The relay has got the ledger's predecessors. */
     bool only_reads; /* It runs beside the space's own courier, and stores no ledger. */
     struct msy_quota quota;

@@ -90,8 +90,8 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
     status = msy_ledger_add(&courier->ledger, view->log, &item, &replayed);
-    /* A relay shows the envelopes of a new mailbox to the devices that ask for a lost one. A joining
-     * device knows only the mailbox of its ticket. */
+    /* A relay shows the envelopes of a new mailbox to the devices that ask for a lost one. A
+     * joining device knows only the mailbox of its ticket. */
     const bool forwarded = note->mailbox != msy_get_be64(courier->ledger.place.id) &&
                            (view->joining || note->mailbox == msy_get_be64(view->place.id));
     if (replayed && !forwarded) {

@@ -202,6 +202,15 @@ static meshsync_status convert_index(struct convert *convert, const char *name, 
     return status;
 }
 
+/* The relay writes its roster again, with the node's key, when it next opens the mailboxes. */
+static meshsync_status convert_remove_roster(struct convert *convert, const char *suffix)
+{
+    const char *path = convert_path(convert, "mailboxes/roster", suffix, convert->path);
+    return convert_is_absent(path) || (unlink(path) == 0 && msy_fs_sync_parent(path) == 0)
+               ? MESHSYNC_OK
+               : msy_files_fail_errno(convert->error, "remove", path);
+}
+
 static meshsync_status convert_prepare(struct convert *convert)
 {
     meshsync_status status = convert_each_entry(convert, convert_settle_mark);
@@ -210,7 +219,8 @@ static meshsync_status convert_prepare(struct convert *convert)
     for (size_t i = 0; i < CONVERT_INDEXES && status == MESHSYNC_OK; i++) {
         status = convert_index(convert, convert_indexes[i], convert->job.key, convert->job.other);
     }
-    return status;
+    status = status == MESHSYNC_OK ? convert_remove_roster(convert, ".new") : status;
+    return status == MESHSYNC_OK ? convert_remove_roster(convert, "") : status;
 }
 
 static meshsync_status convert_settle(struct convert *convert)

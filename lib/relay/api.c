@@ -139,6 +139,7 @@ static meshsync_status api_execute(struct msy_relay *relay, struct api_call *cal
         box.has_ticket = 1;
     }
     msy_relay_box_put(storage, id, &box);
+    storage->roster_is_stale = true;
     return MESHSYNC_OK;
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Leads members and joining devices from a lost mailbox to its successor. They read the successor under
- * the old id, and there find the administrator's record that names it. */
+/* Leads members and joining devices from a lost mailbox to its successor. They read the successor
+ * under the old id, and there find the administrator's record that names it. */
 #ifndef MSY_RELAY_FORWARD_H
 #define MSY_RELAY_FORWARD_H
 

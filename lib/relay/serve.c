@@ -129,6 +129,7 @@ static meshsync_status serve_drop_items(struct msy_relay_call *call)
     }
     if (before > box->dropped.seq + 1) {
         box->dropped.seq = before - 1;
+        call->storage->roster_is_stale = true;
         box->version += 1;
     }
     return MESHSYNC_OK;

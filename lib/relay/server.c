@@ -18,6 +18,7 @@
 #include "node/relay_hooks.h"
 #include "relay/page_delta.h"
 #include "relay/rebuild.h"
+#include "relay/roster.h"
 #include "relay/stream.h"
 #include "system/clock.h"
 
@@ -31,6 +32,8 @@
 #define MSY_RELAY_ROUND_BYTES_MAX (16u << 20)
 /* A relay logs a failure of its storage at most this often. */
 #define MSY_RELAY_LOG_MS 10000u
+/* After a disk error, a relay tries a write this often, so that it recovers without traffic. */
+#define MSY_RELAY_PROBE_MS 1000u
 
 #define SERVER_FOLDER "mailboxes"
 enum { SERVER_SOURCES = 1024, SERVER_READERS = 64, SERVER_DIRECT_COMMITS = 4 };
@@ -89,6 +92,7 @@ static meshsync_status server_open_storage(struct msy_relay *relay, enum msy_txn
         return msy_cs_status(errno);
     }
     msy_inherit_register(relay->storage.disk.fd);
+    relay->storage.roster_is_stale = mode == MSY_TXN_WRITE; /* Release 0.3 does not update it. */
     return msy_relay_storage_recover(&relay->storage, mode);
 }
 
@@ -98,18 +102,42 @@ static bool server_check_lost(struct msy_relay *relay)
     const enum msy_health health = msy_store_health(relay->storage.index);
     if (msy_health_is_lost(health)) {
         relay->loss = health;
+    } else if (health != MSY_HEALTH_GOOD) {
+        relay->failing = true;
     }
     return relay->loss != MSY_HEALTH_GOOD;
 }
 
-static enum msy_health server_health(meshsync_node *node)
+/* Returns true for a disk error. A file system that was remounted read-only gives E_PERMISSION. */
+static bool server_note_error(struct msy_relay *relay, meshsync_status status)
 {
-    struct msy_relay *relay = atomic_load(&node->relay);
-    if (relay != NULL && pthread_mutex_trylock(&relay->lock) == 0) {
-        (void)server_check_lost(relay);
-        (void)pthread_mutex_unlock(&relay->lock);
+    if (status != MESHSYNC_E_IO && status != MESHSYNC_E_PERMISSION) {
+        return false;
     }
-    return relay != NULL ? relay->loss : MSY_HEALTH_GOOD;
+    relay->failing = true;
+    relay->probe_ms = msy_clock_mono_ms() + MSY_RELAY_PROBE_MS;
+    return true;
+}
+
+static void server_log(struct msy_relay *relay, const char *context, const char *message)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    if (relay->logged_ms == 0 || now_ms >= relay->logged_ms + MSY_RELAY_LOG_MS) {
+        relay->logged_ms = now_ms;
+        msy_log_write(&relay->node->log, MSY_LOG_ERROR, "relay", "%s%s", context, message);
+    }
+}
+
+/* The round is already durable, so a failure only leaves the work to the next one. */
+static void server_save_roster(struct msy_relay *relay)
+{
+    const meshsync_status status =
+        msy_roster_save(&relay->storage, msy_node_store_key(relay->node));
+    if (status != MESHSYNC_OK) {
+        (void)server_note_error(relay, status);
+        server_log(relay, "cannot update mailboxes/roster, which a repair needs: ",
+                   meshsync_strerror(status));
+    }
 }
 
 static void server_begin(struct msy_relay *relay)
@@ -121,7 +149,8 @@ static void server_begin(struct msy_relay *relay)
     relay->in_round = true;
     relay->storage.failed =
         relay->storage.index == NULL ? server_open_storage(relay, mode) : MESHSYNC_OK;
-    if (relay->storage.failed == MESHSYNC_E_DISK_FULL || relay->storage.failed == MESHSYNC_E_IO) {
+    if (relay->storage.failed == MESHSYNC_E_DISK_FULL ||
+        server_note_error(relay, relay->storage.failed)) {
         server_close_storage(relay); /* Devices can still fetch what is there. */
         mode = MSY_TXN_READ;
         relay->storage.unwritable = relay->storage.failed;
@@ -142,17 +171,45 @@ static meshsync_status server_commit(struct msy_relay *relay, meshsync_error *er
     }
     if (status != MESHSYNC_OK || relay->storage.unwritable != MESHSYNC_OK) {
         server_close_storage(relay); /* The next round recovers as after a crash. */
+    } else if (relay->storage.roster_is_stale) {
+        server_save_roster(relay);
     }
     if (status == MESHSYNC_OK) {
         return status;
     }
     relay->purges = false;
+    (void)server_note_error(relay, status);
     return msy_fail(
         error, status, "cannot use the mailboxes in %.100s: %s%s", relay->path,
         meshsync_strerror(status),
         status == MESHSYNC_E_STORE_CORRUPT
             ? "; stop the node, and run 'meshnode repair' rather than remove that directory"
             : "");
+}
+
+static void server_probe(struct msy_relay *relay)
+{
+    relay->probe_ms = 0; /* Any disk error sets it again. */
+    server_begin(relay);
+    msy_relay_probe(&relay->storage);
+    (void)server_commit(relay, NULL);
+    relay->failing = relay->probe_ms != 0;
+}
+
+static enum msy_health server_health(meshsync_node *node)
+{
+    struct msy_relay *relay = atomic_load(&node->relay);
+    if (relay == NULL) {
+        return MSY_HEALTH_GOOD;
+    }
+    if (pthread_mutex_trylock(&relay->lock) == 0) {
+        if (!server_check_lost(relay) && relay->failing && msy_clock_mono_ms() >= relay->probe_ms) {
+            server_probe(relay);
+        }
+        (void)pthread_mutex_unlock(&relay->lock);
+    }
+    const enum msy_health loss = relay->loss;
+    return loss == MSY_HEALTH_GOOD && relay->failing ? MSY_HEALTH_DISK_FAILING : loss;
 }
 
 static void server_lock(struct msy_relay *relay)
@@ -314,15 +371,12 @@ static size_t session_serve(struct msy_relay *relay, struct msy_relay_session *s
 
 /* Commits and replies. If one session's request has failed the round, the other sessions are merely
  * closed, upon which they repeat their requests. */
-static void server_finish(struct msy_relay *relay, const struct msy_relay_session *culprit,
-                          uint64_t now_ms)
+static void server_finish(struct msy_relay *relay, const struct msy_relay_session *culprit)
 {
     meshsync_error error;
     const meshsync_status status = server_commit(relay, &error);
-    if (status != MESHSYNC_OK &&
-        (relay->logged_ms == 0 || now_ms >= relay->logged_ms + MSY_RELAY_LOG_MS)) {
-        relay->logged_ms = now_ms;
-        msy_log_write(&relay->node->log, MSY_LOG_ERROR, "relay", "%s", error.message);
+    if (status != MESHSYNC_OK) {
+        server_log(relay, "", error.message);
     }
     for (struct msy_relay_session *at = relay->sessions; at != NULL; at = at->next) {
         if (!at->in_round) {
@@ -357,7 +411,7 @@ static void server_round(struct msy_relay *relay, uint64_t now_ms)
             }
             bytes += at->replies.len;
             if (server_has_failed(relay) || bytes >= MSY_RELAY_ROUND_BYTES_MAX) {
-                server_finish(relay, server_has_failed(relay) ? at : NULL, now_ms);
+                server_finish(relay, server_has_failed(relay) ? at : NULL);
                 bytes = 0;
             }
         }
@@ -368,7 +422,7 @@ static void server_round(struct msy_relay *relay, uint64_t now_ms)
         relay->purges = msy_relay_purge(&relay->storage);
     }
     if (relay->in_round) {
-        server_finish(relay, NULL, now_ms);
+        server_finish(relay, NULL);
     }
 }
 

@@ -25,6 +25,7 @@ struct msy_relay {
     int event_fd;
     _Atomic bool stops;
     _Atomic(enum msy_health) loss; /* Set once the mailboxes were deleted or replaced. */
+    _Atomic bool failing;          /* From a disk error until a probe finds none. */
     _Atomic(struct msy_relay_session *) arrivals; /* From the network thread. */
     _Atomic uint32_t arrivals_count;
     bool has_thread; /* It starts with the first session. */
@@ -39,6 +40,7 @@ struct msy_relay {
     struct msy_buf data;
     bool in_round, purges;
     uint64_t logged_ms;
+    uint64_t probe_ms; /* When the next probe is due. */
 };
 
 /* Gets the node's relay. Unless `create` is set, returns E_NOT_FOUND if it hosts nothing. */

@@ -88,8 +88,7 @@ static bool storage_get(struct msy_relay_storage *storage, const struct msy_rela
     return status != MESHSYNC_E_NOT_FOUND && msy_relay_check(storage, status);
 }
 
-static bool storage_decode(struct msy_relay_storage *storage, meshsync_bytes key,
-                           meshsync_bytes value, struct msy_relay_row *row)
+bool msy_relay_row_decode(meshsync_bytes key, meshsync_bytes value, struct msy_relay_row *row)
 {
     bool good =
         msy_mailbox_numbers_get(value, row, offsetof(struct msy_relay_row, data), &row->data) &&
@@ -108,6 +107,13 @@ static bool storage_decode(struct msy_relay_storage *storage, meshsync_bytes key
         break;
     default: break;
     }
+    return good;
+}
+
+static bool storage_decode(struct msy_relay_storage *storage, meshsync_bytes key,
+                           meshsync_bytes value, struct msy_relay_row *row)
+{
+    const bool good = msy_relay_row_decode(key, value, row);
     return msy_relay_check(storage, good ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT);
 }
 
@@ -161,32 +167,61 @@ bool msy_relay_previous(struct msy_relay_storage *storage, struct msy_relay_key 
     return storage_step(storage, true, key, row);
 }
 
-static void storage_put(struct msy_relay_storage *storage, const struct msy_relay_key *key,
-                        const void *numbers, size_t size, meshsync_bytes data)
+static meshsync_bytes storage_encode(struct msy_relay_storage *storage, const void *numbers,
+                                     size_t size, meshsync_bytes data)
 {
     struct msy_buf *value = &storage->value;
     msy_buf_reset(value);
     const size_t start = msy_buf_begin(value);
     msy_mailbox_numbers_put(value, numbers, size);
     (void)msy_buf_append(value, data.data, data.len);
-    if (storage_may_write(storage) && msy_relay_check(storage, msy_buf_end(value, start))) {
-        storage->has_writes = true;
-        (void)msy_relay_check(storage, msy_store_put(storage->txn, MSY_RELAY_TABLE,
-                                                     msy_bytes(key->bytes, key->len),
-                                                     msy_buf_bytes(value), MSY_PUT_ANY));
+    (void)msy_relay_check(storage, msy_buf_end(value, start));
+    return msy_buf_bytes(value);
+}
+
+meshsync_bytes msy_relay_row_encode(struct msy_relay_storage *storage,
+                                    const struct msy_relay_row *row)
+{
+    return storage_encode(storage, row, offsetof(struct msy_relay_row, data), row->data);
+}
+
+meshsync_bytes msy_relay_box_encode(struct msy_relay_storage *storage,
+                                    const struct msy_relay_box *box)
+{
+    return storage_encode(storage, box, offsetof(struct msy_relay_box, hashes),
+                          msy_bytes(&box->hashes, sizeof box->hashes));
+}
+
+static void storage_note_write(struct msy_relay_storage *storage, uint8_t kind)
+{
+    storage->has_writes = true;
+    if (kind == MSY_RELAY_NAME || kind == MSY_RELAY_DEVICE || kind == MSY_RELAY_BAR ||
+        kind == MSY_RELAY_PREDECESSOR) {
+        storage->roster_is_stale = true;
+    }
+}
+
+static void storage_put(struct msy_relay_storage *storage, const struct msy_relay_key *key,
+                        meshsync_bytes value)
+{
+    if (storage_may_write(storage)) {
+        storage_note_write(storage, key->bytes[0]);
+        (void)msy_relay_check(storage,
+                              msy_store_put(storage->txn, MSY_RELAY_TABLE,
+                                            msy_bytes(key->bytes, key->len), value, MSY_PUT_ANY));
     }
 }
 
 void msy_relay_put(struct msy_relay_storage *storage, const struct msy_relay_key *key,
                    const struct msy_relay_row *row)
 {
-    storage_put(storage, key, row, offsetof(struct msy_relay_row, data), row->data);
+    storage_put(storage, key, msy_relay_row_encode(storage, row));
 }
 
 static void storage_delete(struct msy_relay_storage *storage, const struct msy_relay_key *key)
 {
     if (storage_may_write(storage)) {
-        storage->has_writes = true;
+        storage_note_write(storage, key->bytes[0]);
         msy_store_use_reserve(storage->txn);
         const meshsync_status status =
             msy_store_del(storage->txn, MSY_RELAY_TABLE, msy_bytes(key->bytes, key->len));
@@ -224,9 +259,14 @@ bool msy_relay_box_get(struct msy_relay_storage *storage, const uint8_t *id,
     if (!storage_get(storage, &key, &value)) {
         return false;
     }
+    return msy_relay_box_decode(value, box) || msy_relay_check(storage, MESHSYNC_E_STORE_CORRUPT);
+}
+
+bool msy_relay_box_decode(meshsync_bytes value, struct msy_relay_box *box)
+{
     if (!msy_mailbox_numbers_get(value, box, offsetof(struct msy_relay_box, hashes), &value) ||
         value.len != sizeof box->hashes) {
-        return msy_relay_check(storage, MESHSYNC_E_STORE_CORRUPT);
+        return false;
     }
     memcpy(&box->hashes, value.data, value.len);
     return true;
@@ -237,8 +277,7 @@ void msy_relay_box_put(struct msy_relay_storage *storage, const uint8_t *id,
 {
     const struct msy_relay_key key = msy_relay_key(MSY_RELAY_BOX, id, NULL, 0);
     storage->changed |= msy_relay_box_bit(id);
-    storage_put(storage, &key, box, offsetof(struct msy_relay_box, hashes),
-                msy_bytes(&box->hashes, sizeof box->hashes));
+    storage_put(storage, &key, msy_relay_box_encode(storage, box));
 }
 
 bool msy_relay_purge(struct msy_relay_storage *storage)
@@ -364,6 +403,16 @@ void msy_relay_begin(struct msy_relay_storage *storage, enum msy_txn_mode mode)
     storage->failed = MESHSYNC_OK;
     storage->has_writes = storage->has_new_files = false;
     (void)msy_relay_check(storage, msy_store_begin(storage->index, mode, &storage->txn));
+}
+
+void msy_relay_probe(struct msy_relay_storage *storage)
+{
+    struct msy_relay_row row = {0};
+    msy_relay_append(storage, &row, msy_key_name("probe"));
+    struct msy_relay_key key = msy_relay_number_key(MSY_RELAY_FILE, NULL, row.file);
+    msy_relay_delete(storage, &key, &row);
+    key = msy_relay_key(MSY_RELAY_FORMAT, NULL, NULL, 0);
+    msy_relay_put(storage, &key, &(struct msy_relay_row){.value = STORAGE_FORMAT});
 }
 
 /* Failures only waste space, until the next opening or the end of the pack. Whole files come last

@@ -62,6 +62,7 @@ struct msy_relay_storage {
     meshsync_status failed;
     meshsync_status unwritable; /* Why the index is open for reading only, or OK. */
     bool has_writes, has_new_files;
+    bool roster_is_stale; /* See relay/roster.h. */
     uint64_t changed; /* The msy_relay_box_bit() of the mailboxes written since it was cleared. */
     struct msy_cs_file file; /* The file last used in this round. */
     bool file_is_written;
@@ -90,6 +91,8 @@ meshsync_status msy_relay_storage_recover(struct msy_relay_storage *storage,
                                           enum msy_txn_mode mode);
 void msy_relay_begin(struct msy_relay_storage *storage, enum msy_txn_mode mode);
 meshsync_status msy_relay_commit(struct msy_relay_storage *storage);
+/* Makes the round write a file and the index, with no lasting effect. */
+void msy_relay_probe(struct msy_relay_storage *storage);
 /* Keeps a failure, and returns true if the round has none. */
 bool msy_relay_check(struct msy_relay_storage *storage, meshsync_status status);
 uint64_t msy_relay_random(struct msy_relay_storage *storage);
@@ -116,6 +119,13 @@ bool msy_relay_box_get(struct msy_relay_storage *storage, const uint8_t *id,
                        struct msy_relay_box *box);
 void msy_relay_box_put(struct msy_relay_storage *storage, const uint8_t *id,
                        const struct msy_relay_box *box);
+/* The stored form of rows. An encoding is valid until the next one, or the next write. */
+meshsync_bytes msy_relay_row_encode(struct msy_relay_storage *storage,
+                                    const struct msy_relay_row *row);
+meshsync_bytes msy_relay_box_encode(struct msy_relay_storage *storage,
+                                    const struct msy_relay_box *box);
+bool msy_relay_row_decode(meshsync_bytes key, meshsync_bytes value, struct msy_relay_row *row);
+bool msy_relay_box_decode(meshsync_bytes value, struct msy_relay_box *box);
 /* Deletes some rows of deleted mailboxes. Returns false if there were none. */
 bool msy_relay_purge(struct msy_relay_storage *storage);
 

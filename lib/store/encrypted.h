@@ -72,6 +72,8 @@ struct msy_encrypted_store {
 meshsync_status msy_encrypted_open(struct msy_store *lmdb, const struct msy_store_options *options,
                                    bool has_journal, struct msy_store **rows,
                                    meshsync_error *error);
+/* Derives the keys from the row MSY_ENCRYPTED_META_SALT. Returns false unless it fits `key`. */
+bool msy_encrypted_keys_of(meshsync_bytes row, const uint8_t *key, struct msy_encrypted_keys *keys);
 /* These two accept a transaction of either result. The first returns its LMDB transaction. */
 static inline struct msy_store_txn *msy_encrypted_below(struct msy_store_txn *txn)
 {

@@ -534,7 +534,8 @@ static struct check *check_new(struct msy_alloc *alloc, int fd, const struct msy
     return at;
 }
 
-meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_error *error)
+static meshsync_status check_stored(struct msy_alloc *alloc, int fd, bool all,
+                                    meshsync_error *error)
 {
     struct msy_page_root roots[2];
     struct msy_lmdb_file file;
@@ -547,9 +548,19 @@ meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_e
     if (at == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "no memory to check the data");
     }
-    status = check_run(at, roots);
+    status = all ? check_run(at, roots) : check_tree(at, "tables", CHECK_ROOTS, &roots[0].tables);
     check_free(at);
     return status;
+}
+
+meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_error *error)
+{
+    return check_stored(alloc, fd, true, error);
+}
+
+meshsync_status msy_lmdb_check_main(struct msy_alloc *alloc, int fd, meshsync_error *error)
+{
+    return check_stored(alloc, fd, false, error);
 }
 
 /* Copies all tables. LMDB's main tree is read first, to find the tables' roots. It is written last,

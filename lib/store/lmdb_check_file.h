@@ -30,6 +30,8 @@ meshsync_status msy_lmdb_check_roots(int fd, struct msy_lmdb_file *file, meshsyn
  * checks that no page is used twice, and that no used page is listed as free. If the file passes,
  * LMDB can safely read and write it. Does not modify the file. */
 meshsync_status msy_lmdb_check_pages(struct msy_alloc *alloc, int fd, meshsync_error *error);
+/* Checks only the main tree, which LMDB itself searches when it opens a table. */
+meshsync_status msy_lmdb_check_main(struct msy_alloc *alloc, int fd, meshsync_error *error);
 
 /* Receives the pages of a store as they are checked, in order to copy them. */
 struct msy_lmdb_sink {

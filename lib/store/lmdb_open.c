@@ -450,6 +450,8 @@ static meshsync_status open_check_data(struct opening *opening)
         if (status == MESHSYNC_E_STORE_CORRUPT && open_file_changed(opening, fd, &file)) {
             status = MESHSYNC_OK;
         }
+    } else if (status == MESHSYNC_OK && salvages) {
+        status = msy_lmdb_check_main(opening->options->alloc, fd, &why);
     }
     (void)close(fd); /* Nothing was written, so a close error is harmless. */
     if (status == MESHSYNC_E_STORE_CORRUPT) {

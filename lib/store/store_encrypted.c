@@ -229,6 +229,21 @@ static void encrypted_derive(uint8_t *out, const uint8_t *key, const char *label
     msy_hash_keyed(out, MSY_STORE_SECRET_BYTES, msy_bytes(key, MSY_STORE_SECRET_BYTES), parts, 2);
 }
 
+bool msy_encrypted_keys_of(meshsync_bytes row, const uint8_t *key, struct msy_encrypted_keys *keys)
+{
+    struct encrypted_salt salt;
+    uint8_t check[sizeof salt.check];
+    if (row.len != sizeof salt) {
+        return false;
+    }
+    memcpy(&salt, row.data, sizeof salt);
+    encrypted_derive(keys->pages, key, "meshsync store pages", &salt);
+    encrypted_derive(keys->roots, key, "meshsync store roots", &salt);
+    encrypted_derive(keys->journal, key, "meshsync store journal", &salt);
+    encrypted_derive(check, key, "meshsync store check", &salt);
+    return msy_secret_equal(check, salt.check, sizeof check);
+}
+
 static meshsync_status encrypted_create(const struct msy_encrypted_store *store,
                                         const struct encrypted_salt *salt)
 {
@@ -285,7 +300,6 @@ static meshsync_status encrypted_unlock(struct msy_encrypted_store *store, const
                                         struct encrypted_salt *salt)
 {
     const struct msy_entropy entropy = msy_crypto_entropy();
-    uint8_t check[sizeof salt->check];
     store->keys = msy_guarded_new(sizeof *store->keys);
     if (store->keys == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -293,15 +307,12 @@ static meshsync_status encrypted_unlock(struct msy_encrypted_store *store, const
     if (salt->layout == 0) {
         entropy.fill(entropy.user, salt->salt, sizeof salt->salt);
     }
-    encrypted_derive(store->keys->pages, key, "meshsync store pages", salt);
-    encrypted_derive(store->keys->roots, key, "meshsync store roots", salt);
-    encrypted_derive(store->keys->journal, key, "meshsync store journal", salt);
-    encrypted_derive(check, key, "meshsync store check", salt);
+    const bool fits = msy_encrypted_keys_of(msy_bytes(salt, sizeof *salt), key, store->keys);
     if (salt->layout != 0) {
-        return msy_secret_equal(check, salt->check, sizeof check) ? MESHSYNC_OK : MESHSYNC_E_SECRET;
+        return fits ? MESHSYNC_OK : MESHSYNC_E_SECRET;
     }
     salt->layout = ENCRYPTED_LAYOUT;
-    memcpy(salt->check, check, sizeof check);
+    encrypted_derive(salt->check, key, "meshsync store check", salt);
     return encrypted_create(store, salt);
 }
 

@@ -5,18 +5,42 @@ or the loss of the mailbox."""
 import base64
 import json
 import os
+import random
 import shutil
 import signal
+import subprocess
 import tarfile
 from collections.abc import Callable
 from pathlib import Path
 
 from diagnosis import SECONDS, Scene, do, id_of, run_scenes
-from support import ENCRYPTED, ROOT, Checks, Node, converged, main
+from scrape import get as get_page
+from scrape import url_of
+from support import ENCRYPTED, ROOT, Checks, Node, converged, main, until
 from test_relayed_files import MB, get, put, stored
 from test_relayed_spaces import admit, begin, status, sync, value
 
 LEAF = 2  # In the flags of an LMDB page.
+# Each fault hits only the mailboxes, and lasts while a file of its name exists.
+FAULTS = """
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+static int fails(int fd, const char *flag, int error)
+{
+    char link[32], path[4096] = "";
+    snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    return access(flag, F_OK) == 0 && readlink(link, path, sizeof path - 1) > 0 &&
+           strstr(path, "/mailboxes/") && (errno = error);
+}
+int fdatasync(int fd) { return fails(fd, PLACE "/sync", EIO) ? -1 : syscall(SYS_fdatasync, fd); }
+ssize_t pwrite(int fd, const void *bytes, size_t len, off_t at)
+{
+    return fails(fd, PLACE "/read-only", EROFS) ? -1 : syscall(SYS_pwrite64, fd, bytes, len, at);
+}
+"""
 
 
 def fetched(scene: Scene, node: Node, files: dict[str, bytes]) -> bool:
@@ -266,10 +290,98 @@ def damaged_index(scene: Scene, checks: Checks) -> None:
     index.write_bytes(os.urandom(index.stat().st_size))
     do(hub, "repair")
     assert hub.start(listen=hub.addresses)
-    do(a, "relay", "add", "s", do(hub, "relay", "create", "box")["ticket"])
     do(b, "put", "s", "c", "k", "v")
     sync(a, b, a)
-    checks.equal(value(a, "k"), "v", "an unreadable index is a lost mailbox")
+    checks.equal(value(a, "k"), "v", "the mailbox outlasts the whole index")
+    checks.that(fetched(scene, a, files), "and the members fill it again")
+
+
+def damaged_pages(encrypts: bool) -> Callable[[Scene, Checks], None]:
+    def pages(scene: Scene, checks: Checks) -> None:
+        hub, a = begin(scene)
+        gone, thief = admit(scene, a, "gone"), admit(scene, a, "thief")
+        folder = Path(hub.folder, "mailboxes")
+        if encrypts and not ENCRYPTED:
+            hub.stop()
+            secret = scene.place.write("meshsync.secret", os.urandom(32).hex())
+            os.chmod(secret, 0o600)
+            hub.program = scene.place.write("unlocked", "#!/bin/sh\nCREDENTIALS_DIRECTORY="
+                                            f"'{scene.place.folder}' exec '{hub.program}' \"$@\"")
+            os.chmod(hub.program, 0o700)
+            do(hub, "encrypt", "--cost", "minimal")
+            checks.that(not (folder / "roster").exists(), "no readable roster remains")
+            assert hub.start(listen=hub.addresses)
+        do(a, "access", "revoke", "s", id_of(thief))
+        sync(a)
+        files = {"f": put(scene, gone, "f", os.urandom(MB))}
+        sync(gone)
+        hub.stop()
+        before, index = do(hub, "relay", "list"), folder / "data.mdb"
+        copy, data = shutil.copytree(folder, scene.place.path("copy")), index.read_bytes()
+        kept = "name", "quota_bytes", "devices", "administrators", "ticket_open"
+        for at in reversed(range(0, len(data.rstrip(b"\0")), 4096)):
+            shutil.rmtree(folder)
+            shutil.copytree(copy, folder)
+            skip = at + 16 if at > 0 else 0  # With its header, the noise gets parsed.
+            index.write_bytes(data[:skip] + random.Random(at).randbytes(at + 4096 - skip)
+                              + data[at + 4096:])
+            do(hub, "repair")
+            after = do(hub, "relay", "list")
+            checks.equal([after[key] for key in kept], [before[key] for key in kept], f"at {at}")
+        assert hub.start(listen=hub.addresses)
+        checks.equal(thief.run("sync", seconds=SECONDS).code, 5, "a revoked device stays out")
+        sync(a)
+        checks.that(fetched(scene, a, files), "the first page costs no envelope and no file")
+    return pages
+
+
+def erased_blobs_return(scene: Scene, checks: Checks) -> None:
+    hub, a = begin(scene)
+    put(scene, a, "secret", os.urandom(999))
+    sync(a)
+    hub.stop()
+    copy = shutil.copytree(Path(hub.folder, "mailboxes"), scene.place.path("copy"))
+    assert do(hub, "relay", "list")["blobs"] > 0 and hub.start(listen=hub.addresses)
+    do(a, "erase", "s", "c", "secret")
+    sync(a, a)
+    replace_mailboxes(hub, copy)
+    sync(a)
+    checks.equal(do(hub, "relay", "list")["blobs"], 0, "the administrator drops them again")
+
+
+def disk_errors(scene: Scene, checks: Checks) -> None:
+    hub, a = begin(scene)
+    b, shim = admit(scene, a, "b"), scene.place.path("faults.so")
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DPLACE="{scene.place.folder}"', "-o", shim,
+                    scene.place.write("faults.c", FAULTS)], check=True)
+    hub.stop()
+    hub.within = ("env", f"LD_PRELOAD={shim}", "ASAN_OPTIONS=verify_asan_link_order=0")
+    assert hub.start(listen=hub.addresses, extra=["--metrics", "0"])
+    for fault in "sync", "read-only":
+        files = {fault: put(scene, a, fault, os.urandom(99999))}
+        flag = Path(scene.place.write(fault, ""))
+        checks.that(a.run("wait", "s", "--relay", "--timeout", "1").code, "nothing is confirmed")
+        checks.that(hub.run("relay", "create", fault).code, "nor is a new mailbox")
+        checks.equal(get_page(url_of(hub), "/readyz")[0], 503, f"{fault}: the relay is not ready")
+        report = hub.run("doctor", "--json", seconds=SECONDS).out
+        checks.that("disk-failing" in report or "restart-needed" in report, "doctor", report)
+        flag.unlink()
+        checks.that(until(lambda: get_page(url_of(hub), "/readyz")[0] == 200, SECONDS),
+                    f"{fault}: it resumes without traffic")
+        sync(a, b)
+        checks.that(fetched(scene, b, files), f"{fault}: the upload arrives")
+
+
+def kept_roster(scene: Scene, checks: Checks) -> None:
+    hub = scene.place.node("hub")
+    do(hub, "relay", "create", "other", "--address", "127.0.0.1:1")
+    sample = Path(ROOT, "tests/vectors/roster-1.bin").read_bytes()
+    for roster in sample[:-1], sample[:9], sample:
+        Path(hub.folder, "mailboxes/roster").write_bytes(roster)
+        Path(hub.folder, "mailboxes/data.mdb").write_bytes(bytes(8192))
+        do(hub, "repair")
+        checks.equal("kept" in hub.run("relay", "list").out, roster == sample and not ENCRYPTED,
+                     "only a whole roster with the node's key is used")
 
 
 def kept_sample(scene: Scene, checks: Checks) -> None:
@@ -284,7 +396,8 @@ def kept_sample(scene: Scene, checks: Checks) -> None:
     checks.equal(get(scene, a, "f"), b"kept" * 999, "the stored earlier secret opens the file")
 
 
-SCENES = (kept_sample, tickets_of_a_lost_mailbox,
+SCENES = (kept_sample, kept_roster, tickets_of_a_lost_mailbox, disk_errors, erased_blobs_return,
+          *map(damaged_pages, (False, True)),
           uploader_gone, uploader_revoked, announced_by_a_member, deleted_files, lost_mailbox,
           rolled_back, damaged_index, *map(recovers, ("reader", "writer", "admin", "founder")))
 

@@ -62,7 +62,7 @@ MAY_INCLUDE = {
               "content_store/content_store.h", "transfer/transfer.h", "fs", "archive",
               "access/relay_record.h"),
     "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h", "fs",
-              "content_store/content_store.h"),
+              "content_store/content_store.h", "store/lmdb_carve.h"),
     "folder": (*STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h"),
