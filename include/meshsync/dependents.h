@@ -42,6 +42,8 @@ typedef struct meshsync_dependents_options {
  * the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter" and, if
  * the options name the folder, "damaged"; see docs/guides/erasure.md.
  *
+ * If the collection is NULL, this lists the results of meshsync_erasure_survivors() as "copy".
+ *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no register or map of this name.
  * @retval MESHSYNC_E_LIMIT      There are more than a million values or copies.

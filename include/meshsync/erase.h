@@ -63,7 +63,7 @@ typedef struct meshsync_erase_report {
  * for the acknowledgements. After that, the node completes the erasure in the background.
  *
  * Each node also deletes the derived files in its folder: frozen tables of the collection,
- * checkouts, old journal records, and the stores that meshsync_set_aside() has moved. To find
+ * checkouts, old journal records, and the dead letters of the keys. To find
  * copies under other keys, first call meshsync_erasure_copies().
  *
  * Freed pages of the store file keep their old bytes until they are reused or meshsync_shrink() is
@@ -126,6 +126,20 @@ typedef struct meshsync_erasable {
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_erasable_next(meshsync_space *space, meshsync_erasable *collection, meshsync_error *error);
+
+/** Receives a collection and an encoded path. Returns 0 to continue, or else cancels the call. */
+typedef int32_t (*meshsync_survivor_fn)(void *user, const char *collection, meshsync_bytes key);
+
+/**
+ * List the copies and renames of erased files that the erasing node had not received. A path may be
+ * listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones.
+ * See docs/guides/erasure.md for the copies that each node can recognize.
+ *
+ * @threads Any, but not in a callback. Reads the history of every erased key.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erasure_survivors(
+    meshsync_space *space, meshsync_survivor_fn callback, void *user, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

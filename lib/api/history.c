@@ -212,7 +212,12 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_keylog_next(&history->trace, txn, &full, msy_check_inner(&inner));
+    (void)msy_check_inner(&inner);
+    if (history->trace.lsns_count > 0) {
+        status = msy_erasure_filter_update(&history->trace.erasures, &node->alloc, txn,
+                                           history->trace.space);
+    }
+    status = status == MESHSYNC_OK ? msy_keylog_next(&history->trace, txn, &full, &inner) : status;
     msy_node_end_read(txn); /* The transaction can end now, because the result points into
                                history->trace and not into the store. */
     return status == MESHSYNC_OK

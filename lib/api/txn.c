@@ -528,17 +528,9 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
 /* An erasure may have destroyed a content since its reference was written. */
 static meshsync_status txn_check_references(meshsync_txn *txn, meshsync_error *error)
 {
-    meshsync_status status = MESHSYNC_OK;
-    struct msy_intent intent;
-    size_t at = 0;
-    while (txn->has_references && status == MESHSYNC_OK &&
-           msy_request_next(&txn->work.request, &at, &intent)) {
-        if (intent.type == MSY_INTENT_PUT) {
-            meshsync_value value;
-            (void)msy_value_decode_timed(intent.payload, &value);
-            status = msy_files_hooks.check_put(txn->space, &value, error);
-        }
-    }
+    const meshsync_status status =
+        txn->has_references ? msy_files_hooks.commit_begin(&txn->work, txn->space->number, error)
+                            : MESHSYNC_OK;
     txn->has_references = false;
     return status;
 }

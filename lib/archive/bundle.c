@@ -7,6 +7,7 @@
 #include "archive/bundle_tags.h"
 #include "secure/crypto.h"
 #include "state/state.h"
+#include "wire/change_trim.h"
 #include "wire/message_snapshot.h"
 
 /* Target size of one CHANGES or IMAGE message in a bundle, in bytes. */
@@ -82,11 +83,8 @@ static meshsync_status bundle_put_vector(struct msy_bundle *bundle)
 }
 
 /* Checks that the change in a log record matches the record's hash. */
-static meshsync_status bundle_check(struct msy_bundle *bundle, const struct msy_record *record)
+static meshsync_status bundle_verify(struct msy_bundle *bundle, const struct msy_record *record)
 {
-    if (msy_record_has_checksum(record)) {
-        return MESHSYNC_OK; /* The checksum was compared when the record was read. */
-    }
     if (bundle->change == NULL) {
         bundle->change = (struct msy_change *)msy_new(bundle->alloc, sizeof *bundle->change);
         if (bundle->change == NULL) {
@@ -103,6 +101,33 @@ static meshsync_status bundle_check(struct msy_bundle *bundle, const struct msy_
                                                                    : MESHSYNC_E_STORE_CORRUPT;
 }
 
+/* Fills `out` with the verified change minus its erased values, or empties it if there are none. */
+static meshsync_status bundle_redact(struct msy_bundle *bundle, struct msy_erasure_mask *mask,
+                                     struct msy_store_txn *txn, struct msy_buf *out)
+{
+    const struct msy_change *change = bundle->change;
+    const struct msy_tip origin = {.actor = change->header.actor, .seq = change->header.seq};
+    uint8_t *forms = msy_new(bundle->alloc, change->ops_count + 1);
+    meshsync_status status = forms != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    bool has_erased = false;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &change->ops[i];
+        bool is_erased = false;
+        if (op->kind == MSY_OP_VALUE) {
+            status = msy_erasure_mask_covers(mask, txn, change->collections[op->collection],
+                                             op->path, &origin, &is_erased);
+        }
+        forms[i] = is_erased ? (uint8_t)MSY_OP_REDACTED : (uint8_t)op->form;
+        has_erased = has_erased || is_erased;
+    }
+    msy_buf_reset(out);
+    if (status == MESHSYNC_OK && has_erased) {
+        status = msy_change_trim(&msy_hasher_default, change, forms, out);
+    }
+    msy_free(bundle->alloc, forms, change->ops_count + 1);
+    return status;
+}
+
 /* Appends one CHANGES message to the bundle's buffer. The message holds about
  * MSY_BUNDLE_MESSAGE_BYTES_GOOD bytes of changes, which are taken from `stream`. */
 static meshsync_status bundle_put_message(struct msy_bundle *bundle, struct msy_stream *stream,
@@ -110,16 +135,28 @@ static meshsync_status bundle_put_message(struct msy_bundle *bundle, struct msy_
 {
     uint64_t lsn = 0;
     struct msy_record record;
+    struct msy_erasure_filter erasures = {.mask = NULL};
+    struct msy_buf redacted;
+    msy_buf_init(&redacted, bundle->alloc, MSY_MESSAGE_BYTES_MAX);
     meshsync_status status =
         msy_message_begin_changes(&bundle->buf, BUNDLE_CHANNEL, MSY_CHANGES_DURABLE);
+    /* A member needs the values of an unfinished erasure, which a revocation can still cancel. */
+    if (status == MESHSYNC_OK && bundle->job != NULL &&
+        bundle->job->secrecy == MESHSYNC_ARCHIVE_AUDIT) {
+        status = msy_erasure_filter_update(&erasures, bundle->alloc, txn, stream->space);
+    }
     while (status == MESHSYNC_OK && stream->count > 0 &&
            bundle->buf.len < MSY_BUNDLE_MESSAGE_BYTES_GOOD) {
         status = msy_stream_peek(stream, txn, &lsn, &record);
         if (status == MESHSYNC_OK && msy_record_lacks_ops(&record)) {
-            return MESHSYNC_E_FORGOTTEN;
+            status = MESHSYNC_E_FORGOTTEN;
         }
-        if (status == MESHSYNC_OK) {
-            status = bundle_check(bundle, &record);
+        /* A checksum was compared when the record was read. */
+        if (status == MESHSYNC_OK && (!msy_record_has_checksum(&record) || erasures.mask != NULL)) {
+            status = bundle_verify(bundle, &record);
+        }
+        if (status == MESHSYNC_OK && erasures.mask != NULL) {
+            status = bundle_redact(bundle, erasures.mask, txn, &redacted);
         }
         if (status == MESHSYNC_OK && !msy_record_full(&record)) {
             struct msy_space_row_descriptor row;
@@ -128,14 +165,17 @@ static meshsync_status bundle_put_message(struct msy_bundle *bundle, struct msy_
             msy_wipe(&row, sizeof row);
         }
         if (status == MESHSYNC_OK) {
-            status = msy_message_put_change(&bundle->buf, 0, record.change);
+            status = msy_message_put_change(
+                &bundle->buf, 0, redacted.len > 0 ? msy_buf_bytes(&redacted) : record.change);
         }
         if (status == MESHSYNC_OK) {
             bundle->info.changes += 1;
-            bundle->info.redacted += msy_record_full(&record) ? 0 : 1;
+            bundle->info.redacted += msy_record_full(&record) && redacted.len == 0 ? 0 : 1;
             status = msy_stream_advance(stream, txn);
         }
     }
+    msy_buf_fini(&redacted);
+    msy_erasure_mask_free(erasures.mask);
     return status;
 }
 

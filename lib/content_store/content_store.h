@@ -130,6 +130,7 @@ struct msy_cstore_info {
     bool has_copies;   /* In users' files, even ones that have changed or gone. */
     bool is_tentative; /* All adds that await a commit are tentative. */
     bool has_lost_add; /* An erasure dropped the bytes while an add awaited its commit. */
+    bool was_replaced; /* Some use is not live. */
     bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
 };
 /* Succeeds for an unknown content too, with zero in all but `root`. */

@@ -252,6 +252,7 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
         .has_copies = is->copies + is->stale_copies > 0,
         .is_tentative = (is->flags & MSY_CS_TENTATIVE) != 0,
         .has_lost_add = (is->flags & MSY_CS_LOST_ADD) != 0,
+        .was_replaced = is->uses > is->live_uses,
         .is_used = is->uses > 0,
         .is_live = is->live_uses > 0,
         .is_queued = is->position != 0,

@@ -3,6 +3,7 @@
 #include "files/availability.h"
 
 #include "files/api_call.h"
+#include "files/commit_gate.h"
 #include "files/policy.h"
 #include "files/references.h"
 #include "files/spaces.h"
@@ -58,8 +59,7 @@ meshsync_status msy_availability_check_put(meshsync_space *space, const meshsync
         return MESHSYNC_OK;
     }
     if (info.has_lost_add && !info.is_live) {
-        return msy_fail(error, MESHSYNC_E_NOT_FOUND,
-                        "an erasure destroyed the content before its commit: add its bytes again");
+        return msy_commit_gate_refuse(error);
     }
     if (info.is_used) {
         return MESHSYNC_OK;

@@ -6,11 +6,13 @@
 #include "api/feed.h"
 #include "base/path_encoding.h"
 #include "files/collect_retention.h"
+#include "files/commit_gate.h"
 #include "files/follower.h"
 #include "files/leases.h"
 #include "files/pins.h"
 #include "files/policy.h"
 #include "files/references.h"
+#include "files/survivors.h"
 #include "files/tag_scan.h"
 #include "secure/crypto.h"
 
@@ -39,13 +41,16 @@ struct msy_eraser {
     bool has_more_unused, is_searching;
     uint64_t search_at_ms;
     struct msy_feed_reader feed;
-    struct msy_cstore_use use; /* These two are too large for the stack. */
-    struct msy_keylog keylog;
+    struct msy_cstore_use use; /* Too large for the stack. */
+    struct msy_buf stamp;      /* See files/survivors.h. */
 };
 
 meshsync_status msy_eraser_open(struct msy_files_space *own)
 {
     own->eraser = msy_new(own->alloc, sizeof *own->eraser);
+    if (own->eraser != NULL) {
+        msy_buf_init(&own->eraser->stamp, own->alloc, SIZE_MAX / 2);
+    }
     return own->eraser != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
@@ -53,6 +58,9 @@ void msy_eraser_close(struct msy_files_space *own)
 {
     if (own->eraser != NULL && own->eraser->is_searching) {
         msy_feed_fini(&own->eraser->feed);
+    }
+    if (own->eraser != NULL) {
+        msy_buf_fini(&own->eraser->stamp);
     }
     msy_free(own->alloc, own->eraser, sizeof *own->eraser);
 }
@@ -122,6 +130,7 @@ static meshsync_status eraser_search_log(struct msy_files_space *own)
                      ? msy_feed_start(&eraser->feed, own->space, &from_start, NULL)
                      : MESHSYNC_E_END;
         eraser->is_searching = status == MESHSYNC_OK;
+        eraser->feed.shows_erased = true;
     }
     if (eraser->is_searching && (status = eraser_read_log(own)) != MESHSYNC_OK) {
         msy_feed_fini(&eraser->feed);
@@ -146,18 +155,20 @@ static meshsync_bytes eraser_key(meshsync_bytes collection, meshsync_bytes path,
 }
 
 /* Removes the checkouts of the erased places, and marks the places if the erasure is final. */
-static meshsync_status eraser_mark(struct msy_files_space *own,
-                                   const struct msy_pathlog_change *change, bool is_final)
+static meshsync_status eraser_mark(struct msy_files_space *own, struct msy_erased *erased,
+                                   bool is_final)
 {
+    const struct msy_pathlog_change *change = erased->change;
     meshsync_status status = msy_node_check_path(own->files->node, NULL); /* For the checkouts. */
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
         const meshsync_bytes collection = change->collections[change->ops[i].collection];
         struct msy_pathlog_decoded op;
         uint8_t key[ERASER_HASH_BYTES];
         msy_pathlog_read(change, &change->ops[i], &op);
-        status = is_final
+        status = msy_survivors_stamp(erased, &op, &own->eraser->stamp);
+        status = status == MESHSYNC_OK && is_final
                      ? msy_files_row_put(own, MSY_ROW_ERASED, eraser_key(collection, op.path, key),
-                                         msy_bytes(NULL, 0))
+                                         msy_buf_bytes(&own->eraser->stamp))
                      : status;
         status =
             status == MESHSYNC_OK ? msy_content_pins_erase_path(own, collection, op.path) : status;
@@ -182,7 +193,7 @@ static meshsync_status eraser_hide(struct msy_files_space *own, struct msy_store
     msy_put_be64(newest, erased.next);
     while (status == MESHSYNC_OK && erased.next != handled &&
            (status = msy_erased_next(&erased)) == MESHSYNC_OK && !erased.done) {
-        status = erased.change->authorized ? eraser_mark(own, erased.change, false) : status;
+        status = erased.change->authorized ? eraser_mark(own, &erased, false) : status;
     }
     msy_erased_fini(&erased);
     status = msy_files_ended(status);
@@ -223,7 +234,7 @@ static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store
         if (round.phase == ERASER_CHECK) {
             check_at_ms = own->files->now_ms + ERASER_POLL_MS;
         } else if (erased.change->authorized) {
-            status = eraser_mark(own, erased.change, true);
+            status = eraser_mark(own, &erased, true);
         }
     }
     msy_erased_fini(&erased);
@@ -242,7 +253,8 @@ static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store
 
 /* ---- Sweeping ---- */
 
-/* Finds out whether a use is at or below an erased place, and when the last one was replaced. */
+/* Finds out whether a use is at or below an erased place, and when the last one was replaced.
+ * Sets the stamp to that of the erasure, if the use was replaced. */
 static meshsync_status eraser_is_marked(struct msy_files_space *own,
                                         const struct msy_content_root *root, bool *is_marked,
                                         uint64_t *replaced_ms)
@@ -261,36 +273,13 @@ static meshsync_status eraser_is_marked(struct msy_files_space *own,
                 own, MSY_ROW_ERASED,
                 eraser_key(use->place.collection, msy_bytes(path.data, len), key));
             *is_marked = *is_marked || status == MESHSYNC_OK;
+            if (status == MESHSYNC_OK && own->eraser->stamp.len == 0 && use->replaced_ms != 0) {
+                status = msy_buf_append(&own->eraser->stamp, own->row.data, own->row.len);
+            }
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
     }
     return msy_files_ended(status);
-}
-
-/* Returns E_EXISTS if the history of the current use's place still has its reference. */
-static meshsync_status eraser_search_history(struct msy_files_space *own, struct msy_store_txn *txn)
-{
-    struct msy_eraser *eraser = own->eraser;
-    const struct msy_keylog_query query = {txn, msy_space_in(txn, own->space->number),
-                                           eraser->use.place.collection, eraser->use.place.path};
-    meshsync_history_change change;
-    meshsync_status status = msy_keylog_init(&eraser->keylog, own->alloc, &query, NULL);
-    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
-    eraser->work += ERASER_HISTORY_COST;
-    const uint32_t mark = msy_store_mark(txn);
-    while (status == MESHSYNC_OK &&
-           (status = msy_keylog_next(&eraser->keylog, txn, &change, NULL)) == MESHSYNC_OK) {
-        msy_store_release(txn, mark);
-        for (size_t i = 0; i < change.ops_count; i++) {
-            struct msy_reference reference;
-            if (msy_references_decode(&change.ops[i].value, &reference) &&
-                msy_root_compare(&reference.root, &eraser->use.root) == 0) {
-                status = MESHSYNC_E_EXISTS;
-            }
-        }
-    }
-    msy_keylog_fini(&eraser->keylog);
-    return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : msy_files_ended(status);
 }
 
 /* Returns E_EXISTS if history or a tag still references the content, and E_BUSY if the tags must be
@@ -304,7 +293,8 @@ static meshsync_status eraser_search(struct msy_files_space *own, struct msy_sto
     bool is_tagged = false;
     while (status == MESHSYNC_OK &&
            (status = msy_cstore_use_next(own->store, root, use)) == MESHSYNC_OK) {
-        status = eraser_search_history(own, txn);
+        own->eraser->work += ERASER_HISTORY_COST;
+        status = msy_survivors_search(own->space, txn, use, msy_bytes(NULL, 0));
     }
     status = status == MESHSYNC_E_END ? msy_policy_is_tagged(own, root, &is_tagged) : status;
     if (status != MESHSYNC_OK || !is_tagged) {
@@ -319,6 +309,19 @@ static meshsync_status eraser_search(struct msy_files_space *own, struct msy_sto
     return status == MESHSYNC_OK ? MESHSYNC_E_BUSY : status;
 }
 
+static meshsync_status eraser_destroy(struct msy_files_space *own,
+                                      const struct msy_content_root *root, uint64_t replaced_ms)
+{
+    uint8_t key[MSY_ROOT_BYTES];
+    msy_leases_erased(own, root);
+    meshsync_status status = msy_content_pins_erase(own, root);
+    status = status == MESHSYNC_OK ? msy_cstore_erase(own->store, root, replaced_ms) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_files_row_delete(own, MSY_ROW_SURVIVOR, msy_root_write(root, key))
+                 : status;
+    return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;
+}
+
 static meshsync_status eraser_review(struct msy_files_space *own, struct msy_store_txn *txn,
                                      const struct msy_cstore_info *info)
 {
@@ -329,19 +332,23 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
         return info->disk_bytes > 0 ? msy_cstore_remove(own->store, root) : MESHSYNC_OK;
     }
+    msy_buf_reset(&own->eraser->stamp);
     meshsync_status status = eraser_is_marked(own, root, &is_marked, &replaced_ms);
     /* Compaction also takes references from the history, so their absence alone proves nothing. */
     if (status != MESHSYNC_OK || !is_marked) {
         return status;
     }
-    status = eraser_search(own, txn, root);
+    status = info->is_live ? MESHSYNC_E_EXISTS : eraser_search(own, txn, root);
     if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
+        return status == MESHSYNC_E_EXISTS ? msy_survivors_note(own, txn, root, &own->eraser->use,
+                                                                msy_buf_bytes(&own->eraser->stamp))
+                                           : status;
     }
-    msy_leases_erased(own, root);
-    status = msy_content_pins_erase(own, root);
-    status = status == MESHSYNC_OK ? msy_cstore_erase(own->store, root, replaced_ms) : status;
-    return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;
+    (void)pthread_mutex_lock(&own->files->gate);
+    status = msy_commit_gate_bar(own, root);
+    status = status == MESHSYNC_OK ? eraser_destroy(own, root, replaced_ms) : status;
+    (void)pthread_mutex_unlock(&own->files->gate);
+    return status;
 }
 
 static meshsync_status eraser_sweep(struct msy_files_space *own, struct msy_store_txn *txn)
@@ -350,7 +357,9 @@ static meshsync_status eraser_sweep(struct msy_files_space *own, struct msy_stor
     struct msy_cstore_info info = {.root = eraser->round.position};
     for (eraser->work = 0; eraser->work < MSY_FILES_SLICE_ITEMS; eraser->work++) {
         meshsync_status status = msy_cstore_next(own->store, &info);
-        status = status == MESHSYNC_OK && !info.is_live ? eraser_review(own, txn, &info) : status;
+        status = status == MESHSYNC_OK && (!info.is_live || info.was_replaced)
+                     ? eraser_review(own, txn, &info)
+                     : status;
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
         }

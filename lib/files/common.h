@@ -35,7 +35,8 @@ enum msy_files_row {
     MSY_ROW_POLICIES = 'o',   /* Checksum of the history policies at its last pass. */
     /* Under the key "arrived", the next kind has the LSN of the last unfinished erasure seen. */
     MSY_ROW_ERASURE = 'E',  /* Actor and sequence number of the last finished erasure. */
-    MSY_ROW_ERASED = 'e',   /* Hash of a place whose contents are being erased. */
+    MSY_ROW_ERASED = 'e',   /* Hash of a place whose contents are being erased: a stamp. */
+    MSY_ROW_SURVIVOR = 'x', /* Root of an erased content that has a concurrent copy. */
     MSY_ROW_SETTINGS = 'S', /* Whether the copy of the rules and pins is out of date. */
     MSY_ROW_RELAYED = 'R',  /* Exists if the space has a relay. See courier/blob_state.h. */
     MSY_ROW_UNSENT = 'u',   /* Root that the relay may lack. */
@@ -66,6 +67,9 @@ struct msy_files_state {
     int32_t stall; /* enum meshsync_stall. */
     bool is_done;
 };
+
+/* For commits of references that were read just before an erasure. It never reaches the disk. */
+enum { MSY_BARRED_MAX = 8192 };
 
 struct msy_files_space {
     struct msy_files_space *next; /* Changed with both the turn and the lock. */
@@ -104,6 +108,8 @@ struct msy_files_space {
         uint64_t completed[UINT8_MAX + 1]; /* A ring of the first bytes of recently fetched ids. */
         uint8_t completed_next;
     } relayed;
+    /* A ring of the first bytes of destroyed ids. Guarded by files->gate. */
+    uint64_t *barred, barred_count;
     struct msy_follower *follower;
     struct msy_tag_scan *tags;
     struct msy_fetch_queue *queue;
@@ -134,10 +140,12 @@ struct msy_files {
     uint64_t open_at_ms; /* When to open the spaces of those peers. */
     atomic_bool is_running, has_commits, has_lost_event;
 
+    pthread_mutex_t gate; /* See files/commit_gate.h. Taken after the turn, and before `lock`. */
     pthread_mutex_t lock; /* Guards the members below, and is never held for long. */
     pthread_cond_t wake, turn, news;
     uint64_t tickets, serving; /* Turns are granted in the order of arrival. */
     uint64_t news_count;
+    struct msy_work *commits; /* Those that have passed the gate, and may not be in the log. */
     pthread_t thread;
     bool is_woken, is_stopping;
     struct msy_files_event *inbox, **inbox_end;

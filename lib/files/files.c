@@ -15,6 +15,8 @@
 #include "base/interrupt.h"
 #include "files/api_call.h"
 #include "files/availability.h"
+#include "files/commit_gate.h"
+#include "files/dead_letters.h"
 #include "files/rules.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -31,7 +33,11 @@ static bool files_init_locks(struct msy_files *files)
     while (count < 3 && msy_cond_init(conds[count]) == MESHSYNC_OK) {
         count += 1;
     }
-    const bool is_ready = count == 3 && pthread_mutex_init(&files->lock, NULL) == 0;
+    const bool has_gate = count == 3 && pthread_mutex_init(&files->gate, NULL) == 0;
+    const bool is_ready = has_gate && pthread_mutex_init(&files->lock, NULL) == 0;
+    if (has_gate && !is_ready) {
+        (void)pthread_mutex_destroy(&files->gate);
+    }
     while (!is_ready && count > 0) {
         (void)pthread_cond_destroy(conds[--count]);
     }
@@ -233,6 +239,7 @@ static void files_fini(meshsync_node *node)
     (void)pthread_cond_destroy(&files->turn);
     (void)pthread_cond_destroy(&files->news);
     (void)pthread_mutex_destroy(&files->lock);
+    (void)pthread_mutex_destroy(&files->gate);
     msy_free(&node->alloc, files, sizeof *files);
     node->files = NULL;
 }
@@ -321,11 +328,14 @@ static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
     msy_files_release(own);
     char name[MSY_FILES_NAME_BYTES];
     msy_files_space_name(msy_node_store_key(space->node), space->id, name);
-    const meshsync_status status = files_check_path(space, error);
-    return status == MESHSYNC_OK ? files_settle(space->node, name, true, error) : status;
+    meshsync_status status = files_check_path(space, error);
+    status = status == MESHSYNC_OK ? files_settle(space->node, name, true, error) : status;
+    return status == MESHSYNC_OK && !space->node->read_only
+               ? msy_dead_letters_erase(space, true, error)
+               : status;
 }
 
-static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
+static meshsync_status files_erase_contents(meshsync_space *space, meshsync_error *error)
 {
     struct msy_files_request request = {.op = MSY_FILES_ERASE};
     struct msy_files_state state = {.is_done = !msy_files_space_exists(space)};
@@ -341,6 +351,21 @@ static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
     }
     request = (struct msy_files_request){.op = MSY_FILES_FOLDER};
     return msy_requests_call(space, &request, NULL, 0, error);
+}
+
+static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
+{
+    const meshsync_status status = files_erase_contents(space, error);
+    return status == MESHSYNC_OK ? msy_dead_letters_erase(space, false, error) : status;
+}
+
+static meshsync_status files_commit_begin(struct msy_work *work, uint32_t space,
+                                          meshsync_error *error)
+{
+    struct msy_files_space *own = NULL;
+    const meshsync_status status = msy_commit_gate_enter(work, space, &own, error);
+    msy_files_release(own);
+    return status;
 }
 
 static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
@@ -420,6 +445,8 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .tagged = files_tagged,
                                                 .lacks = msy_availability_lacks,
                                                 .check_put = msy_availability_check_put,
+                                                .commit_begin = files_commit_begin,
+                                                .commit_end = msy_commit_gate_leave,
                                                 .check_tag = msy_availability_check_tag,
                                                 .request = msy_requests_serve};
 

@@ -61,6 +61,7 @@ static meshsync_status follower_start(struct msy_files_space *own)
         .size = sizeof options, .from = follower->cursor, .control = 1};
     const meshsync_status status = msy_feed_start(&follower->feed, own->space, &options, NULL);
     follower->has_feed = status == MESHSYNC_OK;
+    follower->feed.shows_erased = true; /* Their contents must be found to be erased. */
     return status;
 }
 
@@ -337,6 +338,11 @@ meshsync_status msy_follower_step(struct msy_files_space *own, uint64_t *due_ms)
         *due_ms = 0;
     }
     return status;
+}
+
+const meshsync_cursor *msy_follower_end(const struct msy_files_space *own)
+{
+    return &own->follower->end;
 }
 
 void msy_follower_committed(struct msy_files_space *own)

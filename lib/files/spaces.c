@@ -214,5 +214,6 @@ void msy_files_release(struct msy_files_space *own)
     msy_buf_fini(&own->rules);
     msy_buf_fini(&own->relayed.wants);
     msy_buf_fini(&own->row);
+    msy_free(own->alloc, own->barred, MSY_BARRED_MAX * sizeof *own->barred);
     msy_free(own->alloc, own, sizeof *own);
 }

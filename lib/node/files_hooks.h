@@ -44,6 +44,10 @@ struct msy_files_hooks {
     /* Refuses a reference that belongs to another space of this node, or whose add was erased. */
     meshsync_status (*check_put)(meshsync_space *space, const meshsync_value *value,
                                  meshsync_error *error);
+    /* Protects the contents of a commit from erasures, or fails if one was destroyed. In both
+     * cases, `commit_end` must follow before the request changes. It accepts any item. */
+    meshsync_status (*commit_begin)(struct msy_work *work, uint32_t space, meshsync_error *error);
+    void (*commit_end)(struct msy_work *work);
     /* Counts a tag's files without an intact copy. Returns E_NOT_FOUND if the rules want one. */
     meshsync_status (*check_tag)(meshsync_space *space, const char *tag, uint64_t *missing,
                                  meshsync_error *error);

@@ -94,6 +94,10 @@ static meshsync_status batch_read(struct call *call, struct msy_answer *answers,
         answers[i].status =
             status == MESHSYNC_OK ? msy_share_validate(work, &answers[i].error) : status;
         if (answers[i].status == MESHSYNC_OK) {
+            answers[i].status =
+                msy_files_hooks.commit_begin(work, work->event.space, &answers[i].error);
+        }
+        if (answers[i].status == MESHSYNC_OK) {
             work->answer = &answers[i];
             *first = work;
             first = &work->next;

@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "node/files_hooks.h"
 #include "state/rules_filter.h"
 #include "wire/change_lineage.h"
 #include "wire/msgpack_canonicalize.h"
@@ -130,6 +131,7 @@ static void txn_reset(meshsync_txn *txn)
     if (txn->hooks != NULL) {
         txn->hooks->release(txn);
     }
+    msy_files_hooks.commit_end(work);
     if (work->request.bytes.cap > MSY_TXN_KEEP_BYTES_MAX) {
         msy_request_fini(&work->request);
         msy_request_init(&work->request, alloc);

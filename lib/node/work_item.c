@@ -6,6 +6,7 @@
 
 #include "base/callback_wrappers.h"
 #include "node/common.h"
+#include "node/files_hooks.h"
 #include "node/writer_group_commit.h"
 
 void msy_work_init(struct msy_work *work, meshsync_node *node,
@@ -21,6 +22,7 @@ void msy_work_init(struct msy_work *work, meshsync_node *node,
 static void work_free(struct msy_work *work)
 {
     struct msy_alloc *alloc = &work->node->alloc;
+    msy_files_hooks.commit_end(work);
     msy_request_fini(&work->request);
     msy_buf_fini(&work->bytes);
     msy_free(alloc, work, sizeof *work);

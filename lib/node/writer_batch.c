@@ -5,6 +5,7 @@
 #include "couple/couple.h"
 #include "node/common.h"
 #include "node/derived_copies.h"
+#include "node/files_hooks.h"
 
 void msy_writer_batch_init(struct msy_writer_batch *batch, meshsync_node *node)
 {
@@ -96,6 +97,7 @@ void msy_writer_batch_done(void *user, const struct msy_replica_effect *effect)
         effect->tip.seq > 0) {
         work->tip = effect->tip;
         work->event.space = effect->space;
+        msy_files_hooks.commit_end(work);
         if (msy_waits_add(batch->node, work)) {
             batch->works[effect->id - batch->id_first] = NULL; /* The wait list now owns the
                                                                     item. */

@@ -199,6 +199,8 @@ void msy_feed_fini(struct msy_feed_reader *feed)
         msy_free(feed->alloc, feed->change, sizeof *feed->change);
         feed->change = NULL;
     }
+    msy_erasure_mask_free(feed->erasures.mask);
+    feed->erasures.mask = NULL;
     msy_buf_fini(&feed->copy);
     msy_buf_fini(&feed->hashes);
 }
@@ -430,6 +432,21 @@ static meshsync_status feed_end(struct msy_feed_reader *feed, struct msy_store_t
     return status == MESHSYNC_OK ? status : msy_fail(error, status, "the log cannot be read");
 }
 
+static meshsync_status feed_load_erasures(struct msy_feed_reader *feed, struct msy_store_txn *txn)
+{
+    const uint64_t marked_at = feed->erasures.marked_at;
+    const meshsync_status status =
+        feed->shows_erased
+            ? MESHSYNC_OK
+            : msy_erasure_filter_update(&feed->erasures, feed->alloc, txn, feed->space);
+    if (feed->has_hidden && feed->erasures.marked_at != marked_at) {
+        feed->outdated = true; /* A revocation may have cancelled the erasure. */
+        feed->has_hidden = false;
+    }
+    feed->parsed_lsn = status == MESHSYNC_OK ? feed->parsed_lsn : 0;
+    return status;
+}
+
 meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn *txn,
                               meshsync_event *event, meshsync_error *error)
 {
@@ -449,6 +466,7 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
         msy_store_release(txn, mark);
         if (feed->parsed_lsn != feed->next_lsn) {
             meshsync_status status = feed_load(feed, txn);
+            status = status == MESHSYNC_OK ? feed_load_erasures(feed, txn) : status;
             if (status == MESHSYNC_E_END) {
                 return feed_end(feed, txn, event, error);
             }
@@ -468,6 +486,15 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
                                   could not report that it was superseded. */
             meshsync_status status =
                 msy_history_dead(txn, feed->space, feed->parsed_lsn, index, &dead);
+            if (status == MESHSYNC_OK && !dead && feed->erasures.mask != NULL &&
+                op->kind == MSY_OP_VALUE) {
+                const struct msy_tip tip = {.actor = change->header.actor,
+                                            .seq = change->header.seq};
+                status = msy_erasure_mask_covers(feed->erasures.mask, txn,
+                                                 change->collections[op->collection], op->path,
+                                                 &tip, &dead);
+                feed->has_hidden = feed->has_hidden || dead;
+            }
             if (status != MESHSYNC_OK) {
                 return msy_fail(error, status, "the log cannot be read");
             }

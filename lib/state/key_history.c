@@ -160,6 +160,7 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
 
 void msy_keylog_fini(struct msy_keylog *keylog)
 {
+    msy_erasure_mask_free(keylog->erasures.mask);
     msy_pathlog_fini(&keylog->pathlog);
     msy_buf_fini(&keylog->copy);
     msy_lineage_fini(&keylog->lineage_buf);
@@ -183,8 +184,18 @@ static meshsync_status keylog_report_op(struct msy_keylog *keylog,
     memset(reported, 0, sizeof *reported);
     msy_pathlog_read(found, at, &decoded);
     reported->key = decoded.path;
-    reported->type = at->redacted ? MESHSYNC_EVENT_ERASED : msy_feed_type(decoded.kind, false);
-    if (decoded.kind == MSY_OP_VALUE || decoded.kind == MSY_OP_ADD) {
+    bool is_erased = at->redacted;
+    if (!is_erased && decoded.kind == MSY_OP_VALUE) {
+        const struct msy_tip tip = {.actor = found->actor, .seq = found->seq};
+        const meshsync_status status = msy_erasure_mask_covers(
+            keylog->erasures.mask, keylog->pathlog.txn, msy_key_name(keylog->collection),
+            decoded.path, &tip, &is_erased);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    reported->type = is_erased ? MESHSYNC_EVENT_ERASED : msy_feed_type(decoded.kind, false);
+    if (!is_erased && (decoded.kind == MSY_OP_VALUE || decoded.kind == MSY_OP_ADD)) {
         (void)msy_value_decode_timed(decoded.payload, &reported->value);
     }
     keylog->ops_count += 1;

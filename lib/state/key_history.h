@@ -7,6 +7,7 @@
 #include <meshsync/version.h>
 
 #include "leaf/path_history.h"
+#include "state/erasure_mask.h"
 #include "wire/change_lineage.h"
 
 /* Maximum number of paths at and below the requested path. Each needs 8 bytes. */
@@ -25,6 +26,7 @@ struct msy_keylog {
     uint32_t names_count, names_cap;
     struct msy_buf copy;
     struct msy_pathlog pathlog;
+    struct msy_erasure_filter erasures; /* Hides values only if the caller updates it. */
     meshsync_history_op *ops;
     uint32_t ops_count, ops_cap;
     struct msy_lineage_storage lineage_buf;

@@ -231,6 +231,9 @@ struct msy_feed_reader {
      * is excluded or reinstated. It also happens when changes are compacted before the feed
      * delivers them. */
     bool outdated;
+    bool shows_erased; /* Set after initializing, to get the values that await their redaction. */
+    bool has_hidden;   /* It has skipped such a value since the last invalidation. */
+    struct msy_erasure_filter erasures;
     struct msy_alloc *alloc;
 };
 /* Initializes a feed. If options->from is empty and options->from_now is not set, the feed starts

@@ -48,6 +48,10 @@ PYTHON_CORRECTED = (
 # (released fragment, current fragment). The current fragment is substituted, so that the rest of
 # the test still applies.
 REWORDED = {
+    # The history hides an erased value at once, so only `erase` shows whether it is redacted.
+    **{(release, "tests/e2e/test_erase.py"): [
+        ('[op["op"] for', '["put" if op["op"] == "erased" and node.run("erase", "home").code '
+                          'else op["op"] for')] for release in ("0.2", "0.3")},
     # A relay keeps replaced files, and a plain revocation keeps the device's uploaded writes.
     ("0.3", "tests/e2e/test_blob_secrets.py"): [
         ('put(scene, b, "file", os.urandom(2 * MB))',

@@ -8,6 +8,7 @@ it."""
 import json
 import os
 import random
+import tempfile
 
 from support import ENCRYPTED, Place, Shapes, converged, digests, main, until
 
@@ -53,6 +54,15 @@ def on_disk(folder, word):
     return found
 
 
+def redacted(node, key):
+    """Asks a bundle, because the history hides values early, and `erase` would speed things up."""
+    if ops(node, key)[-1] != "erased":
+        return False
+    with tempfile.TemporaryDirectory() as folder:
+        answer = node.run("bundle", "create", "home", os.path.join(folder, "log"), "--plaintext")
+        return answer.code == 0 and not on_disk(folder, b"SECRET")
+
+
 def at_tag(node):
     return len(node.json("scan", "home", "notes", "--at", "v1").lines())
 
@@ -96,7 +106,7 @@ def everywhere(checks):
         checks.that(answer.code == 5 and "--trust" in answer.err, "is not believed as such", answer)
         checks.equal(far.run("bundle", "apply", place.path("bundle"), "--trust").code, 0, "but so")
         for node in nodes[:4]:
-            checks.that(until(lambda one=node: "put" not in ops(one, ERASED[-1]), 30), "by itself")
+            checks.that(until(lambda one=node: redacted(one, ERASED[-1]), 30), "by itself")
             checks.that(until(lambda one=node: at_tag(one) == KEYS - len(ERASED), 30), "tags too")
             checks.equal(node.stop(), 0, "it ends")
         for node in nodes:
@@ -126,11 +136,12 @@ def with_administrators(checks):
         checks.equal(Shapes().wrong("erase", answer.one()), "", "as documented")
         together(checks, [founder, member], "the member has it")
         checks.equal(member.run("get", "home", "notes", "k").code, 1, "the key is deleted")
-        checks.equal(ops(member, "k")[-1], "put", "its value can still come back")
+        checks.equal(ops(member, "k")[-1], "erased", "the history hides its value")
+        checks.that(not redacted(member, "k"), "the value can still come back")
         checks.equal(member.run("erase", "home").code, 1, "the member tells that, too")
         checks.that(deputy.start(), "the administrator is back")
         for node in nodes:
-            checks.that(until(lambda one=node: ops(one, "k")[-1] == "erased", 30), "it is erased")
+            checks.that(until(lambda one=node: redacted(one, "k"), 30), "it is erased")
             checks.equal(node.run("erase", "home").code, 0, "nothing waits")
 
         founder.run("put", "home", "notes", "last", "SECRET")
@@ -138,9 +149,9 @@ def with_administrators(checks):
         checks.equal(member.stop(), 0, "the member goes")
         member.run("put", "home", "notes", "own", "no checkpoint has this")
         founder.run("erase", "home", "notes", "last")
-        checks.that(until(lambda: ops(founder, "last")[-1] == "erased", 30), "erased without it")
+        checks.that(until(lambda: redacted(founder, "last"), 30), "erased without it")
         checks.that(member.start(), "it is back")
-        checks.that(until(lambda: ops(member, "last")[-1] == "erased", 60), "it asks by itself")
+        checks.that(until(lambda: redacted(member, "last"), 60), "it asks by itself")
 
 
 def test(checks):

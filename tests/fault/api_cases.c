@@ -933,7 +933,8 @@ const struct api_case api_cases[] = {
      api_case_cells},
     {"meshsync_table_load meshsync_table_to_arrow", api_case_arrow},
     {"meshsync_txn_set_load", api_case_own_load},
-    {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased meshsync_erasable_next",
+    {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased meshsync_erasable_next "
+     "meshsync_erasure_survivors",
      api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
     {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "

@@ -223,6 +223,14 @@ meshsync_status api_case_undo(struct api_world *world)
     return status;
 }
 
+static int32_t refuse_survivor(void *user, const char *collection, meshsync_bytes key)
+{
+    (void)user;
+    (void)collection;
+    (void)key;
+    return 1;
+}
+
 static meshsync_status past_erase(struct api_world *world, meshsync_space *space)
 {
     const meshsync_bytes key = meshsync_bytes_of("k");
@@ -237,6 +245,9 @@ static meshsync_status past_erase(struct api_world *world, meshsync_space *space
     meshsync_erasable first = {.size = sizeof first};
     meshsync_status status = meshsync_erase(space, &erasure, NULL, &world->error);
     status = status == MESHSYNC_OK ? meshsync_erasable_next(space, &first, &world->error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_erasure_survivors(space, refuse_survivor, NULL, &world->error)
+                 : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_open(space, &snapshot, &world->error);
     }

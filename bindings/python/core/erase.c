@@ -34,7 +34,7 @@ static PyObject *erase_find(struct core_space *space, const meshsync_erasure *er
     meshsync_error error = {.status = 0};
     search.state = core_release_gil(space->node);
     const meshsync_status status =
-        erasure->paths_count > 0
+        erasure->paths_count > 0 || erasure->collection == NULL
             ? meshsync_erasure_copies(space->handle, erasure, &options, &error)
             : meshsync_collection_dependents(space->handle, erasure->collection, &options, &error);
     core_acquire_gil(space->node, search.state);
@@ -114,7 +114,7 @@ static PyObject *erase_dependents(PyObject *module, PyObject *args)
     const char *folder = NULL;
     meshsync_erasure erasure = {.size = sizeof erasure};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!sO!yO!", core.space, &space, &erasure.collection, &PyTuple_Type,
+    if (!PyArg_ParseTuple(args, "O!zO!yO!", core.space, &space, &erasure.collection, &PyTuple_Type,
                           &keys, &folder, &PyList_Type, &found) ||
         core_check(space->node) != 0) {
         return NULL;

@@ -52,7 +52,8 @@ class Erased(_Progress):
     """The copies that remain. This is not an item of the tuple."""
 
 
-def dependents(space: Any, table: str, *keys: Any) -> tuple[tuple[Dependent, ...], list[str]]:
+def dependents(space: Any, table: str | None,
+               *keys: Any) -> tuple[tuple[Dependent, ...], list[str]]:
     """Return the copies of keys, or else the state that names a table, and sentences about them."""
     rows: list[tuple[str, str, str, str, str]] = []
     failure = []
@@ -99,7 +100,8 @@ class ErasureMixin(_core.Space):
 
         The values also disappear from histories and tags. Without arguments, the call only reports
         whether an erasure is still waiting for an administrator. The result's `copies` lists the
-        branches, renamed files and profiles that still have the values.
+        branches, renamed files and profiles that still have the values. Without arguments, it lists
+        the copies of files that were made concurrently with an erasure.
 
         Args:
             table: The name of the table.
@@ -118,6 +120,8 @@ class ErasureMixin(_core.Space):
         found, notes = dependents(self, table, *keys) if table else ((), [])
         _core.sweep()  # An open snapshot would keep the erased pages.
         values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        if table is None:
+            found, notes = dependents(self, None)
         related = _core.branches(self, table) if table else []
         if copies := sorted({one for branch in related for one in branch[:2]} - {table}):
             warn("an erasure does not reach the copies that branching made: erase the keys also in "

@@ -212,6 +212,93 @@ def test_the_commit_of_an_erased_add_fails(node, space):
     assert space.files("docs").read("other") == MARK.encode() * 10_000
 
 
+@pytest.mark.parametrize("client", [False, True])
+def test_a_copy_that_races_an_erasure_fails_or_is_readable(node, space, client):
+    node.close()
+    with (daemon(Path(node.path)) if client else contextlib.nullcontext(),
+          ms.open(node.path, client=client) as opened, ThreadPoolExecutor() as pool):
+        space = opened.space("lab")
+        files, table = space.files("docs"), space.table("docs")
+        for at in range(12):
+            files.write("ann", bytes([at]) * 5000)
+            content = table["ann"]
+            erasure = pool.submit(space.erase, "docs", "ann")
+            if at == 0:
+                erasure.result()
+            time.sleep(at / 1000)  # Any order is valid.
+            with contextlib.suppress(ms.NotFound):
+                table[str(at)] = content
+            erasure.result()
+            assert str(at) not in table or (at > 0 and files.read(str(at)) == bytes([at]) * 5000)
+
+
+@pytest.mark.parametrize(("renames", "repeats"), [(False, 1000), (True, 1000), (True, 1)])
+def test_a_copy_from_an_offline_device_is_reported(pair, caplog, renames, repeats):
+    here, there = pair
+    here.files("docs").write("ann", MARK.encode() * repeats)
+    for name in ("ben", "known copy"):
+        here.files("docs").write(name, bytes(5000))
+    there.wait(here.version, timeout=120)
+    assert there.files("docs").read("ann")
+    here.wait(there.version, timeout=120)
+    folder = there.node.path
+    there.node.close()
+    with ms.open(folder, network=False) as node:
+        space = node.space("lab")
+        assert not space.erase().copies
+        docs = space.table("docs")
+        with space.txn():
+            docs["new"] = docs["ann"]
+            if renames:
+                del docs["ann"]
+    assert len(here.erase("docs", "ann", "ben").copies) == 1
+    with ms.open(folder) as node:
+        space = node.space("lab")
+        space.wait(here.version, timeout=120)
+        here.wait(space.version, timeout=120)
+        until(lambda: space.erase().waits_for is None)
+        until(lambda: repeats == 1 or "a copy of an erased file remains" in caplog.text)
+        assert len(space.erase().copies) == 1
+    (command,) = printed(cli(folder, "erase", "lab"))
+    assert command.endswith(" erase lab docs new")
+    assert len(here.erase().copies) == renames
+    here.erase("docs", "new")
+    with ms.open(folder) as node:
+        space = node.space("lab")
+        space.wait(here.version, timeout=120)
+        until(lambda: space.erase().waits_for is None)
+        assert not space.erase().copies and not here.erase().copies
+    assert_clean(folder)
+
+
+def test_the_kept_note_of_a_copy(tmp_path):
+    """Never write the archive again."""
+    kept = Path(__file__).parents[3] / "tests/vectors/contents-erased-1.tar.gz"
+    subprocess.run(["tar", "-xzf", kept, "-C", tmp_path], check=True)
+    (command,) = printed(cli(tmp_path / "node", "erase", "lab"))
+    assert command.endswith(" erase lab docs new")
+
+
+def test_histories_hide_a_value_while_its_erasure_waits(pair, tmp_path):
+    here, there = pair
+    here.table("t").update({"ann": MARK, "ben": "neighbour"})
+    there.wait(here.version, timeout=120)
+    here.node.close()
+    assert there.erase("t", "ann").waits_for is not None
+    there.table("t")["ann"] = "written later"
+    folder, export = there.node.path, tmp_path / "export"
+    there.node.close()
+    history = cli(folder, "history", "lab", "t", "ann", "--json").stdout
+    assert MARK not in history and "written later" in history and '"erased"' in history
+    feed = cli(folder, "watch", "lab", "--from", "start", "--limit", "4", "--json").stdout
+    assert MARK not in feed and "written later" in feed and "neighbour" in feed
+    report = json.loads(cli(folder, "audit", "export", "lab", export, "--json").stdout)
+    assert not report["complete"]
+    assert MARK.encode() not in export.read_bytes() and b"neighbour" in export.read_bytes()
+    cli(tmp_path / "auditor", "audit", "verify", export, "--allow-gaps",
+        "--space", report["space"], "--digest", report["digest"])
+
+
 def test_the_stored_list_of_erasures(node, space):
     """Its entries have eight bytes, and a torn one is overwritten."""
     stored, sample = Path(node.path, "erasures"), bytes.fromhex("9c41d07be25a6f13")
@@ -382,18 +469,46 @@ def test_the_founder_rejoins_from_a_later_member(tmp_path):
             assert dict(founder.join(ticket, wait=60).table("people")) == {"bob": "kept"}
 
 
-def test_dead_letters(node, space, tmp_path):
-    space.table("people", {"age": int}, key={"id": "i8"})
-    node.close()
-    folder, driver, config = Path(node.path), tmp_path / "driver", tmp_path / "config"
+def source_of(tmp_path, ages):
+    """Return the configuration of a source with these invalid ages, and a malformed message."""
+    driver, config = tmp_path / "driver", tmp_path / "config"
     lines = [*({"op": "put", "collection": "people", "key": key, "value": {"age": age}}
-                             for key, age in (("7", MARK), ("8", "old"))),
+               for key, age in ages),
              {"reject": "x", "reason": "malformed", "raw": "?"}, {"commit": "1"}]
     driver.write_text("#!/bin/sh\nread -r start\ncat <<'END'\n" + "\n".join(map(json.dumps, lines))
                       + "\nEND\ncat >/dev/null\n")
     driver.chmod(0o700)
     config.write_text(f"[source in]\ndriver = {driver}\nspace = lab\n")
     config.chmod(0o600)
+    return config
+
+
+@pytest.mark.parametrize(("columns", "key", "text"), [
+    (None, 'a"/é', 'a"/é'), (None, b"\xff", {"b64": "_w"}),
+    ({"id": "i8", "site": str}, (7, "a/b"), "7/a\\/b")])
+def test_python_alone_removes_dead_letters(node, space, tmp_path, columns, key, text):
+    space.table("people", {"age": int}, key=columns)
+    node.close()
+
+    def count():
+        return len(cli(node.path, "connector", "dead-letters", "--json").stdout.splitlines())
+
+    with daemon(Path(node.path), "--config", source_of(tmp_path, [(text, MARK), ("8/c", "old")])):
+        until(lambda: count() == 3)
+    with ms.open(node.path, network=False) as alone:
+        alone.space("lab").erase("people", key)
+    assert_clean(node.path)
+    assert count() == 2
+    with ms.open(node.path, network=False) as alone:
+        alone.space("lab").leave(erase=True)
+    assert count() == 0
+
+
+def test_dead_letters(node, space, tmp_path):
+    space.table("people", {"age": int}, key={"id": "i8"})
+    node.close()
+    folder = Path(node.path)
+    config = source_of(tmp_path, [("7", MARK), ("8", "of ripe age")])
 
     def letters():
         return cli(folder, "connector", "dead-letters", "--json").stdout.splitlines()
@@ -406,7 +521,9 @@ def test_dead_letters(node, space, tmp_path):
     assert_clean(folder)
     with ms.open(shutil.copytree(folder, tmp_path / "copy"), network=False) as alone:
         copies = alone.space("lab").erase("people", 8).copies
-    assert [one.kind for one in copies] == ["letter"] * 2
+    assert [one.kind for one in copies] == ["letter"]
+    ms.shrink(alone.path)
+    assert b"of ripe age" not in Path(alone.path, "data.mdb").read_bytes()
     shell(*(one.command for one in copies))
     assert not cli(alone.path, "connector", "dead-letters", "--json").stdout
     assert printed(cli(folder, "erase", "lab", "people", "8")) == [

@@ -79,6 +79,9 @@ static int erase_run(struct cli_context *ctx, const char *name, const meshsync_e
     const meshsync_status status = copies.status == MESHSYNC_E_CANCELLED && !io_alive(&ctx->io)
                                        ? copies.status
                                        : meshsync_erase(space, erasure, &report, &error);
+    if (erasure == NULL && status == MESHSYNC_OK) {
+        dependents_find(ctx, NULL, &(meshsync_erasure){.size = sizeof *erasure}, &copies);
+    }
     /* A failed erasure may have destroyed the values, so a second search would find less. */
     if (status == MESHSYNC_OK || json_array_size(copies.list) > 0) {
         dependents_warn(&copies);

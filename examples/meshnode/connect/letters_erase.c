@@ -134,7 +134,7 @@ static meshsync_status erasing_purge(struct erasing *at, const char *mark)
         status = state_purge(at->node, erasing_keeps, at->found, at->error);
     }
     for (struct connector_status one = {.pid = 0};
-         status == MESHSYNC_OK && json_object_size(at->found) > 0 && connectors_next(&one);) {
+         status == MESHSYNC_OK && connectors_next(&one);) {
         meshsync_error gone;
         (void)connectors_act(one.label, CONNECTOR_DO_RECOUNT, &gone);
     }

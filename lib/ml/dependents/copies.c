@@ -232,6 +232,11 @@ static const char *copies_explain(const struct copies *search, const struct copi
 {
     const struct copies_collection *one = hit->collection, *erased = search->erased;
     const char *kind = NULL, *text = "";
+    if (erased == NULL) {
+        (void)snprintf(reason, MSY_REASON_BYTES,
+                       "\"%s\" seems to have a copy or rename of an erased file", one->info.name);
+        return "copy";
+    }
     if (copies_family(hit->collection) == copies_family(search->erased) &&
         copies_is_erased(search, hit->path)) {
         const struct copies_collection *other = one->source != NULL ? one->source : erased;
@@ -550,6 +555,30 @@ static meshsync_status copies_report_damaged(struct msy_command *call, const cha
 
 /* ---- The search ---- */
 
+static int32_t copies_visit_survivor(void *user, const char *collection, meshsync_bytes key)
+{
+    struct copies *search = user;
+    const struct copies_collection *one = copies_named(search, search->all->space, collection);
+    if (one != NULL) {
+        const struct msy_versions at = copies_walk(search, one);
+        search->call.status = copies_add(&at, key, COPIES_EQUAL);
+    }
+    return search->call.status != MESHSYNC_OK;
+}
+
+static meshsync_status copies_search_survivors(struct copies *search, meshsync_space *space)
+{
+    meshsync_status status =
+        search->all != NULL
+            ? meshsync_erasure_survivors(space, copies_visit_survivor, search, search->call.error)
+            : MESHSYNC_OK;
+    if (search->call.status != MESHSYNC_OK) {
+        status =
+            msy_fail(search->call.error, search->call.status, "the copies do not fit in memory");
+    }
+    return status == MESHSYNC_OK ? copies_report(search) : status;
+}
+
 static meshsync_status copies_search(struct copies *search, const meshsync_space *space,
                                      const meshsync_erasure *erasure)
 {
@@ -594,15 +623,18 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
     if (status == MESHSYNC_OK) {
         status = msy_check_read_sized(erasure, &full, sizeof full, "erasure", error);
     }
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && full.collection == NULL && full.paths_count == 0) {
+        status = copies_search_survivors(search, space);
+    } else if (status == MESHSYNC_OK) {
         status = msy_ml_check_name(full.collection, "collection", error);
-    }
-    status = status == MESHSYNC_OK ? copies_search(search, space, &full) : status;
-    if (status == MESHSYNC_OK && search->call.options.folder != NULL) {
-        status = copies_report_damaged(&search->call, meshsync_space_name(space), full.collection);
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_letters_report(&search->call, space, full.collection);
+        status = status == MESHSYNC_OK ? copies_search(search, space, &full) : status;
+        if (status == MESHSYNC_OK && search->call.options.folder != NULL) {
+            status =
+                copies_report_damaged(&search->call, meshsync_space_name(space), full.collection);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_letters_report(&search->call, space, full.collection);
+        }
     }
     msy_ml_arena_fini(&search->arena);
     free(search->call.text);

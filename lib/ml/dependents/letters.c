@@ -11,8 +11,6 @@ struct letters_search {
     struct msy_command *call;
     meshsync_dependent copy;
     char space[sizeof "\"space_id\":\"\"" + (size_t)2 * MESHSYNC_SPACE_ID_BYTES];
-    char collection[sizeof "\"collection\":\"\"" + MESHSYNC_NAME_BYTES_MAX];
-    bool has_keyed;
     char keyless[MESHSYNC_PATH_BYTES_MAX + 1]; /* "letter/" and the last reported connector. */
 };
 
@@ -35,19 +33,13 @@ static meshsync_status letters_visit(const struct msy_versions *at, meshsync_byt
         return status;
     }
     *hash = '\0';
-    if (!search->has_keyed && letters_have(value, search->collection)) {
-        search->has_keyed = true;
-        search->copy.reason = "dead letters for this collection may hold the values";
-        msy_command_verb(search->call, "erase");
-        msy_command_arguments(search->call, search->copy.space, NULL, NULL);
-    } else if (strcmp(name, search->keyless) != 0 && letters_have(value, "\"collection\":null")) {
-        memcpy(search->keyless, name, sizeof name);
-        search->copy.reason = "dead letters without a key may hold the values";
-        msy_command_verb(search->call, "connector discard");
-        msy_command_arguments(search->call, name + strlen("letter/"), NULL, NULL);
-    } else {
+    if (strcmp(name, search->keyless) == 0 || !letters_have(value, "\"collection\":null")) {
         return MESHSYNC_OK;
     }
+    memcpy(search->keyless, name, sizeof name);
+    search->copy.reason = "dead letters without a key may hold the values";
+    msy_command_verb(search->call, "connector discard");
+    msy_command_arguments(search->call, name + strlen("letter/"), NULL, NULL);
     return msy_command_report(search->call, search->copy);
 }
 
@@ -64,8 +56,6 @@ meshsync_status msy_letters_report(struct msy_command *call, meshsync_space *spa
     meshsync_status status = MESHSYNC_OK;
     meshsync_hex_format(meshsync_space_id(space), MESHSYNC_SPACE_ID_BYTES, id);
     (void)snprintf(search.space, sizeof search.space, "\"space_id\":\"%s\"", id);
-    (void)snprintf(search.collection, sizeof search.collection, "\"collection\":\"%s\"",
-                   collection);
     for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
         status = meshsync_local_at(meshsync_space_node(space), i, &at.space);
         const char *name = status == MESHSYNC_OK ? meshsync_space_name(at.space) : NULL;

@@ -230,7 +230,8 @@ static void test_a_full_store_says_what_is_left_to_do(void **state)
     assert_int_equal(error.status, MESHSYNC_E_STORE_FULL);
     API_FAILS(MESHSYNC_E_STORE_FULL, erase_in("r", "7", NULL, NULL, &error));
     assert_false(shows(NULL, "r", "7", NULL));
-    assert_int_equal(in_history("7", MESHSYNC_EVENT_PUT), 1);
+    assert_int_equal(in_history("7", MESHSYNC_EVENT_PUT), 0);
+    API_FAILS(MESHSYNC_E_STORE_FULL, meshsync_erase(space, NULL, NULL, &error));
     reopen(16 << 20);
     API_OK(meshsync_erase(space, NULL, NULL, &error));
     assert_int_equal(in_history("7", MESHSYNC_EVENT_ERASED), 1);

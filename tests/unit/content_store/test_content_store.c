@@ -770,10 +770,10 @@ static void readers_follow_compaction_by_other_threads(void **state)
     msy_cstore_close(store);
 }
 
-static void unpack_kept_store(void)
+static void unpack_kept_store(const char *name)
 {
     char command[1000];
-    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/contents-1.tar.gz -C '%s'",
+    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/%s.tar.gz -C '%s'", name,
                    store_path(""));
     OK(system(command)); /* NOLINT(cert-env33-c): the test's own paths. */
 }
@@ -811,17 +811,34 @@ static void check_kept_store(void)
     msy_cstore_close(store);
 }
 
+/* It has a tentative add, an add that an erasure destroyed, and a plain add. */
+static void the_kept_pending_adds_open(void **state)
+{
+    (void)state;
+    unpack_kept_store("contents-erased-1");
+    struct msy_cstore *store = store_open("adds", 0);
+    for (size_t i = 0; i < 3; i++) {
+        const struct msy_cstore_info info =
+            store_info(store, store_add(store_peer, store_sample(i, 200)));
+        assert_int_equal(info.is_tentative, i == 0);
+        assert_int_equal(info.has_lost_add, i == 1);
+        assert_int_equal(info.is_complete, i != 1);
+    }
+    store_check(store);
+    msy_cstore_close(store);
+}
+
 static void the_kept_store_opens(void **state)
 {
     (void)state;
-    unpack_kept_store();
+    unpack_kept_store("contents-1");
     check_kept_store();
 }
 
 static void conversion_keeps_every_kind_of_row(void **state)
 {
     (void)state;
-    unpack_kept_store();
+    unpack_kept_store("contents-1");
     OK(rename(store_path("kept"), store_path("old")));
     store_convert("old", "encrypted", store_sample(0, 32).data);
     store_convert("encrypted", "kept", store_sample(1, 32).data);
@@ -853,6 +870,7 @@ int main(void)
         STORE_TESTS(updates_resume_after_a_failed_sync_unless_an_add_was_lost),
         STORE_TESTS(readers_follow_compaction_by_other_threads),
         STORE_TEST(the_kept_store_opens),
+        STORE_TEST(the_kept_pending_adds_open),
         STORE_TEST(conversion_keeps_every_kind_of_row),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

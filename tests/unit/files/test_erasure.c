@@ -13,6 +13,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "node/files_hooks.h"
+#include "node/node.h"
+
 static meshsync_error error;
 static meshsync_reference a, b, c;
 static char *program;
@@ -195,10 +198,54 @@ static void old_versions_are_erased_though_pinned_or_open(void **state)
     meshsync_content_close(content);
 }
 
+static void *erase_in_thread(void *status)
+{
+    *(meshsync_status *)status = erase("k");
+    return NULL;
+}
+
+static bool has_finished_erasure(void)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_token version;
+    assert_int_equal(meshsync_snapshot_open(sites[0].space, &snapshot, NULL), MESHSYNC_OK);
+    assert_int_equal(meshsync_snapshot_erased(snapshot, &version, NULL), MESHSYNC_OK);
+    meshsync_snapshot_close(snapshot);
+    return version.len > 0;
+}
+
+/* The commit is stopped between its check and the writer, while the erasure runs. */
+static void a_commit_that_passed_its_check_keeps_the_bytes(void **state)
+{
+    meshsync_bytes part;
+    const meshsync_path path = api_path(&part, "copy", NULL);
+    meshsync_status status = MESHSYNC_OK;
+    meshsync_txn *txn = NULL;
+    pthread_t thread;
+    (void)state;
+    site_open(0);
+    site_put_random(0, "k", 1, 5000, &a);
+    API_OK(meshsync_txn_begin(sites[0].space, &txn, &error));
+    API_OK(meshsync_txn_put(txn, "r", &path, &a.value, NULL, &error));
+    meshsync_txn *inner = msy_handle_get(txn, MSY_HANDLE_TXN, &status, NULL);
+    API_OK(msy_files_hooks.commit_begin(&inner->work, inner->space->number, &error));
+    inner->has_references = false;
+    assert_int_equal(pthread_create(&thread, NULL, erase_in_thread, &status), 0);
+    EVENTUALLY(has_finished_erasure());
+    for (int i = 0; i < 10; i++) { /* Gives the eraser its chance. */
+        sites_pause();
+    }
+    assert_int_equal(meshsync_txn_commit(txn, NULL, NULL, NULL), MESHSYNC_OK);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+    assert_true(status == MESHSYNC_OK && site_has(0, &a));
+    site_check(0, &a, 1, 5000);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         SITE_TEST(a_client_cleans_erases_and_applies_bundles),
+        SITE_TEST(a_commit_that_passed_its_check_keeps_the_bytes),
         SITE_TEST(a_killed_erasure_finishes_by_itself),
         SITE_TEST(old_versions_are_erased_though_pinned_or_open),
     };

@@ -1,0 +1,103 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The public function that lists the concurrent copies of erased files. */
+#include "files/api_call.h"
+#include "files/spaces.h"
+#include "files/survivors.h"
+#include "files/worker.h"
+
+static meshsync_status survivors_list_renames(struct msy_survivors at,
+                                              struct msy_content_call *call)
+{
+    struct msy_alloc *alloc = &at.space->node->alloc;
+    struct msy_erased erased = {.done = false};
+    struct msy_buf stamp;
+    msy_buf_init(&stamp, alloc, SIZE_MAX / 2);
+    meshsync_status status =
+        msy_erased_init(&erased, alloc, at.txn, msy_space_in(at.txn, at.space->number));
+    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        const struct msy_pathlog_change *change = erased.change;
+        status = msy_content_call_tick(call);
+        for (uint32_t i = 0; change->authorized && i < change->ops_count && status == MESHSYNC_OK;
+             i++) {
+            const meshsync_bytes name = change->collections[change->ops[i].collection];
+            struct msy_pathlog_decoded op;
+            msy_pathlog_read(change, &change->ops[i], &op);
+            status = msy_survivors_stamp(&erased, &op, &stamp);
+            at.stamp = msy_buf_bytes(&stamp);
+            if (status == MESHSYNC_OK && stamp.len > 0 && name.len > 0) {
+                status = msy_survivors_walk(&at, (struct msy_cstore_place){name, op.path});
+            }
+        }
+    }
+    msy_erased_fini(&erased);
+    msy_buf_fini(&stamp);
+    return msy_files_ended(status);
+}
+
+static meshsync_status survivors_list_noted(const struct msy_survivors *at,
+                                            struct msy_cstore_use *use)
+{
+    struct msy_files_space *own = NULL;
+    struct msy_content_root root = {.size = 0};
+    meshsync_status status = msy_files_acquire(at->space, false, &own, NULL);
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    while (status == MESHSYNC_OK) {
+        msy_files_take_turn(own->files);
+        status = msy_files_root_next(own, MSY_ROW_SURVIVOR, &root);
+        msy_files_end_turn(own->files);
+        if (status != MESHSYNC_OK) {
+            break;
+        }
+        memset(use, 0, sizeof *use);
+        while (status == MESHSYNC_OK &&
+               (status = msy_cstore_use_next(own->store, &root, use)) == MESHSYNC_OK) {
+            status = use->replaced_ms == 0
+                         ? MESHSYNC_E_EXISTS
+                         : msy_survivors_search(at->space, at->txn, use, msy_bytes(NULL, 0));
+            status =
+                status == MESHSYNC_E_EXISTS ? msy_survivors_add(at->found, use->place) : status;
+        }
+        status = msy_files_ended(status);
+    }
+    msy_files_release(own);
+    return msy_files_ended(status);
+}
+
+static meshsync_status survivors_list(struct msy_content_call *call, meshsync_survivor_fn callback,
+                                      void *user)
+{
+    struct msy_buf found;
+    struct msy_survivors at = {.space = call->space, .found = &found};
+    meshsync_status status = MESHSYNC_OK;
+    struct msy_cstore_use *use = msy_content_call_scratch(call, sizeof *use, &status);
+    status =
+        status == MESHSYNC_OK ? msy_node_begin_read(at.space->node, &at.txn, &call->error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_buf_init(&found, &at.space->node->alloc, SIZE_MAX / 2);
+    status = survivors_list_renames(at, call);
+    status = status == MESHSYNC_OK ? survivors_list_noted(&at, use) : status;
+    msy_node_end_read(at.txn);
+    for (size_t i = 0; i < found.len && status == MESHSYNC_OK;) {
+        const char *name = (const char *)found.data + i;
+        i += strlen(name) + 3;
+        const meshsync_bytes key = {found.data + i, msy_get_be16(found.data + i - 2)};
+        i += key.len;
+        status = callback(user, name, key) == 0 ? MESHSYNC_OK : MESHSYNC_E_CANCELLED;
+    }
+    msy_buf_fini(&found);
+    return status;
+}
+
+meshsync_status meshsync_erasure_survivors(meshsync_space *space, meshsync_survivor_fn callback,
+                                           void *user, meshsync_error *error)
+{
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    if (status == MESHSYNC_OK) {
+        status = callback != NULL ? survivors_list(&call, callback, user)
+                                  : msy_fail(&call.error, MESHSYNC_E_INVALID, "callback is NULL");
+    }
+    return msy_content_call_end(&call, status, "searching for copies", error);
+}
