@@ -230,8 +230,6 @@ def lost_mailbox(world: World) -> None:
     """The relay is restored without its mailbox. Only an administrator has to act."""
     relay = world.route
     assert isinstance(relay, Relay)
-    if any(device.recovering for device in world.devices):
-        world.sync([])  # Open tickets name the old mailbox.
     for device in world.devices:
         world.begin("lost mailbox", device)
     relay.restore_host()
