@@ -18,7 +18,7 @@ from scrape import get as get_page
 from scrape import url_of
 from support import ENCRYPTED, ROOT, Checks, Node, converged, main, until
 from test_relayed_files import MB, get, put, stored
-from test_relayed_spaces import admit, begin, status, sync, value
+from test_relayed_spaces import admit, begin, relay_for, status, sync, value
 
 LEAF = 2  # In the flags of an LMDB page.
 # Each fault hits only the mailboxes, and lasts while a file of its name exists.
@@ -373,8 +373,8 @@ def disk_errors(scene: Scene, checks: Checks) -> None:
 
 
 def kept_roster(scene: Scene, checks: Checks) -> None:
-    hub = scene.place.node("hub")
-    do(hub, "relay", "create", "other", "--address", "127.0.0.1:1")
+    hub, _ = relay_for(scene)
+    hub.stop()
     sample = Path(ROOT, "tests/vectors/roster-1.bin").read_bytes()
     for roster in sample[:-1], sample[:9], sample:
         Path(hub.folder, "mailboxes/roster").write_bytes(roster)
