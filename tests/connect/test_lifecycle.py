@@ -422,7 +422,7 @@ def count_in_copy(checks, place, name, upstream, alarm):
 def repeats_in_copy(checks, place):
     for length in (1, 2, 3):
         checks.equal(count_in_copy(checks, place, f"replay{length}", lambda x, n=length: x[:n],
-                                   "increments count once"), 111, f"{length} messages were repeated")
+                                   "increments count once"), 111, f"{length} repeated messages")
 
 
 def no_repeats_after_trimming(checks, place):

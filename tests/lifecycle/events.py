@@ -111,6 +111,8 @@ def restore(world: World) -> None:
     if not device.backup:
         back_up(world, device)
         work(world, 4, device)
+    if world.only_at(device):
+        world.sync([device])  # Members that are offline become stale.
     prepare_loss(world, device)
     world.begin("restore", device)
     device.stop()
@@ -160,6 +162,7 @@ def add_newcomer(world: World, role: str, inviter: Device) -> None:
 def undo(world: World) -> None:
     device = world.pick(lambda device: device.writes)
     world.begin("undo", device)
+    world.undoers.add(device)
     for feature in world.features:
         feature.undo(device)
 

@@ -13,7 +13,7 @@ from typing import Any
 from device import SECRET, Device
 from feature import Feature, discover
 from model import Fact, Model
-from routes import ROUTES
+from routes import ROUTES, Bundles
 from shell import Mismatch, Shell, T, expect
 
 
@@ -31,6 +31,7 @@ class World:
         self.group: list[Device] = []  # The devices of the latest sync.
         self.recovery_key = ""
         self.has_snapshots = False  # Whether any device may lack history.
+        self.undoers: set[Device] = set()
         self.unchecked: list[tuple[Feature, str, Device]] = []
         self.covered: set[tuple[str, str]] = set()
 
@@ -112,9 +113,10 @@ class World:
 
     def sync(self, chosen: Iterable[Device]) -> None:
         """Lets some devices converge, and compares each of them with the model."""
-        group = self._complete(set(chosen))
+        stale = [member for device in self.devices if (member := self._meet_stale_member(device))]
+        group = self._complete({*chosen, *stale})
         self.say(f"sync and check: {group}")
-        # A restored node cannot know that its first peer is stale, so it meets the others last.
+        # Only _meet_stale_member() decides whether a device catches up with a stale member.
         late = [device for device in group if device.lost and device is not self.route.hub]
         self.group = [device for device in group if device not in late]
         self._converge()
@@ -134,6 +136,24 @@ class World:
             self._check(device)
             device.recovering, device.inviter, device.lost = False, None, set()
         self.shell.until(lambda: self.route.flush(group))
+
+    def _meet_stale_member(self, device: Device) -> Device | None:
+        """Lets a restored device catch up with the member that has least of what it has lost. A
+        source cannot correct increments that have been compacted or undone."""
+        members = [other for other in self.devices if not other.recovering
+                   and not other.old_id and self.is_current(other, "access")
+                   and device.lost - other.knows - self.route.stored]
+        if (not members or device.inviter or device.process or self.has_snapshots
+                or device in self.undoers):
+            return None
+        member = max(members, key=lambda other: len(device.lost - other.knows))
+        self.say(f"{device} first meets the stale {member}")
+        Bundles(self).send(member, device)
+        device.start()
+        for feature in self.features:
+            feature.after("stale sync", device)
+        device.stop()
+        return member
 
     def _complete(self, group: set[Device]) -> list[Device]:
         """Adds the devices without which a sync has no certain outcome."""

@@ -86,7 +86,7 @@ meshsync_status record_write(const struct connector *connector, const char *key,
                              const struct record_value *value, const struct record_view *view,
                              meshsync_error *error);
 
-/* Gets the link in a change of a record's history. It is zero unless this source made the change. */
+/* Gets the link in a change of a record's history. It is zero for a foreign write. */
 meshsync_status record_change_count(const struct connector *connector,
                                     const meshsync_history_change *change,
                                     struct record_count *count, meshsync_error *error);

@@ -279,7 +279,7 @@ static meshsync_status budget_refresh(struct budget *at)
     return status;
 }
 
-/* Pairs merge by their maximum, so charges add up only if no other copy of the file uses the pair. */
+/* Pairs merge by their maximum, so charges add up only if each copy of the file has its own. */
 static meshsync_status budget_add(struct budget *at, uint64_t cost)
 {
     struct msy_fed_account *account = at->account;

@@ -63,6 +63,14 @@ class Source(Feature):
             self.undone.add(device)
             self.count(device, -1)
 
+    def after(self, step: str, device: Device) -> None:
+        """The source reads the lost messages again, so it will have to correct its count."""
+        if step == "stale sync" and device in self.positions:
+            self.shell.until(lambda: expect(
+                f"the source on {device} has read everything", self.positions[device] in [
+                    record["position"] for record in device.scan("meshsync.connectors").values()
+                    if record["owner"] == device.id], True))
+
     def settle(self, device: Device) -> None:
         def is_running() -> None:
             [found] = device.http("connectors").rows
