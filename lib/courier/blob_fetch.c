@@ -8,6 +8,7 @@
 #include "files/collect_erasure.h"
 #include "files/leases.h"
 #include "files/places.h"
+#include "files/series.h"
 
 enum {
     FETCH_QUEUED_MAX = MSY_BLOBS_BATCH_MAX / 2, /* The other jobs are for callers. */
@@ -125,6 +126,10 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blo
     if (hint.has_base && msy_cstore_find(own->store, hint.base, &info) == MESHSYNC_OK &&
         info.is_complete) {
         *base = info.root;
+    } else if (hint.root.levels > 0) {
+        struct msy_transfer_guess guess;
+        msy_series_guess(own->store, own->alloc, &hint.root, &guess);
+        *base = guess.bases[0];
     }
     return MESHSYNC_OK;
 }

@@ -8,6 +8,7 @@
 #include "base/path_encoding.h"
 #include "files/references.h"
 #include "files/rules.h"
+#include "files/series.h"
 
 /* Maximum number of references that are selected for one bundle. Each takes 52 bytes of memory. */
 #define MSY_BUNDLE_CONTENTS_MAX (1u << 25)
@@ -220,8 +221,13 @@ static meshsync_status selection_add_queue(struct msy_selection *selection, uint
             queued.base.levels > 0 &&
             msy_cstore_info(selection->store, &queued.base, &base) == MESHSYNC_OK &&
             base.is_complete;
-        status = msy_selection_add(selection, &queued.root,
-                                   has_base ? &queued.base : &selection_no_base);
+        struct msy_transfer_guess guess = {.count = 0};
+        if (!has_base && queued.root.levels > 0) {
+            msy_series_guess(selection->store, &selection->space->node->alloc, &queued.root,
+                             &guess);
+        }
+        status =
+            msy_selection_add(selection, &queued.root, has_base ? &queued.base : &guess.bases[0]);
     }
     return msy_files_ended(status);
 }

@@ -6,6 +6,7 @@
 #include "files/policy.h"
 #include "files/references.h"
 #include "files/relayed.h"
+#include "files/series.h"
 #include "secure/crypto.h"
 
 enum { PLACES_HASH_BYTES = 16 };
@@ -89,6 +90,7 @@ static meshsync_status places_apply(struct msy_files_space *own, struct places_u
                                           base_len != 0 ? &update->base : NULL, MSY_CSTORE_KEEP)
                      : msy_policy_apply_soon(own, &live[i]);
         status = status == MESHSYNC_OK ? msy_relayed_offer(own, &live[i]) : status;
+        msy_series_note(own->store, own->alloc, &live[i], place);
     }
     return status == MESHSYNC_OK ? msy_buf_end(row, 0) : status;
 }

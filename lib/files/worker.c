@@ -11,6 +11,7 @@
 #include "files/leases.h"
 #include "files/policy.h"
 #include "files/relayed.h"
+#include "files/series.h"
 #include "files/settings.h"
 #include "files/spaces.h"
 
@@ -71,11 +72,38 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
     msy_eraser_note(own, root);
     msy_leases_update(own, root, status);
     msy_fetch_queue_finished(own, root, status);
+    msy_series_note(own->store, own->alloc, root, NULL);
     if (status == MESHSYNC_OK && !msy_relayed_was_fetched(own, root)) {
         (void)msy_relayed_offer(own, root); /* The node that it came from offers it too. */
     }
     if (status == MESHSYNC_OK && msy_folder_hooks.completed != NULL) {
         msy_folder_hooks.completed(own->space, root);
+    }
+}
+
+static void worker_guess(void *user, uint32_t space, const struct msy_content_root *root,
+                         struct msy_transfer_guess *guess)
+{
+    struct msy_files_space *own = worker_space(user, space);
+    struct msy_cstore_totals totals;
+    if (own == NULL) {
+        return;
+    }
+    msy_series_guess(own->store, own->alloc, root, guess);
+    if (guess->count == 0 ||
+        (msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
+         totals.free_bytes / 2 > totals.queued_bytes + root->size + guess->bases[0].size)) {
+        return;
+    }
+    /* A base cannot be evicted during the fetch, so a full store may use only users' files. */
+    const uint32_t count = guess->count;
+    guess->count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        struct msy_cstore_info info;
+        if (msy_cstore_info(own->store, &guess->bases[i], &info) == MESHSYNC_OK &&
+            info.disk_bytes == 0) {
+            guess->bases[guess->count++] = guess->bases[i];
+        }
     }
 }
 
@@ -116,6 +144,7 @@ static meshsync_status worker_prepare(struct msy_files *files)
                                      .policy = worker_policy,
                                      .readable = worker_readable,
                                      .finished = worker_finished,
+                                     .guess = worker_guess,
                                      .retry = worker_retry,
                                      .damaged = worker_damaged,
                                      .holders = worker_holders};

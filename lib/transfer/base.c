@@ -13,8 +13,40 @@ enum {
     BASE_EDGE_BLOCK_BYTES = 128,   /* With 4 bytes of hash, an edge list costs 3%. */
     BASE_EDGE_BYTES = 2 * MSY_FINE_BYTES_MAX, /* Fine blocks fall into step again within this. */
     BASE_FINE_BYTES_MIN = 1024, /* A shorter range has too few blocks to save anything. */
+    BASE_SAMPLE_CHUNKS = 512,
+    BASE_GUESS_MISSES = 64, /* Parts that may try a guess in vain: as many as can be in flight. */
+    BASE_GUESS_PROBES = 32, /* After that, one part in this many tries. */
     BASE_MISSES_MAX = 8 /* After this many useless fine lists, only one part in as many tries. */
 };
+
+bool msy_xfer_base_is_promising(const struct xfer_fetch *fetch)
+{
+    return fetch->base.size > 0 &&
+           (fetch->guess_misses == NULL || *fetch->guess_misses < BASE_GUESS_MISSES);
+}
+
+void msy_xfer_base_has_helped(struct xfer_fetch *fetch)
+{
+    if (fetch->guess_misses != NULL) {
+        *fetch->guess_misses = 0;
+    }
+}
+
+/* Counts a try as a miss until it has helped. Returns false if it is not worth making. */
+static bool base_may_try(uint8_t *misses)
+{
+    *misses = *misses + 1 == BASE_GUESS_MISSES + BASE_GUESS_PROBES ? BASE_GUESS_MISSES
+                                                                   : (uint8_t)(*misses + 1);
+    return *misses <= BASE_GUESS_MISSES;
+}
+
+static struct msy_transfer_guess base_guess(const struct xfer_fetch *fetch)
+{
+    const struct msy_transfer_port *port = &fetch->space->transfer->port;
+    struct msy_transfer_guess guess = {.count = 0};
+    port->guess(port->user, fetch->space->number, &fetch->root, &guess);
+    return guess;
+}
 
 void msy_xfer_base_open(struct xfer_fetch *fetch)
 {
@@ -24,6 +56,20 @@ void msy_xfer_base_open(struct xfer_fetch *fetch)
         msy_cstore_find(store, fetch->base.id, &info) == MESHSYNC_OK && info.is_complete &&
         msy_cstore_hold(store, &info.root) == MESHSYNC_OK) {
         fetch->base = info.root;
+    }
+    if (fetch->base.size > 0) {
+        return;
+    }
+    const struct msy_transfer_guess guess = base_guess(fetch);
+    uint8_t *misses = &fetch->space->guess_misses[guess.series];
+    const struct xfer_want *want = msy_xfer_first(&fetch->wants);
+    /* A large range needs its lists anyway, so looking for its chunks costs little. */
+    const bool is_large = want != NULL && xfer_length(want->range) > MSY_CONTENT_PART_BYTES_MAX;
+    if (guess.count > 0 && (is_large || base_may_try(misses)) &&
+        msy_cstore_hold(store, &guess.bases[0]) == MESHSYNC_OK) {
+        fetch->base = guess.bases[0];
+        fetch->guess_misses = misses;
+        fetch->has_base = false;
     }
 }
 
@@ -104,10 +150,48 @@ static void base_index(struct xfer_fetch *fetch, uint64_t center)
     base_sort(&trees->base_chunks);
 }
 
+/* Counts the chunks from `offset` on that the base has, as far as their lists have arrived. */
+static uint32_t base_count_shared(struct xfer_fetch *fetch, uint64_t offset)
+{
+    struct msy_tree_item item;
+    uint32_t count = 0;
+    base_index(fetch, base_offset(fetch, offset, 0));
+    for (uint32_t i = 0; i < BASE_SAMPLE_CHUNKS &&
+                         msy_tree_find(&fetch->trees->tree.cursor, offset, 0, &item) == MESHSYNC_OK;
+         i++) {
+        struct xfer_match key = {msy_get_be64(item.root.id), item.offset};
+        count += base_look_up(&fetch->trees->base_chunks, &key);
+        offset = item.offset + item.root.size * item.repeats;
+    }
+    return count;
+}
+
+/* Names can mislead, so the guess with the most identical chunks becomes the base. */
+static void base_choose(struct xfer_fetch *fetch, uint64_t offset)
+{
+    const struct msy_transfer_guess guess = base_guess(fetch);
+    struct msy_content_root best = fetch->base;
+    uint32_t most = 0;
+    for (uint32_t i = 0; i < guess.count && guess.count > 1; i++) {
+        fetch->base = guess.bases[i];
+        const uint32_t shared = base_count_shared(fetch, offset);
+        if (shared > most && msy_cstore_hold(fetch->space->store, &fetch->base) == MESHSYNC_OK) {
+            msy_cstore_release(fetch->space->store, &best);
+            best = fetch->base;
+            most = shared;
+        }
+    }
+    fetch->base = best;
+    base_index(fetch, base_offset(fetch, offset, 0));
+}
+
 bool msy_xfer_base_find(struct xfer_fetch *fetch, const struct msy_tree_item *chunk, int64_t *shift)
 {
     if (fetch->base.size == 0) {
         return false;
+    }
+    if (fetch->guess_misses != NULL && fetch->trees->indexed.end == 0) {
+        base_choose(fetch, chunk->offset);
     }
     struct xfer_match key = {msy_get_be64(chunk->root.id),
                              base_offset(fetch, chunk->offset, *shift)};
@@ -119,6 +203,7 @@ bool msy_xfer_base_find(struct xfer_fetch *fetch, const struct msy_tree_item *ch
         return false;
     }
     *shift = (int64_t)key.offset - (int64_t)chunk->offset;
+    msy_xfer_base_has_helped(fetch);
     return true;
 }
 
@@ -148,7 +233,10 @@ bool msy_xfer_base_anchor(struct xfer_request *request)
     struct xfer_fetch *fetch = request->source->fetch;
     struct xfer_anchors *anchors = &request->anchors;
     struct msy_byte_span range = request->range;
-    if (fetch->base.size == 0) {
+    request->names_base = fetch->base.size > 0 && (fetch->guess_misses == NULL ||
+                                                   fetch->root.size <= MSY_CONTENT_PART_BYTES_MAX ||
+                                                   base_may_try(fetch->guess_misses));
+    if (!request->names_base) {
         return false;
     }
     bool is_last = range.end == fetch->root.size;

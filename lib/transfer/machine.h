@@ -114,6 +114,7 @@ struct xfer_fetch {
     meshsync_status error;
     enum xfer_state state;
     enum msy_transfer_reason reason;
+    uint8_t *guess_misses; /* The counter of the series, if the base is a guess. */
     bool has_base, has_sender, is_held, is_complete;
     bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
     bool is_chunked;   /* Otherwise one request fetches everything, without lists. */
@@ -245,6 +246,7 @@ struct xfer_space {
     uint64_t epoch; /* Changes with every event that could make a failed search succeed. */
     uint64_t news_epochs[MSY_CONTENT_HOPS_MAX + 1]; /* The latest such event, by its hops. */
     uint32_t evicted, evicted_attempts;
+    uint8_t guess_misses[UINT8_MAX + 1]; /* By series: parts since a guessed base last helped. */
     bool has_summary, has_gained, needs_recheck, has_news, evicted_have_news;
 };
 
@@ -400,6 +402,9 @@ meshsync_status msy_xfer_read(struct xfer_space *space, const struct msy_content
 /* base.c: reusing an earlier version. */
 
 void msy_xfer_base_open(struct xfer_fetch *fetch);
+/* False without a base, and for a guess from a series in which guesses have not helped. */
+bool msy_xfer_base_is_promising(const struct xfer_fetch *fetch);
+void msy_xfer_base_has_helped(struct xfer_fetch *fetch);
 /* Copies a list node from the base, if it has it. */
 bool msy_xfer_base_list(struct xfer_fetch *fetch, const struct msy_content_root *node);
 /* Finds an identical chunk in the base. `shift` gives the expected shift, and gets the true one. */

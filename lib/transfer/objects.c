@@ -85,7 +85,7 @@ void msy_xfer_request_send(struct xfer_request *request, uint8_t hops)
                                  .shift = request->anchors.left_shift};
     memcpy(get.node, request->node.id, sizeof get.node);
     if (request->kind == MSY_GET_BYTES) {
-        get.has_base = request->names_base = fetch->base.size > 0;
+        get.has_base = request->names_base = request->names_base && fetch->base.size > 0;
         get.spans = msy_xfer_spans(peer, request->awaited.items, request->awaited.count);
         for (uint32_t i = 0; i < request->awaited.count; i++) {
             request->left_bytes += xfer_length(request->awaited.items[i]);
@@ -423,6 +423,7 @@ static void fetch_release_base(struct xfer_fetch *fetch)
     if (fetch->base.size > 0) {
         msy_cstore_release(fetch->space->store, &fetch->base);
         fetch->base.size = 0;
+        fetch->guess_misses = NULL;
     }
 }
 

@@ -46,7 +46,7 @@ static uint64_t plan_part_bytes(const struct plan *plan)
     const struct xfer_fetch *fetch = plan->source->fetch;
     uint64_t bytes =
         plan->source->peer->fetch_rate.bytes_per_s / (2 * XFER_SECOND_US / PLAN_AHEAD_US);
-    if (fetch->base.size > 0 ||
+    if (msy_xfer_base_is_promising(fetch) ||
         !plan_is_shared(plan->source, xfer_lane(plan->want->priority, &fetch->root))) {
         bytes = xfer_max(bytes, PLAN_PART_BYTES_MIN);
     }
@@ -90,7 +90,7 @@ static bool plan_find_rare(struct plan *plan)
     source->is_scattered |=
         !msy_spans_overlap(&fetch->rare, xfer_span(source->position, source->position + 1));
     /* A base is matched in order, because each part tells where the next one lies in it. */
-    bool is_random = source->is_scattered && fetch->base.size == 0;
+    bool is_random = source->is_scattered && !msy_xfer_base_is_promising(fetch);
     plan->range =
         xfer_span(is_random ? plan_random_rare(fetch) : source->position, fetch->root.size);
     return msy_spans_find(&fetch->missing, &fetch->rare, &fetch->claimed, &plan->range);

@@ -46,6 +46,9 @@ static void receive_finish_part(struct xfer_request *request)
         peer->record = 1;
         peer->delegate_pause_us = 0;
         request->source->has_lost = false;
+        if (request->used_base) {
+            msy_xfer_base_has_helped(fetch);
+        }
     } else if (request->used_base) {
         msy_xfer_base_drop(fetch); /* Either side's base may be at fault. */
     } else if (request->is_whole && fetch->root.levels > 0) {
@@ -239,7 +242,8 @@ static void receive_end(struct xfer_request *request, const struct msy_have_reco
     }
     if (have->state == MSY_HAVE_ALL && source->offer != XFER_DAMAGED) {
         source->offer = XFER_COMPLETE;
-        source->position = fetch->base.size > 0 ? 0 : fetch->root.size / 256 * have->value;
+        source->position =
+            msy_xfer_base_is_promising(fetch) ? 0 : fetch->root.size / 256 * have->value;
     } else if (have->state == MSY_HAVE_FORWARDED && source->offer != XFER_DAMAGED &&
                source->offer != XFER_COMPLETE) {
         receive_forwarded(request, have->value);

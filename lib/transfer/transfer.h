@@ -50,6 +50,14 @@ struct msy_transfer_fetch {
     uint8_t sender[32];                 /* A device that probably has the content. */
 };
 
+/* Complete contents that may resemble one that has no base, the likeliest first. */
+enum { MSY_TRANSFER_GUESSES = 5 };
+struct msy_transfer_guess {
+    struct msy_content_root bases[MSY_TRANSFER_GUESSES];
+    uint32_t count;
+    uint8_t series; /* Guesses with the same number tend to be equally good. */
+};
+
 struct msy_transfer_progress {
     enum msy_transfer_reason reason;
     uint32_t fetches;        /* Fetches that are in memory. */
@@ -116,6 +124,9 @@ struct msy_transfer_port {
     /* The local copy failed verification or has vanished. Fetch it again if it is wanted. */
     void (*damaged)(void *user, uint32_t space, const struct msy_content_root *root);
     void (*holders)(void *user, uint32_t space, const struct msy_transfer_holders *holders);
+    /* `guess` starts zeroed. */
+    void (*guess)(void *user, uint32_t space, const struct msy_content_root *root,
+                  struct msy_transfer_guess *guess);
     uint8_t device[32]; /* Of this node. */
 };
 

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the latest complete content of each series of names, in a hash table of fixed size. An
+ * entry has only a checksum and the start of an id, so it needs no collection or erasure. */
+#include "files/series.h"
+
+enum {
+    SERIES_CONTENT_BYTES_MIN = 16 << 10, /* A delta of less is not worth its round trips. */
+    SERIES_BUCKETS = 4096,
+    SERIES_ID_BYTES = 4,
+    SERIES_ENTRY_BYTES = 4 + SERIES_ID_BYTES,
+    SERIES_BUCKET_BYTES = 16 * SERIES_ENTRY_BYTES,
+    SERIES_KEY_BYTES = 4
+};
+
+/* What the contents of a series have in common, from the most telling to the least. */
+enum series_kind {
+    SERIES_STEPS,   /* The path, apart from numbers that count steps. Shards thus stay apart. */
+    SERIES_NAME,    /* The file name. */
+    SERIES_NUMBERS, /* The path, apart from all numbers. */
+    SERIES_SIZE,
+    SERIES_DIRECTORY, /* The directory and the extension. */
+    SERIES_KINDS
+};
+_Static_assert((int)SERIES_KINDS == (int)MSY_TRANSFER_GUESSES, "each kind gives one base");
+
+static bool series_is_digit(uint8_t byte)
+{
+    return byte >= '0' && byte <= '9';
+}
+
+/* True if the number at `at` follows a word such as "step", with at most one byte between them. */
+static bool series_counts_steps(meshsync_bytes path, size_t at)
+{
+    static const char *const words[] = {"checkpoint", "ckpt",  "epoch", "iter",
+                                        "iteration",  "round", "step"};
+    at -= at > 0 && memchr("-_=./ ", path.data[at - 1], 6) != NULL;
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        const size_t len = strlen(words[i]);
+        if (len <= at && memcmp(path.data + at - len, words[i], len) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns 0 if there is no number to leave out. */
+static uint32_t series_without_numbers(uint32_t crc, meshsync_bytes path, bool only_steps)
+{
+    size_t first = 0;
+    for (size_t at = 0; at < path.len; at++) {
+        if (series_is_digit(path.data[at]) && (!only_steps || series_counts_steps(path, at))) {
+            crc = msy_crc32c(crc, path.data + first, at - first);
+            while (at < path.len && series_is_digit(path.data[at])) {
+                at++;
+            }
+            first = at;
+        }
+    }
+    return first > 0 ? msy_crc32c(crc, path.data + first, path.len - first) : 0;
+}
+
+/* Returns the checksum that names a series, or 0 if the content has none of this kind. */
+static uint32_t series_of(const struct msy_cstore_place *place, uint64_t size, uint32_t kind)
+{
+    const meshsync_bytes path = place->path;
+    const uint32_t crc = msy_crc32c(kind + 1, place->collection.data, place->collection.len);
+    size_t name = path.len;
+    size_t extension = path.len;
+    uint8_t encoded[8];
+    if (kind == SERIES_STEPS || kind == SERIES_NUMBERS) {
+        return series_without_numbers(crc, path, kind == SERIES_STEPS);
+    }
+    if (size <= MSY_CSTORE_PACKED_BYTES_MAX) {
+        return 0; /* Small files are many, and seldom related. */
+    }
+    for (; name > 0 && path.data[name - 1] != '/'; name--) {
+        extension = path.data[name - 1] == '.' && extension == path.len ? name - 1 : extension;
+    }
+    msy_put_be64(encoded, size);
+    return kind == SERIES_SIZE   ? msy_crc32c(crc, encoded, sizeof encoded)
+           : kind == SERIES_NAME ? msy_crc32c(crc, path.data + name, path.len - name)
+                                 : msy_crc32c(msy_crc32c(crc, path.data, name),
+                                              path.data + extension, path.len - extension);
+}
+
+static meshsync_bytes series_key(uint32_t series, uint8_t key[SERIES_KEY_BYTES])
+{
+    msy_put_be32(key, series % SERIES_BUCKETS);
+    key[0] = 'w';
+    key[1] = MSY_ROW_SERIES;
+    return msy_bytes(key, SERIES_KEY_BYTES);
+}
+
+/* Reads the bucket of a series. Returns the offset of its entry, or the length of the bucket. */
+static size_t series_read(struct msy_cstore *store, uint32_t series, struct msy_buf *bucket)
+{
+    uint8_t key[SERIES_KEY_BYTES];
+    size_t at = 0;
+    if (msy_cstore_row_get(store, series_key(series, key), bucket) != MESHSYNC_OK ||
+        bucket->len % SERIES_ENTRY_BYTES != 0) {
+        msy_buf_reset(bucket);
+    }
+    while (at < bucket->len && msy_get_be32(bucket->data + at) != series) {
+        at += SERIES_ENTRY_BYTES;
+    }
+    return at;
+}
+
+/* Puts the entry first, so that a full bucket loses the series that has been idle longest. */
+static void series_write(struct msy_cstore *store, uint32_t series, const uint8_t *id,
+                         struct msy_buf *bucket)
+{
+    uint8_t key[SERIES_KEY_BYTES];
+    uint8_t value[SERIES_BUCKET_BYTES];
+    const size_t old = series_read(store, series, bucket);
+    size_t len = SERIES_ENTRY_BYTES;
+    msy_put_be32(value, series);
+    memcpy(value + 4, id, SERIES_ID_BYTES);
+    if (old < bucket->len && memcmp(bucket->data + old, value, SERIES_ENTRY_BYTES) == 0) {
+        return;
+    }
+    for (size_t at = 0; at < bucket->len && len < sizeof value; at += SERIES_ENTRY_BYTES) {
+        if (at != old) {
+            memcpy(value + len, bucket->data + at, SERIES_ENTRY_BYTES);
+            len += SERIES_ENTRY_BYTES;
+        }
+    }
+    (void)msy_cstore_row_put(store, series_key(series, key), msy_bytes(value, len));
+}
+
+void msy_series_note(struct msy_cstore *store, struct msy_alloc *alloc,
+                     const struct msy_content_root *root, const struct msy_cstore_place *place)
+{
+    struct msy_cstore_info info;
+    struct msy_buf bucket;
+    if (root->size < SERIES_CONTENT_BYTES_MIN ||
+        msy_cstore_info(store, root, &info) != MESHSYNC_OK || !info.is_complete) {
+        return;
+    }
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    if (place == NULL && msy_cstore_use_next(store, root, &use) != MESHSYNC_OK) {
+        return;
+    }
+    msy_buf_init(&bucket, alloc, SERIES_BUCKET_BYTES);
+    for (uint32_t kind = 0; kind < SERIES_KINDS; kind++) {
+        const uint32_t series = series_of(place != NULL ? place : &use.place, root->size, kind);
+        if (series != 0) {
+            series_write(store, series, root->id, &bucket);
+        }
+    }
+    msy_buf_fini(&bucket);
+}
+
+static void series_add_guess(struct msy_cstore *store, const uint8_t *entry,
+                             struct msy_transfer_guess *guess)
+{
+    struct msy_cstore_info info = {.flags = 0};
+    const uint8_t *id = entry + 4;
+    for (uint32_t i = 0; i < guess->count; i++) {
+        if (memcmp(guess->bases[i].id, id, SERIES_ID_BYTES) == 0) {
+            return;
+        }
+    }
+    memcpy(info.root.id, id, SERIES_ID_BYTES);
+    if (msy_cstore_next(store, &info) == MESHSYNC_OK && info.is_complete && info.is_used &&
+        memcmp(info.root.id, id, SERIES_ID_BYTES) == 0) {
+        guess->series = guess->count == 0 ? entry[0] : guess->series;
+        guess->bases[guess->count++] = info.root;
+    }
+}
+
+void msy_series_guess(struct msy_cstore *store, struct msy_alloc *alloc,
+                      const struct msy_content_root *root, struct msy_transfer_guess *guess)
+{
+    struct msy_buf bucket;
+    *guess = (struct msy_transfer_guess){.count = 0};
+    if (root->size < SERIES_CONTENT_BYTES_MIN) {
+        return;
+    }
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    if (msy_cstore_use_next(store, root, &use) != MESHSYNC_OK) {
+        return;
+    }
+    msy_buf_init(&bucket, alloc, SERIES_BUCKET_BYTES);
+    for (uint32_t kind = 0; kind < SERIES_KINDS; kind++) {
+        const uint32_t series = series_of(&use.place, root->size, kind);
+        const size_t at = series != 0 ? series_read(store, series, &bucket) : bucket.len;
+        if (at < bucket.len) {
+            series_add_guess(store, bucket.data + at, guess);
+        }
+    }
+    msy_buf_fini(&bucket);
+}
