@@ -11,6 +11,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -33,7 +34,10 @@ __attribute__((visibility("default"))) long syscall(long number, ...)
         a[i] = va_arg(list, long);
     }
     va_end(list);
-    if (number == SYS_close) {
+    /* That thread has its own descriptor table, which TSan would confuse with the process's. */
+    char thread[16] = "";
+    if (number == SYS_close && prctl(PR_GET_NAME, thread, 0, 0, 0) == 0 &&
+        strcmp(thread, "meshsync-read") != 0) {
         return close((int)a[0]);
     }
     if (real_syscall == NULL) {

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "fs/fs.h"
 #include "home_paths.h"
 #include "init_rollback.h"
 #include "secret/unlock.h"
@@ -226,6 +227,7 @@ int main(int argc, char **argv)
 {
     struct io_process process = {.in_fd = -1};
     main_hold_descriptors(&process);
+    msy_fs_assume_no_locks();
     (void)signal(SIGXFSZ, SIG_IGN); /* Treat an exceeded file size limit as a write error, like a
                                        full disk. */
     const struct sigaction on_bus_error = {.sa_sigaction = main_on_bus_error,

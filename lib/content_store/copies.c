@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/fs.h"
+
 enum {
     COPIES_HEAD_BYTES = 17,               /* Of a row: the inode, mtime and state. */
     COPIES_PATH_BYTES_MAX = 3 * PATH_MAX, /* A folder's path and a path inside it. */
@@ -19,7 +21,7 @@ enum {
 bool msy_cs_stamp(int fd, struct msy_cstore_stamp *stamp)
 {
     struct stat file;
-    if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode)) {
+    if (msy_fs_stat(fd, &file) != 0 || !S_ISREG(file.st_mode)) {
         return false;
     }
     stamp->size = (uint64_t)file.st_size;
@@ -36,15 +38,6 @@ void msy_cs_report_damage(struct msy_cstore *store, const struct msy_content_roo
     }
 }
 
-static void copies_close(int fd)
-{
-    const int saved = errno;
-    if (fd >= 0) {
-        (void)close(fd); /* Nothing was written. */
-    }
-    errno = saved;
-}
-
 /* Opens directories until the rest of *path is short enough for a system call. Returns the last
  * one, AT_FDCWD, or -1 with errno set. */
 static int copies_approach(const char **path)
@@ -56,7 +49,7 @@ static int copies_approach(const char **path)
         const size_t len = slash != NULL ? (size_t)(slash - *path) + 1 : 0;
         memcpy(step, *path, len);
         const int next = openat(dir_fd, step, O_PATH | O_DIRECTORY | O_CLOEXEC);
-        copies_close(dir_fd);
+        msy_fs_close(dir_fd);
         dir_fd = next;
         *path += len;
     }
@@ -145,7 +138,7 @@ void msy_cs_copy_init(struct msy_cs_copy *copy, struct msy_cstore *store,
 
 void msy_cs_copy_fini(struct msy_cs_copy *copy)
 {
-    copies_close(copy->fd);
+    msy_fs_close(copy->fd);
     msy_buf_fini(&copy->path);
 }
 
@@ -161,7 +154,7 @@ static meshsync_status copies_next(struct msy_cs_copy *copy)
     struct msy_cstore *store = copy->store;
     const meshsync_bytes prefix = {copy->key.data, 2 + MSY_CS_ROOT_BYTES};
     struct msy_store_row row = {.key = msy_cs_bytes(&copy->key)};
-    copies_close(copy->fd);
+    msy_fs_close(copy->fd);
     copy->fd = -1;
     msy_cs_begin(store);
     if (msy_cs_next(store, prefix, &row) && row.value.len > COPIES_HEAD_BYTES) {
@@ -214,10 +207,8 @@ static meshsync_status copies_open(struct msy_cs_copy *copy)
 {
     const char *path = (const char *)copy->path.data;
     const int dir_fd = copies_approach(&path);
-    /* The path may be a pipe by now, which must not block. */
-    copy->fd =
-        dir_fd == -1 ? -1 : openat(dir_fd, path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
-    copies_close(dir_fd);
+    copy->fd = dir_fd == -1 ? -1 : msy_fs_open_user(dir_fd, path, O_RDONLY);
+    msy_fs_close(dir_fd);
     return copy->fd < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM)
                ? MESHSYNC_E_RESOURCE
                : MESHSYNC_OK;
@@ -305,7 +296,7 @@ static meshsync_status copies_move(struct msy_cstore *store, const struct msy_co
         if (dir_fd == -1 || msy_cs_disk_move(&store->disk, *number, dir_fd, path) != 0) {
             (void)msy_cs_check(store, MESHSYNC_E_UNSUPPORTED);
         }
-        copies_close(dir_fd);
+        msy_fs_close(dir_fd);
     }
     return msy_cs_end(store);
 }

@@ -9,7 +9,6 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -220,9 +219,7 @@ int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_c
 
 void msy_cs_file_close(struct msy_cs_file *file)
 {
-    if (file->fd >= 0) {
-        (void)close(file->fd); /* The next sync reports write errors. */
-    }
+    msy_fs_close(file->fd); /* The next sync reports write errors. */
     file->fd = -1;
 }
 
@@ -298,7 +295,7 @@ void msy_cs_file_seal(const struct msy_cs_file *file)
 
 bool msy_cs_reflink(int from_fd, int to_fd)
 {
-    return from_fd >= 0 && to_fd >= 0 && ioctl(to_fd, FICLONE, from_fd) == 0;
+    return from_fd >= 0 && to_fd >= 0 && msy_fs_reflink(from_fd, to_fd) == 0;
 }
 
 int msy_cs_disk_sync(const struct msy_cs_disk *disk, uint64_t number)

@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "content_store/budget.h"
 #include "content_store/copies.h"
+#include "fs/fs.h"
 #include "system/thread.h"
 
 enum {
@@ -474,7 +475,7 @@ static ssize_t ingest_pread(const struct msy_cstore_writer *writer, int fd, uint
                             uint64_t at)
 {
     if (writer->input.key == NULL) {
-        return pread(fd, to, len, (off_t)at);
+        return msy_fs_pread(fd, to, len, (off_t)at);
     }
     const int result = msy_cs_region_read(&writer->input, at, to, len);
     errno = result;
@@ -497,7 +498,8 @@ static void ingest_read(struct msy_cstore_writer *writer, int fd, uint64_t size,
             return;
         }
         uint8_t *to = window->data + window->len;
-        const ssize_t got = size > 0 ? ingest_pread(writer, fd, to, len, at) : read(fd, to, len);
+        const ssize_t got =
+            size > 0 ? ingest_pread(writer, fd, to, len, at) : msy_fs_pread(fd, to, len, -1);
         if (got == 0) {
             writer->status = size > 0 ? MESHSYNC_E_BUSY : MESHSYNC_OK;
             return;

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "content_store/index.h"
+#include "fs/fs.h"
 #include "secure/aead.h"
 #include "secure/crypto.h"
 
@@ -311,12 +312,12 @@ uint64_t msy_cs_region_hole_end(const struct msy_cs_region *region, uint64_t off
     const int fd = region->file->fd;
     const uint64_t start = offset - (region->key != NULL ? offset % REGION_BLOCK_BYTES : 0);
     struct stat file;
-    if (fd < 0 || fstat(fd, &file) != 0) {
+    if (fd < 0 || msy_fs_stat(fd, &file) != 0) {
         return offset;
     }
-    const off_t position = lseek(fd, 0, SEEK_CUR); /* It may tell a client the progress. */
-    off_t found = lseek(fd, (off_t)msy_cs_region_bytes(region->key, start), SEEK_DATA);
+    const off_t position = msy_fs_seek(fd, 0, SEEK_CUR); /* It may tell a client the progress. */
+    off_t found = msy_fs_seek(fd, (off_t)msy_cs_region_bytes(region->key, start), SEEK_DATA);
     found = found < 0 && errno == ENXIO ? file.st_size : found;
-    (void)lseek(fd, position, SEEK_SET);
+    (void)msy_fs_seek(fd, position, SEEK_SET);
     return msy_cs_max(offset, found > 0 ? msy_cs_region_size(region->key, (uint64_t)found) : 0);
 }

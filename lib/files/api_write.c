@@ -11,6 +11,7 @@
 #include "files/holders.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "fs/fs.h"
 
 /* A writer collects a small content in memory. Beyond that, the owner writes to the store. A client
  * writes to a nameless file instead, so that the owner keeps no state for it. */
@@ -85,7 +86,7 @@ static meshsync_status write_add(struct msy_content_call *call, int fd, const ch
     struct msy_reference reference = {.kind = MSY_CONTENT_FILE};
     struct msy_cstore_added added = {.root = {.size = 0}};
     struct stat file;
-    if (fd < 0 || fstat(fd, &file) != 0) {
+    if (fd < 0 || msy_fs_stat(fd, &file) != 0) {
         return msy_files_fail_errno(&call->error, "open", path);
     }
     if (!S_ISREG(file.st_mode)) {
@@ -116,12 +117,9 @@ meshsync_status meshsync_content_add(meshsync_space *space, const char *path,
     status = msy_content_given(&call, status, path, "path");
     status = msy_content_given(&call, status, reference, "reference");
     if (status == MESHSYNC_OK) {
-        const int fd =
-            open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK); /* It may be a FIFO. */
+        const int fd = msy_fs_open_user(AT_FDCWD, path, O_RDONLY);
         status = write_add(&call, fd, path, reference);
-        if (fd >= 0) {
-            (void)close(fd);
-        }
+        msy_fs_close(fd);
     }
     return msy_content_call_end(&call, status, "adding the file", error);
 }

@@ -21,6 +21,7 @@
 #include "files/spaces.h"
 #include "files/tag_scan.h"
 #include "files/worker.h"
+#include "fs/fs.h"
 #include "node/catch_up.h"
 #include "node/share_client.h"
 
@@ -95,7 +96,7 @@ static meshsync_status call_add(struct call *call)
     const struct msy_files_request *request = call->request;
     struct msy_handover_wait wait = {.own = call->own, .request = request};
     struct stat file = {.st_size = (off_t)request->data.len};
-    if (request->op == MSY_FILES_ADD_FILE && fstat(request->fd, &file) != 0) {
+    if (request->op == MSY_FILES_ADD_FILE && msy_fs_stat(request->fd, &file) != 0) {
         return msy_files_fail_errno(call->error, "read", "the file");
     }
     if (request->op == MSY_FILES_ADD_FILE && !S_ISREG(file.st_mode)) {
@@ -633,7 +634,7 @@ static meshsync_status requests_report_remotely(void *user, uint64_t done_bytes,
     const struct msy_files_request *request = (const struct msy_files_request *)user;
     (void)total_bytes;
     if (request->op == MSY_FILES_ADD_FILE) {
-        (void)lseek(request->fd, (off_t)done_bytes, SEEK_SET);
+        (void)msy_fs_seek(request->fd, (off_t)done_bytes, SEEK_SET);
     }
     return msy_interrupt_poll(NULL);
 }
@@ -641,7 +642,8 @@ static meshsync_status requests_report_remotely(void *user, uint64_t done_bytes,
 static meshsync_status requests_poll(const void *user)
 {
     const struct msy_files_request *request = (const struct msy_files_request *)user;
-    const off_t done = request->op == MSY_FILES_ADD_FILE ? lseek(request->fd, 0, SEEK_CUR) : 0;
+    const off_t done =
+        request->op == MSY_FILES_ADD_FILE ? msy_fs_seek(request->fd, 0, SEEK_CUR) : 0;
     return msy_files_report(&request->progress, done > 0 ? (uint64_t)done : 0, 0);
 }
 

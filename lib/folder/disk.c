@@ -70,7 +70,7 @@ static void disk_close(const struct msy_disk *disk, int fd)
     const struct msy_disk_parent *kept = disk->parents;
     if (fd >= 0 && fd != disk->root && (kept[0].len == 0 || fd != kept[0].fd) &&
         (kept[1].len == 0 || fd != kept[1].fd)) {
-        (void)close(fd);
+        msy_fs_close(fd);
     }
 }
 
@@ -193,6 +193,12 @@ void msy_disk_detach(struct msy_disk *disk)
 
 /* ---- Reading ---- */
 
+static bool disk_is_users(const char *path)
+{
+    return strncmp(path, MSY_FOLDER_META "/", sizeof MSY_FOLDER_META) != 0 ||
+           strncmp(path, MSY_FOLDER_OLD "/", sizeof MSY_FOLDER_OLD) == 0;
+}
+
 static int disk_open(struct msy_disk *disk, const char *path, int flags, uint32_t mode, int *fd)
 {
     int parent = -1;
@@ -200,8 +206,10 @@ static int disk_open(struct msy_disk *disk, const char *path, int flags, uint32_
     *fd = -1;
     if (result == 0) {
         /* The file may have been replaced by a pipe, on which opening would block. */
-        *fd = openat(parent, msy_file_name(path),
-                     flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, mode);
+        *fd = flags == O_RDONLY && disk_is_users(path)
+                  ? msy_fs_open_user(parent, msy_file_name(path), O_RDONLY | O_NOFOLLOW)
+                  : openat(parent, msy_file_name(path),
+                           flags | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY | O_CLOEXEC, mode);
         result = disk_result(*fd);
     }
     disk_close(disk, parent);
@@ -266,7 +274,9 @@ int msy_disk_stat_at(int fd, const char *name, struct msy_disk_stamp *stamp)
 {
     struct stat found;
     *stamp = (struct msy_disk_stamp){0};
-    if (fstatat(fd, name, &found, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) != 0) {
+    if ((msy_fs_is_handle(fd)
+             ? msy_fs_stat(fd, &found)
+             : fstatat(fd, name, &found, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH)) != 0) {
         return disk_errno();
     }
     *stamp = S_ISDIR(found.st_mode)

@@ -62,6 +62,7 @@ void msy_disk_close_parents(struct msy_disk *disk);
 /* Creates the directories in .meshsync, and finds out how the file system treats names. */
 int msy_disk_prepare(struct msy_disk *disk);
 
+/* With O_RDONLY, *fd may be a handle of fs/fs.h. Close it with msy_fs_close(). */
 int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd);
 /* Creates a file for writing. The umask applies to `mode`. */
 int msy_disk_create(struct msy_disk *disk, const char *path, uint32_t mode, int *fd);

@@ -422,14 +422,14 @@ static void examine_change_mode(struct examine *at, struct msy_folder_copy *foun
     if (msy_disk_open(&at->folder->disk, found->local, O_RDONLY, &fd) != 0) {
         return; /* The file has just changed, so it will be examined again. */
     }
-    (void)fchmod(fd, msy_folder_local_mode(at->folder, mode, found)); /* As when staging. */
+    (void)msy_fs_chmod(fd, msy_folder_local_mode(at->folder, mode, found)); /* As when staging. */
     if (msy_fs_sync(fd) == 0 && msy_disk_stat_at(fd, "", &stamp) == 0 &&
         msy_disk_same(&stamp, &found->stamp)) {
         found->stamp = stamp;
         found->mode = mode;
         msy_folder_copy_set(&at->folder->rows, at->record, found);
     }
-    (void)close(fd);
+    msy_fs_close(fd);
 }
 
 static void examine_update(struct examine *at, const struct msy_folder_update *update, bool depends)

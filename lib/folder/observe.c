@@ -8,6 +8,7 @@
 
 #include "folder/versions.h"
 #include "folder/watch.h"
+#include "fs/fs.h"
 
 enum {
     MSY_FOLDER_OPEN_MINUTES_MAX = 10, /* Downloads time out sooner, and a log is still recent. */
@@ -84,7 +85,8 @@ static meshsync_status observe_copy(struct msy_folder *folder, int fd,
     meshsync_status status =
         buffer != NULL ? msy_cstore_writer_new(folder->contents, &writer) : MESHSYNC_E_NO_MEMORY;
     for (uint64_t left = stamp->size; left > 0 && status == MESHSYNC_OK;) {
-        const ssize_t got = read(fd, buffer, left < OBSERVE_COPY_BYTES ? left : OBSERVE_COPY_BYTES);
+        const ssize_t got =
+            msy_fs_pread(fd, buffer, left < OBSERVE_COPY_BYTES ? left : OBSERVE_COPY_BYTES, -1);
         status = atomic_load(folder->is_stopping) ? MESHSYNC_E_CANCELLED
                  : got > 0 ? msy_cstore_writer_append(writer, msy_bytes(buffer, (size_t)got), error)
                  : got == 0 ? MESHSYNC_E_BUSY
@@ -132,7 +134,7 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
         (added.stamp.size != found->stamp.size || added.stamp.mtime_ns != found->stamp.mtime_ns)) {
         status = MESHSYNC_E_BUSY;
     }
-    (void)close(source.fd);
+    msy_fs_close(source.fd);
     return observe_added(folder, seen, status, &added, &error);
 }
 

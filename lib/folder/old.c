@@ -11,6 +11,7 @@
 #include "base/date.h"
 #include "folder/observe.h"
 #include "folder/versions.h"
+#include "fs/fs.h"
 
 enum {
     MSY_FOLDER_OLD_DAYS_MAX = 7, /* Long enough to notice a mistake after a weekend. */
@@ -90,7 +91,7 @@ static bool old_hand_over(struct msy_folder *folder, const struct msy_folder_old
     const bool is_copied =
         msy_cstore_add_file(folder->contents, &source, &added, NULL) == MESHSYNC_OK &&
         msy_cstore_sync(folder->contents, NULL) == MESHSYNC_OK;
-    (void)close(source.fd);
+    msy_fs_close(source.fd);
     if (!is_copied) {
         (void)msy_folder_share(folder, &old->copy, file);
     }

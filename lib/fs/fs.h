@@ -5,6 +5,7 @@
 #define MSY_FS_FS_H
 
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "base/buf.h"
 #include "base/error.h"
@@ -25,6 +26,41 @@ meshsync_status msy_fs_status(int errno_value);
 /* Sets the message "label: doing: description of errno_value", and returns msy_fs_status(). */
 meshsync_status msy_fs_fail(const char *label, int errno_value, const char *doing,
                             meshsync_error *error);
+
+/* ---- The user's files ---- */
+
+/* Closing any descriptor of a file releases the process's POSIX locks on it, which corrupts a SQLite
+ * database. A file that the program may have locked is therefore opened on a thread with its own
+ * descriptor table, and is known by a handle. One thread at a time may use a handle.
+ *
+ * The functions of this section return what their system calls return. They, msy_fs_read(),
+ * msy_fs_read_at() and msy_fs_sync() accept both handles and descriptors. */
+enum { MSY_FS_FIRST_HANDLE = 1 << 30 };
+struct flock;
+struct stat;
+
+int msy_fs_open_user(int dir_fd, const char *path, int flags);
+/* Ignores a negative `file`, and preserves errno. */
+void msy_fs_close(int file);
+bool msy_fs_is_handle(int file);
+int msy_fs_stat(int file, struct stat *found);
+/* An `offset` of -1 selects the file's position. */
+ssize_t msy_fs_pread(int file, void *buffer, size_t len, int64_t offset);
+off_t msy_fs_seek(int file, off_t offset, int whence);
+int msy_fs_lock(int file, int command, struct flock *lock);
+int msy_fs_chmod(int file, uint32_t mode);
+int msy_fs_reflink(int file, int to_fd);
+/* Calls a function with the file's descriptor. The function may use no other descriptor. */
+int msy_fs_with(int file, int (*call)(int fd, void *user), void *user);
+/* Sends bytes and the file through a Unix socket. */
+ssize_t msy_fs_send(int file, int socket_fd, void *bytes, size_t len);
+/* Sets *file to a handle if a read-only regular file comes with the socket's next byte, and
+ * otherwise to -1. After getting a handle, receive that byte without its descriptor. */
+int msy_fs_peek_user(int socket_fd, int *file);
+void msy_fs_stop_idle_threads(void);
+/* Makes all handles plain descriptors, which are faster. A program that never locks a user's file
+ * may call this before it starts a thread. */
+void msy_fs_assume_no_locks(void);
 
 /* ---- Syncing ---- */
 

@@ -11,8 +11,8 @@ static int io_read(int fd, uint8_t *buffer, size_t len, const uint64_t *offset, 
 {
     ssize_t n = 1;
     for (*got = 0; *got < len && n != 0; *got += n > 0 ? (size_t)n : 0) {
-        n = offset != NULL ? pread(fd, buffer + *got, len - *got, (off_t)(*offset + *got))
-                           : read(fd, buffer + *got, len - *got);
+        n = msy_fs_pread(fd, buffer + *got, len - *got,
+                         offset != NULL ? (int64_t)(*offset + *got) : -1);
         if (n < 0 && errno != EINTR) {
             return errno;
         }
@@ -27,7 +27,8 @@ int msy_fs_read(int fd, void *buffer, size_t len, size_t *got)
 
 int msy_fs_read_at(int fd, void *buffer, size_t len, uint64_t offset, size_t *got)
 {
-    return io_read(fd, buffer, len, &offset, got);
+    *got = 0;
+    return offset > INT64_MAX ? errno = EINVAL : io_read(fd, buffer, len, &offset, got);
 }
 
 static int io_write(int fd, meshsync_bytes bytes, const uint64_t *offset, bool is_interruptible)

@@ -9,9 +9,15 @@
 #include "base/alloc.h"
 #include "fs/fs.h"
 
+static int sync_file(int fd, void *user)
+{
+    (void)user;
+    return fsync(fd);
+}
+
 int msy_fs_sync(int fd)
 {
-    return fsync(fd) == 0 ? 0 : errno;
+    return msy_fs_with(fd, sync_file, NULL) == 0 ? 0 : errno;
 }
 
 int msy_fs_sync_data(int fd)

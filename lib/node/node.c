@@ -10,6 +10,7 @@
 
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
+#include "fs/fs.h"
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/folder_check.h"
@@ -477,6 +478,7 @@ void msy_node_finish(meshsync_node *node)
     node_free_owned(node);
     msy_files_hooks.fini(node);
     msy_courier_hooks.fini(node);
+    msy_fs_stop_idle_threads();
     msy_sampler_free(node);
     struct msy_rules_port *rules = atomic_load(&node->rules);
     if (rules != NULL) {

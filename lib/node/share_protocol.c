@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "fs/fs.h"
 #include "node/common.h"
 
 enum {
@@ -48,6 +49,16 @@ meshsync_status msy_share_store_id(meshsync_node *node, int folder_fd,
 
 /* ---- Connections ---- */
 
+static void share_close_passed(struct msy_share_link *link)
+{
+    if (msy_fs_is_handle(link->passed_fd)) {
+        msy_fs_close(link->passed_fd);
+    } else {
+        msy_inherit_close(link->passed_fd);
+    }
+    link->passed_fd = -1;
+}
+
 void msy_share_link_init(struct msy_share_link *link, struct msy_alloc *alloc,
                          meshsync_status (*wait)(struct msy_share_link *link, short events))
 {
@@ -72,7 +83,7 @@ static void share_empty(struct msy_buf *buf, size_t keep_bytes)
 void msy_share_link_close(struct msy_share_link *link)
 {
     msy_inherit_close(link->fd);
-    msy_inherit_close(link->passed_fd);
+    share_close_passed(link);
     link->fd = -1;
     link->passed_fd = -1;
     share_empty(&link->in, 0);
@@ -115,17 +126,9 @@ union share_control {
 
 static ssize_t share_write(int socket_fd, struct iovec part, int fd)
 {
-    union share_control control = {.bytes = {0}};
-    struct msghdr header = {.msg_iov = &part, .msg_iovlen = 1};
-    if (fd >= 0) {
-        header.msg_control = control.bytes;
-        header.msg_controllen = sizeof control.bytes;
-        const struct cmsghdr rights = {
-            .cmsg_len = CMSG_LEN(sizeof fd), .cmsg_level = SOL_SOCKET, .cmsg_type = SCM_RIGHTS};
-        memcpy(control.bytes, &rights, sizeof rights);
-        memcpy(control.bytes + CMSG_LEN(0), &fd, sizeof fd);
-    }
-    return sendmsg(socket_fd, &header, MSG_NOSIGNAL);
+    const struct msghdr header = {.msg_iov = &part, .msg_iovlen = 1};
+    return fd >= 0 ? msy_fs_send(fd, socket_fd, part.iov_base, part.iov_len)
+                   : sendmsg(socket_fd, &header, MSG_NOSIGNAL);
 }
 
 meshsync_status msy_share_send(struct msy_share_link *link, const struct msy_share_message *message,
@@ -171,13 +174,24 @@ static ssize_t share_read(struct msy_share_link *link, size_t want)
                             .msg_iovlen = 1,
                             .msg_control = control.bytes,
                             .msg_controllen = CMSG_LEN(sizeof(int))};
+    int file = -1;
+    /* A client may add a file that this process has locked. */
+    if (link->in.len == 0 && msy_fs_peek_user(link->fd, &file) != 0) {
+        return -1;
+    }
+    if (file >= 0) {
+        share_close_passed(link);
+        link->passed_fd = file;
+        header.msg_control = NULL;
+        header.msg_controllen = 0;
+    }
     const ssize_t n = recvmsg(link->fd, &header, MSG_CMSG_CLOEXEC);
     memcpy(&rights, control.bytes, sizeof rights);
     if (n > 0 && rights.cmsg_level == SOL_SOCKET && rights.cmsg_type == SCM_RIGHTS &&
         rights.cmsg_len == CMSG_LEN(sizeof(int))) {
         int fd = -1;
         memcpy(&fd, control.bytes + CMSG_LEN(0), sizeof fd);
-        msy_inherit_close(link->passed_fd);
+        share_close_passed(link);
         msy_inherit_register(fd);
         link->passed_fd = fd;
     }
@@ -208,8 +222,7 @@ meshsync_status msy_share_receive(struct msy_share_link *link, struct msy_share_
 {
     struct msy_cursor in;
     uint32_t code = 0;
-    msy_inherit_close(link->passed_fd);
-    link->passed_fd = -1;
+    share_close_passed(link);
     share_empty(&link->in, SHARE_STEP_BYTES);
     meshsync_status status = share_fill(link, SHARE_LENGTH_BYTES);
     if (status != MESHSYNC_OK) {

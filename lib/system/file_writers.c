@@ -10,6 +10,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "fs/fs.h"
+
 /* NFS, CIFS and SMB2 also refuse a lease if the server has not delegated the file. */
 static bool writers_is_remote(int fd)
 {
@@ -18,8 +20,9 @@ static bool writers_is_remote(int fd)
            (uint32_t)found.f_type == 0xFF534D42 || (uint32_t)found.f_type == 0xFE534D42;
 }
 
-bool msy_file_has_writers(int fd, bool guess)
+static int writers_probe(int fd, void *user)
 {
+    const bool guess = *(const bool *)user;
     /* A writer that comes during the lease causes a signal, which must not reach the program. */
     const struct f_owner_ex owner = {F_OWNER_TID, (pid_t)syscall(SYS_gettid)};
     if (fcntl(fd, F_SETSIG, SIGURG) != 0 || fcntl(fd, F_SETOWN_EX, &owner) != 0) {
@@ -30,4 +33,9 @@ bool msy_file_has_writers(int fd, bool guess)
     }
     (void)fcntl(fd, F_SETLEASE, F_UNLCK); /* Closing would do it too. */
     return false;
+}
+
+bool msy_file_has_writers(int fd, bool guess)
+{
+    return msy_fs_with(fd, writers_probe, &guess) != 0;
 }

@@ -39,7 +39,7 @@ MAY_INCLUDE = {
     "mesh": (*DATA, "peer/peer.h", "peer/events.h", "presence/presence.h", "presence/peer_time.h",
              "sync/sync.h", "sync/pace_metered.h"),
     "couple": (*STATE, "replica/replica.h", "mesh/mesh.h"),
-    "system": ("base",),
+    "system": ("base", "fs"),
     "outlook": ("base",),
     "net": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "fs"),
     "node": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "system", "net/net.h",
@@ -96,7 +96,7 @@ FOREIGN = {
     "jansson.h": OUTSIDE, "pcre2.h": "ml",
     # Both are loaded, not linked: see net/port_mapping_protocols.h.
     "natpmp.h": "net", "miniupnpc": "net", "dlfcn.h": "net",
-    "signal.h": "system",  # To keep the host's signals out of our own threads.
+    "signal.h": ("system", "fs"),  # To keep the host's signals out of our own threads.
 }
 # Headers that lib/ must never include, and headers that the core must not include.
 FOREIGN_NEVER = ("cmocka.h", "assert.h", "locale.h", "alloca.h")
@@ -104,6 +104,8 @@ NOT_IN_CORE = ("pthread.h", "threads.h", "time.h", "sys/time.h", "sys/socket.h",
                "arpa/inet.h", "poll.h", "sys/epoll.h", "netdb.h")
 # Files of the core that are ports to the system, or guard it, and why.
 CORE_PORTS = {
+    "lib/fs/private_table.c": "threads open the user's files, which no state machine reads",
+    "lib/fs/private_table.h": "descriptors reach those threads through sockets",
     "lib/base/entropy.c": "the entropy port",
     "lib/store/lmdb_store.h": "readers of many threads share one environment",
     "lib/store/background_flush.h": "a store on disk flushes on a thread that the node starts",
@@ -164,6 +166,7 @@ BANNED_IN_CORE = {
 }
 # Files that exist to make a banned call.
 MAY_CALL = {
+    "lib/fs/private_table.c": ("clock_gettime",),
     "lib/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
     "lib/base/error.c": ("fprintf", "abort"),
@@ -188,6 +191,9 @@ FILE_CALL_EXCEPTIONS = {
 OUTSIDE_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")
 # Variables that outlive a call, in the core; each is known to be harmless.
 MAY_KEEP = {
+    # POSIX locks belong to the process, not to a node.
+    "lib/fs/private_table.c": ("table_threads", "table_users"),
+    "lib/fs/user_file.c": ("user_has_no_locks",),
     "lib/base/error.c": ("assert_failures",),
     # Set by the application for its own threads, and never polled by a state machine.
     "lib/base/interrupt.c": ("interrupt",),

@@ -34,7 +34,7 @@ static bool shim_is_folder_thread(void)
 {
     char thread[16] = "";
     (void)pthread_getname_np(pthread_self(), thread, sizeof thread);
-    return strcmp(thread, "meshsync-folder") == 0;
+    return strcmp(thread, "meshsync-folder") == 0 || strcmp(thread, "meshsync-read") == 0;
 }
 
 int wrap_clock_gettime(clockid_t clock, struct timespec *now)

@@ -441,9 +441,9 @@ static void note_rename(bool is_after)
 
 static void note_sync(int fd)
 {
-    char link[32];
+    char link[48];
     char path[API_PATH_BYTES_MAX] = "/";
-    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    (void)snprintf(link, sizeof link, "/proc/thread-self/fd/%d", fd);
     const bool is_all = readlink(link, path, sizeof path - 1) < 0;
     has_synced_data = has_synced_data || is_all || strstr(path, "/.meshsync/new/") != NULL;
     /* The replaced files are listed as soon as the records are saved. */

@@ -1,0 +1,27 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Threads with descriptor tables of their own. A POSIX lock belongs to a table, so such a thread
+ * can close a file without releasing the program's locks. Only lib/fs includes this. */
+#ifndef MSY_FS_PRIVATE_TABLE_H
+#define MSY_FS_PRIVATE_TABLE_H
+
+#include <sys/socket.h>
+
+#include "fs/fs.h"
+
+/* Runs on the thread. *fd is its file or -1, and `borrowed` its copy of the caller's descriptor.
+ * Use syscall() for calls that TSan intercepts, because it assumes one table for each process. */
+typedef long msy_fs_work(int *fd, int borrowed, void *user);
+
+/* Reserves a thread. Returns its handle, or -1 with errno set. */
+int msy_fs_table_take(void);
+void msy_fs_table_release(int handle);
+/* Returns the result and errno of `work`. A negative `borrowed` is passed on as it is. With a plain
+ * descriptor for a handle, the work runs on the calling thread. */
+long msy_fs_table_run(int handle, int borrowed, msy_fs_work *work, void *user);
+
+/* Sends bytes with a descriptor of the calling thread's table. */
+long msy_fs_table_send(int socket_fd, struct iovec part, int fd);
+/* Receives one byte. Returns the descriptor that came with it, or -1 with errno set. */
+int msy_fs_table_receive(int socket_fd, int flags);
+
+#endif
