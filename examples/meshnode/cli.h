@@ -146,6 +146,7 @@ enum cli_option {
     CLI_OPT_MODES,
     CLI_OPT_RECEIVE_ONLY,
     CLI_OPT_NO_GUARD,
+    CLI_OPT_RESET,
     CLI_OPT_CONTENT,
     CLI_OPT_BASE,
     CLI_OPT_MATCH,

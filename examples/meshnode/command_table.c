@@ -179,8 +179,8 @@ static const char undo_details[] =
 static const char folder_add_details[] =
     "Run this on each node, with the same collection. The directory and the\n"
     "collection are created if needed, and both may already hold files. A running\n"
-    "node syncs its folders in the background. Repeat the command to replace the\n"
-    "options. See docs/guides/folders.md.\n";
+    "node syncs its folders in the background. Repeating the command changes only\n"
+    "the options that you give. See docs/guides/folders.md.\n";
 
 static const char folder_sync_details[] =
     "Commits the directory's changes, and waits for the files that this node knows\n"
@@ -375,7 +375,7 @@ static const struct cli_command commands[] = {
     {"folder add", "SPACE DIRECTORY", "Keep a directory the same on several nodes",
      folder_add_details,
      CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_IGNORE, CLI_OPT_LINKS, CLI_OPT_MODES,
-                 CLI_OPT_RECEIVE_ONLY, CLI_OPT_NO_GUARD),
+                 CLI_OPT_RECEIVE_ONLY, CLI_OPT_NO_GUARD, CLI_OPT_RESET),
      CLI_WRITES, 2, 2, cmd_folder_add},
     {"folder remove", "SPACE [DIRECTORY]", "Stop syncing a folder, but keep its files", NULL,
      CLI_OPTIONS(CLI_OPT_COLLECTION), CLI_WRITES, 1, 2, cmd_folder_remove},

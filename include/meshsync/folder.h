@@ -29,7 +29,18 @@ MESHSYNC_BEGIN_DECLS
 /** Maximum length of the key of a file, in bytes. A longer path gets a shortened key. */
 #define MESHSYNC_FILE_KEY_BYTES_MAX 478
 
-/** Options for a folder. They apply to this node only. A member that is 0 selects the default. */
+/** The options that a known folder does not keep when it is added again. @since 0.4 */
+typedef enum meshsync_folder_reset {
+    MESHSYNC_FOLDER_RESET_IGNORE = 1,       /**< The member `ignore`. */
+    MESHSYNC_FOLDER_RESET_ALL_LINKS = 2,    /**< The member `all_links`. */
+    MESHSYNC_FOLDER_RESET_ALL_MODES = 4,    /**< The member `all_modes`. */
+    MESHSYNC_FOLDER_RESET_RECEIVE_ONLY = 8, /**< The member `receive_only`. */
+    MESHSYNC_FOLDER_RESET_NO_GUARD = 16,    /**< The member `no_guard`. */
+    MESHSYNC_FOLDER_RESET_EVERYTHING = 31   /**< All options. */
+} meshsync_folder_reset;
+
+/** Options for a folder. They apply to this node only. A member that is 0 or empty selects the
+ * default for a new folder, and the current value for a known one. */
 typedef struct meshsync_folder_options {
     size_t size;          /**< Set this to the sizeof of the struct. */
     const char *ignore;   /**< Lines in .gitignore syntax that take precedence over the folder's
@@ -38,12 +49,13 @@ typedef struct meshsync_folder_options {
     int32_t all_modes;    /**< 1 to sync all nine permission bits instead of the execute bit. */
     int32_t receive_only; /**< 1 to commit no local changes, as on a device with the reader role. */
     int32_t no_guard;     /**< 1 not to set a delete guard on a collection that has none. */
+    uint64_t reset;       /**< A set of meshsync_folder_reset. Since 0.4. */
 } meshsync_folder_options;
 
 /**
  * Sync a directory with a collection. Both are created if they do not exist, and both may already
  * hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if
- * this device may set it. Repeating the call for the same directory replaces the options.
+ * this device may set it. Repeating the call changes only the options that are given or reset.
  *
  * The call returns before the files are synced; see meshsync_folder_sync().
  *

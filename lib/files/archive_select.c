@@ -6,6 +6,7 @@
 
 #include "archive/bundle_tags.h"
 #include "base/path_encoding.h"
+#include "files/ignored.h"
 #include "files/references.h"
 #include "files/rules.h"
 #include "files/series.h"
@@ -20,6 +21,7 @@ void msy_selection_init(struct msy_selection *selection)
     struct msy_alloc *alloc = &selection->space->node->alloc;
     msy_buf_init(&selection->items, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof(struct msy_selected));
     msy_buf_init(&selection->bases, alloc, MSY_BUNDLE_CONTENTS_MAX * sizeof selection_no_base);
+    msy_buf_init(&selection->ignored, alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&selection->rules, alloc, MSY_RULES_BYTES_MAX);
 }
 
@@ -27,6 +29,7 @@ void msy_selection_fini(struct msy_selection *selection)
 {
     msy_buf_fini(&selection->items);
     msy_buf_fini(&selection->bases);
+    msy_buf_fini(&selection->ignored);
     msy_buf_fini(&selection->rules);
 }
 
@@ -102,8 +105,9 @@ static meshsync_status selection_is_missing(const struct msy_selection *selectio
     *is_missing =
         !info.is_complete && path.len <= sizeof scratch && msy_path_next(&path, scratch, &key) &&
         (info.is_pinned ||
-         msy_rules_match(msy_buf_bytes(&selection->rules), place->collection, key, root->size)
-                 .want == MESHSYNC_WANT_ALL);
+         (!msy_ignored_has(msy_buf_bytes(&selection->ignored), place->collection, key) &&
+          msy_rules_match(msy_buf_bytes(&selection->rules), place->collection, key, root->size)
+                  .want == MESHSYNC_WANT_ALL));
     return status;
 }
 
@@ -240,6 +244,8 @@ meshsync_status msy_selection_add_missing(struct msy_selection *selection)
         status = msy_files_row_get(&own, MSY_ROW_RULES, msy_bytes(NULL, 0));
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         selection->rules = own.row;
+        status = status == MESHSYNC_OK ? msy_ignored_read(selection->store, &selection->ignored)
+                                       : status;
     }
     for (uint32_t i = 0;
          selection->store != NULL && i < 2 * MSY_CSTORE_PRIORITIES && status == MESHSYNC_OK; i++) {

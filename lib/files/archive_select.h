@@ -16,7 +16,7 @@ struct msy_selection {
     struct msy_files_archive *archive;
     meshsync_space *space;
     struct msy_cstore *store; /* NULL if the space has none. */
-    struct msy_buf items, bases, rules;
+    struct msy_buf items, bases, rules, ignored;
     uint32_t added;
     const struct msy_vector *theirs; /* NULL while selecting missing contents. */
 };

@@ -4,6 +4,7 @@
 
 #include "files/api_call.h"
 #include "files/commit_gate.h"
+#include "files/ignored.h"
 #include "files/policy.h"
 #include "files/references.h"
 #include "files/spaces.h"
@@ -116,12 +117,14 @@ static meshsync_status availability_scan(struct tag_check *check, const char *ta
     struct msy_reference_scan scan = {.key_len = 0};
     struct msy_files_space *own = NULL;
     meshsync_snapshot *snapshot = NULL;
+    msy_buf_init(&check->own.ignored, &call->space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&check->own.row, &call->space->node->alloc, MSY_RULES_BYTES_MAX);
     meshsync_status status = msy_files_acquire(call->space, false, &own, &call->error);
     if (status == MESHSYNC_OK) {
         check->own.store = own->store;
         status = call->space->node->client != NULL ? msy_content_call_refresh(call) : MESHSYNC_OK;
     }
+    status = status == MESHSYNC_OK ? msy_ignored_load(&check->own) : status;
     status = status == MESHSYNC_OK
                  ? msy_files_row_get(&check->own, MSY_ROW_RULES, msy_bytes(NULL, 0))
                  : status;
@@ -137,6 +140,7 @@ static meshsync_status availability_scan(struct tag_check *check, const char *ta
         }
         msy_snapshot_free(snapshot);
     }
+    msy_buf_fini(&check->own.ignored);
     msy_buf_fini(&check->own.row);
     msy_files_release(own);
     return msy_files_ended(status);

@@ -81,6 +81,7 @@ struct msy_files_space {
     _Atomic uint32_t users;   /* The node's list counts as one. */
     bool is_attached;         /* False in a read-only node, and after the space was erased. */
     struct msy_buf rules;     /* Changed with both the turn and the lock. */
+    struct msy_buf ignored;   /* See files/ignored.h. */
     struct msy_buf row;       /* The value of the row that was read last. */
     atomic_bool has_damage;
     /* In the owner, a random number for this opening. In a client, the number of the owner that

@@ -46,6 +46,9 @@ meshsync_status msy_files_store(meshsync_space *space, bool create, struct msy_c
 /* Applies the rules to a key, which is not encoded as a path. */
 meshsync_want msy_files_rule(meshsync_space *space, const char *collection, meshsync_bytes key,
                              uint64_t size);
+/* Sets the compiled patterns of the keys that a folder ignores (files/ignored.h). */
+meshsync_status msy_files_ignore(meshsync_space *space, const char *collection,
+                                 meshsync_bytes patterns);
 /* Fetches a content in the background whatever the rules say, as after losing its only copy. */
 meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root);
 /* Reports a content that the caller has completed in the store, so that waits for it end. */

@@ -3,6 +3,7 @@
 #include "files/policy.h"
 
 #include "base/path_encoding.h"
+#include "files/ignored.h"
 #include "files/relayed.h"
 
 /* Reading more uses than this for each changed one would take quadratic time. */
@@ -14,10 +15,16 @@ struct msy_rule msy_policy_rule(const struct msy_files_space *own,
     uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
     meshsync_bytes path = place->path;
     meshsync_bytes key = {NULL, 0};
-    if (own->rules.len > 0 && path.len <= sizeof scratch) {
+    if (own->rules.len + own->ignored.len > 0 && path.len <= sizeof scratch) {
         (void)msy_path_next(&path, scratch, &key);
     }
-    return msy_rules_match(msy_buf_bytes(&own->rules), place->collection, key, size);
+    struct msy_rule rule =
+        msy_rules_match(msy_buf_bytes(&own->rules), place->collection, key, size);
+    if (rule.want == MESHSYNC_WANT_ALL &&
+        msy_ignored_has(msy_buf_bytes(&own->ignored), place->collection, key)) {
+        rule.want = MESHSYNC_WANT_ASK;
+    }
+    return rule;
 }
 
 uint8_t msy_policy_priority(int32_t collection_priority)
@@ -68,8 +75,9 @@ static meshsync_status policy_judge(struct msy_files_space *own,
     }
     status = msy_policy_is_tagged(own, root, &is_tagged);
     verdict->is_current = info->is_live || is_tagged;
-    verdict->want =
-        own->rules.len == 0 && info->is_complete ? MESHSYNC_WANT_ALL : MESHSYNC_WANT_NONE;
+    verdict->want = own->rules.len + own->ignored.len == 0 && info->is_complete
+                        ? MESHSYNC_WANT_ALL
+                        : MESHSYNC_WANT_NONE;
     while (status == MESHSYNC_OK && verdict->want != MESHSYNC_WANT_ALL &&
            (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
         if (uses_max-- == 0) {

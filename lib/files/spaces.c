@@ -10,6 +10,7 @@
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/holders.h"
+#include "files/ignored.h"
 #include "files/leases.h"
 #include "files/relayed.h"
 #include "files/rules.h"
@@ -100,9 +101,9 @@ meshsync_status msy_files_load_rules(struct msy_files_space *own)
 static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error *error)
 {
     static meshsync_status (*const parts[])(struct msy_files_space *) = {
-        msy_follower_open,    msy_files_load_rules, msy_tag_scan_open,
-        msy_fetch_queue_open, msy_leases_open,      msy_holders_open,
-        msy_collect_open,     msy_eraser_open,      msy_relayed_open};
+        msy_follower_open,    msy_files_load_rules, msy_ignored_load, msy_tag_scan_open,
+        msy_fetch_queue_open, msy_leases_open,      msy_holders_open, msy_collect_open,
+        msy_eraser_open,      msy_relayed_open};
     meshsync_error cause = {.status = MESHSYNC_OK};
     meshsync_status status = msy_settings_open(own, &cause);
     if (cause.status != MESHSYNC_OK) {
@@ -156,6 +157,7 @@ meshsync_status msy_files_space_open(meshsync_space *space, struct msy_files_spa
     own->space = space;
     own->alloc = &node->alloc;
     own->users = 1;
+    msy_buf_init(&own->ignored, own->alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&own->rules, own->alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&own->relayed.wants, &node->alloc,
                  MSY_RELAYED_WANTS_MAX * sizeof(struct msy_relayed_want));
@@ -211,6 +213,7 @@ void msy_files_release(struct msy_files_space *own)
     } else {
         msy_cstore_close(own->store);
     }
+    msy_buf_fini(&own->ignored);
     msy_buf_fini(&own->rules);
     msy_buf_fini(&own->relayed.wants);
     msy_buf_fini(&own->row);

@@ -2,7 +2,7 @@
 /* The public functions of synced folders. They check their arguments, and leave the work to the
  * folder thread or, in a client, to the owner. */
 #include "api/check_arguments.h"
-#include "folder/ignore.h"
+#include "files/ignore.h"
 #include "folder/remote.h"
 
 _Static_assert(sizeof(meshsync_folder_info) == offsetof(meshsync_folder_info, reserved) +
@@ -82,6 +82,9 @@ static meshsync_status api_check_request(const struct msy_folder_request *reques
     if (((options->all_links | options->all_modes | options->receive_only | options->no_guard) &
          ~1) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the switches of a folder must be 0 or 1");
+    }
+    if (options->reset > MESHSYNC_FOLDER_RESET_EVERYTHING) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "reset is not a set of meshsync_folder_reset");
     }
     if (options->ignore != NULL && strlen(options->ignore) > MSY_IGNORE_BYTES_MAX) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the ignore patterns exceed %d bytes",

@@ -6,6 +6,7 @@
 
 #include "base/callback_wrappers.h"
 #include "folder/old.h"
+#include "folder/private.h"
 #include "folder/restore.h"
 #include "folder/step.h"
 
@@ -94,8 +95,12 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     }
     while (msy_folder_next(folder, &row)) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
-        count += msy_file_path_is_selected(pattern, entry->record.path) &&
-                 commands_mark(folder, command, &entry->record);
+        const bool applies = msy_file_path_is_selected(pattern, entry->record.path) &&
+                             commands_mark(folder, command, &entry->record);
+        if (applies && command == MSY_FOLDER_PUBLISH) {
+            msy_private_approve(folder, entry->record.path, pattern);
+        }
+        count += applies;
     }
     if (command != MSY_FOLDER_RESTORE || count > 0 || pattern == NULL) {
         return count;

@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/date.h"
-#include "folder/ignore.h"
+#include "files/ignore.h"
 
 enum {
     FOLDER_FORMAT = 1,

@@ -67,11 +67,16 @@ struct msy_folder {
     int inotify;
     bool lacks_watches;
 
-    struct msy_buf ignore; /* Compiled patterns. */
-    struct msy_disk_stamp ignore_stamp;
+    struct msy_buf ignore;         /* Compiled patterns. */
+    struct msy_buf former_ignore;  /* The previous ones, during the scan after a change. */
+    struct msy_buf ignore_sets;    /* The texts of the patterns (folder/patterns.c), */
+    struct msy_buf ignore_sources; /* and the zero-terminated paths of their keys. */
+    const char *lacks_ignore;      /* Why .meshignore lets no file be added, or NULL. */
+    uint64_t plain_directory;      /* Hash of a directory that holds no files back, in this step. */
     uint32_t ignore_crc;
-    bool has_ignore;   /* False if the patterns must be compiled again. */
-    bool lacks_ignore; /* .meshignore is unreadable or has not arrived, so no file may be added. */
+    bool has_ignore;         /* False if the patterns must be compiled again. */
+    bool has_foreign_ignore; /* The next change of the patterns is not the user's. */
+    bool has_marks;          /* See folder/private.h. */
     bool is_recovered, may_write, may_delete, is_erasing;
     bool has_leftovers;  /* In .meshsync/new. */
     bool has_removed;    /* A name may have become free. */

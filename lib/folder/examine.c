@@ -9,6 +9,7 @@
 
 #include "folder/follow.h"
 #include "folder/observe.h"
+#include "folder/patterns.h"
 #include "folder/stage.h"
 #include "folder/stale.h"
 #include "fs/fs.h"
@@ -219,7 +220,8 @@ static void examine_local_change(struct examine *at)
     if (!msy_file_path_is_valid(msy_key_name(at->record->path))) {
         examine_problem(at, "the path is too long: shorten it", false);
     } else if (at->folder->may_write) {
-        if (!at->folder->lacks_ignore || at->facts->versions_count > 0) {
+        if (at->folder->lacks_ignore == NULL || at->record->copies_count > 0 ||
+            msy_patterns_is_source(at->folder, at->record->path)) {
             examine_commit(at);
         }
     } else if (at->facts->versions_count > 0 ||
@@ -663,7 +665,7 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
                 examine_pair(batch, entry, &hint);
             }
             /* New patterns apply to the other keys. */
-            if (msy_bytes_equal(row.key, msy_key_name(MSY_FOLDER_IGNORE_FILE))) {
+            if (msy_patterns_is_source(folder, (const char *)row.bytes)) {
                 return true;
             }
         }

@@ -7,6 +7,7 @@
 
 #include "folder/commit.h"
 #include "folder/old.h"
+#include "folder/patterns.h"
 #include "folder/stage.h"
 #include "folder/versions.h"
 
@@ -320,6 +321,7 @@ void msy_batch_run(struct msy_folder_batch *batch)
     if (!msy_folder_attach(folder)) {
         (void)msy_rows_check(&folder->rows, MESHSYNC_E_STATE, NULL);
     }
+    msy_patterns_note_batch(batch);
     msy_batch_put_journal(batch);
     if (msy_folder_save(folder)) {
         msy_batch_commit(batch);

@@ -38,7 +38,9 @@ enum msy_folder_hold {
     MSY_HOLD_DELETED = 2, /* The file is a version of a deleted key. */
     MSY_HOLD_ERASED = 3,  /* The key was erased. */
     MSY_HOLD_UNREAD = 4,  /* The file could not be read during the merge. */
-    MSY_HOLD_APPROVED = 5
+    MSY_HOLD_APPROVED = 5,
+    MSY_HOLD_PRIVATE = 6, /* The path has a mark (folder/private.h). */
+    MSY_HOLD_NESTED = 7   /* An ignore file in a subdirectory names it. */
 };
 
 struct msy_folder_record {

@@ -9,8 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "files/ignore.h"
 #include "folder/install.h"
 #include "folder/old.h"
+#include "folder/patterns.h"
 #include "folder/step.h"
 #include "fs/fs.h"
 #include "node/catch_up.h"
@@ -113,6 +115,9 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
     msy_error_clear(&folder->rows.error);
     if (has_space) {
         msy_folder_copy_settings(folder, false);
+        (void)msy_rows_check(
+            &folder->rows, msy_files_ignore(folder->space, folder->collection, msy_bytes(NULL, 0)),
+            NULL);
         for (struct msy_row row = {.kind = MSY_ROW_PENDING}; msy_folder_next(folder, &row);) {
             struct msy_folder_record record;
             msy_folder_record_get(&folder->rows, row.key, &record);
@@ -131,6 +136,7 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
         msy_folder_old_rescue(folder);
     }
     if (is_mounted && msy_folder_ok(folder)) {
+        msy_patterns_discard(folder);
         (void)msy_disk_clear(&folder->disk, MSY_FOLDER_NEW);
         (void)msy_disk_clear(&folder->disk, MSY_FOLDER_OLD);
         for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
@@ -465,17 +471,32 @@ static bool registry_has_moved(struct msy_folder *folder, const char *directory)
     return !is_at[0] && is_at[1];
 }
 
-static void registry_set_options(struct msy_folder *folder, const meshsync_folder_options *options)
+/* `known` has the options that stay unless they are given or reset. It may be the folder itself. */
+static void registry_set_options(struct msy_folder *folder, const struct msy_folder *known,
+                                 const meshsync_folder_options *options)
 {
+    const uint64_t kept = ~options->reset;
     const char *ignore = options->ignore != NULL ? options->ignore : "";
-    msy_buf_reset(&folder->local_ignore);
-    if (msy_rows_check(&folder->rows,
-                       msy_buf_append(&folder->local_ignore, ignore, strlen(ignore) + 1), NULL)) {
-        folder->all_links = options->all_links != 0;
-        folder->all_modes = options->all_modes != 0;
-        folder->receive_only = options->receive_only != 0;
-        folder->no_guard = options->no_guard != 0;
+    if (ignore[0] == 0 && (kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0) {
+        ignore = msy_rows_text(&folder->rows, msy_buf_bytes(&known->local_ignore));
     }
+    struct msy_buf text;
+    msy_buf_init(&text, folder->alloc, MSY_IGNORE_BYTES_MAX + 1);
+    if (!msy_rows_check(&folder->rows, msy_buf_append(&text, ignore, strlen(ignore) + 1), NULL)) {
+        msy_buf_fini(&text);
+        return;
+    }
+    msy_buf_fini(&folder->local_ignore);
+    folder->local_ignore = text;
+    folder->all_links = options->all_links != 0 ||
+                        (known->all_links && (kept & MESHSYNC_FOLDER_RESET_ALL_LINKS) != 0);
+    folder->all_modes = options->all_modes != 0 ||
+                        (known->all_modes && (kept & MESHSYNC_FOLDER_RESET_ALL_MODES) != 0);
+    folder->receive_only =
+        options->receive_only != 0 ||
+        (known->receive_only && (kept & MESHSYNC_FOLDER_RESET_RECEIVE_ONLY) != 0);
+    folder->no_guard =
+        options->no_guard != 0 || (known->no_guard && (kept & MESHSYNC_FOLDER_RESET_NO_GUARD) != 0);
 }
 
 /* Two nodes would overwrite each other's marker and staged files. `restored` may be NULL. It
@@ -547,7 +568,7 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     memcpy(folder->id, folders->node->id, REGISTRY_OWNER_BYTES);
     (void)snprintf(folder->collection, sizeof folder->collection, "%s", request->collection);
     (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
-    registry_set_options(folder, &request->options);
+    registry_set_options(folder, restored != NULL ? restored : folder, &request->options);
     registry_check_overlap(folders, folder, directory);
     registry_check_owner(folder, restored);
     for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
@@ -584,25 +605,12 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
         }
     }
     if (strcmp(directory, folder->directory) == 0) {
-        registry_set_options(folder, &request->options);
+        registry_set_options(folder, folder, &request->options);
         msy_folder_restart(folder);
     } else if (msy_folder_ok(folder)) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                        "the collection is already synced with %.140s: remove that folder first",
                        folder->directory);
-    }
-}
-
-/* A restored folder keeps its options, unless the request has any. */
-static void registry_inherit(meshsync_folder_options *options, const struct msy_folder *restored)
-{
-    if ((options->ignore == NULL || options->ignore[0] == 0) &&
-        (options->all_links | options->all_modes | options->receive_only | options->no_guard) ==
-            0) {
-        *options = (meshsync_folder_options){
-            sizeof *options,        (const char *)restored->local_ignore.data,
-            restored->all_links,    restored->all_modes,
-            restored->receive_only, restored->no_guard};
     }
 }
 
@@ -616,9 +624,6 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
         msy_folders_find(folders, request->space, request->collection, error);
     struct msy_folder_slot *restored = slot != NULL && slot->folder->is_restored ? slot : NULL;
     const bool is_new = slot == NULL || restored != NULL;
-    if (restored != NULL) {
-        registry_inherit(&request->options, restored->folder);
-    }
     if (is_new && (slot = registry_new(folders, folders->last_number + 1, error)) == NULL) {
         return error->status;
     }
@@ -628,6 +633,7 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
     } else {
         registry_update(folders, folder, request);
     }
+    msy_patterns_announce(folder);
     msy_folder_copy_settings(folder, true);
     msy_folder_put_settings(folder);
     (void)msy_folder_save(folder);

@@ -131,7 +131,8 @@ meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
         .op = MSY_FOLDER_OP_ADD,
         .collection = request->collection,
         .number = (uint32_t)(options->all_links | options->all_modes << 1 |
-                             options->receive_only << 2 | options->no_guard << 3),
+                             options->receive_only << 2 | options->no_guard << 3) |
+                  options->reset << 4,
         .data = msy_buf_bytes(&data),
         .fd = &fd};
     status = status == MESHSYNC_OK ? msy_folder_remote_call(request->space, &call, error) : status;
@@ -195,7 +196,8 @@ static meshsync_status remote_serve_add(meshsync_space *space, struct msy_folder
                                              .all_links = (call->number & 1) != 0,
                                              .all_modes = (call->number & 2) != 0,
                                              .receive_only = (call->number & 4) != 0,
-                                             .no_guard = (call->number & 8) != 0};
+                                             .no_guard = (call->number & 8) != 0,
+                                             .reset = call->number >> 4};
     struct stat theirs;
     struct stat ours;
     if (directory == NULL || fstat(*call->fd, &theirs) != 0) {

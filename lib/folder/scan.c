@@ -7,7 +7,8 @@
 #include <stdio.h>
 #include <sys/inotify.h>
 
-#include "folder/ignore.h"
+#include "files/ignore.h"
+#include "folder/private.h"
 #include "system/thread.h"
 
 enum {
@@ -136,6 +137,7 @@ static void scan_entry(struct scan *scan, const char *directory, const struct sc
                                 S_ISDIR(stamp.mode)))) {
         return;
     }
+    msy_private_uncover(folder, local, S_ISDIR(stamp.mode));
     if (S_ISDIR(stamp.mode)) {
         uint8_t key[8];
         msy_put_be64(key, scan->directories++);

@@ -6,6 +6,7 @@
 
 #include <meshsync/version.h>
 
+#include "folder/private.h"
 #include "log/compact_collections.h"
 #include "state/erasure_list.h"
 
@@ -225,6 +226,27 @@ static meshsync_bytes stale_hint(const struct msy_disk_stamp *stamp, uint8_t key
     return msy_bytes(key, 17);
 }
 
+/* Checks a file that differs from its record and from every live version against the marks. */
+static enum msy_folder_hold stale_private_hold(struct msy_folder *folder,
+                                               struct msy_folder_entry *entry)
+{
+    struct msy_folder_record *record = &entry->record;
+    const struct msy_folder_copy *found = &entry->found[0];
+    uint8_t key[17];
+    meshsync_bytes value;
+    if (record->hold >= MSY_HOLD_PRIVATE) { /* The marks decide again. */
+        record->hold = MSY_HOLD_NONE;
+        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key));
+    } else if (folder->has_marks &&
+               msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key), &value) &&
+               value.data[0] >= MSY_HOLD_PRIVATE) {
+        msy_private_mark(folder, found->local); /* A held file was renamed. */
+    } else if (entry->facts.files[0].has_base && record->choice != MSY_CHOICE_IGNORED) {
+        return MSY_HOLD_NONE;
+    }
+    return msy_private_check(folder, found->local, S_ISDIR(found->stamp.mode));
+}
+
 /* Returns the earlier decision about the file, unless the user has saved the file since. */
 static enum msy_folder_hold stale_earlier_hold(struct msy_folder *folder,
                                                const struct msy_folder_record *record,
@@ -314,7 +336,12 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
     record->held = *found;
     record->note = MESHSYNC_FOLDER_PROBLEM;
     record->detail =
-        hold == MSY_HOLD_DELETED
+        hold == MSY_HOLD_PRIVATE  ? "held, as it was ignored until the patterns changed: ignore it "
+                                    "again, " MSY_FOLDER_PUBLISH_TEXT
+        : hold == MSY_HOLD_NESTED ? "held by a " MSY_FOLDER_IGNORE_FILE
+                                    " in a subdirectory: move its patterns to the one at the "
+                                    "top, " MSY_FOLDER_PUBLISH_TEXT
+        : hold == MSY_HOLD_DELETED
             ? "held, as it was deleted elsewhere: delete it, " MSY_FOLDER_PUBLISH_TEXT
         : hold == MSY_HOLD_ERASED && record->origin != NULL
             ? "held, as it was erased under another name: delete it and erase this key "
@@ -358,7 +385,9 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         if (record->hold == MSY_HOLD_NONE && (file->has_base || record->origin == NULL)) {
             record->origin = stale_find_origin(folder, found);
         }
-        record->hold = stale_is_origin_erased(folder, entry, UINT64_MAX)
+        const enum msy_folder_hold marked = stale_private_hold(folder, entry);
+        record->hold = marked != MSY_HOLD_NONE ? marked
+                       : stale_is_origin_erased(folder, entry, UINT64_MAX)
                            ? MSY_HOLD_ERASED
                            : stale_classify(folder, entry, is_inherited, &is_obsolete);
     }

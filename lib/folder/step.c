@@ -8,11 +8,12 @@
 #include <meshsync/access.h>
 #include <meshsync/erase.h>
 
+#include "files/ignore.h"
 #include "folder/examine.h"
 #include "folder/follow.h"
-#include "folder/ignore.h"
 #include "folder/install.h"
 #include "folder/old.h"
+#include "folder/patterns.h"
 #include "folder/serial.h"
 #include "folder/stale.h"
 #include "folder/watch.h"
@@ -47,7 +48,10 @@ struct msy_folder *msy_folder_new(struct msy_alloc *alloc, struct msy_store *sto
         folder->may_write = true;
         msy_rows_init(&folder->rows, alloc, store, MSY_TXN_WRITE);
         msy_buf_init(&folder->local_ignore, alloc, MSY_IGNORE_BYTES_MAX + 1);
-        msy_buf_init(&folder->ignore, alloc, (size_t)4 * MSY_IGNORE_BYTES_MAX);
+        msy_buf_init(&folder->ignore, alloc, MSY_IGNORE_SETS_BYTES_MAX);
+        msy_buf_init(&folder->former_ignore, alloc, MSY_IGNORE_SETS_BYTES_MAX);
+        msy_buf_init(&folder->ignore_sets, alloc, MSY_IGNORE_SETS_BYTES_MAX);
+        msy_buf_init(&folder->ignore_sources, alloc, MSY_IGNORE_SETS_BYTES_MAX);
     }
     return folder;
 }
@@ -71,6 +75,9 @@ void msy_folder_free(struct msy_folder *folder)
         msy_rows_fini(&folder->rows);
         msy_buf_fini(&folder->local_ignore);
         msy_buf_fini(&folder->ignore);
+        msy_buf_fini(&folder->former_ignore);
+        msy_buf_fini(&folder->ignore_sets);
+        msy_buf_fini(&folder->ignore_sources);
         msy_free(folder->alloc, folder, sizeof *folder);
     }
 }
@@ -236,52 +243,6 @@ static void step_recover(struct msy_folder *folder)
     folder->old_ms = 0;
 }
 
-static void step_load_ignore(struct msy_folder *folder)
-{
-    struct msy_disk_stamp stamp;
-    struct msy_folder_record record;
-    size_t len = 0;
-    int result = msy_disk_stat(&folder->disk, MSY_FOLDER_IGNORE_FILE, &stamp);
-    (void)msy_folder_record_at(&folder->rows, MSY_FOLDER_IGNORE_FILE, &record);
-    /* An editor may be replacing the file. Its absence counts once that has been committed. */
-    if (result == ENOENT && (record.note == MESHSYNC_FOLDER_PENDING || record.copies_count > 0)) {
-        folder->lacks_ignore = true;
-        folder->ignore_stamp.ctime_ns = -1;
-        if (folder->has_ignore) {
-            return;
-        }
-    } else if (folder->has_ignore && msy_disk_same(&stamp, &folder->ignore_stamp) &&
-               stamp.ctime_ns == folder->ignore_stamp.ctime_ns) {
-        return;
-    } else {
-        folder->lacks_ignore = false;
-        folder->ignore_stamp = stamp;
-    }
-    char *text = msy_rows_take(&folder->rows, MSY_IGNORE_BYTES_MAX + 1);
-    if (text != NULL && S_ISREG(stamp.mode)) {
-        result = msy_disk_read(&folder->disk, MSY_FOLDER_IGNORE_FILE, text,
-                               MSY_IGNORE_BYTES_MAX + 1, &len);
-    }
-    if (result == EACCES || len > MSY_IGNORE_BYTES_MAX ||
-        (len > 0 && memchr(text, 0, len) != NULL)) {
-        folder->lacks_ignore = true;
-        len = 0;
-    } else if (result != ENOENT) {
-        (void)msy_rows_check_errno(&folder->rows, result, "read " MSY_FOLDER_IGNORE_FILE);
-    }
-    const meshsync_bytes texts[] = {msy_bytes(text, len),
-                                    msy_key_name((const char *)folder->local_ignore.data)};
-    msy_buf_reset(&folder->ignore);
-    folder->ignore_crc = 0;
-    for (size_t i = 0; i < 2; i++) {
-        (void)msy_rows_check(&folder->rows, msy_ignore_parse(texts[i], &folder->ignore), NULL);
-        folder->ignore_crc = msy_crc32c(folder->ignore_crc, texts[i].data, texts[i].len);
-    }
-    folder->has_ignore = true;
-    folder->scan_ms = 0;
-    msy_folder_unfollow(folder);
-}
-
 bool msy_folder_begin(struct msy_folder *folder)
 {
     const uint64_t device = folder->disk.device;
@@ -310,7 +271,9 @@ bool msy_folder_begin(struct msy_folder *folder)
     if (!folder->is_recovered) {
         step_recover(folder);
     }
-    step_load_ignore(folder);
+    if (msy_folder_ok(folder)) {
+        msy_patterns_load(folder);
+    }
     return msy_folder_ok(folder);
 }
 
@@ -489,20 +452,20 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
             (unsigned long long)totals->pending, (unsigned long long)totals->pending_bytes);
     } else if (is_settling) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT, "files are still being written");
-    } else if (folder->lacks_ignore && !folder->has_queued && totals->held == 0) {
+    } else if (folder->lacks_ignore && !folder->has_queued && totals->held == 0 &&
+               totals->stale == 0) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT,
-                       "no files are added while " MSY_FOLDER_IGNORE_FILE
-                       " is unreadable, in UTF-16 instead of UTF-8, or longer than %d bytes",
-                       MSY_IGNORE_BYTES_MAX);
+                       "no files are added while " MSY_FOLDER_IGNORE_FILE " %s",
+                       folder->lacks_ignore);
     } else if (!folder->has_queued) {
         folder->state = MESHSYNC_FOLDER_IDLE;
         if (folder->lacks_ignore) {
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
-                           "no files are added while the deletion of " MSY_FOLDER_IGNORE_FILE
-                           " is held");
+                           "no files are added while " MSY_FOLDER_IGNORE_FILE " %s",
+                           folder->lacks_ignore);
         } else if (totals->stale > 0) {
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
-                           "files that may be stale are held (%llu): delete them, %s",
+                           "files that may be stale or private are held (%llu): delete them, %s",
                            (unsigned long long)totals->stale,
                            folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
         }
@@ -577,8 +540,10 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
         step_notify(folder, &folder->reported.conflicts, totals->conflicts, "conflict copies");
         step_notify(folder, &folder->reported.held, totals->held,
                     "deletions that are held until they are approved or restored");
-        step_notify(folder, &folder->reported.stale, totals->stale,
-                    "files that may be stale are held (delete them, " MSY_FOLDER_PUBLISH_TEXT ")");
+        step_notify(
+            folder, &folder->reported.stale, totals->stale,
+            "files that may be stale or private are held (delete them, " MSY_FOLDER_PUBLISH_TEXT
+            ")");
         step_notify(folder, &folder->reported.problems,
                     totals->problems - totals->open - totals->stale, "paths that cannot be synced");
     }

@@ -166,6 +166,26 @@ void msy_folder_read_versions(struct msy_folder *folder, struct msy_folder_entry
     }
 }
 
+bool msy_folder_has_all_versions(struct msy_folder *folder, const struct msy_folder_record *record)
+{
+    uint8_t store_id[MSY_CONTEXT_STORE_BYTES];
+    meshsync_entry found;
+    meshsync_sibling sibling;
+    struct msy_view *view = versions_get(folder, record->key, &found, store_id);
+    bool has = true;
+    for (uint32_t i = 0; has && view != NULL && found.kind == 0 && i < found.siblings_count &&
+                         versions_sibling(folder, view, i, &sibling);
+         i++) {
+        struct msy_folder_version version;
+        meshsync_bytes data;
+        has = !msy_folder_decode(folder, &sibling.value, sibling.hlc, &version, &data);
+        for (uint32_t k = 0; k < record->copies_count && !has; k++) {
+            has = msy_folder_content_equal(&record->copies[k].content, &version.content);
+        }
+    }
+    return has;
+}
+
 meshsync_bytes msy_folder_context(struct msy_folder *folder, const struct msy_folder_entry *entry)
 {
     size_t len = MSY_CONTEXT_HEAD_BYTES;

@@ -37,6 +37,8 @@ enum msy_handover { MSY_HANDOVER_NONE, MSY_HANDOVER_AWAITED, MSY_HANDOVER_DONE }
 enum msy_handover msy_folder_handover(struct msy_folder *folder,
                                       const struct msy_folder_record *record);
 bool msy_folder_is_wanted(struct msy_folder *folder, const struct msy_folder_entry *entry);
+/* True if the record has a file for each live version of its key. */
+bool msy_folder_has_all_versions(struct msy_folder *folder, const struct msy_folder_record *record);
 /* True if a path is a directory by the keys below it. */
 bool msy_folder_has_children(struct msy_folder *folder, const char *path);
 /* True if the path has a key with this content, or with any value if `content` is NULL. */

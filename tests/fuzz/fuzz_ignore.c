@@ -5,7 +5,7 @@
  */
 #include <stdlib.h>
 
-#include "folder/ignore.h"
+#include "files/ignore.h"
 #include "folder/names.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -17,13 +17,15 @@ static PyObject *folder_add(PyObject *module, PyObject *args)
     meshsync_error error = {.status = 0};
     struct core_space *space = NULL;
     const char *table = NULL, *directory = NULL;
+    unsigned reset = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!syypppp", core.space, &space, &table, &directory,
+    if (!PyArg_ParseTuple(args, "O!syyppppI", core.space, &space, &table, &directory,
                           &options.ignore, &options.all_links, &options.all_modes,
-                          &options.receive_only, &options.no_guard) ||
+                          &options.receive_only, &options.no_guard, &reset) ||
         core_check(space->node) != 0) {
         return NULL;
     }
+    options.reset = reset;
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
         meshsync_folder_add(space->handle, table, directory, &options, &error);

@@ -179,13 +179,13 @@ class FoldersMixin(SpaceBase):
         return self if inner is None else cast(SpaceBase, inner.space(self.name, create=False))
 
     def add_folder(self, directory: LocalPath, table: str | None = None, *,
-                   ignore: str | Sequence[str] = (), all_links: bool = False,
-                   all_modes: bool = False, receive_only: bool = False,
-                   guard: bool = True) -> Folder:
+                   ignore: str | Sequence[str] = (), all_links: bool | None = None,
+                   all_modes: bool | None = None, receive_only: bool | None = None,
+                   guard: bool | None = None, reset: bool = False) -> Folder:
         """Keep a directory in sync with a table, in the background, whenever the node is open.
 
-        Both are created if necessary. Repeating the call replaces the options. The process that
-        owns the node does the syncing, which continues after a client has ended.
+        Both are created if necessary. Repeating the call changes only the options that it gives.
+        The process that owns the node does the syncing, which continues after a client has ended.
 
         Args:
             directory: The local directory.
@@ -195,15 +195,22 @@ class FoldersMixin(SpaceBase):
             all_modes: Sync all nine permission bits, instead of only the execute bit.
             receive_only: Commit no local changes.
             guard: Pass False not to give the table a delete guard.
+            reset: Reset the options that are not given, including the ignore patterns.
         """
         if self._in_txn():
             raise WrongState("a folder commits by itself: add it outside `with space.txn()`")
         path, space = local_path(directory), self._owned()
         name = os.path.basename(path) if table is None else text("table", table)
+        switches = (None if all_links is None else flag("all_links", all_links),
+                    None if all_modes is None else flag("all_modes", all_modes),
+                    None if receive_only is None else flag("receive_only", receive_only),
+                    None if guard is None else not flag("guard", guard))
+        # The bits of meshsync_folder_reset.
+        given = sum(2 << i for i, switch in enumerate(switches) if switch is not None)
+        links, modes, receives, unguarded = map(bool, switches)
         _core.folder_add(space, name, os.fsencode(path),
                          os.fsencode("\n".join(_arguments.texts("ignore", ignore))),
-                         flag("all_links", all_links), flag("all_modes", all_modes),
-                         flag("receive_only", receive_only), not flag("guard", guard))
+                         links, modes, receives, unguarded, 31 if flag("reset", reset) else given)
         return Folder(space, *_core.folder_info(space, name, 0)[:2])
 
     def folders(self) -> dict[str, Folder]:

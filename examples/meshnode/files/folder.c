@@ -203,6 +203,15 @@ static int folder_print_identity(struct cli_context *ctx, const meshsync_folder_
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+static void folder_warn_of_patterns(struct cli_context *ctx, const char *collection)
+{
+    meshsync_folder_info info = {.size = sizeof info};
+    if (cli_given(&ctx->args, CLI_OPT_IGNORE) && !cli_given(&ctx->args, CLI_OPT_RESET) &&
+        meshsync_folder_get_info(ctx->space, collection, &info, NULL) == MESHSYNC_OK) {
+        cli_warn(ctx, "these patterns replace any earlier --ignore patterns of the folder");
+    }
+}
+
 int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -221,6 +230,7 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    folder_warn_of_patterns(ctx, collection);
     char *ignore = folder_ignore_lines(&ctx->args);
     const meshsync_folder_options options = {
         .size = sizeof options,
@@ -228,7 +238,10 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
         .all_links = links != NULL && strcmp(links, "all") == 0,
         .all_modes = cli_given(&ctx->args, CLI_OPT_MODES),
         .receive_only = cli_given(&ctx->args, CLI_OPT_RECEIVE_ONLY),
-        .no_guard = cli_given(&ctx->args, CLI_OPT_NO_GUARD)};
+        .no_guard = cli_given(&ctx->args, CLI_OPT_NO_GUARD),
+        .reset = cli_given(&ctx->args, CLI_OPT_RESET) ? MESHSYNC_FOLDER_RESET_EVERYTHING
+                 : links != NULL                      ? MESHSYNC_FOLDER_RESET_ALL_LINKS
+                                                      : 0};
     meshsync_status status =
         ignore != NULL ? meshsync_folder_add(ctx->space, collection, argv[1], &options, &error)
                        : MESHSYNC_E_NO_MEMORY;

@@ -8,7 +8,7 @@
 
 #include "base/entropy.h"
 #include "base/glob.h"
-#include "folder/ignore.h"
+#include "files/ignore.h"
 #include "folder/names.h"
 #include "tries.h"
 #include "wire/value_content.h"

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Compiles and applies ignore patterns. A compiled pattern is: u8 flags, varint length, glob. */
-#include "folder/ignore.h"
+#include "files/ignore.h"
 
 #include "base/glob.h"
 
-enum { IGNORE_NEGATED = 1, IGNORE_DIRECTORY_ONLY = 2, IGNORE_ANCHORED = 4 };
+enum { IGNORE_NEGATED = 1, IGNORE_DIRECTORY_ONLY = 2, IGNORE_ANCHORED = 4, IGNORE_NEW_SET = 8 };
 
 /* Returns the length without trailing spaces, unless a backslash quotes them. */
 static size_t ignore_trim(const uint8_t *line, size_t len)
@@ -17,6 +17,24 @@ static size_t ignore_trim(const uint8_t *line, size_t len)
         }
     }
     return end;
+}
+
+/* A pattern that was saved in Latin-1 must match the name in UTF-8 too. */
+static void ignore_append_latin1(uint8_t flags, meshsync_bytes glob, struct msy_buf *patterns)
+{
+    size_t len = glob.len;
+    for (size_t i = 0; i < glob.len; i++) {
+        len += glob.data[i] >> 7;
+    }
+    (void)msy_buf_append_u8(patterns, flags);
+    (void)msy_buf_append_varint(patterns, len);
+    for (size_t i = 0; i < glob.len; i++) {
+        const uint8_t byte = glob.data[i];
+        if (byte >= 0x80) {
+            (void)msy_buf_append_u8(patterns, (uint8_t)(0xC0 | byte >> 6));
+        }
+        (void)msy_buf_append_u8(patterns, byte >= 0x80 ? (uint8_t)(byte & 0xBF) : byte);
+    }
 }
 
 static void ignore_parse_line(const uint8_t *line, size_t len, struct msy_buf *patterns)
@@ -39,6 +57,9 @@ static void ignore_parse_line(const uint8_t *line, size_t len, struct msy_buf *p
         (void)msy_buf_append_u8(patterns, flags);
         (void)msy_buf_append_varint(patterns, len - first);
         (void)msy_buf_append(patterns, line + first, len - first);
+        if (!msy_utf8_valid(msy_bytes(line, len))) {
+            ignore_append_latin1(flags, msy_bytes(line + first, len - first), patterns);
+        }
     }
 }
 
@@ -69,6 +90,12 @@ meshsync_status msy_ignore_parse(meshsync_bytes text, struct msy_buf *patterns)
     return msy_buf_end(patterns, start);
 }
 
+meshsync_status msy_ignore_begin_set(struct msy_buf *patterns)
+{
+    const uint8_t separator[] = {IGNORE_NEW_SET, 0};
+    return patterns->len > 0 ? msy_buf_append(patterns, separator, sizeof separator) : MESHSYNC_OK;
+}
+
 bool msy_ignore_match_entry(meshsync_bytes patterns, meshsync_bytes path, bool is_directory)
 {
     struct msy_cursor cursor;
@@ -84,7 +111,10 @@ bool msy_ignore_match_entry(meshsync_bytes patterns, meshsync_bytes path, bool i
     msy_cursor_init(&cursor, patterns);
     while (msy_cursor_u8(&cursor, &flags) && msy_cursor_varint(&cursor, &len) &&
            msy_cursor_bytes(&cursor, len, &glob)) {
-        if (is_ignored == ((flags & IGNORE_NEGATED) != 0) &&
+        if (flags == IGNORE_NEW_SET && is_ignored) {
+            break;
+        }
+        if (flags != IGNORE_NEW_SET && is_ignored == ((flags & IGNORE_NEGATED) != 0) &&
             (is_directory || (flags & IGNORE_DIRECTORY_ONLY) == 0) &&
             msy_glob_match(glob, (flags & IGNORE_ANCHORED) != 0 ? path : name)) {
             is_ignored = !is_ignored;

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The keys that this node's folders ignore. The rule "all" becomes "ask" for them, so their files
+ * are fetched only for a reader or a peer, and are promised to nobody. */
+#ifndef MSY_FILES_IGNORED_H
+#define MSY_FILES_IGNORED_H
+
+#include "files/common.h"
+
+/* Appends the patterns of all collections. Needs no turn. */
+meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignored);
+/* Updates own->ignored. */
+meshsync_status msy_ignored_load(struct msy_files_space *own);
+/* `key` is not encoded as a path. */
+bool msy_ignored_has(meshsync_bytes ignored, meshsync_bytes collection, meshsync_bytes key);
+
+#endif

@@ -1,0 +1,25 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Holds the files that were ignored until a peer changed the patterns. A *mark* on a path holds
+ * each unsynced file at or below it, until the user approves the path. */
+#ifndef MSY_FOLDER_PRIVATE_H
+#define MSY_FOLDER_PRIVATE_H
+
+#include "folder/common.h"
+
+#define MSY_PRIVATE_MARKS MSY_FOLDER_META "/private"
+
+/* Sets folder->has_marks. */
+void msy_private_open(struct msy_folder *folder);
+void msy_private_mark(struct msy_folder *folder, const char *path);
+/* Makes the marks durable. */
+void msy_private_sync(struct msy_folder *folder);
+/* For a path that is not ignored now. If folder->former_ignore ignored it, a peer's change marks
+ * it, and the user's own change removes its mark. */
+void msy_private_uncover(struct msy_folder *folder, const char *path, bool is_directory);
+/* Returns MSY_HOLD_PRIVATE, MSY_HOLD_NESTED or MSY_HOLD_NONE for a file that is not synced. */
+enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *path,
+                                       bool is_directory);
+/* Removes the marks of a path and of those of its directories that the pattern selects. */
+void msy_private_approve(struct msy_folder *folder, const char *path, const char *pattern);
+
+#endif
