@@ -171,6 +171,36 @@ meshsync_status meshsync_content_abandon(meshsync_space *space, const meshsync_v
 
 /* ---- Waiting ---- */
 
+/* Only direct peers acknowledge changes, so devices behind a hub are asked as for a content. */
+static meshsync_status wait_behind_hubs(struct msy_content_call *call, const meshsync_token *token,
+                                        uint32_t k)
+{
+    struct msy_files_request request = {.op = MSY_FILES_INDEX, .number = 1};
+    struct msy_transfer_holders holders;
+    struct msy_files_state state;
+    struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
+    uint8_t encoded[MSY_ROOT_BYTES];
+    uint32_t count = 0;
+    meshsync_status status =
+        meshsync_wait((meshsync_space *)call->space->handle, token, 1, 0, &call->error);
+    status = status == MESHSYNC_OK ? msy_token_read(token, tips, &count) : status;
+    if (status == MESHSYNC_OK && !msy_files_space_exists(call->space)) { /* Starts the transfer. */
+        status = msy_content_call_await(call, &request, &state, sizeof state);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_content_root root = {.size = MSY_CONTENT_INLINE_BYTES_MAX + 1};
+        memcpy(root.id, &tips[i].actor, sizeof tips[i].actor);
+        msy_put_be64(root.id + sizeof tips[i].actor, tips[i].seq);
+        request = (struct msy_files_request){.op = MSY_FILES_HOLDERS,
+                                             .flags = MSY_FILES_CHANGE,
+                                             .number = k,
+                                             .data = msy_root_write(&root, encoded)};
+        status = msy_content_call_await(call, &request, &holders, sizeof holders);
+        status = status == MESHSYNC_OK && holders.retaining < k ? MESHSYNC_E_TIMEOUT : status;
+    }
+    return status == MESHSYNC_E_END || count == 0 ? MESHSYNC_E_TIMEOUT : status;
+}
+
 static meshsync_status wait_version(struct msy_content_call *call, const meshsync_token *token,
                                     uint32_t k)
 {
@@ -181,6 +211,7 @@ static meshsync_status wait_version(struct msy_content_call *call, const meshsyn
     while (status == MESHSYNC_E_TIMEOUT &&
            (status = msy_content_call_waited(call, &state)) == MESHSYNC_OK) {
         status = meshsync_wait(handle, token, k, MSY_FILES_SLICE_MS, &call->error);
+        status = status == MESHSYNC_E_TIMEOUT && k > 1 ? wait_behind_hubs(call, token, k) : status;
     }
     return status;
 }
@@ -236,6 +267,7 @@ meshsync_status meshsync_content_wait(meshsync_space *space, const meshsync_toke
                                 "a wait can count at most %d peers", MESHSYNC_CONTENT_HOLDERS_MAX);
     }
     status = status == MESHSYNC_OK && token != NULL ? wait_version(&call, token, 0) : status;
+    token = token != NULL && token->len == 0 && k > 0 ? NULL : token;
     if (status == MESHSYNC_OK && token == NULL && k > 0) {
         status = meshsync_space_version(space, &current, &call.error);
     }

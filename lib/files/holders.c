@@ -4,22 +4,27 @@
  * the other, so the required number of copies remains. */
 #include "files/holders.h"
 
+#include <meshsync/access.h>
+#include <meshsync/sync.h>
+
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
 
 enum {
     HOLDERS_BATCH = 256,
+    HOLDERS_FIRST_BATCH = 64,
     HOLDERS_RETRY_FIRST_MS = 100,
     HOLDERS_RETRY_LAST_MS = 30000,
-    HOLDERS_REPORT_MS = 3000, /* Time for a peer to report that it wants a new content. */
-    HOLDERS_QUERY_BYTES = 64  /* More than a query has. Queries are no progress. */
+    HOLDERS_REPORT_MS = 3000 /* Time for a peer to report that it wants a new content. */
 };
 
 /* A batch of queries, whose tokens are consecutive. */
 struct survey {
     struct survey *next;
     uint64_t token;
+    enum msy_transfer_question question;
+    uint32_t wanted; /* As in msy_transfer_query, for the next query. */
     uint32_t count, answered;
     struct msy_content_root roots[HOLDERS_BATCH];
     uint8_t copies[HOLDERS_BATCH];
@@ -64,11 +69,14 @@ void msy_holders_close(struct msy_files_space *own)
 
 /* ---- Surveys ---- */
 
-static struct survey *survey_new(struct msy_files_space *own)
+static struct survey *survey_new(struct msy_files_space *own, enum msy_transfer_question question,
+                                 uint64_t wanted)
 {
     struct survey *survey = (struct survey *)msy_new(own->alloc, sizeof *survey);
     if (survey != NULL) {
         survey->next = own->holders->surveys;
+        survey->question = question;
+        survey->wanted = (uint32_t)msy_files_min(wanted, MSY_TRANSFER_HOLDERS_MAX);
         survey->token = own->holders->token;
         own->holders->surveys = survey;
         own->holders->token += HOLDERS_BATCH;
@@ -90,11 +98,14 @@ static void survey_free(struct msy_files_space *own, struct survey *survey)
 static meshsync_status survey_ask(struct msy_files_space *own, struct survey *survey,
                                   const struct msy_content_root *root)
 {
+    struct msy_transfer_query query = {.token = survey->token + survey->count,
+                                       .question = survey->question,
+                                       .wanted = survey->wanted};
+    memcpy(query.id, root->id, sizeof query.id);
     const meshsync_status status =
         survey->count == HOLDERS_BATCH
             ? MESHSYNC_E_LIMIT
-            : msy_transfer_query(own->files->transfer, own->space->number, root->id,
-                                 survey->token + survey->count, survey == own->holders->handover);
+            : msy_transfer_query(own->files->transfer, own->space->number, &query);
     if (status == MESHSYNC_OK) {
         survey->roots[survey->count++] = *root;
     }
@@ -105,8 +116,7 @@ void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer
 {
     for (struct survey *survey = own->holders->surveys; survey != NULL; survey = survey->next) {
         if (answer->token >= survey->token && answer->token - survey->token < survey->count) {
-            survey->copies[answer->token - survey->token] =
-                (uint8_t)(survey == own->holders->handover ? answer->retaining : answer->count);
+            survey->copies[answer->token - survey->token] = (uint8_t)answer->retaining;
             survey->answered += 1;
             survey->last = *answer;
             own->files->has_news = true;
@@ -131,15 +141,17 @@ static meshsync_status survey_await(struct msy_files_space *own, const struct su
 }
 
 meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,
-                                 const struct msy_cstore_progress *progress,
+                                 const struct msy_files_request *request,
                                  struct msy_transfer_holders *answer)
 {
-    struct survey *survey = survey_new(own);
+    const bool is_change = (request->flags & MSY_FILES_CHANGE) != 0;
+    struct survey *survey =
+        survey_new(own, is_change ? MSY_TRANSFER_HAS_CHANGE : MSY_TRANSFER_KEEPS, request->number);
     if (survey == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     meshsync_status status = survey_ask(own, survey, root);
-    status = status == MESHSYNC_OK ? survey_await(own, survey, progress) : status;
+    status = status == MESHSYNC_OK ? survey_await(own, survey, &request->progress) : status;
     *answer = survey->last;
     survey_free(own, survey);
     return status == MESHSYNC_E_LIMIT ? MESHSYNC_E_BUSY : status;
@@ -147,7 +159,7 @@ meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_c
 
 /* Asks about the current contents after *position, and advances it. Returns E_END at the end. */
 static meshsync_status holders_ask_current(struct msy_files_space *own, struct survey *survey,
-                                           bool only_one, struct msy_content_root *position)
+                                           uint64_t batch, struct msy_content_root *position)
 {
     struct msy_cstore_info info = {.root = *position};
     meshsync_status status = MESHSYNC_OK;
@@ -158,8 +170,8 @@ static meshsync_status holders_ask_current(struct msy_files_space *own, struct s
             status = msy_policy_is_tagged(own, &info.root, &is_current);
         }
         if (status == MESHSYNC_OK && is_current && info.is_used) {
-            status = only_one && survey->count > 0 ? MESHSYNC_E_LIMIT
-                                                   : survey_ask(own, survey, &info.root);
+            status =
+                survey->count >= batch ? MESHSYNC_E_LIMIT : survey_ask(own, survey, &info.root);
         }
         *position = status == MESHSYNC_OK ? info.root : *position;
     }
@@ -170,13 +182,16 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
                                   const struct msy_files_request *request,
                                   struct msy_files_state *state)
 {
-    const bool only_one = (request->flags & MSY_FILES_PROBE) != 0;
+    /* Queries after the first shortfall are wasted, so the batch then grows again from one. */
+    const uint64_t batch = (request->flags & MSY_FILES_PROBE) != 0 ? 1
+                           : request->range.first > 0              ? request->range.first
+                                                                   : HOLDERS_FIRST_BATCH;
     struct msy_content_root end = state->position;
-    struct survey *survey = survey_new(own);
+    struct survey *survey = survey_new(own, MSY_TRANSFER_KEEPS, request->number);
     if (survey == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    const meshsync_status asked = holders_ask_current(own, survey, only_one, &end);
+    const meshsync_status asked = holders_ask_current(own, survey, batch, &end);
     const meshsync_status status = msy_files_ended(asked) == MESHSYNC_OK
                                        ? survey_await(own, survey, &request->progress)
                                        : asked;
@@ -188,6 +203,7 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
         state->done_bytes += state->position.size;
     }
     if (state->done_count == survey->count) {
+        state->resume = msy_files_min(4 * batch, HOLDERS_BATCH);
         state->position = end;
         state->is_done = asked == MESHSYNC_E_END;
     } else {
@@ -210,11 +226,54 @@ static bool holders_is_releasing(const struct msy_holders *holders,
     return false;
 }
 
+bool msy_holders_is_member(struct msy_files_space *own, const uint8_t *device)
+{
+    meshsync_node *node = own->files->node;
+    struct msy_store_txn *txn = NULL;
+    struct msy_access access;
+    if (msy_node_begin_read(node, &txn, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const meshsync_status status =
+        msy_spaces_may(node, txn, msy_space_in(txn, own->space->number), device, &access);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK && (access.actions & MESHSYNC_ACTION_READ) != 0;
+}
+
+static bool holders_has_change(struct msy_files_space *own, const uint8_t *id)
+{
+    struct msy_tip tip = {.seq = msy_get_be64(id + sizeof tip.actor)};
+    meshsync_token token;
+    memcpy(&tip.actor, id, sizeof tip.actor);
+    return tip.seq > 0 && msy_token_make(&tip, 1, &token) == MESHSYNC_OK &&
+           meshsync_wait((meshsync_space *)own->space->handle, &token, 0, 0, NULL) == MESHSYNC_OK;
+}
+
+/* A copy that awaits its own hand-over does not count, because it may be handed to the asker. */
+static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_verdict *verdict)
+{
+    const struct msy_cstore_info *info = &verdict->info;
+    uint8_t last; /* The file may have been edited or deleted. */
+    bool is_tagged = false;
+    /* An edit in a folder would destroy a tagged version, so its copy must be in the store. */
+    if (!info->is_stored &&
+        (msy_policy_is_tagged(own, &info->root, &is_tagged) != MESHSYNC_OK || is_tagged)) {
+        return false;
+    }
+    return verdict->is_current && verdict->want == MESHSYNC_WANT_ALL &&
+           (info->flags & MSY_CSTORE_KEEP) != 0 &&
+           msy_cstore_read_raw(own->store, &info->root, info->root.size - 1, &last, 1) ==
+               MESHSYNC_OK;
+}
+
 bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
                         enum msy_transfer_question question)
 {
     struct msy_policy_verdict verdict;
     const struct msy_cstore_info *info = &verdict.info;
+    if (question == MSY_TRANSFER_HAS_CHANGE) {
+        return holders_has_change(own, root->id);
+    }
     /* A peer that counts this copy may then delete its own, so it is synced before the answer. */
     own->has_promised = own->has_promised || question != MSY_TRANSFER_MAY_FORWARD;
     if (msy_policy_judge(own, root, &verdict) != MESHSYNC_OK) {
@@ -222,6 +281,9 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
     }
     if (question == MSY_TRANSFER_MAY_FORWARD) {
         return verdict.want != MESHSYNC_WANT_NONE;
+    }
+    if (question == MSY_TRANSFER_KEEPS) {
+        return holders_keeps(own, &verdict);
     }
     if (!verdict.is_current || !info->is_complete ||
         (info->flags & (MSY_CSTORE_KEEP | (info->is_live ? MSY_CSTORE_PASSING : 0))) !=
@@ -273,12 +335,17 @@ static meshsync_status holders_offer(struct msy_files_space *own)
 {
     struct msy_holders *holders = own->holders;
     struct msy_content_root root = holders->position;
-    holders->handover = survey_new(own);
+    holders->handover = survey_new(own, MSY_TRANSFER_TAKES_OVER, 1);
+    struct msy_policy_verdict verdict;
     meshsync_status status = holders->handover != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
     while (status == MESHSYNC_OK) {
         holders->position = root;
         status = msy_files_root_next(own, MSY_ROW_HANDOVER, &root);
-        status = status == MESHSYNC_OK ? survey_ask(own, holders->handover, &root) : status;
+        status = status == MESHSYNC_OK ? msy_policy_judge(own, &root, &verdict) : status;
+        if (status == MESHSYNC_OK) {
+            holders->handover->wanted = verdict.until > 0 ? verdict.until : 1;
+            status = survey_ask(own, holders->handover, &root);
+        }
     }
     if (status == MESHSYNC_E_END) {
         memset(&holders->position, 0, sizeof holders->position);
@@ -326,8 +393,8 @@ meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms)
 
 /* ---- Waiting for room ---- */
 
-/* Returns the longest wait without progress. Adds the bytes sent to peers that want contents. */
-static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t *sent_bytes)
+/* Returns the longest wait without progress. Adds up the signs of progress. */
+static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t *activity)
 {
     const struct msy_files_space *own = wait->own;
     struct msy_transfer_peer peer;
@@ -335,8 +402,9 @@ static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t 
     for (uint32_t i = 0; own->handover_count > 0 &&
                          msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
          i++) {
-        if (!peer.has_summary || peer.summary.wants_all || peer.summary.missing_contents > 0) {
-            *sent_bytes += peer.sent_bytes;
+        if (!peer.has_summary || peer.summary.wants_all || peer.summary.missing_contents > 0 ||
+            peer.distant_news > 0) {
+            *activity += peer.served_bytes;
             ms = UINT64_MAX;
         }
         ms = ms != 0 ? ms : HOLDERS_REPORT_MS;
@@ -349,17 +417,15 @@ static meshsync_status holders_await_release(const struct msy_handover_wait *wai
 {
     struct msy_files_space *own = wait->own;
     uint64_t advanced_ms = own->files->now_ms;
-    uint64_t counted_bytes = 0;
+    uint64_t counted = 0;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && own->is_attached) {
         const uint64_t now_ms = own->files->now_ms;
         struct msy_cstore_totals totals;
-        uint64_t sent_bytes = 0;
-        const uint64_t stall_ms = holders_stall_ms(wait, &sent_bytes);
-        if (sent_bytes < counted_bytes ||
-            sent_bytes - counted_bytes >
-                MSY_CHUNK_BYTES_MIN + HOLDERS_QUERY_BYTES * own->handover_count) {
-            counted_bytes = sent_bytes;
+        uint64_t activity = 0;
+        const uint64_t stall_ms = holders_stall_ms(wait, &activity);
+        if (activity != counted) {
+            counted = activity;
             advanced_ms = now_ms;
         }
         if ((status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {

@@ -11,14 +11,15 @@ void msy_holders_close(struct msy_files_space *own);
 meshsync_status msy_holders_count_handovers(struct msy_files_space *own, uint64_t *count);
 /* Advances hand-overs, and lowers *due_ms to the time of the next step. */
 meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms);
-/* These two implement the `holders` and `policy` ports of the transfer. */
+/* These implement the `is_member`, `holders` and `policy` ports of the transfer. */
+bool msy_holders_is_member(struct msy_files_space *own, const uint8_t *device);
 void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer_holders *answer);
 bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
                         enum msy_transfer_question question);
 
-/* The next two wait for the answers, and report to `progress` without the turn meanwhile. */
+/* The next two wait for the answers, and report their progress without the turn meanwhile. */
 meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,
-                                 const struct msy_cstore_progress *progress,
+                                 const struct msy_files_request *request,
                                  struct msy_transfer_holders *answer);
 /* Advances state->position over some of the live and tagged contents, as long as each has the
  * copies that a COPIES request needs, and counts them in `state`. */

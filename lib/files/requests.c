@@ -188,7 +188,7 @@ static meshsync_status call_prefetch(struct call *call)
 
 static meshsync_status call_holders(struct call *call)
 {
-    return msy_holders_list(call->own, &call->root, &call->request->progress, &call->as.holders);
+    return msy_holders_list(call->own, &call->root, call->request, &call->as.holders);
 }
 
 /* ---- Waiting ---- */
@@ -270,7 +270,7 @@ static void call_estimate_copies(struct call *call)
                     ? 1
                     : 0;
         }
-        state->activity += peer.summary.missing_bytes;
+        state->activity += peer.summary.missing_bytes + peer.distant_news;
         if (ahead < call->request->number && peer.summary.missing_bytes > state->left_bytes) {
             state->left_bytes = peer.summary.missing_bytes;
             state->left_count = peer.summary.missing_contents;
@@ -287,6 +287,9 @@ static meshsync_status call_copies(struct call *call)
         status = msy_files_await(call->own, call->deadline_ms);
         if (status == MESHSYNC_E_TIMEOUT) {
             call_estimate_copies(call);
+            if (!msy_network_started(call->space->node->network)) {
+                state->stall = MESHSYNC_STALL_OFFLINE;
+            }
             return MESHSYNC_OK;
         }
     }

@@ -16,9 +16,9 @@ enum msy_files_op {
     MSY_FILES_DEMAND,    /* Roots, range, number (bytes to read ahead), flags, wait_ms: state. */
     MSY_FILES_TOUCH,     /* Root, flags. The caller has read the content. */
     MSY_FILES_PREFETCH,  /* Roots. */
-    MSY_FILES_HOLDERS,   /* Root: struct msy_transfer_holders. */
-    MSY_FILES_WAIT,      /* scope, range (the last `resume` and `opening`), wait_ms: state. */
-    MSY_FILES_COPIES,    /* The last position if any, number (k), scope, wait_ms: state. */
+    MSY_FILES_HOLDERS, /* Root, flags, number (enough holders, or 0): struct msy_transfer_holders. */
+    MSY_FILES_WAIT,    /* scope, range (the last `resume` and `opening`), wait_ms: state. */
+    MSY_FILES_COPIES,  /* The last position if any, number (k), scope, wait_ms: state. */
     MSY_FILES_SET_RULES, /* data. */
     MSY_FILES_RULE_AT,   /* number: meshsync_content_rule. */
     MSY_FILES_PIN,       /* name, roots, flags. */
@@ -42,7 +42,8 @@ enum msy_files_request_flag {
     MSY_FILES_DURABLE = 1, /* Sync the store afterwards. */
     MSY_FILES_LEASED = 2,  /* DEMAND: the caller will read, and then send TOUCH with this flag. */
     MSY_FILES_SUSPECT = 4, /* DEMAND: the caller could not read bytes that are said to be here. */
-    MSY_FILES_PROBE = 8    /* COPIES: ask only about the next content, which was short of copies. */
+    MSY_FILES_PROBE = 8,   /* COPIES: ask only about the next content, which was short of copies. */
+    MSY_FILES_CHANGE = 16  /* HOLDERS: the root names a change, as for MSY_TRANSFER_HAS_CHANGE. */
 };
 
 struct msy_files_added {

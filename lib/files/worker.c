@@ -129,6 +129,11 @@ static void worker_holders(void *user, uint32_t space, const struct msy_transfer
     msy_holders_answered(worker_space(user, space), holders);
 }
 
+static bool worker_is_member(void *user, uint32_t space, const uint8_t *device)
+{
+    return msy_holders_is_member(worker_space(user, space), device);
+}
+
 static void worker_note_budget(struct msy_files *files, const struct msy_content_link *budget)
 {
     files->is_resting = budget->count == 0 && budget->paused;
@@ -147,6 +152,7 @@ static meshsync_status worker_prepare(struct msy_files *files)
                                      .guess = worker_guess,
                                      .retry = worker_retry,
                                      .damaged = worker_damaged,
+                                     .is_member = worker_is_member,
                                      .holders = worker_holders};
     uint64_t seed = 0;
     if (files->transfer != NULL) {

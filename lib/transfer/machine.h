@@ -27,6 +27,7 @@
 enum {
     XFER_LANES = 8, /* Each priority has a lane for small contents, then one for large ones. */
     XFER_BUCKETS = 4096,
+    XFER_VISITS = 2048, /* Remembered queries of other devices: the batches of eight askers. */
     XFER_AMPLE_BYTES = 128 << 20, /* A node with less memory gets a part of each limit. */
     XFER_ENCODINGS = 8,           /* Contents whose tensor map and codec are remembered. */
     XFER_WANTS_MAX = 1024,        /* Open ranges of one content, and as many again for peers. */
@@ -160,6 +161,7 @@ struct xfer_job {
     struct xfer_peer *peer;
     struct xfer_fetch *fetch; /* Of a WATCH or FORWARD. */
     struct xfer_want *want;
+    struct xfer_query *query;  /* Of a HOLDS or TAKE_OVER that was passed on. */
     struct msy_get_record get; /* Without its spans. */
     struct xfer_spans spans;   /* Bytes to send, or for a WATCH to report. */
     uint64_t epoch;            /* Of the space when a FORWARD arrived. */
@@ -218,15 +220,26 @@ struct xfer_peer {
     uint32_t job_spans, compressed_samples, raw_streak, complaints_left;
     uint8_t retry_level; /* 1 more than the value of the latest RETRY since a refusal, or 0. */
     bool was_refused, was_refused_forward, is_fast, has_writes;
+
+    /* Holder queries. */
+    uint64_t paced_us;     /* Advances with each query that is passed to it. */
+    uint8_t news_distance; /* Hubs that the news in its next summary has passed. */
+    bool awaits_news;      /* It has sent a query since it last got such news. */
 };
 
 struct xfer_query {
     struct xfer_link in_space;
     struct xfer_queue requests;
-    uint8_t id[MSY_CONTENT_ID_BYTES];
-    enum msy_get_kind kind;
-    uint64_t token, deadline_us;          /* The deadline is 0 until the peers are asked. */
-    struct xfer_spans holding, retaining; /* Serial numbers of peers. */
+    struct msy_transfer_query asked;
+    struct xfer_job *job; /* The query of a peer that it serves, or NULL. */
+    struct msy_buf holders;
+    struct xfer_spans hubs; /* Serial numbers of the peers that have answered BEYOND. */
+    uint64_t asked_us;
+    uint8_t asker[32];
+    uint32_t number;          /* Identifies the query among those of its asker. */
+    uint32_t passed_requests; /* Its share of transfer->passed_requests. */
+    uint8_t hops;
+    bool is_begun;
 };
 
 struct xfer_space {
@@ -278,6 +291,8 @@ struct msy_transfer {
     struct xfer_encoding encodings[XFER_ENCODINGS];
     struct xfer_fetch *buckets[XFER_BUCKETS];
     struct xfer_failure failures[XFER_BUCKETS];
+    uint64_t visits[XFER_VISITS];
+    uint32_t query_number, passed_requests;
 };
 
 static inline uint8_t xfer_lane(unsigned priority, const struct msy_content_root *root)
@@ -464,6 +479,13 @@ void msy_xfer_encodings_drop(struct xfer_space *space);
 
 /* holders.c: holder queries. */
 
+struct xfer_query *msy_xfer_query_new(struct xfer_space *space,
+                                      const struct msy_transfer_query *asked);
+void msy_xfer_serve_query(struct xfer_job *job);
+/* Handles any answer to a HOLDS or TAKE_OVER. */
+void msy_xfer_on_holder(const struct xfer_request *request, const struct msy_have_record *have);
+/* Prompts recent askers to ask again, because a summary has changed `distance` hubs away. */
+void msy_xfer_on_news(struct xfer_peer *source, uint8_t distance);
 void msy_xfer_queries_step(struct xfer_space *space);
 void msy_xfer_query_free(struct xfer_space *space, struct xfer_query *query);
 

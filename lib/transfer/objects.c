@@ -303,6 +303,9 @@ void msy_xfer_job_free(struct xfer_job *job)
     } else if (job->fetch != NULL) {
         msy_xfer_fetch_changed(job->fetch);
     }
+    if (job->query != NULL) {
+        msy_xfer_query_free(peer->space, job->query);
+    }
     msy_xfer_unlink(&job->in_peer);
     msy_xfer_unlink(&job->in_fetch);
     msy_spans_clear(peer->space->alloc, &job->spans);

@@ -197,18 +197,6 @@ static bool receive_spans(struct xfer_source *source, meshsync_bytes spans)
     return true;
 }
 
-static void receive_holder(const struct xfer_request *request, enum msy_have_state state)
-{
-    const struct xfer_peer *peer = request->peer;
-    struct xfer_query *query = request->query;
-    if (state == MSY_HAVE_ALL || state == MSY_HAVE_RETAINED) {
-        /* Without memory a holder goes uncounted, which is safe. */
-        (void)msy_spans_add(peer->space->alloc,
-                            state == MSY_HAVE_ALL ? &query->holding : &query->retaining,
-                            xfer_span(peer->serial, peer->serial + 1));
-    }
-}
-
 /* A hub has stored a window, or all of the span if `bits` is 0. It is asked again for whatever is
  * still missing once the window has been fetched. */
 static void receive_forwarded(const struct xfer_request *request, uint8_t bits)
@@ -265,7 +253,7 @@ static bool receive_is_answer(enum msy_get_kind kind, enum msy_have_state state)
 {
     return state <= MSY_HAVE_PAUSED || (state == MSY_HAVE_ALL && kind >= MSY_GET_WATCH) ||
            (kind == MSY_GET_WATCH && state == MSY_HAVE_SPANS) ||
-           (kind >= MSY_GET_HOLDS && state == MSY_HAVE_RETAINED) ||
+           (kind >= MSY_GET_HOLDS && (state == MSY_HAVE_RETAINED || state >= MSY_HAVE_HOLDER)) ||
            (kind == MSY_GET_FORWARD && (state == MSY_HAVE_FETCHING || state == MSY_HAVE_FORWARDED));
 }
 
@@ -298,8 +286,8 @@ bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in)
     }
     peer->unanswered -= !request->is_answered;
     request->is_answered = true;
-    if (request->query != NULL) {
-        receive_holder(request, have.state);
+    if (request->kind >= MSY_GET_HOLDS) {
+        msy_xfer_on_holder(request, &have);
     }
     if (request->source == NULL) {
         if (have.state < MSY_HAVE_SPANS) {

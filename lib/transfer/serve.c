@@ -8,22 +8,6 @@ enum {
     SERVE_FORWARDED_MAX = MSY_TRANSFER_FETCHES_MAX /* Fetches that only peers want. */
 };
 
-static void serve_holds(struct xfer_job *job)
-{
-    struct xfer_space *space = job->peer->space;
-    const struct msy_transfer_port *port = &space->transfer->port;
-    struct msy_cstore_info info;
-    enum msy_have_state state = MSY_HAVE_NOTHING;
-    enum msy_transfer_question question =
-        job->get.kind == MSY_GET_HOLDS ? MSY_TRANSFER_RETAINS : MSY_TRANSFER_TAKES_OVER;
-    if (msy_cstore_find(space->store, job->get.root.id, &info) == MESHSYNC_OK && info.is_used &&
-        info.is_complete) {
-        state = port->policy(port->user, space->number, &info.root, question) ? MSY_HAVE_RETAINED
-                                                                              : MSY_HAVE_ALL;
-    }
-    msy_xfer_job_end(job, state);
-}
-
 static bool serve_watch(struct xfer_job *job, const struct msy_cstore_info *info)
 {
     struct xfer_peer *peer = job->peer;
@@ -147,7 +131,7 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
         return false;
     }
     if (get.kind >= MSY_GET_HOLDS) {
-        serve_holds(job);
+        msy_xfer_serve_query(job);
     } else if (peer->space->transfer->serve_bytes == 0) {
         msy_xfer_job_end(job, MSY_HAVE_PAUSED);
     } else if (get.kind <= MSY_GET_FINE) {

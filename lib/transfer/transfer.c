@@ -209,6 +209,7 @@ static bool transfer_on_summary(struct xfer_peer *peer, struct msy_cursor *in)
     summary.wants_all = (flags & 1) != 0;
     peer->info.summary = summary;
     peer->info.has_summary = true;
+    msy_xfer_on_news(peer, (uint8_t)(flags >> 1 & 3));
     if (peer->record < 0 && summary.missing_contents == 0) {
         peer->record = 0;
     }
@@ -341,7 +342,8 @@ static void transfer_send_summary(struct xfer_peer *peer)
     struct msy_buf *out = msy_xfer_record(peer, MSY_CONTENT_SUMMARY);
     (void)msy_buf_append_varint(out, summary->missing_contents);
     (void)msy_buf_append_varint(out, summary->missing_bytes);
-    (void)msy_buf_append_varint(out, summary->wants_all);
+    (void)msy_buf_append_varint(out, (uint64_t)peer->news_distance << 1 | summary->wants_all);
+    peer->news_distance = 0;
     peer->needs_summary = false;
     peer->summary_us = transfer->now_us + TRANSFER_SUMMARY_US;
 }
@@ -618,26 +620,21 @@ bool msy_transfer_peer(const struct msy_transfer *transfer, uint32_t space, uint
     }
     if (entry != NULL) {
         *peer = entry->info;
+        peer->served_bytes = entry->piece_bytes_out;
     }
     return entry != NULL;
 }
 
 meshsync_status msy_transfer_query(struct msy_transfer *transfer, uint32_t space,
-                                   const uint8_t id[MSY_CONTENT_ID_BYTES], uint64_t token,
-                                   bool is_handover)
+                                   const struct msy_transfer_query *query)
 {
     struct xfer_space *found = transfer_space(transfer, space);
     if (found == NULL || transfer->queries >= MSY_TRANSFER_QUERIES_MAX) {
         return found == NULL ? MESHSYNC_E_INVALID : MESHSYNC_E_LIMIT;
     }
-    struct xfer_query *query = msy_new(transfer->alloc, sizeof *query);
-    if (query == NULL) {
+    if (msy_xfer_query_new(found, query) == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    memcpy(query->id, id, sizeof query->id);
-    query->token = token;
-    query->kind = is_handover ? MSY_GET_TAKE_OVER : MSY_GET_HOLDS;
-    msy_xfer_append(&found->queries, &query->in_space, query);
     transfer->queries++;
     return MESHSYNC_OK;
 }

@@ -78,18 +78,21 @@ struct msy_transfer_peer {
     bool has_summary;
     struct msy_transfer_summary summary;
     uint64_t received_bytes, sent_bytes; /* Message bodies of this session. */
+    uint64_t served_bytes;               /* The pieces among sent_bytes. */
+    uint64_t distant_news; /* Counts its reports that a device behind it has made progress. */
 };
 
-/* The result of a holder query: distinct members that are still connected, and that answered this
- * very query with a complete copy. */
+/* The result of a holder query: distinct other members that answered this very query with a complete
+ * copy, through a peer that is still connected. */
 struct msy_transfer_holders {
     uint64_t token;
     uint8_t id[MSY_CONTENT_ID_BYTES];
     uint32_t count;
-    uint32_t retaining; /* The first `retaining` devices retain their copies. */
+    uint32_t retaining; /* The first `retaining` devices said yes to the question. */
     uint8_t devices[MSY_TRANSFER_HOLDERS_MAX][32];
 };
 
+/* Queries send these numbers. */
 enum msy_transfer_question {
     /* May this referenced but incomplete content be fetched into the cache for a peer? */
     MSY_TRANSFER_MAY_FORWARD,
@@ -97,7 +100,18 @@ enum msy_transfer_question {
      * is not being handed over, and a synced copy is in the content store itself. */
     MSY_TRANSFER_RETAINS,
     /* The same for a hand-over. The peer deletes its copy on this answer, so it is worth a sync. */
-    MSY_TRANSFER_TAKES_OVER
+    MSY_TRANSFER_TAKES_OVER,
+    /* Does a rule keep this complete content, in the content store or in a folder? */
+    MSY_TRANSFER_KEEPS,
+    /* Is a change durable here? The id holds its actor and its big-endian sequence number. */
+    MSY_TRANSFER_HAS_CHANGE
+};
+
+struct msy_transfer_query {
+    uint8_t id[MSY_CONTENT_ID_BYTES];
+    uint64_t token;
+    enum msy_transfer_question question;
+    uint32_t wanted; /* The query ends once this many devices say yes. 0 lists all holders. */
 };
 
 /* All functions are required. They may use the content store, but must not call msy_transfer_*. */
@@ -127,6 +141,8 @@ struct msy_transfer_port {
     /* `guess` starts zeroed. */
     void (*guess)(void *user, uint32_t space, const struct msy_content_root *root,
                   struct msy_transfer_guess *guess);
+    /* A hub may name a holder of whose revocation it has not heard. */
+    bool (*is_member)(void *user, uint32_t space, const uint8_t *device);
     uint8_t device[32]; /* Of this node. */
 };
 
@@ -178,11 +194,10 @@ void msy_transfer_summarize(struct msy_transfer *transfer, uint32_t space,
 /* Describes a connected peer. Returns false if `index` is past the last. */
 bool msy_transfer_peer(const struct msy_transfer *transfer, uint32_t space, uint32_t index,
                        struct msy_transfer_peer *peer);
-/* Asks all connected peers whether they hold a content. Queries are batched. A later step calls
- * `holders` once, when all have answered or after 5 s. For a hand-over, answer no to
+/* Asks the peers, and the devices behind them, about a content. Queries are batched. A later step
+ * calls `holders` once. Each device has 5 s to answer. For a hand-over, answer no to
  * MSY_TRANSFER_TAKES_OVER from before this call. Fails with E_LIMIT if too many are open. */
 meshsync_status msy_transfer_query(struct msy_transfer *transfer, uint32_t space,
-                                   const uint8_t id[MSY_CONTENT_ID_BYTES], uint64_t token,
-                                   bool is_handover);
+                                   const struct msy_transfer_query *query);
 
 #endif

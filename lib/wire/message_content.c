@@ -199,6 +199,9 @@ void msy_have_record_encode(const struct msy_have_record *have, struct msy_buf *
     } else {
         (void)msy_buf_append_u8(out, have->value);
     }
+    if (have->state == MSY_HAVE_HOLDER) {
+        (void)msy_buf_append(out, have->device, sizeof have->device);
+    }
 }
 
 bool msy_have_record_decode(struct msy_cursor *in, struct msy_have_record *have)
@@ -206,9 +209,11 @@ bool msy_have_record_decode(struct msy_cursor *in, struct msy_have_record *have)
     struct msy_byte_span hull;
     *have = (struct msy_have_record){0};
     have->number = (uint32_t)record_number(in, MSY_CONTENT_REQUESTS_MAX - 1);
-    uint64_t state = record_number(in, MSY_HAVE_RETRY);
+    uint64_t state = record_number(in, MSY_HAVE_BEYOND);
     have->state = (enum msy_have_state)state;
     return have->state == MSY_HAVE_SPANS
                ? record_spans(in, MSY_CONTENT_SPANS_MAX, &have->spans, &hull)
-               : msy_cursor_u8(in, &have->value);
+               : msy_cursor_u8(in, &have->value) &&
+                     (have->state != MSY_HAVE_HOLDER ||
+                      msy_cursor_copy(in, have->device, sizeof have->device));
 }

@@ -63,12 +63,16 @@ enum msy_have_state {
     /* These do not. */
     MSY_HAVE_SPANS = 5,
     MSY_HAVE_FETCHING = 6, /* `value` is the distance to a source. */
-    MSY_HAVE_RETRY = 7     /* Belongs to no request. `value` hubs may pass it on. */
+    MSY_HAVE_RETRY = 7,    /* Belongs to no request. `value` hubs may pass it on. */
+    /* These answer only a HOLDS or TAKE_OVER with a base, which release 0.3 does not send. */
+    MSY_HAVE_HOLDER = 8, /* `device` has the content. `value` is 1 for RETAINED, or 0 for ALL. */
+    MSY_HAVE_BEYOND = 9  /* One more hop would reach further devices. */
 };
 struct msy_have_record {
     uint32_t number;
     enum msy_have_state state;
     uint8_t value;
+    uint8_t device[32];
     meshsync_bytes spans;
 };
 

@@ -46,7 +46,7 @@ static void run_step(struct kit_input *input)
     case 7: msy_transfer_cancel_waited(transfer, TNET_SPACE, fetch.root.id); break;
     case 8: tnet_budget(node, value % 16 * (64 * KIB), value / 16 * (64 * KIB)); break;
     default:
-        (void)msy_transfer_query(transfer, TNET_SPACE, fetch.root.id, 0, fetch.has_base);
+        tnet_query(node, &fetch.root, (enum msy_transfer_question)(1 + value / 64), value / 4u % 4);
         break;
     }
 }

@@ -75,8 +75,8 @@ static bool on_policy(void *user, uint32_t space, const struct msy_content_root 
                       enum msy_transfer_question question)
 {
     const struct tnet_node *node = user;
-    const bool answers[] = {node->forwards, node->retains, node->takes_over};
-    MUST(space == TNET_SPACE && root->size > 0);
+    const bool answers[] = {node->forwards, node->retains, node->takes_over, node->retains, false};
+    MUST(space == TNET_SPACE && (root->size > 0 || question == MSY_TRANSFER_HAS_CHANGE));
     return answers[question];
 }
 
@@ -133,12 +133,19 @@ static void on_guess(void *user, uint32_t space, const struct msy_content_root *
     (void)user, (void)space, (void)root, (void)guess;
 }
 
+static bool on_is_member(void *user, uint32_t space, const uint8_t *device)
+{
+    (void)space;
+    return device[0] < tnet.count && (((struct tnet_node *)user)->revoked >> device[0] & 1) == 0;
+}
+
 static void node_open(struct tnet_node *node, uint64_t bytes_max)
 {
     struct msy_cstore_options options = {
         .alloc = &tnet.alloc, .disk = node->disk, .bytes_max = bytes_max};
-    struct msy_transfer_port port = {node,     on_send,    on_policy,  on_readable, on_finished,
-                                     on_retry, on_damaged, on_holders, on_guess,    {node->device}};
+    struct msy_transfer_port port = {node,        on_send,      on_policy,     on_readable,
+                                     on_finished, on_retry,     on_damaged,    on_holders,
+                                     on_guess,    on_is_member, {node->device}};
     msy_alloc_init(&node->alloc, NULL, NULL, 0);
     MUST(msy_cstore_open(&options, &node->store, NULL) == MESHSYNC_OK);
     MUST(msy_transfer_new(&node->alloc, &port, msy_prng_next(&tnet.prng), &node->transfer) ==
@@ -414,6 +421,14 @@ void tnet_fetch(unsigned node, const struct msy_content_root *root,
         memcpy(fetch.base, base->id, sizeof fetch.base);
     }
     tnet_request(node, fetch);
+}
+
+void tnet_query(unsigned node, const struct msy_content_root *root,
+                enum msy_transfer_question question, uint32_t wanted)
+{
+    struct msy_transfer_query query = {.token = 7, .question = question, .wanted = wanted};
+    memcpy(query.id, root->id, sizeof query.id);
+    MUST(msy_transfer_query(tnet.nodes[node].transfer, TNET_SPACE, &query) == MESHSYNC_OK);
 }
 
 uint64_t tnet_present(unsigned node, const struct msy_content_root *root, const uint8_t *data)

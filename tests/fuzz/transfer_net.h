@@ -30,6 +30,7 @@ struct tnet_node {
     uint32_t completed, ended, evicted, failed, retries, damaged, closes, answers;
     meshsync_status error;
     struct msy_transfer_holders holders;
+    uint32_t revoked; /* A bit for each device that it knows to be revoked. */
     uint8_t device;
     bool forwards, retains, takes_over;
     bool is_deaf; /* Its state machine gets no messages, so that a test can answer them. */
@@ -77,6 +78,9 @@ void tnet_request(unsigned node, struct msy_transfer_fetch fetch);
 /* Fetches a whole content at normal priority. `base` may be NULL. */
 void tnet_fetch(unsigned node, const struct msy_content_root *root,
                 const struct msy_content_root *base);
+/* Starts a holder query with the token 7. */
+void tnet_query(unsigned node, const struct msy_content_root *root,
+                enum msy_transfer_question question, uint32_t wanted);
 /* Returns how many bytes a node has, after checking that all of them equal `data`. */
 uint64_t tnet_present(unsigned node, const struct msy_content_root *root, const uint8_t *data);
 enum msy_transfer_reason tnet_reason(unsigned node, const struct msy_content_root *root);

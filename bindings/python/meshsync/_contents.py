@@ -238,11 +238,19 @@ class Contents:
              progress: Reporter = False) -> None:
         """Wait until this node has a version, and all files that its rules and pins want.
 
-        With `peers`, also wait until that many connected peers have each live or tagged file.
+        With `peers`, also wait until that many other nodes keep each live or tagged file under the
+        rule "all". Nodes behind a hub count. Caches, relays and bundles do not.
         """
+        if integer("peers", peers, 0, U32_MAX):
+            self._warn_of_relay()
         with Meter(timeout, progress) as meter:
             _core.content_wait(self._space, version, integer("peers", peers, 0, U32_MAX),
                                meter.options())
+
+    def _warn_of_relay(self) -> None:
+        if cast(Any, self._space).relay() is not None and not self._space.peers():
+            warn("no peer is connected, and a relay cannot confirm that another node keeps a file: "
+                 "connect to that node or to a hub")
 
     # Rules and pins.
 
@@ -262,6 +270,8 @@ class Contents:
             bytes_max: Match only files of at most this size.
             until: With "ask" or "none", remove this node's copy once `until` peers retain one.
         """
+        if integer("until", until, 0, U32_MAX):
+            self._warn_of_relay()
         rule = Rule(want, table, match, size("bytes_min", bytes_min, 0, U64_MAX),
                     None if bytes_max is None else size("bytes_max", bytes_max, 1, U64_MAX), until)
         _encoded(rule)

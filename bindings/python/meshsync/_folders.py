@@ -6,6 +6,7 @@ from __future__ import annotations
 import builtins
 import math
 import os
+import stat
 import time
 from collections.abc import Sequence
 from concurrent import futures
@@ -90,11 +91,14 @@ class Folder:
         return [FolderItem(_KINDS[kind.bit_length() - 1], os.fsdecode(path), os.fsdecode(detail),
                            size) for kind, path, detail, size in found]
 
-    def sync(self, *, timeout: float | None = None, progress: Reporter = False) -> FolderStatus:
+    def sync(self, *, peers: int = 0, timeout: float | None = None,
+             progress: Reporter = False) -> FolderStatus:
         """Wait until local changes are committed and the known, wanted files are in the directory.
 
-        `timeout` and `progress` work as in Files. To wait for peers, use `space.contents.wait()`.
+        `timeout` and `progress` work as in Files. With `peers`, raise WrongState if a local file is
+        not committed, and then wait as `space.contents.wait(peers=peers)` does.
         """
+        peers = _arguments.integer("peers", peers, 0, _arguments.U32_MAX)
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
         started = advanced = time.monotonic()
         store, last = Contents(self._space), None
@@ -124,11 +128,27 @@ class Folder:
                              fetching.sources, reason)
             status = self.status()
             meter.report(status.size, status.size, status.files, status.files, 0, "")
+        if peers:
+            self._check_committed()
+            left = None if timeout is None else max(started + seconds - time.monotonic(), 0)
+            store.wait(peers=peers, timeout=left, progress=progress)
         if status.state == "idle" and status.reason:
             reason = status.reason.replace("run 'meshnode folder approve --publish'",
                                            "call approve(publish=True)")
             _arguments.warn(f"{self.directory!r} is not synced completely: {reason}")
         return status
+
+    def _check_committed(self) -> None:
+        for item in self.list("problem"):
+            path = os.path.join(self.directory, item.path)
+            try:
+                kind = stat.S_IFMT(os.lstat(path).st_mode)
+            except (FileNotFoundError, NotADirectoryError):
+                continue
+            except OSError:
+                kind = stat.S_IFREG
+            if kind in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):
+                raise WrongState(f"the peers lack {path!r}: {item.detail}")
 
     def _command(self, command: int, pattern: str | None) -> int:
         if pattern == "":

@@ -424,7 +424,7 @@ CALLS = {
                                        all_links=True, all_modes=True, receive_only=False,
                                        guard=False),
     "Folder.list": lambda w: dict(kinds=["old"]),
-    "Folder.sync": lambda w: WAIT,
+    "Folder.sync": lambda w: dict(peers=0, **WAIT),
     **{f"Folder.{name}": lambda w: dict(pattern="*")
        for name in ("get", "restore")},
     "Folder.approve": lambda w: dict(pattern="*", publish=True),

@@ -4,6 +4,7 @@
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "commit.h"
+#include "files/copies.h"
 #include "files/progress.h"
 #include "lookup.h"
 #include "print.h"
@@ -42,12 +43,17 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    /* The wait for contents counts the other devices, which may be behind a hub. */
+    const bool counts_copies = cli_given(&ctx->args, CLI_OPT_CONTENT) && peers > 0 && !agreed;
+    if (counts_copies) {
+        copies_warn_of_route(ctx, true);
+    }
     meshsync_token token = {.len = 0};
     meshsync_status status = version_text != NULL
                                  ? meshsync_token_parse(version_text, &token, &error)
                                  : meshsync_space_version(space, &token, &error);
     if (status == MESHSYNC_OK) {
-        status = wait_in_slices(ctx, space, &token, peers, timeout_ms, &error);
+        status = wait_in_slices(ctx, space, &token, counts_copies ? 1 : peers, timeout_ms, &error);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         char message[TIMEOUT_MESSAGE_BYTES];

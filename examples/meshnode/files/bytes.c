@@ -148,6 +148,15 @@ int bytes_receive(struct cli_context *ctx, const char *collection, struct owned_
     return code;
 }
 
+static uint32_t bytes_kept_copies(const meshsync_content_info *info)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < info->holders_count; i++) {
+        count += info->holders[i].holding == MESHSYNC_HOLDING_RETAINED;
+    }
+    return count;
+}
+
 /* meshsync_content_wait() would wait for all files of the space, so ask about this one. */
 static meshsync_status bytes_poll_holders(struct progress *progress, const meshsync_value *value,
                                           uint32_t peers, meshsync_error *error)
@@ -163,7 +172,7 @@ static meshsync_status bytes_poll_holders(struct progress *progress, const meshs
     uint64_t moved_ms = monotonic_ms();
     for (uint64_t moved = before; status == MESHSYNC_OK;) {
         status = meshsync_content_get_info(space, value, &options, &info, error);
-        if (status != MESHSYNC_OK || info.holders_count >= peers ||
+        if (status != MESHSYNC_OK || bytes_kept_copies(&info) >= peers ||
             info.bytes <= BYTES_INLINE_MAX) {
             break;
         }

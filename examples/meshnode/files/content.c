@@ -103,7 +103,7 @@ static int info_of_content(struct cli_context *ctx, const meshsync_value *value)
         if (!ctx->json) {
             io_text(&ctx->io, "peer   ");
             print_hex(ctx, holder->device, 8);
-            io_text(&ctx->io, retained ? " retains it\n" : " has it in a folder or its cache\n");
+            io_text(&ctx->io, retained ? " retains it\n" : " has it, but no rule keeps it there\n");
         }
     }
     return content_finish(ctx, line, good);

@@ -13,6 +13,7 @@
 
 #include "commands.h"
 #include "commit.h"
+#include "files/copies.h"
 #include "files/progress.h"
 #include "lookup.h"
 #include "values/values.h"
@@ -436,20 +437,12 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
         code = folder_wait(&progress, &folders.infos[i], NULL);
     }
-    for (uint32_t i = 0; code == CLI_EXIT_DONE && peers > 0 && i < folders.count; i++) {
-        meshsync_error error = {.status = MESHSYNC_OK};
-        progress.action = "sending";
-        progress.options.collection = folders.infos[i].collection;
-        const meshsync_status status =
-            meshsync_content_wait(ctx->space, NULL, peers, progress_options(&progress), &error);
-        code = progress_end(&progress, status, &error);
+    if (code == CLI_EXIT_DONE && peers > 0) {
+        code = copies_await_folders(&progress, &folders, peers);
     }
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
         const meshsync_folder_info *info = &folders.infos[i];
-        if (folder_holds_files(info) && peers > 0) {
-            code = cli_fail(ctx, MESHSYNC_E_STATE, "the peers lack files of %s: %s",
-                            info->directory, info->reason);
-        } else if (folder_holds_files(info)) {
+        if (folder_holds_files(info)) {
             cli_warn(ctx, "%s is not synced completely: %s", info->directory, info->reason);
         }
     }

@@ -8,6 +8,7 @@
 
 #include "base/byte_size.h"
 #include "commands.h"
+#include "files/copies.h"
 #include "lookup.h"
 #include "values/values.h"
 
@@ -230,5 +231,8 @@ int cmd_content_want(struct cli_context *ctx, int argc, char **argv)
     code = want_load(ctx, &list);
     code = code == CLI_EXIT_DONE && edits ? want_edit(ctx, &list, &rule) : code;
     (void)pthread_mutex_unlock(&lock);
+    if (code == CLI_EXIT_DONE && rule.until > 0) {
+        copies_warn_of_route(ctx, false);
+    }
     return code == CLI_EXIT_DONE ? want_print(ctx, &list) : code;
 }

@@ -255,7 +255,8 @@ static void an_edge_device_frees_a_file_once_two_peers_retain_it(void **state)
     site_join(1, 0, MESHSYNC_WANT_ALL);
     site_join(2, 0, MESHSYNC_WANT_ASK);
     site_check(2, &a, 1, LARGE); /* A cached copy does not count. */
-    API_OK(meshsync_content_wait(sites[0].space, NULL, 2, &patient, &error));
+    API_OK(meshsync_content_wait(sites[0].space, NULL, 1, &patient, &error));
+    API_FAILS(MESHSYNC_E_TIMEOUT, meshsync_content_wait(sites[0].space, NULL, 2, &hasty, &error));
     for (int i = 0; i < 50; i++) {
         assert_true(site_has(0, &a) && site_status(0)->handover_count == 1);
         sites_pause();
@@ -275,21 +276,21 @@ static int copies(const meshsync_reference *reference)
     return count;
 }
 
-static void five_simultaneous_handovers_leave_two_copies(void **state)
+static void hand_over_at_once(bool is_star)
 {
     meshsync_content_peer peer = {.size = sizeof peer};
-    (void)state;
     site_open(0);
     for (int i = 1; i < 5; i++) {
         site_join(i, 0, MESHSYNC_WANT_ALL);
-        for (int other = 1; other < i; other++) {
+        for (int other = 1; other < i && !is_star; other++) {
             site_connect(i, other);
         }
     }
     /* Each site adds the bytes itself, so one commit starts all five hand-overs. */
     for (int i = 0; i < 5; i++) {
         site_want(i, MESHSYNC_WANT_NONE, 2);
-        EVENTUALLY(meshsync_content_peer_at(sites[i].space, 3, &peer, NULL) == MESHSYNC_OK);
+        EVENTUALLY(meshsync_content_peer_at(sites[i].space, is_star ? 0 : 3, &peer, NULL) ==
+                   MESHSYNC_OK);
     }
     for (uint64_t round = 0; round < 4; round++) {
         for (int i = 0; i < 5; i++) {
@@ -301,6 +302,18 @@ static void five_simultaneous_handovers_leave_two_copies(void **state)
             sites_pause();
         }
     }
+}
+
+static void five_simultaneous_handovers_leave_two_copies(void **state)
+{
+    (void)state;
+    hand_over_at_once(false);
+}
+
+static void simultaneous_handovers_through_a_hub_leave_two_copies(void **state)
+{
+    (void)state;
+    hand_over_at_once(true);
 }
 
 static int32_t cancel_midway(void *user, const meshsync_content_progress *progress)
@@ -683,6 +696,7 @@ int main(int argc, char **argv)
         SITE_TEST(undo_fetches_the_restored_file),
         SITE_TEST(an_edge_device_frees_a_file_once_two_peers_retain_it),
         SITE_TEST(five_simultaneous_handovers_leave_two_copies),
+        SITE_TEST(simultaneous_handovers_through_a_hub_leave_two_copies),
         SITE_TEST(a_limited_transfer_reports_progress_and_resumes),
         SITE_TEST(a_metered_node_fetches_in_rounds),
         SITE_TEST(a_dataset_twice_the_cache_can_be_read),

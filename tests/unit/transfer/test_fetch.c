@@ -344,34 +344,6 @@ static void cancelling_and_a_full_store_stop_the_sender(void **state)
     tnet_stop();
 }
 
-static void a_query_counts_distinct_devices_that_are_still_connected(void **state)
-{
-    (void)state;
-    struct msy_content_root root = start(7, 5000);
-    const struct msy_transfer_holders *holders = &tnet.nodes[0].holders;
-    for (unsigned i = 1; i < 7; i++) {
-        tnet_add(i % 6, data, root.size);
-        tnet.nodes[i].takes_over = i != 1;
-    }
-    tnet_disconnect(0, 3);
-    tnet.nodes[3].device = 2;
-    tnet_connect(0, 3);
-    tnet.nodes[5].is_deaf = true;
-    assert_int_equal(msy_transfer_query(tnet.nodes[0].transfer, TNET_SPACE, root.id, 7, true),
-                     MESHSYNC_OK);
-    tnet_run(100);
-    tnet_disconnect(0, 4);
-    assert_in_range(tnet_until(&tnet.nodes[0].answers, 1, 9000), 4800, 5000);
-    assert_true(holders->token == 7 && holders->count == 2 && holders->retaining == 1);
-    assert_int_equal(holders->devices[0][0], 2);
-    tnet_disconnect(0, 5);
-    assert_int_equal(msy_transfer_query(tnet.nodes[0].transfer, TNET_SPACE, root.id, 8, false),
-                     MESHSYNC_OK);
-    assert_in_range(tnet_until(&tnet.nodes[0].answers, 2, 9000), 1, 15);
-    assert_true(holders->count == 2 && holders->retaining == 0);
-    tnet_stop();
-}
-
 static void summaries_are_combined_and_the_last_one_arrives(void **state)
 {
     (void)state;
@@ -413,7 +385,6 @@ int main(void)
         cmocka_unit_test(a_budget_counts_compressed_bytes),
         cmocka_unit_test(a_metered_source_sends_a_content_over_several_rounds),
         cmocka_unit_test(cancelling_and_a_full_store_stop_the_sender),
-        cmocka_unit_test(a_query_counts_distinct_devices_that_are_still_connected),
         cmocka_unit_test(summaries_are_combined_and_the_last_one_arrives),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

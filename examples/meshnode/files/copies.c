@@ -1,0 +1,83 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Explains why other nodes cannot confirm their copies, and waits for the copies of folders. */
+#include "files/copies.h"
+
+#include <meshsync/space_relay.h>
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <sys/stat.h>
+
+void copies_warn_of_route(struct cli_context *ctx, bool waits)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    meshsync_space_relay relay = {.size = sizeof relay};
+    if (meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_E_END &&
+        (waits ? ctx->running
+               : meshsync_space_relay_get(ctx->space, &relay, NULL) == MESHSYNC_OK)) {
+        cli_warn(ctx, "no peer is connected, and a relay or a bundle cannot confirm that another "
+                      "node keeps a file; connect to that node or to a hub");
+    }
+}
+
+struct copies_check {
+    struct cli_context *ctx;
+    const char *directory;
+    int code;
+};
+
+/* A problem loses no data if its path is absent here, or is a socket, pipe or device. */
+static int32_t copies_check_problem(void *user, const meshsync_folder_item *item)
+{
+    struct copies_check *check = user;
+    char path[PATH_MAX];
+    struct stat file;
+    if (snprintf(path, sizeof path, "%s/%s", check->directory, item->path) >= (int)sizeof path ||
+        (lstat(path, &file) == 0
+             ? S_ISREG(file.st_mode) || S_ISDIR(file.st_mode) || S_ISLNK(file.st_mode)
+             : errno != ENOENT && errno != ENOTDIR)) {
+        check->code =
+            cli_fail(check->ctx, MESHSYNC_E_STATE, "the peers lack %s: %s", path, item->detail);
+    }
+    return check->code != CLI_EXIT_DONE;
+}
+
+static int copies_check_committed(struct cli_context *ctx, const meshsync_folder_info *info)
+{
+    struct copies_check check = {ctx, info->directory, CLI_EXIT_DONE};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (folder_holds_files(info)) {
+        return cli_fail(ctx, MESHSYNC_E_STATE, "the peers lack files of %s: %s", info->directory,
+                        info->reason);
+    }
+    const meshsync_status status =
+        meshsync_folder_list(ctx->space, info->collection, MESHSYNC_FOLDER_PROBLEM,
+                             copies_check_problem, &check, &error);
+    return status == MESHSYNC_OK ? check.code : cli_error(ctx, status, &error);
+}
+
+int copies_await_folders(struct progress *progress, const struct folders *folders, uint32_t peers)
+{
+    struct cli_context *ctx = progress->ctx;
+    int code = CLI_EXIT_DONE;
+    for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders->count; i++) {
+        code = copies_check_committed(ctx, &folders->infos[i]);
+    }
+    if (code == CLI_EXIT_DONE) {
+        copies_warn_of_route(ctx, true);
+    }
+    progress->action = "sending";
+    for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders->count; i++) {
+        meshsync_error error = {.status = MESHSYNC_OK};
+        progress->options.collection = folders->infos[i].collection;
+        const meshsync_status status =
+            meshsync_content_wait(ctx->space, NULL, peers, progress_options(progress), &error);
+        code = status == MESHSYNC_E_TIMEOUT && !ctx->running && !ctx->beside
+                   ? cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                              "only connected peers can confirm their copies, not relays or "
+                              "bundles, and no node is running; start one with 'meshnode run'")
+                   : progress_end(progress, status, &error);
+    }
+    return code;
+}
