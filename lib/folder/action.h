@@ -33,7 +33,6 @@ struct msy_folder_action {
     const char *problem;    /* Why the action failed, or NULL. */
     uint32_t flags;         /* enum msy_queued_flag */
     uint32_t together;      /* For the first file of a staged directory, how many it has. */
-    bool is_guarded;
     bool keeps_content;
     bool depends;         /* On the action before it. */
     bool is_late;         /* Runs after all installs. */
@@ -45,6 +44,7 @@ struct msy_folder_batch {
     struct msy_folder *folder;
     struct msy_folder_action *actions;
     uint32_t count, cap;
+    bool holds_ignore; /* A deletion of .meshignore is part of one that will be held. */
     struct msy_arena arena;
     uint64_t arena_bytes, file_bytes;
 };

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/callback_wrappers.h"
+#include "folder/guard.h"
 #include "folder/old.h"
 #include "folder/private.h"
 #include "folder/restore.h"
@@ -102,7 +103,9 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
         }
         count += applies;
     }
-    if (command != MSY_FOLDER_RESTORE || count > 0 || pattern == NULL) {
+    /* The first files of a slow deletion may have been committed before the others were held. */
+    if (command != MSY_FOLDER_RESTORE || pattern == NULL ||
+        (count > 0 && (msy_folder_guard_escaped(folder) == 0 || !folder->may_write))) {
         return count;
     }
     if (!folder->may_write) {
@@ -111,7 +114,7 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
                        " instead");
         return 0;
     }
-    return msy_folder_restore_versions(folder, entry, pattern);
+    return count + msy_folder_restore_versions(folder, entry, pattern);
 }
 
 meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_entry *entry,

@@ -5,7 +5,7 @@
 
 #include "folder/action.h"
 
-/* Commits in one transaction, unless the delete guard refuses it, and updates the records. */
+/* Commits in one transaction, and updates the records. */
 void msy_batch_commit(struct msy_folder_batch *batch);
 /* Finds out whether an action of the journal was committed, and updates its record. */
 void msy_batch_recover_commit(struct msy_folder_batch *batch, struct msy_folder_action *action);

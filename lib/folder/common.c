@@ -458,6 +458,14 @@ void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
     }
 }
 
+void msy_folder_add_flags(struct msy_folder *folder, const struct msy_row *row, uint32_t flags)
+{
+    struct msy_row_codec codec = msy_row_decoder(&folder->rows, row->value);
+    flags |= (uint32_t)msy_row_number(&codec, 0);
+    const struct msy_folder_record record = {.key = row->key, .path = msy_row_text(&codec, "")};
+    folder_put_queued(folder, row->kind, &record, flags);
+}
+
 void msy_folder_postpone(struct msy_folder *folder, const struct msy_folder_record *record,
                          uint32_t flags, uint64_t delay_ms)
 {

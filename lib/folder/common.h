@@ -64,6 +64,7 @@ struct msy_folder {
     meshsync_snapshot *snapshot; /* A handle, or NULL. Closed before anything slow. */
     meshsync_feed *feed;         /* NULL until the collection has been scanned. */
     struct msy_folder_watch *watch;
+    struct msy_folder_guard *guard;
     int inotify;
     bool lacks_watches;
 
@@ -83,19 +84,19 @@ struct msy_folder {
     bool has_shared;     /* The content store has updates on which the rows depend. */
     bool lacks_contents; /* The content store was fetching something when the last scan began. */
     bool has_new_contents;
-    bool is_tight; /* The pending files may not fit into the budget of the content store. */
-    bool is_guard_known, guard_holds;
-    bool must_recount; /* Some held deletions have turned out to be renames. */
-    bool is_settling;  /* Some changed paths are not queued yet. */
-    uint64_t missing;  /* Number of missing files since the queue of removals was empty. */
+    bool is_tight;       /* The pending files may not fit into the budget of the content store. */
+    bool is_guard_known; /* The guard has decided about all queued deletions. */
+    bool is_settling;    /* Some changed paths are not queued yet. */
+    uint64_t missing;    /* Number of missing files since the queue of removals was empty. */
     uint64_t first_missing_ms;
-    uint64_t missing_ms;  /* When a file last went missing, or was found under a new name. */
-    bool is_hurried;      /* A caller waits, so closed files need no time to settle, */
-    uint64_t hurried_ms;  /* if they were written before this Unix time. */
-    uint64_t watched_ms;  /* The Unix time up to which inotify events have been read. */
-    uint64_t copying_ms;  /* Until when an old copy may still be arriving, or 0. */
-    uint64_t released;    /* Number of files released so far. */
-    uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
+    uint64_t held_renames; /* Held deletions that have turned out to be renames. */
+    uint64_t missing_ms;   /* When a file last went missing, or was found under a new name. */
+    bool is_hurried;       /* A caller waits, so closed files need no time to settle, */
+    uint64_t hurried_ms;   /* if they were written before this Unix time. */
+    uint64_t watched_ms;   /* The Unix time up to which inotify events have been read. */
+    uint64_t copying_ms;   /* Until when an old copy may still be arriving, or 0. */
+    uint64_t released;     /* Number of files released so far. */
+    uint64_t directories;  /* The next position for MSY_ROW_DIRECTORY. */
 
     /* What folder/stale.h goes by. */
     uint64_t erased_ms;  /* The Unix time of the collection's last erasure, or 0, */
@@ -193,13 +194,14 @@ enum msy_queued_flag {
     MSY_QUEUED_MISSING = 2,  /* The file was deleted here. */
     MSY_QUEUED_APPROVED = 4, /* The delete guard does not apply. */
     MSY_QUEUED_RETRY = 8,    /* An update of the disk has just failed. */
-    MSY_QUEUED_RECOUNT = 16, /* The guard judges a held deletion again. */
     MSY_QUEUED_OPEN = 32     /* The file was written to, and inotify has reported no close. */
 };
 /* Queues a key for examination. A queued row holds u8 flags and the path. A key is in at most one
  * of the queues other than MSY_ROW_LATER, so a batch examines it only once. */
 void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
                         const struct msy_folder_record *record, uint32_t flags);
+/* Changes a row of a queue in place. */
+void msy_folder_add_flags(struct msy_folder *folder, const struct msy_row *row, uint32_t flags);
 /* Queues a key again once the queues are empty and `delay_ms` have passed. */
 void msy_folder_postpone(struct msy_folder *folder, const struct msy_folder_record *record,
                          uint32_t flags, uint64_t delay_ms);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "folder/follow.h"
+#include "folder/guard.h"
 #include "folder/observe.h"
 #include "folder/patterns.h"
 #include "folder/stage.h"
@@ -27,7 +28,6 @@ struct examine {
     struct msy_folder_entry *entry;
     struct msy_folder_record *record;
     struct msy_folder_facts *facts;
-    enum msy_row_kind queue;
     uint32_t flags;
     enum msy_folder_wait waited;
     bool was_held;
@@ -179,13 +179,15 @@ static void examine_commit(struct examine *at)
     for (int32_t i = 0; i < facts->versions_count; i++) {
         deletes_key &= facts->versions[i].is_superseded;
     }
-    if (deletes && (!at->folder->may_delete || (at->was_held && !is_approved))) {
+    /* The patterns come before all other keys, so they cannot wait for the guard. */
+    const bool is_first = strcmp(at->record->path, MSY_FOLDER_IGNORE_FILE) == 0;
+    const bool is_held = at->was_held || (is_first && deletes_key && at->batch->holds_ignore);
+    if (deletes && (!at->folder->may_delete || (is_held && !is_approved))) {
         at->record->note = MESHSYNC_FOLDER_HELD;
         at->record->subject = facts->files[writer].base.root;
         return;
     }
-    if (deletes_key && !is_approved && at->queue == MSY_ROW_CHANGED &&
-        at->folder->missing > MSY_FOLDER_FEW_DELETIONS) {
+    if (deletes_key && !is_approved && !is_first) {
         /* The guard can judge this only once it is known which other files were renamed. */
         msy_folder_postpone(at->folder, at->record, MSY_QUEUED_MISSING, 0);
         return;
@@ -197,8 +199,7 @@ static void examine_commit(struct examine *at)
         struct msy_folder_action action = {.type = MSY_DO_DELETE,
                                            .path = at->record->path,
                                            .copy.local = file->local,
-                                           .has_previous = known != NULL,
-                                           .is_guarded = deletes_key && !is_approved};
+                                           .has_previous = known != NULL};
         if (file->verdict == MSY_FILE_PUT) {
             action.type = MSY_DO_PUT;
             action.copy = at->entry->found[i];
@@ -559,10 +560,9 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
                          .entry = entry,
                          .record = record,
                          .facts = &entry->facts,
-                         .queue = row->kind,
                          .flags = flags};
     at.flags |= msy_folder_queued(folder, row->key, row->value, record);
-    at.was_held = record->note == MESHSYNC_FOLDER_HELD && (at.flags & MSY_QUEUED_RECOUNT) == 0;
+    at.was_held = record->note == MESHSYNC_FOLDER_HELD;
     const uint32_t actions = batch->count;
     const struct msy_content_root awaited = record->note == MESHSYNC_FOLDER_PENDING
                                                 ? record->subject
@@ -609,7 +609,7 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
         msy_rows_delete(rows, hint->kind, hint->key);
         removal.key = msy_bytes(hint->bytes + sizeof prefix, hint->key.len - sizeof prefix);
         const bool is_held = is_put && msy_rows_get(rows, MSY_ROW_HELD, removal.key, NULL);
-        batch->folder->must_recount |= is_held;
+        batch->folder->held_renames += is_held;
         if (!msy_rows_get(rows, removal.kind, removal.key, &removal.value) && is_held) {
             msy_folder_record_get(rows, removal.key, &entry->record);
             if (memcmp(entry->record.subject.id, prefix + 1, sizeof prefix - 1) == 0) {
@@ -649,9 +649,15 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
     const bool has_hints = msy_rows_any(&folder->rows, MSY_ROW_HINT);
     struct msy_row hint = {.kind = MSY_ROW_HINT};
     uint32_t count = 0;
+    batch->holds_ignore =
+        folder->missing > 1 &&
+        msy_rows_get(&folder->rows, MSY_ROW_FIRST, msy_key_name(MSY_FOLDER_IGNORE_FILE), NULL) &&
+        msy_folder_guard_would_hold(folder);
     for (enum msy_row_kind queue = MSY_ROW_FIRST; queue <= MSY_ROW_REMOVED; queue++) {
         struct msy_row row = {.kind = queue};
-        if (queue == MSY_ROW_REMOVED && examine_removals_wait(folder)) {
+        if (queue == MSY_ROW_REMOVED &&
+            (count == MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch) ||
+             examine_removals_wait(folder) || !msy_folder_guard_decide(folder))) {
             break;
         }
         while (count < MSY_FOLDER_BATCH_FILES_MAX && !msy_batch_is_full(batch) &&
@@ -661,8 +667,13 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
             count++;
             const struct msy_folder_action *last =
                 batch->count > before ? &batch->actions[batch->count - 1] : NULL;
+            const uint32_t unpaired = batch->count;
+            const bool is_new = last != NULL && last->type == MSY_DO_PUT && !last->has_previous;
             if (has_hints && last != NULL && !last->has_previous && !last->is_staged) {
                 examine_pair(batch, entry, &hint);
+            }
+            if (is_new && batch->count == unpaired) {
+                msy_folder_guard_credit(folder, &batch->actions[unpaired - 1]);
             }
             /* New patterns apply to the other keys. */
             if (msy_patterns_is_source(folder, (const char *)row.bytes)) {

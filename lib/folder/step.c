@@ -11,6 +11,7 @@
 #include "files/ignore.h"
 #include "folder/examine.h"
 #include "folder/follow.h"
+#include "folder/guard.h"
 #include "folder/install.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
@@ -63,7 +64,7 @@ void msy_folder_restart(struct msy_folder *folder)
     folder->is_recovered = false;
     folder->has_ignore = false;
     folder->is_erasing = false;
-    folder->is_guard_known = false;
+    msy_folder_guard_close(folder);
 }
 
 void msy_folder_free(struct msy_folder *folder)
@@ -231,6 +232,7 @@ static void step_recover(struct msy_folder *folder)
     msy_cstore_limit_resident(folder->contents);
     step_check_contents(folder);
     msy_stale_recount(folder);
+    msy_folder_guard_open(folder);
     msy_folder_recover(folder);
     msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
     msy_folder_clear(folder, MSY_ROW_DIRECTORY);
@@ -333,21 +335,6 @@ static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry
     }
 }
 
-/* The deletions that remain after renames may be few enough for the guard. */
-static bool step_recount(struct msy_folder *folder)
-{
-    if (!folder->must_recount) {
-        return false;
-    }
-    folder->must_recount = false;
-    for (struct msy_row row = {.kind = MSY_ROW_HELD}; msy_folder_next(folder, &row);) {
-        struct msy_folder_record record;
-        msy_folder_record_get(&folder->rows, row.key, &record);
-        msy_folder_enqueue(folder, MSY_ROW_REMOVED, &record, MSY_QUEUED_RECOUNT);
-    }
-    return true;
-}
-
 /* The hints of held files stay while one of them may appear under another name. */
 static void step_clear_hints(struct msy_folder *folder)
 {
@@ -372,7 +359,6 @@ static bool step_requeue(struct msy_folder *folder)
             step_clear_hints(folder);
         }
     }
-    folder->is_guard_known = false;
     if (folder->has_removed) {
         folder->has_removed = false;
         msy_folder_enqueue_index(folder, MSY_ROW_RENAMED, false);
@@ -392,7 +378,7 @@ static bool step_requeue(struct msy_folder *folder)
                 &record, flags);
         }
     }
-    return is_due || step_recount(folder);
+    return is_due || msy_folder_guard_review(folder);
 }
 
 static void step_clean(struct msy_folder *folder, uint64_t erasure)
@@ -468,6 +454,11 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                            "files that may be stale or private are held (%llu): delete them, %s",
                            (unsigned long long)totals->stale,
                            folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
+        } else if (totals->held > 0 && msy_folder_guard_escaped(folder) > 0) {
+            (void)msy_fail(&folder->reason, MESHSYNC_OK,
+                           "files were deleted shortly before the hold began (%llu): restore their "
+                           "directory by name to get them back too",
+                           (unsigned long long)msy_folder_guard_escaped(folder));
         }
     }
 }
