@@ -8,6 +8,7 @@
 
 #include "content_store/clusters.h"
 #include "content_store/recover.h"
+#include "content_store/unshare.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 #include "secure/aead.h"
@@ -231,6 +232,9 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
             status = msy_cs_explain(store, msy_cs_status(result), error);
         }
         status = status == MESHSYNC_OK ? msy_cs_open_index(store, error) : status;
+        if (status == MESHSYNC_OK && !options->read_only && store->key == NULL) {
+            msy_cs_unshare(&store->disk);
+        }
     }
     status = status == MESHSYNC_OK ? msy_cs_explain(store, open_load(store), error) : status;
     if (status != MESHSYNC_OK) {

@@ -325,33 +325,6 @@ static bool save_has(const struct save *save, meshsync_content_flag flag)
     return (save->call->options.flags & flag) != 0;
 }
 
-/* Returns E_UNSUPPORTED if the content must be copied instead. */
-static meshsync_status save_link(struct save *save)
-{
-    const meshsync_content *content = &save->content;
-    const struct msy_cstore_progress progress = msy_content_call_work(save->call);
-    struct msy_buf buffer;
-    size_t got = 0;
-    msy_buf_init(&buffer, content->common.own->alloc, MSY_CSTORE_PACKED_BYTES_MAX);
-    meshsync_status status = msy_cstore_path(content->common.own->store, &content->root, &buffer);
-    if (status != MESHSYNC_OK || link((const char *)buffer.data, save->temporary) != 0) {
-        status = MESHSYNC_E_UNSUPPORTED;
-    }
-    msy_buf_reset(&buffer);
-    status = status == MESHSYNC_OK ? msy_buf_reserve(&buffer, buffer.max) : status;
-    for (uint64_t at = 0; status == MESHSYNC_OK && at < content->root.size; at += got) {
-        status =
-            msy_cstore_read(content->reader, at, buffer.data, buffer.max, &got); /* To verify. */
-        status = status == MESHSYNC_OK ? msy_files_report(&progress, at, 0) : status;
-    }
-    msy_buf_fini(&buffer);
-    save->is_missing = status == MESHSYNC_E_NOT_FOUND;
-    return status == MESHSYNC_OK && !save_has(save, MESHSYNC_CONTENT_NO_SYNC) &&
-                   !save->call->space->node->read_only
-               ? msy_content_call_flush(save->call)
-               : status;
-}
-
 /* Writes a content that does not fit in the cache, as its parts arrive. */
 static meshsync_status save_stream(struct save *save, int fd)
 {
@@ -422,14 +395,13 @@ static meshsync_status save_attempt(struct save *save)
         return status;
     }
     content->was_read = !read_is_inline(content);
-    status = content->was_read && save_has(save, MESHSYNC_CONTENT_LINK) ? save_link(save)
-                                                                        : MESHSYNC_E_UNSUPPORTED;
-    status = status == MESHSYNC_E_UNSUPPORTED ? save_copy(save) : status;
+    status = save_copy(save);
     if (status == MESHSYNC_OK && rename(save->temporary, save->path) != 0) {
         status = msy_files_fail_errno(&save->call->error, "replace", save->path);
     }
-    /* Renaming also leaves the old name if both are links to one file. */
-    (void)unlink(save->temporary);
+    if (status != MESHSYNC_OK) {
+        (void)unlink(save->temporary);
+    }
     return status;
 }
 

@@ -3,11 +3,14 @@
 #include "files/pins.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/path_encoding.h"
 #include "files/policy.h"
+#include "fs/fs.h"
 
 enum { PINS_ROW_BYTES = 16, PINS_LONG_KEY_BYTES = 440 };
 
@@ -81,15 +84,26 @@ meshsync_status msy_content_pins_add(struct msy_files_space *own, meshsync_bytes
     return status;
 }
 
+static void pins_path(const struct msy_files_space *own, const char *directory, meshsync_bytes name,
+                      char path[MSY_FILES_PATH_BYTES_MAX])
+{
+    char suffix[sizeof "/checkouts/" + MESHSYNC_NAME_BYTES_MAX];
+    (void)snprintf(suffix, sizeof suffix, "/%s/%.*s", directory, (int)name.len,
+                   (const char *)name.data);
+    msy_files_path(own->space, suffix, path);
+}
+
 meshsync_status msy_content_pins_remove_checkout(const struct msy_files_space *own,
                                                  meshsync_bytes name, meshsync_error *error)
 {
-    char suffix[sizeof "/checkouts/" + MESHSYNC_NAME_BYTES_MAX];
     char path[MSY_FILES_PATH_BYTES_MAX];
-    (void)snprintf(suffix, sizeof suffix, "/checkouts/%.*s", (int)name.len,
-                   (const char *)name.data);
-    msy_files_path(own->space, suffix, path);
-    return path[0] != '\0' ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
+    pins_path(own, "checkouts", name, path);
+    const meshsync_status status = path[0] != '\0' ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
+    pins_path(own, "sources", name, path);
+    if (status == MESHSYNC_OK && path[0] != '\0') {
+        (void)unlink(path); /* It has only hashes of keys. */
+    }
+    return status;
 }
 
 static meshsync_status pins_drop(struct msy_files_space *own, meshsync_bytes name,
@@ -214,6 +228,35 @@ static bool pins_may_have(const struct msy_files_space *own, const char *name,
     return false;
 }
 
+/* True unless the checkout certainly lacks the key under another name. The file sources/NAME has
+ * the sorted hashes of such keys. */
+static bool pins_may_have_source(const struct msy_files_space *own, const char *name,
+                                 meshsync_bytes collection, meshsync_bytes key)
+{
+    const meshsync_bytes parts[] = {collection, msy_bytes("", 1), key};
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    uint8_t wanted[MSY_HASH_BYTES];
+    pins_path(own, "sources", msy_key_name(name), path);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno != ENOENT;
+    }
+    msy_hash(wanted, sizeof wanted, parts, 3);
+    const off_t size = lseek(fd, 0, SEEK_END);
+    int order = size > 0 && size % MSY_HASH_BYTES == 0 ? 1 : 0;
+    for (uint64_t low = 0, high = (uint64_t)size / sizeof wanted; order != 0 && low < high;) {
+        const uint64_t middle = low + (high - low) / 2;
+        uint8_t hash[MSY_HASH_BYTES];
+        size_t got = 0;
+        (void)msy_fs_read_at(fd, hash, sizeof hash, middle * sizeof hash, &got);
+        order = got == sizeof hash ? memcmp(wanted, hash, sizeof hash) : 0;
+        low = order > 0 ? middle + 1 : low;
+        high = order < 0 ? middle : high;
+    }
+    (void)close(fd);
+    return order == 0;
+}
+
 meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsync_bytes collection,
                                             meshsync_bytes path)
 {
@@ -226,7 +269,8 @@ meshsync_status msy_content_pins_erase_path(struct msy_files_space *own, meshsyn
     }
     while (status == MESHSYNC_OK &&
            (status = msy_content_pins_next(own, msy_key_name(pin.name), &pin)) == MESHSYNC_OK) {
-        if (pins_may_have(own, pin.name, collection, key)) {
+        if (pins_may_have(own, pin.name, collection, key) ||
+            pins_may_have_source(own, pin.name, collection, key)) {
             status = msy_content_pins_remove_checkout(own, msy_key_name(pin.name), NULL);
         }
     }

@@ -52,6 +52,9 @@ REWORDED = {
     **{(release, "tests/e2e/test_erase.py"): [
         ('[op["op"] for', '["put" if op["op"] == "erased" and node.run("erase", "home").code '
                           'else op["op"] for')] for release in ("0.2", "0.3")},
+    # A checkout shares no inode with the store, and a link may lead anywhere in its table.
+    ("0.3", "bindings/python/tests/test_files.py"): [
+        (" + is_plain(there.node.path)", ""), ('(("t", "d"), ("dots"', '(("dots"')],
     # A relay keeps replaced files, and a plain revocation keeps the device's uploaded writes.
     ("0.3", "tests/e2e/test_blob_secrets.py"): [
         ('put(scene, b, "file", os.urandom(2 * MB))',

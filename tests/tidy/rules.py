@@ -182,8 +182,7 @@ FILE_CALL_EXCEPTIONS = {
     "lib/node/set_aside.c": (("renameat",), "moves existing files, and replaces none"),
     "lib/relay/rebuild.c": (("rename",), "LMDB writes and syncs the new index"),
     "lib/content_store/disk.c": (("renameat",), "moves a stored file into a synced folder"),
-    "lib/files/api_read.c": (("link", "rename"),
-                             "saves a user's file, with its own mode and owner or as a hard link"),
+    "lib/files/api_read.c": (("rename",), "saves a user's file, with its own mode and owner"),
     "lib/folder/disk.c": (("linkat", "renameat", "renameat2", "syncfs"),
                           "the path-safe operations of a synced folder"),
 }

@@ -3,34 +3,38 @@
 
 A checkout is the directory checkouts/NAME of the pin NAME, which is derived from the files. It is
 built as the directory of a second pin and then renamed, so erasure also finds an unfinished one.
-checkouts/.NAME has a hash of the sizes and modification times, which reveals a modified checkout.
+sources/NAME tells erasure of the files that symbolic links have brought in under other names.
 """
 
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import hashlib
 import os
+import posixpath
 import re
 import secrets
 import shutil
 import stat
 from collections.abc import Callable, Iterator
 
-from . import _core
+from . import _checkout_stamps, _core
+from ._arguments import warn
 from ._contents import Contents, prefetched
 from ._directories import sync_directory
 from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly
-from ._file_io import LINK, NO_SYNC
+from ._file_io import COPY_BYTES, LINK, NO_SYNC, Reader
+from ._file_links import Tree
 from ._file_paths import File, encoded, key_of, key_prefix
 from ._progress import Meter
 from ._space_base import SpaceBase
 from ._temporary import check_destination
+from ._values import Content
 
 Read = Callable[[File], bytes]
 _FSYNCS_MAX = 64  # For more files, one sync of the whole file system is faster.
-LINK_BYTES_MAX = 4095
 
 
 def digest(name: str, file: File, read: Read) -> bytes:
@@ -70,14 +74,27 @@ def _replacing(path: str) -> Iterator[str]:
             os.remove(temporary)
 
 
-def _link_target(name: str, file: File, read: Read) -> str:
-    target = os.fsdecode(read(file)) if file.size <= LINK_BYTES_MAX else "/"
-    names = [one for one in target.split("/") if one not in ("", ".")]
-    ups = names.count("..")
-    # A ".." after another name is refused, because that name may be a link.
-    if target.startswith("/") or ups > name.count("/") or ".." in names[ups:]:
-        raise Invalid(f"{file.path!r} is a symbolic link that leaves the directory: exclude it")
-    return target
+def report_broken(tree: Tree) -> None:
+    """Warn of the links that were left out, or raise if nothing else was selected."""
+    if tree.broken:
+        link, target = next(iter(tree.broken.items()))
+        if not tree.files:
+            raise target.failure(link)
+        warn(f"{target.failure(link)}; repair or exclude such links ({len(tree.broken)} left out)")
+
+
+def check(tree: Tree) -> None:
+    """Refuse to write a tree with a link that leaves the table."""
+    for link, target in tree.broken.items():
+        if target.error == errno.EXDEV:
+            raise Invalid(f"{link!r} is a symbolic link that leaves the table: exclude it")
+    report_broken(tree)
+
+
+def contents_of(tree: Tree) -> list[Content]:
+    """Return the contents that reading a tree needs."""
+    files = {file.path: file for file in (*tree.files.values(), *tree.long_links())}
+    return [file.content for file in files.values() if file.content is not None]
 
 
 def _directories(files: dict[str, File]) -> list[str]:
@@ -108,12 +125,11 @@ def _write_file(space: SpaceBase, file: File, read: Read, path: str, meter: Mete
             os.fsync(out.fileno())
 
 
-def write_tree(space: SpaceBase, files: dict[str, File], read: Read, root: str, meter: Meter,
+def write_tree(space: SpaceBase, tree: Tree, read: Read, root: str, meter: Meter,
                flags: int = 0) -> None:
-    """Durably write files, given by relative path. Each file appears atomically."""
+    """Durably write a tree. Each file appears atomically."""
+    files, links = tree.files, tree.texts
     directories = [os.path.join(root, name) for name in _directories(files)]
-    links = {name: _link_target(name, file, read) for name, file in files.items()
-             if file.kind == "link"}
     os.makedirs(root, exist_ok=True)
     for directory in directories:
         if os.path.islink(directory):
@@ -121,7 +137,7 @@ def write_tree(space: SpaceBase, files: dict[str, File], read: Read, root: str, 
                           "separately")
         os.makedirs(directory, exist_ok=True)
     flags |= NO_SYNC if len(files) > _FSYNCS_MAX else 0
-    regular = [name for name, file in files.items() if file.kind == "file"]
+    regular = [name for name, file in files.items() if file.kind == "file" and name not in links]
     meter.expect(sum(files[name].size for name in regular), len(regular))
     for name in regular if flags & LINK or len(regular) == 1 else prefetched(
             space, regular, lambda name: files[name].content):
@@ -138,97 +154,117 @@ def write_tree(space: SpaceBase, files: dict[str, File], read: Read, root: str, 
             sync_directory(directory)
 
 
-def _fingerprint(root: str, files: dict[str, File]) -> bytes:
-    found = hashlib.sha256()
-    for name, file in files.items():
-        info = os.lstat(os.path.join(root, name))
-        if file.kind != "directory":
-            found.update(b"%d %d " % (info.st_size, info.st_mtime_ns))
-    return found.digest()
+def _is_intact(space: SpaceBase, tree: Tree, read: Read, root: str) -> bool:
+    def is_copy(path: str, file: File) -> bool:
+        info = os.stat(path)
+        if info.st_size != file.size or (info.st_nlink > 1 and not space.node.read_only):
+            return False
+        if info.st_nlink > 1:
+            warn("this checkout has hard links, so writing to it can damage the store: open the "
+                 "node once without read_only=True")
+        with open(path, "rb") as local:
+            if file.content is None:
+                return local.read() == read(file)
+            with contextlib.suppress(Error), Reader(space, file.content, Meter(0)) as stored:
+                return all(data == stored.read(len(data))
+                           for data in iter(lambda: local.read(COPY_BYTES), b""))
+        return False  # Building the checkout fetches the bytes, or reports why it cannot.
+    return _checkout_stamps.is_intact(root, tree, _directories(tree.files), is_copy)
 
 
-def _is_intact(parent: str, name: str, files: dict[str, File]) -> bool:
-    try:
-        with open(f"{parent}/.{name}", "rb") as recorded:
-            return recorded.read() == _fingerprint(f"{parent}/{name}", files)
-    except (FileNotFoundError, NotADirectoryError):
-        return False
-
-
-def _publish(parent: str, name: str, staged: str, files: dict[str, File]) -> None:
+def _publish(parent: str, name: str, staged: str, tree: Tree) -> None:
     with contextlib.suppress(FileNotFoundError):
         shutil.rmtree(f"{parent}/{name}")
-    present = set(os.listdir(parent))
-    for unused in (one for one in present if one[0] == "." and one[1:] not in present):
-        with contextlib.suppress(OSError):
-            os.remove(f"{parent}/{unused}")
-    with open(f"{parent}/.{name}", "wb", buffering=0) as recorded:
-        recorded.write(_fingerprint(f"{parent}/{staged}", files))
-        os.fsync(recorded.fileno())
+    _checkout_stamps.record(parent, name, staged, tree)
     os.rename(f"{parent}/{staged}", f"{parent}/{name}")
     sync_directory(parent)
 
 
-def _directory_mark(table: str, files: dict[str, File]) -> str:
+def _sources(table: str, tree: Tree) -> bytes:
+    """Return the sorted hashes of the keys that a checkout uses but does not have by name."""
+    paths = {link.path for link in tree.long_links()} | {file.path for file in tree.files.values()}
+    paths.difference_update(posixpath.join(tree.directory, name) for name in tree.files)
+    return b"".join(sorted(hashlib.blake2b(encoded(f"{table}\0{key_of(path)}"),
+                                           digest_size=32).digest() for path in paths))
+
+
+def _record_sources(parent: str, name: str, sources: bytes) -> None:
+    if sources:
+        store = os.path.dirname(parent)
+        os.makedirs(f"{store}/sources", exist_ok=True)
+        with _replacing(f"{store}/sources/{name}") as temporary, open(temporary, "xb") as file:
+            file.write(sources)
+            file.flush()
+            os.fsync(file.fileno())
+        sync_directory(f"{store}/sources")
+        sync_directory(store)
+
+
+def _directory_mark(table: str, tree: Tree) -> str:
     """Return the part of a pin's name by which erasure tells equally named files apart."""
-    name, file = next(iter(files.items()))
-    directory = file.path.removesuffix(name)
+    directory = posixpath.join(tree.directory, "")
     origin = encoded(table)
     if key_prefix(directory[:-1]) == encoded(directory):  # Otherwise the keys may lack its end.
         origin += encoded(f"\0{directory}")
     return f".dir-{hashlib.blake2b(origin, digest_size=32).hexdigest()[:8]}"
 
 
-def _copy_out(space: SpaceBase, files: dict[str, File], read: Read, path: str,
-              meter: Meter) -> str:
+def _copy_out(space: SpaceBase, tree: Tree, read: Read, path: str, meter: Meter) -> str:
     """Make a checkout that the node does not own."""
     parent, name = os.path.split(path)
     os.makedirs(parent, 0o700, exist_ok=True)
     with _locked(parent):
-        if not _is_intact(parent, name, files):
+        if not _is_intact(space, tree, read, path):
             shutil.rmtree(f"{path}.new", ignore_errors=True)  # A process may have died.
             try:
-                write_tree(space, files, read, f"{path}.new", meter)
-                for one in (f"{path}.new/{at}" for at in files if files[at].kind == "file"):
+                write_tree(space, tree, read, f"{path}.new", meter)
+                for one in (f"{path}.new/{at}" for at, file in tree.files.items()
+                            if file.kind == "file" and at not in tree.texts):
                     os.chmod(one, os.stat(one).st_mode & 0o555)
-                _publish(parent, name, f"{name}.new", files)
+                _publish(parent, name, f"{name}.new", tree)
             finally:
                 shutil.rmtree(f"{path}.new", ignore_errors=True)
     return path
 
 
-def checkout(space: SpaceBase, table: str, files: dict[str, File], read: Read,
+def checkout(space: SpaceBase, table: str, tree: Tree, read: Read,
              meter: Meter, folder: str | None) -> str:
     """Return a directory with the given files, creating it if necessary."""
     check_destination(space.node.path, folder, "checkout()")
-    _directories(files)
-    store, identity = Contents(space), hashlib.sha256()
-    for path, file in files.items():
+    check(tree)
+    _directories(tree.files)
+    sources = _sources(table, tree)
+    store, identity = Contents(space), hashlib.sha256(sources)
+    for path, file in tree.files.items():
+        if path in tree.texts and file.kind == "file":
+            identity.update(encoded(f"{tree.texts[path]}\0"))
         executable = file.content is not None and (file.content.mode or 0) & 0o100
         identity.update(digest(path, file, read) + (b"x" if executable else b"-"))
     name = f"{re.sub('[^A-Za-z0-9]', '_', table)[:14]}-{identity.hexdigest()[:32]}"
     if folder is not None:
-        return _copy_out(space, files, read, f"{folder}/meshsync-checkouts/{name}", meter)
-    name += _directory_mark(table, files)
+        return _copy_out(space, tree, read, f"{folder}/meshsync-checkouts/{name}", meter)
+    name += _directory_mark(table, tree)
     parent, staged = os.path.join(store.status().directory, "checkouts"), f"{name}.new"
-    if _is_intact(parent, name, files):
+    if _is_intact(space, tree, read, f"{parent}/{name}"):
         return f"{parent}/{name}"
     if space.node.read_only:
         raise ReadOnly("these files are not checked out yet, and a read-only node cannot pin them: "
                        'open it with client="auto"')
-    contents = [file.content for file in files.values() if file.content is not None]
+    contents = contents_of(tree)
     try:
         store.pin(staged, contents)
         _core.content_fetch(space, tuple(one._data for one in contents), meter.options())
         with _locked(parent):
-            if not _is_intact(parent, name, files):
+            if not _is_intact(space, tree, read, f"{parent}/{name}"):
                 store.pin(staged, contents)  # A concurrent call that failed has removed the pin.
                 with contextlib.suppress(FileNotFoundError):
                     shutil.rmtree(f"{parent}/{staged}")
+                _record_sources(parent, staged, sources)
                 meter.begin("checking out")
-                write_tree(space, files, read, f"{parent}/{staged}", meter, LINK)
+                write_tree(space, tree, read, f"{parent}/{staged}", meter, LINK)
                 store.pin(name, contents)
-                _publish(parent, name, staged, files)
+                _record_sources(parent, name, sources)
+                _publish(parent, name, staged, tree)
             with contextlib.suppress(NotFound):
                 store.unpin(staged)
     except BaseException as error:

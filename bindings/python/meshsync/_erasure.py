@@ -75,7 +75,7 @@ def log_notes(notes: list[str]) -> None:
 
 
 def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
-    """Replace the long paths of files by their keys, and warn of directories."""
+    """Replace the long paths of files by their keys, and warn of directories and links."""
     found = list(keys)
     with contextlib.suppress(Error, ValueError):  # Not every table can hold files.
         files = Files(space, table, None)
@@ -89,6 +89,11 @@ def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]
             if first is not None and first.content is not None:
                 warn(f"{path!r} is a directory, and its files are not erased: pass the path of "
                      "each file")
+            with contextlib.suppress(Error):  # The text of a long link may not be here.
+                target = None if key is None else files._links(0).resolve(path)
+                if target is not None and not target.error and target.path != path:
+                    warn(f"{path!r} leads through a symbolic link to {target.path!r}, which is not "
+                         "erased: pass that path too")
     return tuple(found)
 
 

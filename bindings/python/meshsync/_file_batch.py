@@ -133,7 +133,7 @@ def stored(table: Table, path: Path, timeout: float | None = None) -> Source | N
         if value.kind == "directory":
             raise EmptyDirectory(ENOENT, "is a folder, not a file", str(path))
         try:
-            target = Files(table.space, table.name, table._snapshot)._resolve(path.key)
+            target = Files(table.space, table.name, table._snapshot)._resolve(path.key, timeout)
         except OSError as error:
             if isinstance(error, Error) and not isinstance(error, NotFound):
                 raise

@@ -7,11 +7,12 @@ import itertools
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from . import _file_batch
-from ._errors import WrongType
+from . import _core, _file_batch
+from ._errors import Unsupported, WrongType
 from ._file_batch import Batch, Path, Source, key_fits
-from ._file_paths import KEY_PREFIX_BYTES, encoded
-from ._files import file_of
+from ._file_links import Links
+from ._file_paths import KEY_PREFIX_BYTES, File, encoded
+from ._files import Files, file_of
 from ._node import Table
 from ._values import from_us
 
@@ -46,6 +47,27 @@ class Folder:
 
     def _change(self, path: Path) -> _file_batch.Change | None:
         return None if self._pending is None else self._pending.changes.get(path)
+
+    def real(self, path: Path) -> Path:
+        """Return the file or folder to which symbolic links lead a path, or else the path."""
+        table = self.table
+        if table is None or _core.file_key(encoded(path.key)) is None:
+            return path
+
+        def find(name: str) -> File | None:
+            if (change := self._change(path._replace(key=name))) is not None:
+                return None if change.mode == "d" else File(name, change.size, None)
+            key = _core.file_key(encoded(name))
+            try:
+                return None if key is None else file_of(table.space.id, key, table.get(key))
+            except (WrongType, Unsupported):  # Such a value is no link.
+                return None
+
+        target = Links(
+            find, lambda name: (File(key, 0, None) for key in self.keys(path._replace(key=name))),
+            lambda link: Files(table.space, table.name, table._snapshot)._read(link, self._timeout)
+        ).resolve(path.key)
+        return path if target.error else path._replace(key=target.path)
 
     def content(self, path: Path) -> Source | None:
         change = self._change(path)

@@ -111,6 +111,7 @@ class Selection:
         self._include = None if include is None else _parsed("include", include)
         self._exclude = [] if exclude is None else [*_parsed("exclude", exclude).values()]
         self._unused = self._include or {}
+        self.is_everything = self._include is None and not self._exclude
 
     def warn_of_unused(self) -> None:
         """Warn of the `include` patterns that have matched none of the paths so far."""

@@ -12,9 +12,10 @@ import itertools
 import os
 import posixpath
 import re
+import secrets
 import shutil
 from collections.abc import Callable, Container, Iterable, Iterator
-from errno import EEXIST, EISDIR, ELOOP, ENOTDIR
+from errno import EEXIST, EISDIR, ENOTDIR
 from typing import IO, Any, cast
 
 from . import _access, _checkout, _core, _file_parts, _schema, _tags
@@ -23,6 +24,7 @@ from ._contents import Contents, LocalPath, checked, local_path
 from ._errors import (Conflict, DiskFull, Error, FileNotFound, Invalid, NotFound, ReadOnly, Refused,
                       WrongType)
 from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool, Text, Writer
+from ._file_links import INLINE_BYTES_MAX, Links, Target, Tree
 from ._file_paths import (File, Patterns, Selection, checked_path, encoded, key_of, key_prefix,
                           relative, size_of, value_for, walk, with_mode_of)
 from ._progress import Meter, Reporter
@@ -31,13 +33,11 @@ from ._table import TableBase
 from ._txn import TxnMixin, adding
 from ._values import Content
 
-_LINKS_MAX = 40  # As in Linux.
 # A commit has at most 65,536 ops and 8 MiB.
 _COMMIT_FILES_MAX = 60_000
 _COMMIT_BYTES_MAX = 7 << 20
 _OP_BYTES = 48
 _PATTERN_HINT = "; a path has no wildcards, so pass the pattern as include="
-_INLINE_BYTES_MAX = 128  # A file of this size is part of its reference.
 _SAMPLE_BYTES = 4096  # Enough to tell most files of one size apart.
 
 
@@ -178,31 +178,69 @@ class Files:
         return [file for file in itertools.chain([itself] if itself else [], self._below(path))
                 if relative(file.path, path) in selection]
 
-    def _select(self, path: LocalPath, include: Patterns, exclude: Patterns) -> dict[str, File]:
-        """Return files by relative path. An empty result is an error, as it suggests a typo."""
+    def _links(self, timeout: float | None = None, pins: bool = False) -> Links:
+        """With `pins`, the text of a long link is fetched whatever the rules say."""
+        def read(link: File) -> bytes:
+            try:
+                return self._read(link, timeout)
+            except Refused:
+                if not pins or link.content is None:
+                    raise
+            store, name = Contents(self._space), f"link-{secrets.token_hex(8)}"
+            store.pin(name, [link.content])
+            try:
+                store.fetch([link.content], timeout=timeout)
+                return self._read(link, timeout)
+            finally:
+                store.unpin(name)
+        return Links(self._find, self._below, read)
+
+    def _real(self, path: str) -> str:
+        """Follow the links among the directories of a path, if they lead to a directory."""
+        directory, _, name = path.rpartition("/")
+        if _core.file_key(encoded(directory)) is None:
+            return path
+        target = self._links().resolve(directory)
+        return path if target.error or target.file else posixpath.join(target.path, name)
+
+    def _select(self, path: LocalPath, include: Patterns, exclude: Patterns, links: Links,
+                is_flat: bool = False) -> Tree:
+        """Return the selected files. An empty result is an error, as it suggests a typo."""
         path, selection = checked_path(path), Selection(include, exclude)
-        found = [file for file in self._list(path, selection)
-                 if file.path != path or file.kind != "directory"]
-        if not found:
+        itself = self._find(path)
+        if itself and itself.kind != "directory" and next(self._below(path), None):
+            raise Invalid(f"{path!r} is both a file and a directory: delete one")
+        start = Target(path, itself) if itself and itself.kind == "file" else links.resolve(path)
+        if start.error:
+            raise start.failure(path)
+        tree = Tree(links, start, posixpath.basename(path), selection, is_flat)
+        if not tree.files and not tree.broken:
             raise FileNotFound(f"{self._place()} has no file{f' at {path!r}' if path else ''}"
                                + ("" if include is exclude is None else " that fits the patterns")
                                + (_PATTERN_HINT if "*" in path else self._typo_hint()))
-        if len(found) > 1 and found[0].path == path:
-            raise Invalid(f"{path!r} is both a file and a directory: delete one")
         selection.warn_of_unused()
-        return {relative(file.path, path): file for file in found}
+        return tree
 
-    def _contents(self, path: LocalPath, include: Patterns,
-                  exclude: Patterns) -> builtins.list[Content]:
-        return [file.content for file in self._select(path, include, exclude).values()
-                if file.content is not None]
+    def _contents(self, path: LocalPath, include: Patterns, exclude: Patterns,
+                  timeout: float | None = None, pins: bool = False) -> builtins.list[Content]:
+        fixed = self._fixed()
+        tree = fixed._select(path, include, exclude, fixed._links(timeout, pins))
+        _checkout.report_broken(tree)
+        return _checkout.contents_of(tree)
 
     def list(self, path: LocalPath = "", *, include: Patterns = None,
              exclude: Patterns = None) -> builtins.list[File]:
-        """Return all files in and below a directory, in key order. Nothing is fetched."""
+        """Return all files in and below a directory, in key order. No file is fetched.
+
+        A symbolic link is listed as itself. End its path with "/" to list its directory.
+        """
         self._warn_of_typo()
-        path = checked_path(path)
-        found = self._list(path, Selection(include, exclude))
+        path, given = checked_path(path), os.fspath(path)
+        real = self._real(given).removesuffix("/")
+        found = self._list(real, Selection(include, exclude))
+        if real != path:
+            found = [file._replace(path=f"{path}/{file.path[len(real):].lstrip('/')}".rstrip("/"))
+                     for file in found]
         if not found and "*" in path:
             warn(f"{self._place()} has no file at {path!r}{_PATTERN_HINT}")
         return found
@@ -210,6 +248,9 @@ class Files:
     def info(self, path: LocalPath) -> File:
         """Return the size and the reference of a file, or raise FileNotFound."""
         path = checked_path(path)
+        return self._find(path) or self._info(self._real(path))._replace(path=path)
+
+    def _info(self, path: str) -> File:
         if (file := self._find(path)) is not None:
             return file
         if not path or next(self._below(path), None) is not None:
@@ -226,7 +267,9 @@ class Files:
         return sum(1 for _ in self)
 
     def __contains__(self, path: LocalPath) -> bool:
-        return self._find(os.fspath(path)) is not None
+        path = os.fspath(path)
+        return self._find(path) is not None or (
+            (real := self._real(path)) != path and self._find(real) is not None)
 
     # Reading.
 
@@ -238,23 +281,21 @@ class Files:
             value = _file_parts.reader(self._table, file.path, value)(0, value["size"])
         return _Plain(encoded(value) if isinstance(value, str) else value)
 
-    def _read(self, file: File) -> bytes:
-        with self._reader(file, Meter()) as reader:
+    def _read(self, file: File, timeout: float | None = None) -> bytes:
+        with self._reader(file, Meter(timeout)) as reader:
             return reader.read()
 
-    def _resolve(self, path: LocalPath) -> File:
-        """Return the regular file at a path, following symbolic links to files."""
-        for _ in range(_LINKS_MAX):
-            file = self.info(path)
-            if file.kind == "file":
-                return file
-            if file.kind == "directory":
-                raise IsADirectoryError(EISDIR, "is a directory", file.path)
-            target = self._read(file) if file.size <= _checkout.LINK_BYTES_MAX else b"/"
-            path = posixpath.normpath(posixpath.join(file.path, "..", os.fsdecode(target)))
-            if _core.file_key(encoded(path)) is None:
-                raise FileNotFound(f"{file.path!r} is a symbolic link to no file of the table")
-        raise OSError(ELOOP, os.strerror(ELOOP), path)
+    def _resolve(self, path: LocalPath, timeout: float | None = None) -> File:
+        """Return the regular file at a path, following symbolic links."""
+        path = checked_path(path)
+        if (file := self._find(path)) is not None and file.kind == "file":
+            return file
+        target = self._fixed()._links(timeout).resolve(path)
+        if target.error:
+            raise target.failure(path)
+        if (file := target.file or self._info(target.path)).kind != "file":
+            raise IsADirectoryError(EISDIR, "is a directory", path)
+        return file
 
     def open(self, path: LocalPath, mode: str = "rb", *, encoding: str | None = None,
              errors: str | None = None, newline: str | None = None,
@@ -282,13 +323,13 @@ class Files:
         elif base is not None:
             raise Invalid("base applies only to writing: remove it")
         else:
-            file = self._reader(self._resolve(path), meter)
+            file = self._reader(self._resolve(path, timeout), meter)
         return cast(IO[Any], file if "b" in mode else Text(file, encoding, errors, newline))
 
     def read(self, path: LocalPath, *, timeout: float | None = None,
              progress: Reporter = False) -> bytes:
         """Return all bytes of a file."""
-        with self._reader(self._resolve(path), Meter(timeout, progress)) as reader:
+        with self._reader(self._resolve(path, timeout), Meter(timeout, progress)) as reader:
             return reader.read()
 
     def ready(self, path: LocalPath) -> Content:
@@ -298,8 +339,7 @@ class Files:
         """
         if self._snapshot is not None:
             raise Invalid("a snapshot has one version of each file: call ready() on space.files()")
-        self.info(path)
-        return Content(_core.content_ready(self._space, self.name, key_of(checked_path(path))))
+        return Content(_core.content_ready(self._space, self.name, _key(self._resolve(path))))
 
     def save(self, path: LocalPath, target: LocalPath, *, include: Patterns = None,
              exclude: Patterns = None, timeout: float | None = None,
@@ -310,20 +350,20 @@ class Files:
         """
         path, root, fixed = checked_path(path), local_path(target), self._fixed()
         with Meter(timeout, progress) as meter:
-            files = fixed._select(path, include, exclude)
-            name, first = next(iter(files.items()))
-            if first.path == path:
-                if not os.path.isdir(root) and not os.fsdecode(target).endswith("/"):
-                    root, name = os.path.split(root)
-                files = {name: fixed._resolve(path)}
-            _checkout.write_tree(self._space, files, fixed._read, root, meter)
+            tree = fixed._select(path, include, exclude, fixed._links(timeout))
+            _checkout.check(tree)
+            if tree.is_file and not os.path.isdir(root) and not os.fsdecode(target).endswith("/"):
+                root, name = os.path.split(root)
+                tree.files = {name: tree.files[posixpath.basename(path)]}
+            _checkout.write_tree(self._space, tree, fixed._read, root, meter)
 
     def checkout(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
                  folder: LocalPath | None = None, timeout: float | None = None,
                  progress: Reporter = False) -> str:
         """Return a local directory that has read-only copies of the files of a directory.
 
-        The checkout appears atomically and never changes. Large files take no further disk space.
+        The checkout appears atomically and never changes. Its files are reflinks where the file
+        system has them. A checkout that a program has written to is replaced by the next call.
         The same files give the same checkout again, even offline, until it is passed to
         `space.contents.unpin()` or one of its files is erased.
 
@@ -332,14 +372,14 @@ class Files:
         """
         fixed = self._fixed()
         with Meter(timeout, progress) as meter:
-            return _checkout.checkout(self._space, self.name, fixed._select(path, include, exclude),
-                                      fixed._read, meter,
+            tree = fixed._select(path, include, exclude, fixed._links(timeout, folder is None))
+            return _checkout.checkout(self._space, self.name, tree, fixed._read, meter,
                                       None if folder is None else local_path(folder))
 
     def fetch(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
               timeout: float | None = None, progress: Reporter = False) -> None:
         """Fetch a file or directory ahead of all background transfers, and wait for it."""
-        Contents(self._space).fetch(self._contents(path, include, exclude), timeout=timeout,
+        Contents(self._space).fetch(self._contents(path, include, exclude, timeout), timeout=timeout,
                                     progress=progress)
 
     def prefetch(self, path: LocalPath = "", *, include: Patterns = None,
@@ -350,7 +390,7 @@ class Files:
     def pin(self, name: str, path: LocalPath = "", *, include: Patterns = None,
             exclude: Patterns = None) -> None:
         """Fetch these versions in the background, and keep them until `contents.unpin(name)`."""
-        Contents(self._space).pin(name, self._contents(path, include, exclude))
+        Contents(self._space).pin(name, self._contents(path, include, exclude, pins=True))
 
     # Writing.
 
@@ -520,7 +560,7 @@ class Files:
 
     def _check_room(self, sources: Iterable[tuple[str, int]]) -> None:
         """Refuse files that can never fit, before they evict the cache."""
-        sizes = {local: size for local, size in sources if size > _INLINE_BYTES_MAX}
+        sizes = {local: size for local, size in sources if size > INLINE_BYTES_MAX}
         if len(sizes) < 2:
             return
         _core.content_store(self._space, [], Meter().options(NO_SYNC))  # Creates the store.
@@ -584,7 +624,7 @@ class Files:
         skips = compares and all(rule.want == "all" or rule.table not in (None, self.name)
                                  for rule in Contents(self._space).rules())
         self._check_room(source for name, source in found.items()
-                         if not skips or name not in self)
+                         if not skips or self._find(name) is None)
         with adding(self._space) as added:
             with meter:
                 meter.expect(sum(size for _, size in found.values()), len(found))
@@ -609,9 +649,13 @@ class Files:
         """
         self._check_writable()
         path, mass = checked_path(path), flag("mass", mass)
-        found = self.list(path) if flag("recursive", recursive) else []
+        if self._real(path) != path and not self._list(path, Selection()):
+            raise FileNotFound(f"{path!r} is behind a symbolic link: delete {self._real(path)!r}")
+        found = self._list(path, Selection()) if flag("recursive", recursive) else []
         try:
-            found = found if found or (recursive and not path) else [self.info(path)]
+            if recursive and not found:
+                self.list(path)  # Warns of a typo.
+            found = found if found or (recursive and not path) else [self._info(path)]
         except IsADirectoryError:
             raise IsADirectoryError(EISDIR, "is a directory: pass recursive=True", path) from None
         return self._commit(dict.fromkeys(map(_key, found)), mass)

@@ -7,6 +7,7 @@ import hashlib
 import itertools
 import operator
 import os
+import posixpath
 from array import array
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -18,7 +19,7 @@ from . import _checkout, _files
 from ._arguments import flag, integer, warn
 from ._contents import LocalPath, prefetched
 from ._errors import Invalid, WrongState
-from ._file_paths import File, Patterns, encoded
+from ._file_paths import File, Patterns, checked_path, encoded
 from ._messages import counted
 from ._progress import Meter
 from ._values import Content
@@ -35,11 +36,15 @@ class _Index:
     def __init__(self, files: _files.Files, selection: tuple[Any, ...]) -> None:
         self._data, self._ends = bytearray(), array("Q", [0])
         digest = hashlib.sha256()
-        for listed in files._select(*selection).values():
-            if listed.kind != "directory":
-                file = files._resolve(listed.path) if listed.kind == "link" else listed
-                digest.update(_checkout.digest(listed.path, file, files._read))
-                self._data += encoded(listed.path) + b"\0"
+        start, include, exclude = checked_path(selection[0]), *selection[1:]
+        tree = files._select(start, include, exclude, files._links(), is_flat=True)
+        for link, target in tree.broken.items():
+            raise target.failure(link)
+        for name, file in tree.files.items():
+            if file.kind != "directory":
+                path = start if tree.is_file else posixpath.join(start, name)
+                digest.update(_checkout.digest(path, file, files._read))
+                self._data += encoded(path) + b"\0"
                 self._data += b"" if file.content is None else file.content._data
                 self._ends.append(len(self._data))
         self.digest = digest.hexdigest()

@@ -392,10 +392,23 @@ class MeshFileSystem(AbstractFileSystem):
             yield Folder(table, pending, self._timeout)
 
     @contextlib.contextmanager
+    def _literally(self) -> Iterator[None]:
+        """Follow no links to folders in this thread, so that removing one spares its target."""
+        before, self._thread.is_literal = getattr(self._thread, "is_literal", False), True
+        try:
+            yield
+        finally:
+            self._thread.is_literal = before
+
+    def _real(self, folder: Folder, path: Path) -> Path:
+        return path if getattr(self._thread, "is_literal", False) else folder.real(path)
+
+    @contextlib.contextmanager
     def _content(self, path: Path) -> Iterator[Source]:
         if path.table:
             with self._reading(path) as folder:
-                if path.key and (content := folder.content(path)) is not None:
+                if path.key and (content := folder.content(path)
+                                 or folder.content(self._real(folder, path))) is not None:
                     yield content
                     return
                 if path.key:  # Zarr and fsspec's mappers expect this error for a subfolder too.
@@ -414,10 +427,14 @@ class MeshFileSystem(AbstractFileSystem):
                 self._snapshot(at.space).close()
             return _folder(at)
         with self._reading(at) as folder:
-            if at.key and (found := folder.file(at)) is not None:
-                return found
-            if not at.key or next(folder.keys(at), None) is not None:
+            found = folder.file(at) if at.key else _folder(at)
+            if found is None and next(folder.keys(at), None) is not None:
                 return _folder(at)
+            if (found is None or found["type"] == "other") and (
+                    real := self._real(folder, at)) != at:
+                return {**self.info(name_of(real)), "name": name_of(at)}
+            if found is not None:
+                return found
         raise _missing(at)
 
     def _type(self, path: str) -> Any:
@@ -466,6 +483,9 @@ class MeshFileSystem(AbstractFileSystem):
                 found = [_folder(child) if is_folder or not detail else folder.file(child)
                          for child, is_folder in folder.children(at)]
                 found = [one for one in found if one is not None]  # A value may have just expired.
+                if not found and (real := self._real(folder, at)) != at:
+                    found = [{**one, "name": name_of(at) + one["name"][len(name_of(real)):]}
+                             for one in self.ls(name_of(real))]
                 if not found and not made and (itself := self.info(path))["type"] != "directory":
                     found = [itself]
         return found if detail else [one["name"] for one in found]
@@ -505,8 +525,13 @@ class MeshFileSystem(AbstractFileSystem):
         if maxdepth is not None:
             maxdepth = integer("maxdepth", maxdepth, 1)
         with self._consistently():
-            return super().find(path, maxdepth, flag("withdirs", withdirs), flag("detail", detail),
-                                **options)
+            detail = flag("detail", detail)
+            found = super().find(path, maxdepth, flag("withdirs", withdirs), True, **options)
+            for name in (name for name, one in found.items() if one.get("type") == "other"):
+                if maxdepth is None and self.isdir(name):
+                    warn(f"{name!r} is a symbolic link to a folder, which recursive calls do not "
+                         "enter: pass its own path, or use files.save()")
+            return found if detail else list(found)
 
     def du(self, path: str, total: bool = True, maxdepth: int | None = None,
            withdirs: bool = False, **options: Any) -> Any:
@@ -607,6 +632,10 @@ class MeshFileSystem(AbstractFileSystem):
             if folder.table is not None and folder.table.columns_kinds:
                 raise WrongType(f"{path._replace(key='')} has rows with a schema and cannot hold "
                                 "files: write to another table")
+            parent = path._replace(key=path.key.rpartition("/")[0])
+            if (real := folder.real(parent)) != parent:
+                raise NotADirectoryError(ENOTDIR, f"is behind a symbolic link: write to {real}",
+                                         str(path))
 
     def _change(self, changes: _Changes, pending: Batch | None) -> None:
         """Add changes to a transaction's batch, or commit them if there is none."""
@@ -721,9 +750,11 @@ class MeshFileSystem(AbstractFileSystem):
         elif not recursive:
             self._files_of(path1, False, maxdepth)
         pairs = _Pairs(self)
-        AbstractFileSystem.copy(pairs, path1, path2, recursive, maxdepth, on_error="raise")
-        for source, _ in pairs.found:
-            self._check_writable(source)
+        with self._literally():
+            AbstractFileSystem.copy(pairs, path1, path2, recursive, maxdepth, on_error="raise")
+            for source, _ in pairs.found:
+                self._check_writable(source)
+                self.info(name_of(source))  # A file behind a link could be copied, but not removed.
         targets = {target for _, target in pairs.found}
         if len(targets) < len(set(pairs.found)):
             raise Invalid("several files would be moved to the same path: move them separately")
@@ -736,7 +767,7 @@ class MeshFileSystem(AbstractFileSystem):
     def _files_of(self, path: Any, recursive: bool, maxdepth: int | None) -> list[Path]:
         """Expand paths to the files to remove. Raises for a missing file."""
         found = []
-        with self._consistently():
+        with self._consistently(), self._literally():
             for one in self.expand_path(path, recursive=recursive, maxdepth=maxdepth):
                 if self.info(one)["type"] != "directory":
                     found.append(self._path(one))
@@ -771,8 +802,9 @@ class MeshFileSystem(AbstractFileSystem):
         self._check_writable(at)
         if self._intrans:
             raise WrongState("an erasure cannot be part of a transaction: erase the file after it")
-        if self.isdir(path):
-            raise IsADirectoryError(EISDIR, "is a folder: erase each of its files", str(at))
+        with self._literally():
+            if self.isdir(path):
+                raise IsADirectoryError(EISDIR, "is a folder: erase each of its files", str(at))
         if not at.key or not key_fits(at.stored_key):
             raise _missing(at)
         with self._reading(at):
@@ -789,6 +821,7 @@ class MeshFileSystem(AbstractFileSystem):
         return total
 
     def _rm(self, path: str) -> None:
-        if self._type(path) in (None, "directory"):
-            raise _missing(self._path(path))
+        with self._literally():
+            if self._type(path) in (None, "directory"):
+                raise _missing(self._path(path))
         self._delete([self._path(path)])

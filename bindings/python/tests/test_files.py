@@ -17,7 +17,6 @@ from pathlib import Path
 import pytest
 
 import meshsync as ms
-from meshsync._temporary import is_plain
 
 pytestmark = pytest.mark.filterwarnings("error")
 MIB = 1 << 20
@@ -226,7 +225,7 @@ def test_a_checkout_is_reused_repaired_and_removed(lazy):
     with ThreadPoolExecutor(3) as pool:
         path, = set(pool.map(lambda _: there.at("prod").files("t").checkout("m"), range(3)))
     large, small = Path(path, "w.bin"), Path(path, "config.json")
-    assert tree_of(path) == TREE and large.stat().st_nlink == 1 + is_plain(there.node.path)
+    assert tree_of(path) == TREE and large.stat().st_nlink == 1
     assert not (large.stat().st_mode | small.stat().st_mode) & 0o222
     assert [pin.name for pin in there.contents.pins()] == [os.path.basename(path)]
     for changed in (small, large):
@@ -260,7 +259,7 @@ def test_stored_names_cannot_leave_the_target(space, tmp_path):
     space.table("dots")["../out"] = b""
     space.table("both").update({"a": b"", "a/b": b""})
     assert tree_of(space.files("t").checkout()) == {"d/a": b"1", "d/link": b"1"}
-    for name, path in (("t", "d"), ("dots", ""), ("both", "")):
+    for name, path in (("dots", ""), ("both", "")):
         with pytest.raises(ms.Invalid):
             space.files(name).save(path, tmp_path / "target/inner")
     assert not (tmp_path / "target").exists()

@@ -174,7 +174,7 @@ static void rules_and_pins_survive_reopening(void **state)
     api_join(path, site_status(0)->directory, "checkouts/v1/f");
     API_OK(meshsync_content_save(sites[0].space, &a.value, path, &linked, &error));
     API_OK(meshsync_content_save(sites[0].space, &a.value, path, &linked, &error));
-    assert_true(stat(path, &file) == 0 && file.st_nlink == 2 && (file.st_mode & 0222) == 0);
+    assert_true(stat(path, &file) == 0 && file.st_nlink == 1 && (file.st_mode & 0222) == 0);
     API_OK(meshsync_content_unpin(sites[0].space, "v1", &error));
     assert_int_equal(matches(sites_scratch("0/content/*/checkouts/*")), 0);
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_content_unpin(sites[0].space, "v1", &error));
