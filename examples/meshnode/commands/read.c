@@ -10,6 +10,7 @@
 #include "commands/read_snapshot.h"
 #include "commit.h"
 #include "files/bytes.h"
+#include "files/links.h"
 #include "lookup.h"
 #include "ml/rules.h"
 #include "print.h"
@@ -153,8 +154,10 @@ static int get_key(struct reading *reading, const char *collection, const char *
     struct shown_row shown;
     meshsync_entry entry;
     show_current(&reading->tables, collection, key, &shown);
-    meshsync_status status =
-        meshsync_get(reading->snapshot, collection, &path, &entry, &reading->error);
+    const meshsync_status status =
+        ctx->json && !cli_given(&ctx->args, CLI_OPT_FILE)
+            ? meshsync_get(reading->snapshot, collection, &path, &entry, &reading->error)
+            : links_get(reading, collection, key, &entry);
     if (status != MESHSYNC_OK) {
         json_decref(shown.row);
         return read_missing_path(reading, status, text, collection, &path);

@@ -8,6 +8,7 @@
 
 #include "commands/read_snapshot.h"
 #include "commit.h"
+#include "files/links.h"
 #include "files/progress.h"
 #include "lookup.h"
 #include "streams.h"
@@ -29,9 +30,7 @@ int bytes_find_reference(struct cli_context *ctx, const char *collection, const 
     code =
         code == CLI_EXIT_DONE ? reading_key(&reading, collection, key, KEY_WHOLE, &parsed) : code;
     if (code == CLI_EXIT_DONE) {
-        const meshsync_path path = {&parsed.bytes, 1};
-        const meshsync_status status =
-            meshsync_get(reading.snapshot, collection, &path, &entry, &reading.error);
+        const meshsync_status status = links_get(&reading, collection, parsed.bytes, &entry);
         if (status == MESHSYNC_E_NOT_FOUND) {
             code = cli_fail(ctx, status, "'%s' is not in collection '%s'", key, collection);
         } else if (status != MESHSYNC_OK) {

@@ -6,6 +6,7 @@
 #include "commands.h"
 #include "commands/read_snapshot.h"
 #include "files/bytes.h"
+#include "files/links.h"
 #include "files/progress.h"
 #include "files/summary.h"
 #include "lookup.h"
@@ -180,8 +181,9 @@ struct pin_list {
     uint64_t bytes;
 };
 
-static meshsync_status pin_add(struct pin_list *list, const meshsync_value *value)
+static meshsync_status pin_add(void *user, const meshsync_value *value)
 {
+    struct pin_list *list = user;
     struct owned_value copy;
     if (list->count == list->capacity) {
         meshsync_value *values = reallocarray(list->values, 2 * list->count + 16, sizeof *values);
@@ -199,61 +201,60 @@ static meshsync_status pin_add(struct pin_list *list, const meshsync_value *valu
     return MESHSYNC_OK;
 }
 
-static int pin_scan(struct reading *reading, const char *collection, struct pin_list *list)
+/* Adds the files of a KEY or of --prefix, and those that their symbolic links lead to. */
+static int pin_scan(struct cli_context *ctx, struct links_selection *selection, const char *text,
+                    enum key_use use)
 {
-    struct cli_context *ctx = reading->ctx;
     meshsync_collection_info info = {.size = sizeof info};
-    meshsync_scan *scan = NULL;
-    meshsync_entry entry;
-    struct table_key prefix;
-    int code = reading_collection(reading, collection, &info);
+    struct reading reading;
+    struct table_key key;
+    int code = reading_open(&reading, ctx, ctx->args.argv[0]);
     if (code == CLI_EXIT_DONE) {
-        code = reading_key(reading, collection, cli_text(&ctx->args, CLI_OPT_PREFIX), KEY_PREFIX,
-                           &prefix);
+        code = reading_collection(&reading, selection->collection, &info);
     }
-    if (code != CLI_EXIT_DONE) {
-        return code;
+    if (code == CLI_EXIT_DONE) {
+        code = reading_key(&reading, selection->collection, text, use, &key);
     }
-    const meshsync_scan_options options = {
-        .size = sizeof options, .prefix = prefix.bytes, .deep = 1};
-    meshsync_status status =
-        meshsync_scan_open(reading->snapshot, collection, &options, &scan, &reading->error);
-    while (status == MESHSYNC_OK &&
-           (status = meshsync_scan_next(scan, &entry, &reading->error)) == MESHSYNC_OK) {
-        status = entry.value.type == MESHSYNC_VALUE_CONTENT ? pin_add(list, &entry.value) : status;
-        meshsync_snapshot_release(reading->snapshot);
+    if (code == CLI_EXIT_DONE) {
+        const meshsync_status status = links_select(&reading, selection, key.bytes, use);
+        if (status != MESHSYNC_OK && (status != MESHSYNC_E_NOT_FOUND || use == KEY_PREFIX)) {
+            code = reading_fail(&reading, status);
+        }
     }
-    meshsync_scan_close(scan);
-    if (status != MESHSYNC_E_END) {
-        return reading_fail(reading, status);
-    }
-    return list->count > 0
-               ? code
-               : cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
-                          "nothing was pinned, because no selected key of '%s' holds a content",
-                          collection);
+    reading_close(&reading);
+    return code;
 }
 
 static int pin_select(struct cli_context *ctx, int argc, char **argv, struct pin_list *list)
 {
+    struct links_selection selection = {
+        .collection = argv[2], .pin = argv[1], .add = pin_add, .user = list};
     int code = CLI_EXIT_DONE;
     if (argc == 3) {
-        struct reading reading;
-        code = reading_open(&reading, ctx, argv[0]);
-        code = code == CLI_EXIT_DONE ? pin_scan(&reading, argv[2], list) : code;
-        reading_close(&reading);
+        code = pin_scan(ctx, &selection, cli_text(&ctx->args, CLI_OPT_PREFIX), KEY_PREFIX);
     } else if (cli_given(&ctx->args, CLI_OPT_PREFIX)) {
         code = cli_usage(ctx, "--prefix cannot be combined with a KEY: give one or the other");
     }
     for (int i = 3; code == CLI_EXIT_DONE && i < argc; i++) {
-        struct owned_value reference;
-        code = bytes_find_reference(ctx, argv[2], argv[i], &reference);
-        if (code == CLI_EXIT_DONE && pin_add(list, &reference.value) != MESHSYNC_OK) {
-            code = no_memory(ctx);
+        const size_t before = list->count;
+        code = pin_scan(ctx, &selection, argv[i], KEY_WHOLE);
+        if (code == CLI_EXIT_DONE && list->count == before) { /* The key may not be a path. */
+            struct owned_value reference;
+            code = bytes_find_reference(ctx, argv[2], argv[i], &reference);
+            if (code == CLI_EXIT_DONE && pin_add(list, &reference.value) != MESHSYNC_OK) {
+                code = no_memory(ctx);
+            }
+            owned_value_fini(&reference);
         }
-        owned_value_fini(&reference);
     }
-    return code;
+    if (selection.broken > 0) {
+        cli_warn(ctx, "left out the symbolic links that lead to no file of the collection");
+    }
+    return code != CLI_EXIT_DONE || list->count > 0
+               ? code
+               : cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                          "nothing was pinned, because no selected key of '%s' holds a content",
+                          argv[2]);
 }
 
 int cmd_content_pin(struct cli_context *ctx, int argc, char **argv)

@@ -9,6 +9,7 @@
 
 #include "commands/read_snapshot.h"
 #include "commit.h"
+#include "files/links.h"
 #include "http/request.h"
 
 enum {
@@ -55,7 +56,9 @@ static int download_get(struct request *request, struct reading *reading, struct
     const meshsync_path path = field_path_get(fields);
     meshsync_entry entry;
     const meshsync_status status =
-        meshsync_get(reading->snapshot, request->argv[1], &path, &entry, &reading->error);
+        field != NULL
+            ? meshsync_get(reading->snapshot, request->argv[1], &path, &entry, &reading->error)
+            : links_get(reading, request->argv[1], path.parts[0], &entry);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
                    ? cli_fail(ctx, status, "'%s' is not in collection '%s'", request->argv[2],

@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Follows the symbolic links in a collection of files. Targets are looked up only in that
+ * collection, by the same rules as in the Python package. Errors go to reading->error. */
+#ifndef MESHNODE_FILES_LINKS_H
+#define MESHNODE_FILES_LINKS_H
+
+#include "commands/read_snapshot.h"
+
+/* Like meshsync_get() for a key, but follows links. Returns MESHSYNC_E_TYPE if the key is a link
+ * that leads to no file. */
+meshsync_status links_get(struct reading *reading, const char *collection, meshsync_bytes key,
+                          meshsync_entry *entry);
+
+struct links_selection {
+    const char *collection;
+    const char *pin; /* Gets the links whose targets are too long for their references. */
+    meshsync_status (*add)(void *user, const meshsync_value *value);
+    void *user;
+    uint64_t broken; /* Output: the number of links that lead to nothing in the collection. */
+};
+/* Calls `add` for the content at a key, or for those with a prefix, and for all contents that their
+ * links lead to. Returns MESHSYNC_E_NOT_FOUND if the key is neither a file nor a directory. */
+meshsync_status links_select(struct reading *reading, struct links_selection *selection,
+                             meshsync_bytes key, enum key_use use);
+
+#endif
