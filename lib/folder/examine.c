@@ -521,6 +521,7 @@ static void examine_compare(struct examine *at)
     struct msy_folder_record *record = at->record;
     if (examine_is_ignored(at)) {
         record->note = 0;
+        record->hold = record->hold == MSY_HOLD_APPROVED ? MSY_HOLD_NONE : record->hold;
         record->choice = record->copies_count > 0 ? MSY_CHOICE_IGNORED : record->choice;
         return;
     }

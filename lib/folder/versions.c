@@ -5,6 +5,7 @@
 #include <meshsync/version.h>
 
 #include "base/path_encoding.h"
+#include "folder/patterns.h"
 #include "secure/crypto.h"
 
 struct msy_view *msy_folder_view(struct msy_folder *folder)
@@ -211,7 +212,7 @@ enum msy_handover msy_folder_handover(struct msy_folder *folder,
 {
     const struct msy_folder_copy *copy = record->copies;
     if (record->choice != MSY_CHOICE_RULES || record->copies_count != 1 ||
-        !msy_folder_is_shared(copy) || strcmp(record->path, MSY_FOLDER_IGNORE_FILE) == 0 ||
+        !msy_folder_is_shared(copy) || msy_patterns_is_source(folder, record->path) ||
         msy_files_rule(folder->space, folder->collection, record->key, copy->content.root.size) ==
             MESHSYNC_WANT_ALL) {
         return MSY_HANDOVER_NONE;
@@ -229,7 +230,7 @@ enum msy_handover msy_folder_handover(struct msy_folder *folder,
 bool msy_folder_is_wanted(struct msy_folder *folder, const struct msy_folder_entry *entry)
 {
     const struct msy_folder_record *record = &entry->record;
-    if (entry->facts.versions_count == 0 || strcmp(record->path, MSY_FOLDER_IGNORE_FILE) == 0) {
+    if (entry->facts.versions_count == 0 || msy_patterns_is_source(folder, record->path)) {
         return true;
     }
     return record->choice != MSY_CHOICE_RELEASE &&

@@ -356,7 +356,7 @@ COMMANDS = {
     "folder add": Command("folder add s data", {
         **FOLDER, "ignore": Option("a", "b", "", shown_by=FILES), "modes": ON_FILES,
         "links": Option("all", "inside", "some", shown_by=FILES), "receive-only": ON_FILES,
-        "no-guard": ON_FILES}),
+        "no-guard": ON_FILES, "reset": ON_FILES}),
     "folder remove": Command("folder remove s", FOLDER),
     "folder status": Command("folder status s", {
         **FOLDER, "list": Option("old", "held", "new", shown_by=FILES)}),

@@ -213,7 +213,7 @@ def newcomer(lab: Lab) -> None:
     lab.expect("added before the first sync", held)
     lab.equal("receive-only" in lab.b.run("folder", "approve", "s", "--publish").err, True,
               "a receive-only folder publishes nothing")
-    lab.add()
+    lab.add("--reset")
     do(lab.b, "folder", "approve", "s")
     lab.b.kill()
     copy(lab.there, lab.old)

@@ -571,7 +571,10 @@ static void test_ignored_files(void **state)
     assert_string_equal(user_tree(A), ".meshignore=*.o\nd/a.o=1\nlater=4\nlocal/x=3\n");
     user_remove(B, "later");
     user_remove(B, ".meshignore");
-    host_add(B, (meshsync_folder_options){0});
+    host_add(B, (meshsync_folder_options){.reset = MESHSYNC_FOLDER_RESET_IGNORE});
+    hosts_settle();
+    assert_string_equal(user_tree(B), "later=4\nlocal/x=3\n");
+    API_OK(meshsync_folder_publish(hosts[A].space, "f", NULL, NULL, &error));
     expect_trees("d/a.o=1\nlater=4\nlocal/x=3\n");
 }
 
