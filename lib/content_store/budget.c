@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "content_store/uses.h"
+
 enum {
     BUDGET_UNCHECKED_BYTES = 256 << 10, /* Negligible beside the reserve of the disk. */
     BUDGET_EVICTIONS_MAX = 2048,        /* In one operation, to bound the batch. */
@@ -29,6 +31,12 @@ static int64_t budget_free(const struct msy_cstore *store)
     const int64_t allowed = budget_allowed(store);
     const int64_t spare = msy_cs_disk_spare(&store->disk);
     return allowed < spare ? allowed : spare;
+}
+
+bool msy_cs_has_room(const struct msy_cstore *store, uint64_t disk_bytes, uint64_t budget_bytes)
+{
+    return budget_allowed(store) >= (int64_t)budget_bytes &&
+           msy_cs_disk_spare(&store->disk) >= (int64_t)disk_bytes;
 }
 
 static uint64_t budget_attainable(const struct msy_cstore *store)
@@ -63,6 +71,7 @@ meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_to
         .spare_bytes = spare > 0 ? (uint64_t)spare : 0,
         .refused_bytes = store->refused_bytes,
         .queue_changes = meta->queue_changes,
+        .splits = store->splits,
         .has_unsynced = store->has_updates,
     };
     return msy_cs_end(store);
@@ -243,7 +252,8 @@ static void budget_drop(struct msy_cstore *store, struct msy_cs_record *record)
 }
 
 /* Evicts about one pack's worth of a tier, oldest first. Returns false if it found nothing. */
-static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t spared_ticks)
+static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t spared_ticks,
+                              bool spares_last)
 {
     struct msy_cs_key prefix;
     struct msy_store_row row = {0};
@@ -251,17 +261,30 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t s
     uint32_t count = 0;
     msy_cs_key_init(&prefix, MSY_CS_EVICTION);
     msy_cs_key_add(&prefix, &tier, 1);
+    /* The files of a large deleted directory are passed only once. */
+    bool advances = spares_last && tier == MSY_CS_TIER_REPLACED;
+    struct msy_cs_key start = prefix;
+    msy_cs_key_add_number(&start, advances ? store->spared_recency : 0);
+    row.key = msy_cs_bytes(&start);
     while (bytes < msy_cs_pack_bytes(store) && count < BUDGET_EVICTIONS_MAX &&
            msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
         struct msy_content_root root;
         struct msy_cs_record record;
         msy_cs_tail_root(store, row.value, &root);
         msy_cs_load(store, &root, &record);
-        if (record.is.recency + spared_ticks <= store->meta.counter &&
-            !msy_cs_is_held(store, &root)) {
-            bytes += record.is.disk_bytes;
+        struct msy_cs_key key;
+        if (!msy_cs_eviction_key(&record.is, &key) ||
+            !msy_bytes_equal(msy_cs_bytes(&key), row.key)) {
+            msy_cs_delete(store, row.key); /* Release 0.3 has changed a split content. */
+        } else if (spares_last && msy_cs_is_last_version(store, &root)) {
+            store->spared_recency = advances ? record.is.recency : store->spared_recency;
+        } else if (record.is.recency + spared_ticks <= store->meta.counter &&
+                   !msy_cs_is_held(store, &root)) {
+            bytes += msy_cs_is_split(&record.is) ? root.size : record.is.disk_bytes;
             count++;
             budget_drop(store, &record);
+        } else {
+            advances = false;
         }
     }
     return count > 0;
@@ -270,11 +293,16 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t s
 static bool budget_evict(struct msy_cstore *store)
 {
     store->meta.admissions += store->meta.admissions == 0;
-    return budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT_TICKS) ||
-           budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT_TICKS) ||
-           budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, 0) ||
-           budget_evict_tier(store, MSY_CS_TIER_CACHE, 0) ||
-           budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0);
+    return budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT_TICKS, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT_TICKS, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, 0, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_CACHE, 0, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_TRANSIENT, 0, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_CACHE, 0, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0, true) ||
+           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, 0, true) ||
+           budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0, false) ||
+           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, 0, false);
 }
 
 /* Returns the room that evictable contents give up to the index. The index grows with the number of
@@ -308,10 +336,11 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
         const bool has_garbage =
             store->meta.garbage_bytes > store->meta.used_bytes / BUDGET_GARBAGE_ONE_IN;
         const bool is_cheap = compact_choose(store, false) != 0;
-        const bool is_hopeless = store->obsolete.len == 0 && budget_attainable(store) < bytes;
-        const bool compacts = store->obsolete.len == 0 && !is_hopeless &&
-                              (has_garbage || is_cheap || !budget_evict(store));
-        const bool unlinks = store->obsolete.len > 0;
+        const bool is_settled = store->obsolete.len == 0 && !store->has_unswept;
+        const bool is_hopeless = is_settled && budget_attainable(store) < bytes;
+        const bool compacts =
+            is_settled && !is_hopeless && (has_garbage || is_cheap || !budget_evict(store));
+        const bool unlinks = store->obsolete.len > 0 || store->has_unswept;
         meshsync_status status = msy_cs_end(store);
         if (status == MESHSYNC_OK && compacts) {
             status = msy_cstore_compact(store, !is_cheap);
@@ -336,6 +365,7 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
 meshsync_status msy_cstore_trim(struct msy_cstore *store)
 {
     msy_cs_begin_update(store);
+    store->spared_recency = 0; /* A deleted key may have returned. */
     if (budget_attainable(store) >= store->refused_bytes) {
         store->refused_bytes = 0;
     }
@@ -353,6 +383,7 @@ meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_con
     msy_cs_load(store, root, &record);
     if (record.is.live_uses == 0 && !msy_cs_is_new(store, &record)) {
         record.is.flags |= MSY_CSTORE_EXPENDABLE;
+        store->spared_recency = msy_cs_min(store->spared_recency, record.is.recency - 1);
         msy_cs_save(store, &record);
     }
     return msy_cs_end(store);

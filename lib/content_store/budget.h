@@ -8,5 +8,7 @@
 /* Called inside an operation that has not updated anything yet. Makes room for `bytes`, or fails
  * the operation. Returns true if it released the lock, so that records must be loaded again. */
 bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes);
+/* True if the disk and the budget have this much free space, without any eviction. */
+bool msy_cs_has_room(const struct msy_cstore *store, uint64_t disk_bytes, uint64_t budget_bytes);
 
 #endif

@@ -93,6 +93,7 @@ struct msy_cstore_totals {
     uint64_t spare_bytes;                    /* What fits on the disk, whatever the budget. */
     uint64_t refused_bytes; /* The largest write refused since space was last freed. */
     uint64_t queue_changes; /* Increases whenever a content enters the queue or moves in it. */
+    uint64_t splits;        /* Increases whenever a content has been split. */
     bool has_unsynced;
 };
 meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_totals *totals);
@@ -131,6 +132,8 @@ struct msy_cstore_info {
     bool is_tentative; /* All adds that await a commit are tentative. */
     bool has_lost_add; /* An erasure dropped the bytes while an add awaited its commit. */
     bool was_replaced; /* Some use is not live. */
+    bool is_split;     /* Stored as shared pieces, all of which count in `disk_bytes`. */
+    bool is_old;       /* Marked as MSY_CSTORE_OLD within the last MSY_CSTORE_OLD_MS. */
     bool is_used, is_live, is_queued, is_pinned, is_held, was_read;
 };
 /* Succeeds for an unknown content too, with zero in all but `root`. */
@@ -362,6 +365,25 @@ meshsync_status msy_cstore_trim(struct msy_cstore *store);
 /* Compares the stamps of the in-place copies again, since a disk may have been remounted. */
 meshsync_status msy_cstore_check_copies(struct msy_cstore *store,
                                         const struct msy_content_root *root);
+
+/* Similar versions of a place are split into pieces, which they share. Reading works as before. */
+
+enum {
+    MSY_CSTORE_SPLIT_BYTES_MIN = 64 << 10, /* A smaller content has hardly a chunk to share. */
+    MSY_CSTORE_OLD_MS = 7 * 24 * 3600 * 1000
+};
+enum msy_cstore_mark {
+    MSY_CSTORE_OLD, /* A folder keeps this version, and gives up its file once it is split. */
+    MSY_CSTORE_NOT_OLD,
+    MSY_CSTORE_SNAPSHOT /* Of a folder's changing file. It may be split even while it is live. */
+};
+meshsync_status msy_cstore_mark(struct msy_cstore *store, const struct msy_content_root *root,
+                                enum msy_cstore_mark mark);
+/* Does a bounded amount of splitting, on one thread at a time. Returns E_END if there is none to
+ * do, and E_BUSY if the rest must wait. `finished` gets a content that is now split, or zeros. */
+meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_root *finished);
+/* Gives a split content its own bytes again, permanently. Ignores any other content. */
+meshsync_status msy_cstore_join(struct msy_cstore *store, const struct msy_content_root *root);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
  * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers and 'c' for garbage

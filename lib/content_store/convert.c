@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Copies a store into one with another key. Partial downloads, uses, pins and the order of eviction
  * are kept, and the garbage in packs is left behind. */
+#include "content_store/pieces.h"
 #include "content_store/placement.h"
 #include "system/thread.h"
 
@@ -80,6 +81,9 @@ static meshsync_status convert_row(struct convert *convert, uint8_t table)
             convert_bytes(convert, row.value);
         } else {
             msy_cs_put(convert->to, row.key, row.value);
+        }
+        if (table == MSY_CS_PIECES) {
+            msy_cs_piece_convert(convert->from, convert->to, row.key);
         }
         msy_buf_reset(&convert->key);
         (void)msy_cs_check(convert->to, msy_buf_append(&convert->key, row.key.data, row.key.len));

@@ -260,7 +260,10 @@ meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
         msy_cs_is_passing(&record.is) &&
         store->meta.used_bytes - store->meta.evictable_bytes + record.is.disk_bytes >
             store->options.bytes_max;
-    if (record.is.copies > 0 && (is_excess || copies_suffice(store, &record))) {
+    /* These bytes have replaced a file in .meshsync/old. */
+    const bool is_old = (record.is.flags & MSY_CS_OLD) != 0 &&
+                        (record.is.flags & (MSY_CS_SPLIT | MSY_CS_JOINED)) != 0;
+    if (record.is.copies > 0 && !is_old && (is_excess || copies_suffice(store, &record))) {
         msy_cs_drop_bytes(store, &record);
     }
     record.is.flags &= ~(uint64_t)MSY_CSTORE_PASSING;

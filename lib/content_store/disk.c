@@ -188,7 +188,9 @@ bool msy_cs_is_zero(meshsync_bytes bytes)
 void msy_cs_file_name(uint64_t number, char name[MSY_CS_NAME_BYTES])
 {
     (void)snprintf(name, MSY_CS_NAME_BYTES, "%012llx.%s", (unsigned long long)number,
-                   msy_cs_is_pack(number) ? "pack" : "bin");
+                   (number & MSY_CS_PART) != 0 ? "part"
+                   : msy_cs_is_pack(number)    ? "pack"
+                                               : "bin");
 }
 
 int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_cs_mode mode,

@@ -7,6 +7,8 @@
 #include "content_store/content_store.h"
 
 enum { MSY_CS_NAME_BYTES = 24 };
+/* Set in the number of a part file, which holds pieces. Release 0.3 ignores such names. */
+#define MSY_CS_PART (UINT64_C(1) << 62)
 
 struct msy_cs_disk {
     struct msy_cstore_disk *memory; /* NULL on a real disk. */

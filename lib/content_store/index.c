@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "content_store/clusters.h"
+#include "content_store/pieces.h"
 #include "fs/fs.h"
 #include "fs/identity.h"
 #include "secure/crypto.h"
@@ -595,12 +596,13 @@ meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error)
     msy_cs_begin(store);
     index_check_health(store);
     (void)msy_cs_check_errno(store, index_refuses_updates(store) ? EIO : 0);
-    if (msy_cs_ok(store) && (store->has_updates || store->obsolete.len > 0)) {
+    if (msy_cs_ok(store) && (store->has_updates || store->has_unswept || store->obsolete.len > 0)) {
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
         index_sync_files(store, true);
         index_sync_files(store, false);
         index_commit(store);
+        msy_cs_pieces_sweep(store);
         index_unlink_obsolete(store);
         msy_thread_unguard(&guard);
     }

@@ -23,14 +23,20 @@ enum msy_cs_table {
     MSY_CS_CONTENTS = 'C',
     MSY_CS_CLUSTERS = 'D',
     MSY_CS_ENTRIES = 'E',
+    MSY_CS_UNSWEPT = 'G',
     MSY_CS_PACKS = 'K',
     MSY_CS_LISTS = 'L',
     MSY_CS_META = 'M',
+    MSY_CS_CANDIDATES = 'N',
     MSY_CS_EVICTION = 'O',
     MSY_CS_OWNERS = 'P',
     MSY_CS_QUEUE = 'Q',
+    MSY_CS_SEGMENTS = 'S',
     MSY_CS_UNFINISHED = 'T',
-    MSY_CS_PLACES = 'U'
+    MSY_CS_PLACES = 'U',
+    MSY_CS_SPLITS = 'V',
+    MSY_CS_PIECE_HASHES = 'X',
+    MSY_CS_PIECES = 'Y'
 };
 /* Follows the root in MSY_CS_CONTENTS, so that the rows of one content share a page. */
 enum msy_cs_part {
@@ -84,6 +90,10 @@ struct msy_cstore {
     uint64_t reserved_bytes;             /* Written by unfinished writers. */
     uint64_t refused_bytes;
     bool has_updates;
+    bool has_unswept;      /* Released pieces still take space. */
+    bool has_split_packed; /* Belongs to the thread that splits. */
+    uint64_t splits;
+    uint64_t spared_recency;         /* Whole replaced contents before it are last versions. */
     _Atomic(enum msy_health) health; /* Readable without the lock. */
     uint64_t check_at_ms;
     bool has_flusher, is_flushing; /* The thread has yet to be joined, and yet to finish. */

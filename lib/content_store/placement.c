@@ -4,6 +4,7 @@
 
 #include <errno.h>
 
+#include "content_store/pieces.h"
 #include "secure/aead.h"
 
 enum {
@@ -219,14 +220,25 @@ void msy_cs_detach(struct msy_cstore *store, struct msy_cs_record *record)
     record->is.disk_bytes = 0;
 }
 
+void msy_cs_drop_pieces(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    if ((record->is.flags & MSY_CS_HAS_PIECES) != 0) {
+        msy_cs_pieces_release(store, &record->root);
+        record->is.flags &= ~(uint64_t)(MSY_CS_HAS_PIECES | MSY_CS_SPLIT);
+    }
+}
+
 void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record)
 {
-    if (record->is.file != 0) {
+    if (msy_cs_has_bytes(&record->is)) {
         (void)msy_cs_range_set(store, record, (struct msy_cstore_range){0, record->root.size},
                                false);
-        msy_cs_detach(store, record);
         record->is.flags &= ~(uint64_t)(MSY_CS_WAS_READ | MSY_CS_TRANSIENT | MSY_CS_DAMAGED);
     }
+    if (record->is.file != 0) {
+        msy_cs_detach(store, record);
+    }
+    msy_cs_drop_pieces(store, record);
 }
 
 void msy_cs_drop_lists(struct msy_cstore *store, struct msy_cs_record *record)

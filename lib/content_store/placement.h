@@ -40,6 +40,8 @@ void msy_cs_attach(struct msy_cstore *store, struct msy_cs_record *record, uint6
                    uint64_t offset);
 /* Gives up the file or entry, but not the ranges. */
 void msy_cs_detach(struct msy_cstore *store, struct msy_cs_record *record);
+/* Likewise for the pieces. */
+void msy_cs_drop_pieces(struct msy_cstore *store, struct msy_cs_record *record);
 void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record);
 void msy_cs_drop_lists(struct msy_cstore *store, struct msy_cs_record *record);
 

@@ -7,6 +7,7 @@
 
 #include "base/interrupt.h"
 #include "content_store/copies.h"
+#include "content_store/pieces.h"
 #include "fs/fs.h"
 #include "system/thread.h"
 
@@ -37,12 +38,11 @@ struct msy_cstore_reader {
     uint64_t repeats;        /* How often the span occurs in a row. */
 };
 
-/* Returns EBADMSG if a hash differs. */
-static int read_from(struct msy_cs_region region, struct read_span *span)
+/* Takes the result of reading the span. Returns EBADMSG if a hash differs. */
+static int read_check(struct read_span *span, int result)
 {
     meshsync_bytes chunks[READ_CHUNKS_MAX];
     uint8_t hashes[READ_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
-    int result = msy_cs_region_read(&region, span->offset, span->data, span->len);
     if (result == MSY_CS_EFORGED) { /* The hashes tell which chunks are affected. */
         result = span->count > 0 ? 0 : EIO;
     }
@@ -58,6 +58,35 @@ static int read_from(struct msy_cs_region region, struct read_span *span)
         result = span->is_damaged[i] ? EBADMSG : result;
     }
     return result;
+}
+
+static int read_from(struct msy_cs_region region, struct read_span *span)
+{
+    return read_check(span, msy_cs_region_read(&region, span->offset, span->data, span->len));
+}
+
+static int read_open_own(struct msy_cstore *store, const struct msy_cs_record *record,
+                         struct msy_cs_file *file)
+{
+    *file = (struct msy_cs_file){.fd = -1};
+    return msy_cs_is_split(&record->is)
+               ? 0
+               : msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, file);
+}
+
+/* Returns ESTALE if pieces were released meanwhile, whose places may have read as zeros. */
+static int read_own(struct msy_cstore *store, const struct msy_cs_record *record,
+                    const struct msy_cs_file *file, struct read_span *span)
+{
+    struct msy_cstore_info info;
+    if (!msy_cs_is_split(&record->is)) {
+        return read_from(msy_cs_region_of(store, record, file), span);
+    }
+    const int result =
+        msy_cs_pieces_read(store, &record->root, span->offset, span->data, span->len);
+    return msy_cstore_info(store, &record->root, &info) == MESHSYNC_OK && !info.is_split
+               ? ESTALE
+               : read_check(span, result);
 }
 
 static void read_drop_chunks(struct msy_cstore *store, struct msy_cs_record *record,
@@ -117,7 +146,7 @@ static meshsync_status read_open(struct msy_cstore *store, struct msy_cs_record 
         msy_cs_load(store, &root, record);
         if (msy_cs_range_find(store, record, wanted.first, &range) && range.first <= wanted.first &&
             range.end >= wanted.end) {
-            *result = msy_cs_file_open(&store->disk, record->is.file, MSY_CS_READ, file);
+            *result = read_open_own(store, record, file);
         } else {
             (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
         }
@@ -156,18 +185,19 @@ static meshsync_status read_salvage(struct msy_cstore *store, const struct msy_c
     const struct msy_cstore_range range = {span->offset, span->offset + span->len};
     struct msy_cs_record record;
     struct msy_cs_file file;
-    const bool is_intact = msy_cs_file_open(&store->disk, seen->is.file, MSY_CS_READ, &file) == 0 &&
-                           read_from(msy_cs_region_of(store, seen, &file), span) == 0;
+    const bool is_intact =
+        read_open_own(store, seen, &file) == 0 && read_own(store, seen, &file, span) == 0;
     msy_cs_file_close(&file);
     if (!is_intact) {
         return MESHSYNC_E_NOT_FOUND;
     }
     msy_cs_begin_update(store);
     msy_cs_load(store, &seen->root, &record);
-    if (record.is.file == seen->is.file && record.is.offset == seen->is.offset) {
+    if (record.is.file == seen->is.file && record.is.offset == seen->is.offset &&
+        msy_cs_has_bytes(&record.is)) {
         const uint64_t gained = msy_cs_range_set(store, &record, range, true);
-        const bool is_counted =
-            msy_cs_is_pack(record.is.file) || msy_cs_is_zero(msy_bytes(span->data, span->len));
+        const bool is_counted = msy_cs_is_split(&record.is) || msy_cs_is_pack(record.is.file) ||
+                                msy_cs_is_zero(msy_bytes(span->data, span->len));
         record.is.disk_bytes += is_counted ? 0 : gained;
         msy_cs_mark_dirty(store, record.is.file);
         msy_cs_save(store, &record);
@@ -184,9 +214,14 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
     struct msy_cs_record record = {.root = *root};
     struct msy_cs_file file;
     int result;
-    meshsync_status status = read_open(store, &record, range, &file, &result);
+    meshsync_status status;
+    int lookups = 0;
+    do {
+        status = read_open(store, &record, range, &file, &result);
+        result =
+            status == MESHSYNC_OK && result == 0 ? read_own(store, &record, &file, span) : result;
+    } while (result == ESTALE && msy_cs_is_split(&record.is) && ++lookups < READ_LOOKUPS_MAX);
     if (status == MESHSYNC_OK) {
-        result = result == 0 ? read_from(msy_cs_region_of(store, &record, &file), span) : result;
         const bool is_damage = result == EBADMSG || result == ENODATA || result == EIO;
         status = result == ENOENT || (is_damage && span->count > 0)
                      ? read_drop(store, &record, span, result)
@@ -519,8 +554,8 @@ meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_conte
     char name[MSY_CS_NAME_BYTES];
     msy_cs_begin(store);
     msy_cs_load(store, root, &record);
-    if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && store->dir_fd >= 0 &&
-        store->key == NULL) {
+    if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && record.is.file != 0 &&
+        store->dir_fd >= 0 && store->key == NULL) {
         msy_cs_file_name(record.is.file, name);
         const size_t start = msy_buf_begin(path);
         (void)msy_buf_append(path, store->options.path, strlen(store->options.path));

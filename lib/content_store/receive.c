@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the list nodes and chunks that a transfer has verified. */
 #include "content_store/budget.h"
+#include "content_store/pieces.h"
 #include "system/thread.h"
 
 /* The disk starts writing after this many bytes, while the transfer continues. */
@@ -185,7 +186,13 @@ static meshsync_status receive_range(struct msy_cstore *store, const struct msy_
         if (root->levels > 0 && record.is.lists == 0) { /* Evicted, so it could not be read. */
             (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
         }
-        receive_fill(store, &record, range, chunks);
+        if (msy_cs_is_split(&record.is)) {
+            msy_cs_pieces_repair(store, root, range, chunks);
+            (void)msy_cs_range_set(store, &record, range, true);
+            msy_cs_save(store, &record);
+        } else {
+            receive_fill(store, &record, range, chunks);
+        }
     }
     if (is_complete != NULL) {
         *is_complete = msy_cs_ok(store) && msy_cs_is_complete(&record);

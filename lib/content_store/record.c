@@ -3,7 +3,10 @@
 #include "content_store/record.h"
 
 #include "base/dynamic_array.h"
+#include "content_store/pieces.h"
 
+/* One operation updates the rows of all pieces of a content. */
+#define RECORD_SPLIT_BYTES_MAX (UINT64_C(16) << 30)
 enum { RECORD_REFETCH_PRIORITY = 2 };
 /* Reads that are further apart than this show that a cache entry is worth keeping. */
 enum { RECORD_REREAD_MS = 60 * 1000 };
@@ -14,6 +17,10 @@ void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
     struct msy_cs_key key;
     msy_cs_key_content(&key, root, MSY_CS_RECORD);
     (void)msy_cs_get_numbers(store, msy_cs_bytes(&key), &record->is, sizeof record->is);
+    if (msy_cs_is_split(&record->is) && (record->is.flags & MSY_CS_ALL_PIECES) != 0) {
+        record->is.stored_bytes = root->size;
+    }
+    record->is.flags &= ~(uint64_t)MSY_CS_ALL_PIECES;
     record->root = *root;
     record->was = record->is;
 }
@@ -21,7 +28,7 @@ void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
 static enum msy_cs_tier record_tier(const struct msy_cs_fields *fields)
 {
     const uint64_t transient = MSY_CS_TRANSIENT | MSY_CS_WAS_READ;
-    if (fields->file == 0 || fields->pins > 0 || fields->position != 0 ||
+    if (!msy_cs_has_bytes(fields) || fields->pins > 0 || fields->position != 0 ||
         msy_cs_is_passing(fields)) {
         return MSY_CS_TIERS;
     }
@@ -37,7 +44,7 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
 {
     const bool is_kept = (fields->flags & MSY_CSTORE_KEEP) != 0;
     const uint64_t disk_bytes = msy_cs_is_passing(fields) ? 0 : sign * fields->disk_bytes;
-    if ((fields->file != 0 && fields->stored_bytes == size) || fields->copies > 0) {
+    if ((msy_cs_has_bytes(fields) && fields->stored_bytes == size) || fields->copies > 0) {
         meta->complete_count += sign;
         meta->complete_bytes += sign * size;
     }
@@ -56,13 +63,36 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
     meta->used_bytes += disk_bytes + sign * fields->list_bytes;
 }
 
-static bool record_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *key)
+bool msy_cs_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *key)
 {
     const uint8_t tier = (uint8_t)record_tier(fields);
     msy_cs_key_init(key, MSY_CS_EVICTION);
-    msy_cs_key_add(key, &tier, 1);
+    key->data[key->len++] = (uint8_t)(tier + (msy_cs_is_split(fields) ? MSY_CS_TIER_SPLIT : 0));
     msy_cs_key_add_number(key, fields->recency);
     return tier != MSY_CS_TIERS;
+}
+
+/* A live or pinned content keeps a file that programs can map, unless a folder has one. */
+bool msy_cs_may_split(const struct msy_cs_fields *fields, uint64_t size)
+{
+    const uint64_t flags = fields->flags;
+    const bool is_stored = fields->file != 0 && fields->stored_bytes == size;
+    if (size < MSY_CSTORE_SPLIT_BYTES_MIN || size > RECORD_SPLIT_BYTES_MAX || fields->uses == 0 ||
+        fields->pins > 0 || (flags & (MSY_CS_SPLIT | MSY_CS_JOINED)) != 0 ||
+        msy_cs_is_passing(fields)) {
+        return false;
+    }
+    if (fields->live_uses == 0) {
+        return is_stored || (fields->copies > 0 && (flags & MSY_CS_OLD) != 0);
+    }
+    return is_stored && (flags & MSY_CSTORE_OWN_COPY) != 0 &&
+           (fields->copies + fields->stale_copies > 0 || (flags & MSY_CS_SNAPSHOT) != 0);
+}
+
+void msy_cs_propose_split(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_key key;
+    msy_cs_put(store, msy_cs_key_rooted(&key, MSY_CS_CANDIDATES, root), msy_bytes(NULL, 0));
 }
 
 void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
@@ -75,13 +105,22 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
     if (memcmp(is, &record->was, sizeof *is) == 0) {
         return;
     }
-    if (record_tier(is) != record_tier(&record->was) || is->recency != record->was.recency) {
+    if (msy_cs_may_split(is, record->root.size) &&
+        !msy_cs_may_split(&record->was, record->root.size)) {
+        msy_cs_propose_split(store, &record->root);
+    }
+    if ((is->flags & MSY_CS_HAS_PIECES) != 0) {
+        msy_cs_pieces_set_firm(store, &record->root, record_tier(is) == MSY_CS_TIERS);
+    }
+    if (record_tier(is) != record_tier(&record->was) ||
+        msy_cs_is_split(is) != msy_cs_is_split(&record->was) ||
+        is->recency != record->was.recency) {
         uint8_t root[MSY_CS_ROOT_BYTES];
         msy_cs_root_encode(&record->root, root);
-        if (record_eviction_key(&record->was, &key)) {
+        if (msy_cs_eviction_key(&record->was, &key)) {
             msy_cs_delete(store, msy_cs_bytes(&key));
         }
-        if (record_eviction_key(is, &key)) {
+        if (msy_cs_eviction_key(is, &key)) {
             msy_cs_put(store, msy_cs_bytes(&key), msy_bytes(root, sizeof root));
         }
     }
@@ -94,7 +133,12 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
          is->stale_copies) == 0) {
         msy_cs_delete(store, msy_cs_bytes(&key));
     } else {
-        msy_cs_put_numbers(store, msy_cs_bytes(&key), is, sizeof *is);
+        struct msy_cs_fields row = *is;
+        if (msy_cs_is_split(is) && msy_cs_is_stored(record)) {
+            row.flags |= MSY_CS_ALL_PIECES;
+            row.stored_bytes = 0;
+        }
+        msy_cs_put_numbers(store, msy_cs_bytes(&key), &row, sizeof row);
     }
     record->was = *is;
 }
@@ -242,7 +286,7 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
     *info = (struct msy_cstore_info){
         .root = record->root,
         .present_bytes = is->copies > 0 ? record->root.size : is->stored_bytes,
-        .disk_bytes = is->disk_bytes,
+        .disk_bytes = msy_cs_is_split(is) ? record->root.size : is->disk_bytes,
         .added_ms = is->adds > 0 ? is->added_ms : 0,
         .touched_ms = is->touched_ms,
         .flags = (uint32_t)is->flags & MSY_CS_PUBLIC_FLAGS,
@@ -253,6 +297,9 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
         .is_tentative = (is->flags & MSY_CS_TENTATIVE) != 0,
         .has_lost_add = (is->flags & MSY_CS_LOST_ADD) != 0,
         .was_replaced = is->uses > is->live_uses,
+        .is_split = msy_cs_is_split(is),
+        .is_old =
+            (is->flags & MSY_CS_OLD) != 0 && msy_cs_now(store) < is->touched_ms + MSY_CSTORE_OLD_MS,
         .is_used = is->uses > 0,
         .is_live = is->live_uses > 0,
         .is_queued = is->position != 0,
@@ -335,7 +382,7 @@ meshsync_status msy_cstore_touch(struct msy_cstore *store, const struct msy_cont
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     /* Reading what cannot be evicted must not cost writes. */
-    if (record.is.file != 0 && (record.is.flags & MSY_CSTORE_KEEP) == 0) {
+    if (msy_cs_has_bytes(&record.is) && (record.is.flags & MSY_CSTORE_KEEP) == 0) {
         if ((record.is.flags & MSY_CS_WAS_READ) != 0 &&
             msy_cs_now(store) > record.is.touched_ms + RECORD_REREAD_MS) {
             record.is.flags &= ~(uint64_t)MSY_CS_TRANSIENT;

@@ -14,10 +14,20 @@ enum {
     MSY_CS_DAMAGED = 1 << 10,   /* Absent ranges of the file may hold other bytes than zeros. */
     MSY_CS_ERASED = 1 << 11,    /* Refuses the chunks of a transfer that is still running. */
     MSY_CS_TENTATIVE = 1 << 12, /* See struct msy_cstore_info for these two. */
-    MSY_CS_LOST_ADD = 1 << 13
+    MSY_CS_LOST_ADD = 1 << 13,
+    MSY_CS_HAS_PIECES = 1 << 20, /* Some segments exist. */
+    MSY_CS_SPLIT = 1 << 21,      /* All exist, and they take the place of a file. */
+    /* In the row, this replaces the full `stored_bytes` of a split content. Release 0.3 thus takes
+     * the content for absent. */
+    MSY_CS_ALL_PIECES = 1 << 22,
+    MSY_CS_JOINED = 1 << 23,
+    MSY_CS_OLD = 1 << 24, /* See enum msy_cstore_mark for these two. */
+    MSY_CS_SNAPSHOT = 1 << 25
 };
 /* The order of eviction. */
 enum msy_cs_tier { MSY_CS_TIER_TRANSIENT, MSY_CS_TIER_CACHE, MSY_CS_TIER_REPLACED, MSY_CS_TIERS };
+/* Added to the tier of a split content, which release 0.3 must not evict. */
+enum { MSY_CS_TIER_SPLIT = 8 };
 
 /* Stored as varints in this order. */
 struct msy_cs_fields {
@@ -53,9 +63,22 @@ void msy_cs_release(struct msy_cstore *store, const struct msy_content_root *roo
 bool msy_cs_is_held(const struct msy_cstore *store, const struct msy_content_root *root);
 bool msy_cs_is_new(const struct msy_cstore *store, const struct msy_cs_record *record);
 
+/* Returns false if the content cannot be evicted. */
+bool msy_cs_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *key);
+bool msy_cs_may_split(const struct msy_cs_fields *fields, uint64_t size);
+void msy_cs_propose_split(struct msy_cstore *store, const struct msy_content_root *root);
+
+static inline bool msy_cs_is_split(const struct msy_cs_fields *fields)
+{
+    return fields->file == 0 && (fields->flags & MSY_CS_SPLIT) != 0;
+}
+static inline bool msy_cs_has_bytes(const struct msy_cs_fields *fields)
+{
+    return fields->file != 0 || msy_cs_is_split(fields);
+}
 static inline bool msy_cs_is_stored(const struct msy_cs_record *record)
 {
-    return record->is.file != 0 && record->is.stored_bytes == record->root.size;
+    return msy_cs_has_bytes(&record->is) && record->is.stored_bytes == record->root.size;
 }
 static inline bool msy_cs_is_complete(const struct msy_cs_record *record)
 {

@@ -8,6 +8,7 @@
 
 #include "content_store/copies.h"
 #include "content_store/ingest.h"
+#include "content_store/split.h"
 #include "fs/fs.h"
 #include "system/thread.h"
 
@@ -97,9 +98,13 @@ static meshsync_status recover_unindexed(struct msy_cstore *store, uint64_t numb
 {
     struct msy_cs_key key;
     struct msy_store_row row = {0};
-    msy_cs_key_numbered(&key, msy_cs_is_pack(number) ? MSY_CS_PACKS : MSY_CS_ENTRIES, number);
+    msy_cs_key_numbered(&key,
+                        (number & MSY_CS_PART) != 0 ? MSY_CS_PIECES
+                        : msy_cs_is_pack(number)    ? MSY_CS_PACKS
+                                                    : MSY_CS_ENTRIES,
+                        number);
     msy_cs_begin_update(store);
-    store->meta.counter = msy_cs_max(store->meta.counter, number / 2);
+    store->meta.counter = msy_cs_max(store->meta.counter, (number & ~MSY_CS_PART) / 2);
     if (!msy_cs_next(store, msy_cs_bytes(&key), &row)) {
         (void)msy_cs_check(store, msy_buf_append_be64(&store->obsolete, number));
     }
@@ -163,9 +168,14 @@ static meshsync_status recover_files(struct msy_cstore *store, meshsync_bytes fi
     meshsync_status status = msy_cs_status(rebuilds ? msy_cs_request_rebuild(store) : 0);
     for (size_t at = 0; at < files.len && status == MESHSYNC_OK; at += 8) {
         const uint64_t number = msy_get_be64(files.data + at);
+        if (rebuilds && (number & MSY_CS_PART) != 0) {
+            status = msy_cs_adopt_part(store, number);
+            continue;
+        }
         status = rebuilds ? rebuild_file(store, number) : MESHSYNC_OK;
         status = status == MESHSYNC_OK ? recover_unindexed(store, number) : status;
     }
+    status = status == MESHSYNC_OK ? msy_cs_recover_splits(store, rebuilds) : status;
     msy_cs_key_init(&key, MSY_CS_ENTRIES);
     while (status == MESHSYNC_OK) {
         status = recover_entry(store, files, &key);
@@ -219,7 +229,7 @@ static int recover_rewrite(struct msy_cstore *store, uint64_t number, uint8_t *w
         result = result == 0 ? msy_cs_disk_sync(&store->disk, number) : result;
         at += (off_t)bytes.len;
     }
-    if (!msy_cs_is_pack(number)) {
+    if (!msy_cs_is_pack(number) && (number & MSY_CS_PART) == 0) {
         msy_cs_file_seal(&file);
     }
     msy_cs_file_close(&file);
@@ -251,6 +261,9 @@ static void recover_sync(struct msy_cstore *store)
         (void)msy_cs_end(store);
         status = msy_cstore_verify(store, &record.root, NULL, NULL);
         msy_cs_begin(store);
+    }
+    if ((number & MSY_CS_PART) != 0 && msy_cs_ok(store)) {
+        msy_cs_abandon_splits(store);
     }
     if (msy_cs_check_errno(store, store->sync_errno == ENOTRECOVERABLE ? EIO : 0)) {
         store->sync_errno = 0;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Records where the space references each content, by content and by place. */
+#include "content_store/uses.h"
+
 #include "content_store/record.h"
 #include "secure/crypto.h"
 
@@ -14,8 +16,7 @@ struct uses_place {
     struct msy_cs_key prefix; /* Of its rows. Ends with its hash. */
 };
 
-static void uses_begin(struct msy_cstore *store, const struct msy_cstore_place *place,
-                       struct uses_place *at)
+static void uses_locate(const struct msy_cstore_place *place, struct uses_place *at)
 {
     const uint8_t name_len = (uint8_t)place->collection.len;
     const meshsync_bytes parts[] = {{&name_len, 1}, place->collection, place->path};
@@ -25,6 +26,12 @@ static void uses_begin(struct msy_cstore *store, const struct msy_cstore_place *
                    msy_cs_min(place->path.len, USES_PATH_PREFIX_BYTES));
     msy_hash(at->prefix.data + 1 + USES_PATH_PREFIX_BYTES, MSY_CS_HASH_BYTES, parts, 3);
     at->prefix.len = 1 + USES_PATH_PREFIX_BYTES + MSY_CS_HASH_BYTES;
+}
+
+static void uses_begin(struct msy_cstore *store, const struct msy_cstore_place *place,
+                       struct uses_place *at)
+{
+    uses_locate(place, at);
     msy_cs_begin_update(store);
     if (place->collection.len > MESHSYNC_NAME_BYTES_MAX ||
         place->path.len > MESHSYNC_PATH_BYTES_MAX) {
@@ -222,4 +229,61 @@ meshsync_status msy_cstore_use_next(struct msy_cstore *store, const struct msy_c
     }
     (void)msy_cs_check(store, status);
     return msy_cs_end(store);
+}
+
+/* Gets the use of a content after `row`, and its place. */
+static bool uses_next_place(struct msy_cstore *store, const struct msy_content_root *root,
+                            struct msy_store_row *row, struct msy_cstore_use *use,
+                            struct uses_place *at)
+{
+    struct msy_cs_key prefix;
+    msy_cs_key_content(&prefix, root, MSY_CS_USE);
+    if (!msy_cs_next(store, msy_cs_bytes(&prefix), row) ||
+        !msy_cs_check(store, uses_decode(row, use))) {
+        return false;
+    }
+    uses_locate(&use->place, at);
+    return true;
+}
+
+size_t msy_cs_relatives(struct msy_cstore *store, const struct msy_content_root *root,
+                        struct msy_content_root relatives[MSY_CS_RELATIVES_MAX])
+{
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    struct msy_store_row row = {0};
+    struct uses_place at;
+    struct msy_cs_key key;
+    size_t count = 0;
+    if (!uses_next_place(store, root, &row, &use, &at)) {
+        return 0;
+    }
+    const meshsync_bytes own = uses_place_key(&at, use.replaced_ms, root, &key);
+    row.key = msy_cs_bytes(&at.prefix);
+    while (count < MSY_CS_RELATIVES_MAX && msy_cs_next(store, msy_cs_bytes(&at.prefix), &row)) {
+        msy_cs_tail_root(store, row.key, &relatives[count]);
+        count += !msy_cs_root_equal(&relatives[count], root);
+        if (count == MSY_CS_RELATIVES_MAX / 2 && msy_bytes_compare(row.key, own) < 0) {
+            row.key = own;
+        }
+    }
+    return count;
+}
+
+bool msy_cs_is_last_version(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    struct msy_store_row row = {0};
+    struct uses_place at;
+    for (int i = 0; i < USES_BASES_MAX && uses_next_place(store, root, &row, &use, &at); i++) {
+        struct msy_store_row live = {0};
+        struct msy_content_root last = {.size = 0};
+        struct msy_cs_key key;
+        if (!msy_cs_next(store, uses_place_key(&at, 0, NULL, &key), &live)) {
+            uses_find_base(store, &at, &last);
+        }
+        if (msy_cs_root_equal(&last, root)) {
+            return true;
+        }
+    }
+    return false;
 }
