@@ -3,6 +3,7 @@
 #include "files/collect.h"
 
 #include "files/collect_retention.h"
+#include "files/files.h"
 #include "files/follower.h"
 #include "files/policy.h"
 #include "files/tag_scan.h"
@@ -12,6 +13,7 @@ enum {
     COLLECT_FIRST_PASS_MS = 10 * 1000, /* Spares short commands the pass. */
     COLLECT_TRIM_MS = 60 * 1000,       /* Other programs may fill the disk meanwhile. */
     COLLECT_SETTLE_MS = 5000,          /* How long an add to a full store waits for reviews. */
+    COLLECT_SPLIT_MS = 500,            /* Until a content that was in use is tried again. */
     COLLECT_PAUSE_MS = 10,             /* Between the slices of a pass. */
     COLLECT_VERIFIED_MS = 3600 * 1000, /* A peer that needs more copies asks again and again. */
     COLLECT_SLICE_BYTES = 16 << 20     /* More than this is copied on a thread of its own. */
@@ -222,6 +224,10 @@ static meshsync_status collect_review(struct collect_slice *slice,
     meshsync_status status =
         msy_retention_decide(slice->own, slice->txn, info, slice->flags, &retention);
     slice->count++;
+    if (retention == MSY_RETAIN_NOT && info->is_old && info->disk_bytes > 0 &&
+        (info->is_split || !info->has_copies)) {
+        retention = MSY_RETAIN_IF_ROOM; /* It stands for a file in .meshsync/old. */
+    }
     if (!info->is_complete && info->touched_ms != 0 && collect_salvage(slice, &info->root)) {
         msy_transfer_gained(slice->own->files->transfer, slice->own->space->number);
         slice->own->review_due = true;
@@ -378,6 +384,26 @@ bool msy_collect_is_idle(const struct msy_files_space *own)
            (collect_due_ms(own) != 0 && !own->collector->is_copying);
 }
 
+static meshsync_status collect_split(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_content_root finished;
+    const meshsync_status status = msy_cstore_split(own->store, &finished);
+    if (finished.size > 0 && msy_folder_hooks.completed != NULL) {
+        msy_folder_hooks.completed(own->space, &finished);
+    }
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_BUSY) {
+        return msy_files_ended(status);
+    }
+    *due_ms =
+        status == MESHSYNC_OK ? 0 : msy_files_min(*due_ms, own->files->now_ms + COLLECT_SPLIT_MS);
+    return MESHSYNC_OK;
+}
+
+void msy_files_marked(meshsync_space *space)
+{
+    msy_files_wake(space->node->files);
+}
+
 meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms)
 {
     struct msy_collector *collector = own->collector;
@@ -399,7 +425,7 @@ meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms)
         collect_end(&slice);
     }
     *due_ms = msy_files_min(*due_ms, msy_files_min(collect_due_ms(own), collector->trim_at_ms));
-    return status;
+    return status == MESHSYNC_OK ? collect_split(own, due_ms) : status;
 }
 
 void msy_collect_settle(struct msy_files_space *own)

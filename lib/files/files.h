@@ -53,6 +53,8 @@ meshsync_status msy_files_ignore(meshsync_space *space, const char *collection,
 meshsync_status msy_files_request(meshsync_space *space, const struct msy_content_root *root);
 /* Reports a content that the caller has completed in the store, so that waits for it end. */
 void msy_files_gained(meshsync_space *space, const struct msy_content_root *root);
+/* Call this after msy_cstore_mark(), which may leave work for the worker. */
+void msy_files_marked(meshsync_space *space);
 /* Makes the worker look at the fetch queue, which the content store extends without telling it. */
 void msy_files_check_queue(meshsync_node *node);
 /* Returns the absolute path of "content" in the directory of the node. */

@@ -156,6 +156,9 @@ static meshsync_status call_demand(struct call *call)
     if ((request->flags & MSY_FILES_SUSPECT) != 0) {
         status =
             msy_cstore_verify(own->store, &call->root, range->end != 0 ? range : NULL, &damaged);
+        if (status == MESHSYNC_OK && damaged == 0 && call->is_remote) {
+            status = msy_cstore_join(own->store, &call->root); /* Release 0.3 reads no pieces. */
+        }
     }
     msy_files_take_turn(own->files);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {

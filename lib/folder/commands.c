@@ -84,6 +84,9 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
                                   : command == MSY_FOLDER_PUBLISH ? MSY_ROW_PROBLEM
                                                                   : MSY_ROW_HELD};
     uint64_t count = 0;
+    if (command == MSY_FOLDER_GET && pattern != NULL && msy_folder_old_get(folder, pattern)) {
+        return 1;
+    }
     if (command == MSY_FOLDER_APPROVE && !folder->may_delete) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
                        "this folder may not delete keys: restore the files instead");
@@ -111,7 +114,7 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     if (!folder->may_write) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
                        "the folder is receive-only: copy the file out of " MSY_FOLDER_OLD
-                       " instead");
+                       " instead, after 'meshnode folder get' of its path there");
         return 0;
     }
     return count + msy_folder_restore_versions(folder, entry, pattern);
@@ -145,7 +148,8 @@ static bool commands_report(struct msy_rows *rows, const struct msy_row *row, in
         (void)snprintf(slot, sizeof slot, MSY_FOLDER_OLD "/%016llx", (unsigned long long)old.slot);
         item.path = old.path;
         item.detail = slot;
-        item.bytes = old.copy.stamp.size;
+        item.bytes =
+            msy_folder_old_is_shed(&old) ? old.copy.content.root.size : old.copy.stamp.size;
         return msy_rows_ok(rows) && msy_call_folder_item(callback, user, &item) == 0;
     }
     msy_folder_record_get(rows, row->key, &record);

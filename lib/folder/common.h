@@ -106,6 +106,12 @@ struct msy_folder {
     bool has_held;       /* There may be hints of held files. */
     bool has_worked;     /* Since the node was opened. */
 
+    /* What folder/old.h goes by. */
+    uint64_t old_indexed; /* The slot up to which MSY_ROW_LAST_OLD is filled, */
+    uint64_t old_spared;  /* and up to which no file can make room for a deleted one. */
+    uint64_t old_splits;  /* The content store's count when files were last given up. */
+    uint64_t old_shed_ms; /* The earliest time to do that again. */
+
     /* See meshsync_folder_info. Other threads read these two. */
     _Atomic uint64_t work_done_bytes, work_total_bytes;
     uint64_t work_start_bytes; /* The total before the current file. */

@@ -16,6 +16,7 @@
 enum {
     MSY_FOLDER_OLD_DAYS_MAX = 7, /* Long enough to notice a mistake after a weekend. */
     OLD_FREE_SPACE_DIVISOR = 10,
+    OLD_SHED_ROWS_PER_MS = 20, /* Bounds the share of time that goes into reading the rows. */
     OLD_RESCUE_NAMES = 1000
 };
 
@@ -33,7 +34,23 @@ void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_b
     old_code(&codec, old);
 }
 
-void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old)
+bool msy_folder_old_is_shed(const struct msy_folder_old *old)
+{
+    return old->copy.stamp.size == 0 && old->copy.content.root.size >= MSY_CSTORE_SPLIT_BYTES_MIN;
+}
+
+static void old_mark(struct msy_folder *folder, const struct msy_folder_old *old)
+{
+    const struct msy_content_root *root = &old->copy.content.root;
+    if (root->size >= MSY_CSTORE_SPLIT_BYTES_MIN &&
+        msy_cstore_mark(folder->contents, root, MSY_CSTORE_OLD) == MESHSYNC_OK) {
+        msy_files_marked(folder->space);
+        folder->old_splits =
+            msy_folder_content_info(folder, root).is_split ? UINT64_MAX : folder->old_splits;
+    }
+}
+
+static void old_put(struct msy_folder *folder, struct msy_folder_old *old)
 {
     uint8_t key[8];
     struct msy_row_codec codec = msy_row_encoder(&folder->rows);
@@ -42,7 +59,13 @@ void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old)
     msy_rows_put(&folder->rows, MSY_ROW_OLD, msy_bytes(key, sizeof key),
                  msy_buf_bytes(&folder->rows.value));
     folder->progress.totals.old_bytes += old->copy.stamp.size;
+}
+
+void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old)
+{
+    old_put(folder, old);
     (void)msy_folder_share(folder, &old->copy, msy_folder_slot(folder, MSY_FOLDER_OLD, old->slot));
+    old_mark(folder, old);
 }
 
 bool msy_folder_old_is_expired(uint64_t slot)
@@ -114,15 +137,61 @@ static bool old_is_only_copied(struct msy_folder *folder, struct msy_folder_old 
 {
     struct msy_observation seen = {.found.local = file};
     if (old->copy.stamp.mode == 0 || msy_disk_stat(&folder->disk, file, &seen.found.stamp) != 0 ||
-        seen.found.stamp.size != old->copy.stamp.size ||
+        seen.found.stamp.size !=
+            (msy_folder_old_is_shed(old) ? old->copy.content.root.size : old->copy.stamp.size) ||
         msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT ||
         !msy_folder_content_equal(&seen.found.content, &old->copy.content)) {
         return false;
     }
-    old->copy.stamp = seen.found.stamp;
     folder->progress.totals.old_bytes -= old->copy.stamp.size;
+    old->copy.stamp = seen.found.stamp;
     msy_folder_old_add(folder, old);
     return true;
+}
+
+static void old_seek(struct msy_row *row, uint64_t after)
+{
+    *row = (struct msy_row){.kind = MSY_ROW_OLD, .key = msy_bytes(row->bytes, 8)};
+    msy_put_be64(row->bytes, after);
+}
+
+static void old_index(struct msy_folder *folder)
+{
+    struct msy_row row;
+    for (old_seek(&row, folder->old_indexed); msy_folder_next(folder, &row);) {
+        struct msy_folder_old old;
+        struct msy_file_key key;
+        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
+        msy_rows_put(&folder->rows, MSY_ROW_LAST_OLD, msy_file_key_of(msy_key_name(old.path), &key),
+                     row.key);
+        folder->old_indexed = old.slot;
+    }
+}
+
+/* True unless old_index() has seen a later version of the path. */
+static bool old_is_last(struct msy_folder *folder, const struct msy_folder_old *old)
+{
+    struct msy_file_key key;
+    meshsync_bytes slot;
+    return !msy_rows_get(&folder->rows, MSY_ROW_LAST_OLD,
+                         msy_file_key_of(msy_key_name(old->path), &key), &slot) ||
+           slot.len != 8 || msy_get_be64(slot.data) <= old->slot;
+}
+
+static bool old_is_deleted(struct msy_folder *folder, const struct msy_folder_old *old)
+{
+    return old_is_last(folder, old) && !msy_folder_is_live(folder, old->path, NULL);
+}
+
+/* Records that only the content store has the version. Release 0.3 drops such a row. */
+static void old_note_shed(struct msy_folder *folder, struct msy_folder_old *old, const char *file)
+{
+    if (!msy_folder_old_is_shed(old)) {
+        msy_folder_unshare(folder, &old->copy, file);
+        folder->progress.totals.old_bytes -= old->copy.stamp.size;
+        old->copy.stamp.size = 0;
+        old_put(folder, old);
+    }
 }
 
 static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool removes)
@@ -134,9 +203,22 @@ static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool
     if (!msy_folder_ok(folder)) {
         return;
     }
+    const struct msy_content_root *root = &old.copy.content.root;
+    struct msy_cstore_info info = {.is_complete = false};
+    if (!removes && root->size >= MSY_CSTORE_SPLIT_BYTES_MIN) {
+        info = msy_folder_content_info(folder, root);
+    }
+    if (info.is_complete && !info.is_old) { /* Its index was rebuilt, or is of release 0.3. */
+        old_mark(folder, &old);
+    }
+    folder->old_splits = info.is_split ? UINT64_MAX : folder->old_splits;
     int result = 0;
     if (old_is_written(folder, &old, file, &result) && !old_is_only_copied(folder, &old, file)) {
         result = old_rescue(folder, &old, file);
+    } else if (result == ENOENT &&
+               (info.is_split || (info.is_stored && msy_folder_old_is_shed(&old)))) {
+        old_note_shed(folder, &old, file);
+        return;
     } else if (result == 0 && removes && old_hand_over(folder, &old, file)) {
         result = msy_disk_remove(&folder->disk, file, false);
     } else if (result == 0) {
@@ -144,19 +226,129 @@ static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool
     }
     if (result == ENOENT || msy_rows_check_errno(&folder->rows, result, "clean " MSY_FOLDER_OLD)) {
         msy_folder_unshare(folder, &old.copy, file);
+        (void)msy_cstore_mark(folder->contents, root, MSY_CSTORE_NOT_OLD); /* It also expires. */
+        if (old_is_last(folder, &old)) {
+            struct msy_file_key key;
+            msy_rows_delete(&folder->rows, MSY_ROW_LAST_OLD,
+                            msy_file_key_of(msy_key_name(old.path), &key));
+        }
         msy_rows_delete(&folder->rows, MSY_ROW_OLD, row->key);
         folder->progress.totals.old_bytes -= old.copy.stamp.size;
+    }
+}
+
+/* A deleted file stays, because the store may evict. So does one that a program may still write to,
+ * and one that the user has asked for, which has no ctime in its row. */
+static void old_shed_one(struct msy_folder *folder, struct msy_folder_old *old)
+{
+    const char *file = msy_folder_slot(folder, MSY_FOLDER_OLD, old->slot);
+    const struct msy_cstore_info info = msy_folder_content_info(folder, &old->copy.content.root);
+    int result = 0;
+    if (info.is_split && info.is_stored && info.is_old && old->copy.stamp.ctime_ns != 0 &&
+        !old_is_deleted(folder, old) && msy_folder_ok(folder) &&
+        msy_cstore_sync(folder->contents, NULL) == MESHSYNC_OK &&
+        !msy_disk_is_open(&folder->disk, file, true) &&
+        !old_is_written(folder, old, file, &result) && result == 0 &&
+        msy_disk_remove(&folder->disk, file, false) == 0) {
+        old_note_shed(folder, old, file);
+    }
+}
+
+static void old_shed(struct msy_folder *folder)
+{
+    struct msy_cstore_totals totals;
+    const uint64_t began_ms = msy_clock_mono_ms();
+    if (folder->progress.totals.old_bytes < MSY_CSTORE_SPLIT_BYTES_MIN ||
+        began_ms < folder->old_shed_ms ||
+        msy_cstore_totals(folder->contents, &totals) != MESHSYNC_OK ||
+        totals.splits == folder->old_splits) {
+        return;
+    }
+    uint64_t rows = 0;
+    folder->old_splits = totals.splits;
+    old_index(folder);
+    for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row); rows++) {
+        struct msy_folder_old old;
+        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
+        if (old.copy.stamp.size >= MSY_CSTORE_SPLIT_BYTES_MIN) {
+            old_shed_one(folder, &old);
+        }
+    }
+    folder->old_shed_ms = began_ms + rows / OLD_SHED_ROWS_PER_MS;
+}
+
+bool msy_folder_old_get(struct msy_folder *folder, const char *path)
+{
+    struct msy_folder_old old;
+    meshsync_error error = {0};
+    meshsync_bytes value;
+    uint8_t key[8];
+    int fd = -1;
+    if (strncmp(path, MSY_FOLDER_OLD "/", sizeof MSY_FOLDER_OLD) != 0 ||
+        meshsync_hex_parse(path + sizeof MSY_FOLDER_OLD, key, sizeof key, NULL) != MESHSYNC_OK ||
+        !msy_rows_get(&folder->rows, MSY_ROW_OLD, msy_bytes(key, sizeof key), &value)) {
+        return false;
+    }
+    msy_folder_old_decode(&folder->rows, msy_bytes(key, sizeof key), value, &old);
+    const uint64_t counted = old.copy.stamp.size;
+    if (msy_folder_old_is_shed(&old)) {
+        const struct msy_content_root *root = &old.copy.content.root;
+        const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
+        const char *staged = msy_folder_slot(folder, MSY_FOLDER_NEW, old.slot);
+        folder->has_leftovers = true;
+        int result = msy_disk_create(&folder->disk, staged, 0600, &fd);
+        if (result == 0 &&
+            msy_rows_check(&folder->rows,
+                           msy_cstore_save(folder->contents, root, fd, &progress, &error),
+                           &error)) {
+            result = msy_fs_sync_data(fd);
+            result = result == 0 ? msy_disk_stat_at(fd, "", &old.copy.stamp) : result;
+            result = result == 0
+                         ? msy_disk_rename(&folder->disk, staged,
+                                           msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot))
+                         : result;
+        }
+        msy_fs_close(fd);
+        (void)msy_rows_check_errno(&folder->rows, result, "write to " MSY_FOLDER_OLD);
+    }
+    old.copy.stamp.ctime_ns = 0;
+    folder->progress.totals.old_bytes -= counted;
+    msy_folder_old_add(folder, &old);
+    return true;
+}
+
+static bool old_is_full(struct msy_folder *folder)
+{
+    const uint64_t bytes = folder->progress.totals.old_bytes;
+    return bytes > 0 && bytes > msy_disk_free_bytes(&folder->disk) / OLD_FREE_SPACE_DIVISOR;
+}
+
+/* Removes the oldest files while there are too many. */
+static void old_trim(struct msy_folder *folder, bool spares_deleted)
+{
+    struct msy_row row;
+    old_seek(&row, spares_deleted ? folder->old_spared : 0);
+    while (old_is_full(folder) && msy_folder_next(folder, &row)) {
+        struct msy_folder_old old;
+        msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
+        if (!msy_folder_old_is_shed(&old) && !(spares_deleted && old_is_deleted(folder, &old))) {
+            old_visit(folder, &row, true);
+        }
+        folder->old_spared = spares_deleted ? old.slot : folder->old_spared;
     }
 }
 
 void msy_folder_old_expire(struct msy_folder *folder)
 {
     struct msy_row row = {.kind = MSY_ROW_OLD};
-    while (msy_folder_next(folder, &row) &&
-           (msy_folder_old_is_expired(msy_get_be64(row.bytes)) ||
-            folder->progress.totals.old_bytes >
-                msy_disk_free_bytes(&folder->disk) / OLD_FREE_SPACE_DIVISOR)) {
+    while (msy_folder_next(folder, &row) && msy_folder_old_is_expired(msy_get_be64(row.bytes))) {
         old_visit(folder, &row, true);
+    }
+    old_shed(folder);
+    if (old_is_full(folder)) {
+        old_index(folder);
+        old_trim(folder, true);
+        old_trim(folder, false);
     }
 }
 
@@ -186,6 +378,8 @@ static void old_remove_unknown(struct msy_folder *folder)
 
 void msy_folder_old_review(struct msy_folder *folder)
 {
+    folder->old_indexed = 0; /* The rows may have been voided, */
+    folder->old_spared = 0;  /* and a deleted file may have returned. */
     for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
         old_visit(folder, &row, false);
     }

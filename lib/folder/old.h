@@ -15,7 +15,12 @@ void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_b
 /* Records a file that has been moved to its slot. */
 void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old);
 bool msy_folder_old_is_expired(uint64_t slot);
-/* Removes the oldest files while they are too old or too many. */
+/* True if the file was given up, because the content store has its bytes as shared pieces. */
+bool msy_folder_old_is_shed(const struct msy_folder_old *old);
+/* Writes such a file again if `path` names its slot, and then returns true. */
+bool msy_folder_old_get(struct msy_folder *folder, const char *path);
+/* Gives up the files of split contents. Then removes the oldest files while they are too old or too
+ * many, but the last versions of deleted files after all others. */
 void msy_folder_old_expire(struct msy_folder *folder);
 /* Looks at every file. One that a program has written to since it was synced returns to the folder
  * under a new name. During an erasure, those that have left the history are removed. */

@@ -51,6 +51,15 @@ static bool restore_old(struct msy_folder_batch *batch, struct msy_folder_entry 
     }
     msy_folder_old_decode(&folder->rows, row->value, value, &old);
     old.copy.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
+    if (msy_folder_old_is_shed(&old)) {
+        const struct msy_content_root *root = &old.copy.content.root;
+        const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
+        /* Without the flag, it cannot be evicted before the commit. */
+        return msy_cstore_set_flags(folder->contents, root, MSY_CSTORE_KEEP,
+                                    MSY_CSTORE_EXPENDABLE) == MESHSYNC_OK &&
+               msy_cstore_check(folder->contents, root, &progress) == MESHSYNC_OK &&
+               restore_add(batch, entry, old.path, &old.copy, NULL);
+    }
     return restore_file(batch, entry, old.path, &old.copy);
 }
 

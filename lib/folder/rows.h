@@ -46,7 +46,8 @@ enum msy_row_kind {
     MSY_ROW_PUT = 21,       /* be64 LSN, content: what a restore knows of local changes. */
     MSY_ROW_LEAVING = 22,   /* key: a file that may be released after its hand-over. */
     MSY_ROW_GUARD = 23,     /* "": the recent losses. be64 series: one of its deleted entries. */
-    MSY_ROW_KINDS = 24
+    MSY_ROW_LAST_OLD = 24,  /* key: the slot of its newest old version. Filled on demand. */
+    MSY_ROW_KINDS = 25
 };
 enum { MSY_ROW_KEY_BYTES = 16 + MESHSYNC_PATH_BYTES_MAX };
 
