@@ -2,7 +2,7 @@
 /* Shows that similar versions share their bytes, and stay readable through every kind of upkeep. */
 #include <string.h>
 
-#include "store_kit.h"
+#include "unit/content_store/store_kit.h"
 
 enum { VERSIONS = 5, BASE_BYTES = 1100000, APPEND_BYTES = 3000 };
 
