@@ -108,7 +108,7 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     }
     /* The first files of a slow deletion may have been committed before the others were held. */
     if (command != MSY_FOLDER_RESTORE || pattern == NULL ||
-        (count > 0 && (msy_folder_guard_escaped(folder) == 0 || !folder->may_write))) {
+        (count > 0 && (!msy_folder_guard_escaped(folder) || !folder->may_write))) {
         return count;
     }
     if (!folder->may_write) {

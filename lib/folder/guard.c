@@ -59,7 +59,7 @@ struct msy_folder_guard {
 struct guard_round {
     struct msy_folder *folder;
     struct msy_folder_guard *guard;
-    uint64_t now_ms, queued;
+    uint64_t now_ms, queued, checkouts;
     struct guard_sum loss;       /* Neither replaced, nor part of an earlier hold. */
     struct guard_sum unfinished; /* Looks like ordinary work, but so does the start of `rm -r`. */
     struct guard_sum small;      /* The share of `loss` that may be bystanders. */
@@ -318,12 +318,15 @@ static bool guard_is_replaced(struct guard_round *round, struct msy_successor_se
     if (search->budget == 0) {
         return false;
     }
+    if (msy_git_has_checked_out(search, guard_example(round->folder, series), queued->bytes)) {
+        round->checkouts++;
+        return true;
+    }
     const uint64_t successors = guard_search(search, series, queued);
     if (successors > queued->entries) {
         guard_sum_add(&round->unfinished, queued->files, queued->bytes);
     }
-    return successors > 0 ||
-           msy_git_has_checked_out(search, guard_example(round->folder, series), queued->bytes);
+    return successors > 0;
 }
 
 /* False after `rm -r *`, which leaves only hidden entries. */
@@ -436,6 +439,10 @@ static void guard_assess(struct msy_folder *folder, struct guard_round *round)
             round->loss.bytes -= series->queued.bytes;
         }
     }
+    /* The series that did not fit are smaller than these, and part of the same checkout. */
+    if (round->checkouts == GUARD_SERIES_MAX) {
+        round->loss = (struct guard_sum){0, 0};
+    }
     round->holds = guard_exceeds(folder, round->loss, guard_recent(guard));
     round->spares_small = guard->bystanders + round->small.files <= GUARD_BYSTANDERS_MAX &&
                           (!round->holds || round->small.files < round->loss.files);
@@ -511,17 +518,17 @@ static void guard_note_series(struct guard_round *round, struct guard_series *se
 
 /* Follows a deletion from one directory to the next. After a hold, its remainder is recognized by
  * its place, so the count can start again for unrelated deletions. */
-static void guard_note_place(struct guard_round *round, uint64_t earlier_files, bool is_sudden)
+static void guard_note_place(struct guard_round *round, bool has_earlier, bool is_sudden)
 {
     struct msy_folder_guard *guard = round->guard;
     guard_widen(guard->trail, round->place);
-    if (guard->trail[0] == 0 || earlier_files == 0 || is_sudden) {
+    if (guard->trail[0] == 0 || !has_earlier || is_sudden) {
         memcpy(guard->trail, round->place, sizeof guard->trail);
     }
     if (round->holds) {
         memcpy(guard->scope, guard->trail, sizeof guard->scope);
         memset(guard->lost, 0, sizeof guard->lost);
-        guard->escaped += earlier_files;
+        guard->escaped += has_earlier;
     }
 }
 
@@ -529,7 +536,7 @@ static void guard_apply(struct guard_round *round)
 {
     struct msy_folder *folder = round->folder;
     struct msy_folder_guard *guard = round->guard;
-    const uint64_t earlier_files = guard_recent(guard).files;
+    const struct guard_sum earlier = guard_recent(guard);
     const bool is_sudden =
         round->holds && guard_exceeds(folder, round->loss, (struct guard_sum){0, 0});
     for (uint32_t i = 0; i < guard->count; i++) {
@@ -545,7 +552,8 @@ static void guard_apply(struct guard_round *round)
         if (!guard_read(folder, &row, &file)) {
             continue;
         }
-        if (file.entry != NULL && guard_holds_file(round, &file)) {
+        if (file.entry != NULL && round->checkouts < GUARD_SERIES_MAX &&
+            guard_holds_file(round, &file)) {
             file.record.note = MESHSYNC_FOLDER_HELD;
             file.record.subject = file.record.copies[0].content.root;
             msy_folder_record_put(&folder->rows, &file.record, &folder->progress.totals);
@@ -554,7 +562,7 @@ static void guard_apply(struct guard_round *round)
         }
     }
     if (round->has_place) {
-        guard_note_place(round, earlier_files, is_sudden);
+        guard_note_place(round, earlier.files + earlier.bytes > 0, is_sudden);
     }
     guard_store(folder);
 }
@@ -702,7 +710,8 @@ static bool guard_review_holds(struct msy_folder *folder)
     }
     for (uint32_t i = 0; i < guard->count && msy_folder_yield(folder); i++) {
         struct guard_series *series = &guard->series[i];
-        if (series->held.entries > 0 && guard_search(&search, series, &series->held) > 0) {
+        if (series->held.entries > 0 && !guard_is_small(series->held.files, series->held.bytes) &&
+            guard_search(&search, series, &series->held) > 0) {
             guard_release(folder, series);
             guard_offset(&guard->held_bytes, &series->held.bytes);
             series->held = (struct msy_removed){0};
@@ -732,7 +741,7 @@ bool msy_folder_guard_review(struct msy_folder *folder)
     return has_released;
 }
 
-uint64_t msy_folder_guard_escaped(const struct msy_folder *folder)
+bool msy_folder_guard_escaped(const struct msy_folder *folder)
 {
-    return folder->guard != NULL ? folder->guard->escaped : 0;
+    return folder->guard != NULL && folder->guard->escaped > 0;
 }

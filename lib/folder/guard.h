@@ -17,7 +17,7 @@ bool msy_folder_guard_would_hold(struct msy_folder *folder);
 void msy_folder_guard_credit(struct msy_folder *folder, const struct msy_folder_action *put);
 /* Queues the held deletions that have turned out to be no loss. Returns true if there are any. */
 bool msy_folder_guard_review(struct msy_folder *folder);
-/* Returns how many files of the held deletion were committed before it reached the limit. */
-uint64_t msy_folder_guard_escaped(const struct msy_folder *folder);
+/* True if part of a held deletion may have been committed before it reached the limit. */
+bool msy_folder_guard_escaped(const struct msy_folder *folder);
 
 #endif

@@ -454,11 +454,10 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                            "files that may be stale or private are held (%llu): delete them, %s",
                            (unsigned long long)totals->stale,
                            folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
-        } else if (totals->held > 0 && msy_folder_guard_escaped(folder) > 0) {
+        } else if (totals->held > 0 && msy_folder_guard_escaped(folder)) {
             (void)msy_fail(&folder->reason, MESHSYNC_OK,
-                           "files were deleted shortly before the hold began (%llu): restore their "
-                           "directory by name to get them back too",
-                           (unsigned long long)msy_folder_guard_escaped(folder));
+                           "other files were deleted shortly before the hold began: restore their "
+                           "directory by name to get them back too");
         }
     }
 }

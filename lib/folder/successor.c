@@ -4,15 +4,16 @@
 
 #include <stdio.h>
 
+#include "fs/fs.h"
 #include "secure/crypto.h"
 
 enum {
-    SUCCESSOR_LISTED_MAX = 4096,    /* Keeps a deletion in a huge directory cheap. */
-    SUCCESSOR_DEPTH_MAX = 8,        /* Each level needs a descriptor. */
-    SUCCESSOR_WRITING_MS = 600000,  /* An unfinished entry that is older was abandoned. */
-    SUCCESSOR_CHECKOUT_MS = 10000,  /* From a deletion by Git to its update of HEAD. */
-    SUCCESSOR_GIT_COMPRESSION = 16, /* A repository holds at most this many times its size. */
-    SUCCESSOR_PATH_BYTES = 1024,    /* Longer paths would not fit on the stack. */
+    SUCCESSOR_LISTED_MAX = 4096,   /* Keeps a deletion in a huge directory cheap. */
+    SUCCESSOR_DEPTH_MAX = 8,       /* Each level needs a descriptor. */
+    SUCCESSOR_WRITING_MS = 600000, /* An unfinished entry that is older was abandoned. */
+    SUCCESSOR_CHECKOUT_MS = 10000, /* From a deletion by Git to its update of HEAD. */
+    SUCCESSOR_GIT_COMPRESSION = 8, /* A repository holds at most this many times its size. */
+    SUCCESSOR_PATH_BYTES = 1024,   /* Longer paths would not fit on the stack. */
     SUCCESSOR_SHAPE_BYTES = MSY_FILE_NAME_BYTES + 1
 };
 
@@ -67,16 +68,17 @@ static bool successor_add(struct msy_folder *folder, const char *path, struct su
     if (msy_disk_stat(&folder->disk, path, &stamp) != 0) {
         return false;
     }
+    if (!S_ISREG(stamp.mode)) {
+        return S_ISDIR(stamp.mode);
+    }
     const uint64_t changed_ms = (uint64_t)(stamp.ctime_ns / 1000000);
     tree->newest_ms = changed_ms > tree->newest_ms ? changed_ms : tree->newest_ms;
     tree->has_old |= changed_ms + SUCCESSOR_WRITING_MS < msy_clock_unix_ms();
-    if (S_ISREG(stamp.mode)) {
-        tree->bytes += stamp.size;
-        tree->has_open =
-            tree->has_open || (!tree->has_old && (msy_folder_is_ignored(folder, path, false) ||
-                                                  msy_disk_is_open(&folder->disk, path, false)));
-    }
-    return S_ISDIR(stamp.mode);
+    tree->bytes += stamp.size;
+    tree->has_open =
+        tree->has_open || (!tree->has_old && (msy_folder_is_ignored(folder, path, false) ||
+                                              msy_disk_is_open(&folder->disk, path, false)));
+    return false;
 }
 
 static void successor_measure(struct msy_successor_search *search, const char *top,
@@ -180,7 +182,7 @@ static uint64_t successor_count(struct msy_successor_search *search, const char 
     }
     (void)closedir(listing);
     /* A job that keeps N checkpoints has N + 1 for a moment, and all may have been synced. */
-    return count + 1 >= removed->entries || bytes > removed->bytes ? count : 0;
+    return count + search->has_rotated >= removed->entries || bytes > removed->bytes ? count : 0;
 }
 
 uint64_t msy_successors_find(struct msy_successor_search *search, const char *entry,
@@ -198,7 +200,7 @@ uint64_t msy_successors_find(struct msy_successor_search *search, const char *en
 
 /* ---- Git ---- */
 
-/* Returns 0 if there is no such entry. */
+/* Returns 0 if there is no such file. */
 static int64_t successor_mtime_ns(struct msy_folder *folder, const char *directory,
                                   const char *name)
 {
@@ -222,7 +224,6 @@ bool msy_git_has_pruned(struct msy_folder *folder, const char *entry)
         bool has_no_pack = true;
         if (successor_mtime_ns(folder, git, "HEAD") != 0 &&
             successor_mtime_ns(folder, git, "config") != 0 &&
-            successor_mtime_ns(folder, git, "refs") != 0 &&
             msy_disk_is_empty(&folder->disk, packs, &has_no_pack) == 0) {
             return !has_no_pack || strncmp(at, "objects/pack/", 13) != 0;
         }
@@ -236,19 +237,25 @@ bool msy_git_has_checked_out(struct msy_successor_search *search, const char *en
     struct msy_folder *folder = search->folder;
     struct successor_tree tree = {.enough_bytes = bytes / SUCCESSOR_GIT_COMPRESSION,
                                   .has_old = true};
-    struct msy_disk_stamp parent;
+    struct stat parent; /* The stamp of a directory has no times. */
+    DIR *listing = NULL;
     const char *top = msy_folder_parent(folder, entry);
-    if ((top[0] != 0 ? msy_disk_stat(&folder->disk, top, &parent)
-                     : msy_disk_stat_at(folder->disk.root, "", &parent)) != 0) {
+    if (msy_disk_list(&folder->disk, top, &listing) != 0) {
         return false;
     }
+    const int result = msy_fs_stat(dirfd(listing), &parent);
+    (void)closedir(listing);
+    if (result != 0) {
+        return false;
+    }
+    const uint64_t changed_ns =
+        (uint64_t)parent.st_ctim.tv_sec * 1000000000 + (uint64_t)parent.st_ctim.tv_nsec;
     while (top[0] != 0 && successor_mtime_ns(folder, top, heads[0]) == 0) {
         top = msy_folder_parent(folder, top);
     }
     for (size_t i = 0; i < sizeof heads / sizeof *heads; i++) {
-        const uint64_t delay_ns =
-            (uint64_t)successor_mtime_ns(folder, top, heads[i]) - (uint64_t)parent.ctime_ns;
-        if (delay_ns / 1000000 < SUCCESSOR_CHECKOUT_MS) {
+        const uint64_t delay_ns = (uint64_t)successor_mtime_ns(folder, top, heads[i]) - changed_ns;
+        if (changed_ns != 0 && delay_ns / 1000000 < SUCCESSOR_CHECKOUT_MS) {
             /* An untracked data set may have been deleted just before the checkout. */
             successor_measure(search, msy_rows_join(&folder->rows, top, ".git"), &tree);
             return tree.bytes > tree.enough_bytes;

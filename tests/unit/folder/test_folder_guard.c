@@ -174,7 +174,7 @@ static void test_renames_old_losses_and_no_guard(void **state)
     assert_int_equal(held_after_removing("renamed"), 0);
 }
 
-int main(void)
+int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(test_a_mistake_beside_other_work, hosts_end),
@@ -183,5 +183,6 @@ int main(void)
         cmocka_unit_test_teardown(test_what_counts_as_a_successor, hosts_end),
         cmocka_unit_test_teardown(test_renames_old_losses_and_no_guard, hosts_end),
     };
+    cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
