@@ -10,6 +10,7 @@
 #include "folder/private.h"
 #include "folder/restore.h"
 #include "folder/step.h"
+#include "folder/targets.h"
 
 enum {
     COMMANDS_SETTLE_MS = 2500, /* How long to wait for files that were written a moment ago. */
@@ -131,6 +132,13 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
         status = msy_folder_end(folder);
     }
     status = status == MESHSYNC_OK ? msy_folder_drain(folder, entry) : status;
+    uint64_t more = command == MSY_FOLDER_GET && pattern != NULL;
+    for (int i = 0; i <= MSY_TARGETS_LINKS_MAX && more > 0 && status == MESHSYNC_OK; i++) {
+        more = msy_folder_begin(folder) ? msy_targets_get(folder, pattern) : 0;
+        status = msy_folder_end(folder);
+        status = status == MESHSYNC_OK && more > 0 ? msy_folder_drain(folder, entry) : status;
+        *count += more;
+    }
     *count = command == MSY_FOLDER_RELEASE ? folder->released - released : *count;
     return status;
 }

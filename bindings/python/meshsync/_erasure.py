@@ -91,7 +91,7 @@ def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]
                      "each file")
             with contextlib.suppress(Error):  # The text of a long link may not be here.
                 target = None if key is None else files._links(0).resolve(path)
-                if target is not None and not target.error and target.path != path:
+                if target is not None and not target.error and target.path not in keys:
                     warn(f"{path!r} leads through a symbolic link to {target.path!r}, which is not "
                          "erased: pass that path too")
     return tuple(found)

@@ -113,6 +113,24 @@ def test_listing_and_deleting_take_a_link_as_itself(space, files):
         space.erase("t", "snap/w.bin")
     files.delete("best/", recursive=True)
     assert "best" not in files and "latest/w.bin" in files
+    assert b"'blobs/tiny'" in meshnode(space, "erase", "lab", "t", "snap/c.json").stderr
+
+
+@pytest.mark.parametrize("pattern", ["snap", "alias/*"])
+def test_a_folder_gets_the_targets(pair, tmp_path, pattern):
+    here, there = pair
+    there.contents.want("ask")
+    sync(here, tmp_path / "t", FILES, {"alias": "snap", "self": ".", "loop": "loop"} | {
+        name: LINKS[name] for name in ("snap/w.bin", "snap/run", "best", "latest")})
+    there.wait(here.version)
+    folder = there.add_folder(tmp_path / "far", "t")
+    folder.sync()
+    assert folder.get("loop") == 0
+    assert meshnode(there, "folder", "get", "lab", pattern).returncode == 0
+    for name in "w.bin", "run/w.bin":
+        assert (tmp_path / "far/alias" / name).read_bytes() == SNAP[name]
+    assert [one.path for one in folder.list("absent")] == ["blobs/unused", f"{LONG}/f"]
+    assert folder.get("self") == 2
 
 
 @pytest.mark.parametrize("how", ["pin", "checkout", "snap", "--prefix=alias/"])

@@ -6,6 +6,7 @@
 
 #include "commands.h"
 #include "connect/letters_erase.h"
+#include "files/links.h"
 #include "lookup.h"
 #include "ml/dependents.h"
 #include "print.h"
@@ -186,6 +187,7 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
     for (size_t i = 0; allocated && i < keys_count && code == CLI_EXIT_DONE; i++) {
         code = key_argument(ctx, argv[1], argv[2 + i], KEY_WHOLE, &keys[i]);
         erase_long_path(argv[2 + i], &keys[i]);
+        links_warn_of_erasure(ctx, argv[1], argv[2 + i]);
     }
     meshsync_bytes *own = parts;
     for (size_t i = 0; i < count && allocated; i++) {

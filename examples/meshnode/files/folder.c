@@ -14,6 +14,7 @@
 #include "commands.h"
 #include "commit.h"
 #include "files/copies.h"
+#include "files/links.h"
 #include "files/progress.h"
 #include "lookup.h"
 #include "values/values.h"
@@ -332,6 +333,7 @@ struct folder_patterns {
     int count;
     const char *directory;
     bool is_pending;
+    json_t *targets; /* Of the symbolic links among the paths. */
 };
 
 static const char *folder_relative(const char *directory, const char *pattern)
@@ -353,6 +355,7 @@ static int32_t folder_note_pending(void *user, const meshsync_folder_item *item)
         len -= len > 0 && pattern[len - 1] == '/';
         only->is_pending |= strncmp(item->path + strspn(item->path, "./"), pattern, len) == 0;
     }
+    only->is_pending |= links_has_target(only->targets, item->path);
     return only->is_pending;
 }
 
@@ -523,6 +526,26 @@ static int folder_apply(struct progress *progress, const struct folder_action *a
     return CLI_EXIT_DONE;
 }
 
+static int folder_find_targets(struct cli_context *ctx, const char *collection,
+                               const struct folder_patterns *only)
+{
+    struct links_selection selection = {.collection = collection, .targets = only->targets};
+    struct reading reading;
+    int code = reading_open(&reading, ctx, ctx->args.argv[0]);
+    for (int i = 0; i < only->count && code == CLI_EXIT_DONE; i++) {
+        const char *pattern = folder_relative(only->directory, only->patterns[i]);
+        pattern += pattern[0] == '/';
+        const meshsync_bytes prefix = {(const uint8_t *)pattern, strcspn(pattern, "*?[\\")};
+        const meshsync_status status =
+            prefix.len > 0 ? links_select(&reading, &selection, prefix, KEY_PREFIX) : MESHSYNC_OK;
+        code = status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+                   ? code
+                   : reading_fail(&reading, status);
+    }
+    reading_close(&reading);
+    return code;
+}
+
 static int folder_act(struct cli_context *ctx, int argc, char **argv,
                       const struct folder_action *action)
 {
@@ -544,8 +567,13 @@ static int folder_act(struct cli_context *ctx, int argc, char **argv,
         code = folder_apply(&progress, action, &info, i < argc ? argv[i] : NULL, &count);
     }
     if (code == CLI_EXIT_DONE && action->waits) {
-        const struct folder_patterns only = {argv + 1, argc - 1, info.directory, false};
-        code = folder_wait(&progress, &info, argc > 1 ? &only : NULL);
+        const struct folder_patterns only = {argv + 1, argc - 1, info.directory, false,
+                                             json_object()};
+        code = only.targets != NULL ? folder_find_targets(ctx, info.collection, &only)
+                                    : no_memory(ctx);
+        code =
+            code == CLI_EXIT_DONE ? folder_wait(&progress, &info, argc > 1 ? &only : NULL) : code;
+        json_decref(only.targets);
     }
     if (code != CLI_EXIT_DONE) {
         return code;

@@ -18,6 +18,7 @@ enum {
 struct links_walk {
     struct reading *reading;
     const char *collection, *pin;
+    uint64_t flags;      /* For reading the target of a link. */
     uint32_t count;      /* Of the links that were followed. */
     const char *problem; /* Why the last resolution returned MESHSYNC_E_NOT_FOUND. */
     bool is_file;        /* Otherwise `path` is empty or ends with a slash. */
@@ -102,7 +103,7 @@ static meshsync_status links_expand(struct links_walk *walk)
     struct reading *reading = walk->reading;
     const meshsync_value *value = &walk->entry.value;
     const uint64_t size = links_describe(value).bytes;
-    meshsync_content_options options = {.size = sizeof options};
+    meshsync_content_options options = {.size = sizeof options, .flags = walk->flags};
     meshsync_content *content = NULL;
     meshsync_status status = MESHSYNC_OK;
     size_t got = 0;
@@ -207,6 +208,7 @@ static struct links_walk *links_new(struct reading *reading, const char *collect
         walk->reading = reading;
         walk->collection = collection;
         walk->pin = pin;
+        walk->flags = 0;
     }
     return walk;
 }
@@ -240,6 +242,24 @@ meshsync_status links_get(struct reading *reading, const char *collection, meshs
     return status;
 }
 
+void links_warn_of_erasure(struct cli_context *ctx, const char *collection, const char *key)
+{
+    struct reading reading = {.ctx = ctx, .space = ctx->space};
+    struct links_walk *walk = links_new(&reading, collection, NULL);
+    if (walk != NULL &&
+        meshsync_snapshot_open(ctx->space, &reading.snapshot, NULL) == MESHSYNC_OK) {
+        walk->flags = MESHSYNC_CONTENT_LOCAL; /* An erasure never waits. */
+        if (links_resolve(walk, meshsync_bytes_of(key)) == MESHSYNC_OK && walk->count > 0) {
+            cli_warn(
+                ctx,
+                "'%s' leads through a symbolic link to '%.*s', which is erased only if you name it",
+                key, (int)walk->len, walk->path);
+        }
+    }
+    meshsync_snapshot_close(reading.snapshot);
+    free(walk);
+}
+
 /* ---- Selecting ---- */
 
 struct links_search {
@@ -264,7 +284,7 @@ static meshsync_bytes links_prefix(const struct links_search *search, size_t ind
 
 static meshsync_status links_add(struct links_search *search, const meshsync_entry *entry)
 {
-    return entry->value.type == MESHSYNC_VALUE_CONTENT
+    return entry->value.type == MESHSYNC_VALUE_CONTENT && search->selection->add != NULL
                ? search->selection->add(search->selection->user, &entry->value)
                : MESHSYNC_OK;
 }
@@ -310,6 +330,11 @@ static meshsync_status links_take_prefix(struct links_search *search, meshsync_b
     const size_t tail = prefix.len - directory.len - 1;
     const meshsync_status status = links_resolve(walk, directory);
     if (status == MESHSYNC_OK && !walk->is_file && walk->len + tail < LINKS_PATH_BYTES) {
+        walk->path[walk->len] = '\0';
+        if (walk->count > 0 && search->selection->targets != NULL &&
+            json_object_set_new_nocheck(search->selection->targets, walk->path, json_true()) != 0) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
         memcpy(walk->path + walk->len, slash + 1, tail);
         walk->len += tail;
         prefix = links_path(walk);
@@ -332,8 +357,26 @@ meshsync_status links_select(struct reading *reading, struct links_selection *se
         status = links_scan(search.walk, links_prefix(&search, i), links_visit, &search);
         status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
+    if (selection->targets != NULL && json_object_update(selection->targets, search.taken) != 0) {
+        status = MESHSYNC_E_NO_MEMORY;
+    }
     json_decref(search.prefixes);
     json_decref(search.taken);
     free(search.walk);
     return status;
+}
+
+bool links_has_target(const json_t *targets, const char *path)
+{
+    if (json_object_size(targets) == 0) {
+        return false;
+    }
+    char *rest = strdup(path);
+    bool found = rest == NULL || json_object_get(targets, path) != NULL;
+    for (size_t len = strlen(path); !found && len-- > 0;) {
+        rest[len] = '\0';
+        found = (len == 0 || rest[len - 1] == '/') && json_object_get(targets, rest) != NULL;
+    }
+    free(rest);
+    return found;
 }

@@ -14,13 +14,19 @@ meshsync_status links_get(struct reading *reading, const char *collection, meshs
 struct links_selection {
     const char *collection;
     const char *pin; /* Gets the links whose targets are too long for their references. */
-    meshsync_status (*add)(void *user, const meshsync_value *value);
+    meshsync_status (*add)(void *user, const meshsync_value *value); /* Or NULL. */
     void *user;
+    json_t *targets; /* An object that gets the targets, for links_has_target(), or NULL. */
     uint64_t broken; /* Output: the number of links that lead to nothing in the collection. */
 };
 /* Calls `add` for the content at a key, or for those with a prefix, and for all contents that their
  * links lead to. Returns MESHSYNC_E_NOT_FOUND if the key is neither a file nor a directory. */
 meshsync_status links_select(struct reading *reading, struct links_selection *selection,
                              meshsync_bytes key, enum key_use use);
+/* True if a path is one of the targets, or is in a directory that is. */
+bool links_has_target(const json_t *targets, const char *path);
+
+/* Warns that erasing a key spares the file that it leads to, if that has another key. */
+void links_warn_of_erasure(struct cli_context *ctx, const char *collection, const char *key);
 
 #endif
