@@ -111,6 +111,34 @@ typedef enum meshsync_folder_state {
     MESHSYNC_FOLDER_FAILED = 4     /**< An error interrupted the work, which will be retried. */
 } meshsync_folder_state;
 
+/** Whether a folder notices changes at once. Otherwise it scans every few seconds. */
+typedef enum meshsync_folder_watch {
+    MESHSYNC_FOLDER_WATCHED = 0,      /**< No watch is known to be missing. */
+    MESHSYNC_FOLDER_NO_WATCHES = 1,   /**< The user's inotify watches have run out. */
+    MESHSYNC_FOLDER_NO_INSTANCE = 2,  /**< The folder could not get an inotify instance. */
+    MESHSYNC_FOLDER_WATCH_REFUSED = 3 /**< A watch has failed for another reason. */
+} meshsync_folder_watch;
+
+/** Return the cause and remedy for a meshsync_folder_watch, or "". @threads Any. @since 0.4 */
+MESHSYNC_API const char *meshsync_folder_watch_text(int32_t watch);
+
+/**
+ * Read up to @p len bytes of a local file. Unlike open() and close(), this keeps the POSIX locks
+ * that the process holds on the file. @p got is less than @p len only at the end of the file.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND   The file does not exist.
+ * @retval MESHSYNC_E_PERMISSION  The file is not readable.
+ * @retval MESHSYNC_E_IO          Reading failed for another reason.
+ *
+ * @threads Any. Blocks on the disk. Leaves an idle thread until a node is closed.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_local_read(const char *path,
+                                                                    uint64_t offset, void *buffer,
+                                                                    size_t len, size_t *got,
+                                                                    meshsync_error *error);
+
 /** Information about a folder. */
 typedef struct meshsync_folder_info {
     size_t size;               /**< Set this to the sizeof of the struct. */
@@ -129,7 +157,8 @@ typedef struct meshsync_folder_info {
     char directory[MESHSYNC_FILE_PATH_BYTES_MAX];  /**< The absolute path of the directory. */
     char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the folder cannot proceed, or "". */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name of the collection. */
-    uint8_t reserved[7];                           /**< Always 0. */
+    uint8_t watch;                                 /**< enum meshsync_folder_watch. @since 0.4 */
+    uint8_t reserved[6];                           /**< Always 0. */
 } meshsync_folder_info;
 
 /**

@@ -66,7 +66,12 @@ struct msy_folder {
     struct msy_folder_watch *watch;
     struct msy_folder_guard *guard;
     int inotify;
-    bool lacks_watches;
+    uint8_t watch_state; /* enum meshsync_folder_watch */
+    /* For folder/permissions.c. It has no ACL, and serves for a millisecond. */
+    struct msy_folder_last_directory {
+        uint64_t hash, read_ms;
+        uint32_t mode, uid, gid;
+    } last_directory;
 
     struct msy_buf ignore;         /* Compiled patterns. */
     struct msy_buf former_ignore;  /* The previous ones, during the scan after a change. */

@@ -461,6 +461,29 @@ static int disk_probe(struct msy_disk *disk, int directory)
     return result;
 }
 
+/* A copy or 'chmod -R' may have opened the directory up. Without a default ACL, its new files show
+ * the umask. Some file systems support neither call. */
+static void disk_protect(struct msy_disk *disk, const char *path)
+{
+    struct stat found;
+    int fd = -1;
+    if (msy_disk_open(disk, path, O_RDONLY | O_DIRECTORY, &fd) == 0 && fstat(fd, &found) == 0) {
+        if (fgetxattr(fd, MSY_DISK_DEFAULT_ACL, NULL, 0) > 0) {
+            (void)fremovexattr(fd, MSY_DISK_DEFAULT_ACL);
+        }
+        if ((found.st_mode & 077) != 0 && strcmp(path, MSY_FOLDER_META) == 0) {
+            (void)fchmod(fd, found.st_mode & 07700);
+        }
+    }
+    disk_close(disk, fd);
+}
+
+void msy_disk_protect(struct msy_disk *disk)
+{
+    disk_protect(disk, MSY_FOLDER_META);
+    disk_protect(disk, MSY_FOLDER_NEW);
+}
+
 int msy_disk_prepare(struct msy_disk *disk)
 {
     int fd = -1;
@@ -469,6 +492,7 @@ int msy_disk_prepare(struct msy_disk *disk)
     result =
         result == 0 || result == EEXIST ? msy_disk_make_directory(disk, MSY_FOLDER_OLD) : result;
     result = result == 0 ? disk_parent(disk, MSY_FOLDER_NEW "/", true, &fd) : result;
+    msy_disk_protect(disk);
     result = result == 0 ? disk_probe(disk, fd) : result;
     disk_close(disk, fd);
     return result;
@@ -500,6 +524,15 @@ int msy_disk_make_directory(struct msy_disk *disk, const char *path)
     int fd = -1;
     const int result = disk_directory(disk, path, strlen(path), true, &fd);
     disk_close(disk, fd);
+    return result;
+}
+
+int msy_disk_make_private_directory(struct msy_disk *disk, const char *path)
+{
+    int parent = -1;
+    int result = disk_parent(disk, path, true, &parent);
+    result = result == 0 ? disk_result(mkdirat(parent, msy_file_name(path), 0700)) : result;
+    disk_close(disk, parent);
     return result;
 }
 

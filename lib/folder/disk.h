@@ -9,6 +9,7 @@
 
 #include "folder/names.h"
 
+#define MSY_DISK_DEFAULT_ACL "system.posix_acl_default"
 #define MSY_FOLDER_NEW MSY_FOLDER_META "/new"
 #define MSY_FOLDER_OLD MSY_FOLDER_META "/old"
 #define MSY_FOLDER_STAGED_SUFFIX ".dir" /* Of a slot that is a directory of staged files. */
@@ -61,6 +62,8 @@ void msy_disk_detach(struct msy_disk *disk);
 void msy_disk_close_parents(struct msy_disk *disk);
 /* Creates the directories in .meshsync, and finds out how the file system treats names. */
 int msy_disk_prepare(struct msy_disk *disk);
+/* Keeps other users out of .meshsync. */
+void msy_disk_protect(struct msy_disk *disk);
 
 /* With O_RDONLY, *fd may be a handle of fs/fs.h. Close it with msy_fs_close(). */
 int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd);
@@ -90,6 +93,8 @@ int msy_disk_write(struct msy_disk *disk, const char *path, const char *text);
 int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *target);
 /* Creates a directory and its parents, unless they exist. */
 int msy_disk_make_directory(struct msy_disk *disk, const char *path);
+/* The same with mode 0700, but fails with EEXIST. */
+int msy_disk_make_private_directory(struct msy_disk *disk, const char *path);
 /* Creates the parents of `to`, and never replaces a file. */
 int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to);
 /* Like msy_disk_rename(), but returns ENOTSUP if either parent passes its group or access control

@@ -8,6 +8,7 @@
 #include "folder/commit.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
+#include "folder/permissions.h"
 #include "folder/stage.h"
 #include "folder/versions.h"
 
@@ -61,7 +62,13 @@ static int install_remove(const struct install *at)
 static int install_replace(const struct install *at)
 {
     const struct msy_folder_copy *previous = &at->action->previous;
-    int result = install_expect(at, at->local, previous);
+    struct msy_disk_stamp stamp;
+    int result = msy_disk_stat(at->disk, at->local, &stamp);
+    /* The ctime reveals new permissions, which the staged file lacks. */
+    if (result == 0 &&
+        (!msy_disk_same(&stamp, &previous->stamp) || stamp.ctime_ns != previous->stamp.ctime_ns)) {
+        return ESTALE;
+    }
     result = result == 0 ? msy_disk_exchange(at->disk, at->staged, at->local) : result;
     if (result == ENOTSUP) {
         /* The path is empty for a moment. Renaming over the file could destroy a save. */
@@ -84,11 +91,18 @@ static int install_perform(const struct install *at)
         return install_remove(at);
     }
     if (action->copy.content.kind == MSY_CONTENT_DIRECTORY) {
-        return msy_disk_make_directory(at->disk, at->local);
+        return msy_permissions_make_directory(at->folder, at->local);
     }
     if (action->is_in_directory) {
         /* A file that was deleted from .meshsync must not count as deleted at its path. */
         return install_expect(at, at->local, &action->copy) == ENOENT ? ENOENT : 0;
+    }
+    const int made =
+        action->has_previous
+            ? 0
+            : msy_permissions_make_directory(at->folder, msy_folder_parent(at->folder, at->local));
+    if (made != 0) {
+        return made;
     }
     if (action->from[0] != 0) {
         const int result = install_expect(at, action->from, &action->copy);
@@ -316,6 +330,7 @@ void msy_batch_run(struct msy_folder_batch *batch)
     }
     msy_folder_close_snapshot(folder);
     msy_batch_stage(batch);
+    msy_permissions_prepare(batch);
     install_sync(batch, true);
     /* Files also go missing while the whole directory is being deleted or detached. */
     if (!msy_folder_attach(folder)) {

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "folder/permissions.h"
 #include "folder/versions.h"
 #include "folder/watch.h"
 #include "fs/fs.h"
@@ -207,6 +208,9 @@ enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_obser
     found->mode = observe_mode(folder, seen->known, found->stamp.mode);
     found->is_conflict = seen->known != NULL && seen->known->is_conflict;
     if (msy_disk_is_absent(result)) {
+        if (seen->known != NULL) {
+            msy_permissions_note_missing(folder, seen->known);
+        }
         return seen->known != NULL && msy_folder_is_unsettled(folder, found->local)
                    ? MSY_SEEN_UNSETTLED
                    : MSY_SEEN_ABSENT;
@@ -231,6 +235,7 @@ enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_obser
         found->content = seen->known->content;
         return MSY_SEEN_PRESENT;
     }
+    msy_permissions_note(folder, found->local);
     if (observe_moved(folder, found)) {
         return MSY_SEEN_PRESENT;
     }

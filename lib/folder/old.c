@@ -10,6 +10,7 @@
 
 #include "base/date.h"
 #include "folder/observe.h"
+#include "folder/permissions.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
 
@@ -79,6 +80,7 @@ static int old_rescue(struct msy_folder *folder, const struct msy_folder_old *ol
     const char *time = msy_folder_time_text(folder, old->slot >> MSY_FOLDER_SLOT_SHIFT);
     const char *path = old->path;
     int result = EEXIST;
+    (void)msy_permissions_make_directory(folder, msy_folder_parent(folder, path));
     for (int i = 1; i <= OLD_RESCUE_NAMES && result != 0 && msy_folder_ok(folder); i++) {
         char label[64];
         (void)snprintf(label, sizeof label, "recovered %s %d", time, i);

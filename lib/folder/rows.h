@@ -47,7 +47,9 @@ enum msy_row_kind {
     MSY_ROW_LEAVING = 22,   /* key: a file that may be released after its hand-over. */
     MSY_ROW_GUARD = 23,     /* "": the recent losses. be64 series: one of its deleted entries. */
     MSY_ROW_LAST_OLD = 24,  /* key: the slot of its newest old version. Filled on demand. */
-    MSY_ROW_KINDS = 25
+
+    MSY_ROW_PERMISSIONS = 31, /* hash of a local path. Stays when the records are voided. */
+    MSY_ROW_KINDS = 32
 };
 enum { MSY_ROW_KEY_BYTES = 16 + MESHSYNC_PATH_BYTES_MAX };
 

@@ -8,6 +8,7 @@
 #include <sys/inotify.h>
 
 #include "files/ignore.h"
+#include "folder/permissions.h"
 #include "folder/private.h"
 #include "system/thread.h"
 
@@ -115,7 +116,11 @@ static void scan_watch(struct msy_folder *folder, const char *path, int fd, uint
         folder->inotify, strlen(absolute) < MESHSYNC_FILE_PATH_BYTES_MAX ? absolute : by_descriptor,
         mask | IN_ONLYDIR | IN_EXCL_UNLINK);
     if (watch < 0) {
-        folder->lacks_watches |= !msy_disk_is_absent(errno);
+        if (folder->watch_state == MESHSYNC_FOLDER_WATCHED && !msy_disk_is_absent(errno)) {
+            folder->watch_state = folder->inotify < 0 ? MESHSYNC_FOLDER_NO_INSTANCE
+                                  : errno == ENOSPC   ? MESHSYNC_FOLDER_NO_WATCHES
+                                                      : MESHSYNC_FOLDER_WATCH_REFUSED;
+        }
         return;
     }
     msy_put_be32(number, (uint32_t)watch);
@@ -224,6 +229,7 @@ static void scan_directory(struct scan *scan, const char *path)
         scan_watch(folder, path, dirfd(listing),
                    IN_CREATE | IN_DELETE | IN_MOVE | IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE |
                        (path[0] == 0 ? IN_MOVE_SELF : 0));
+        msy_permissions_note(folder, path);
         scan->page->fd = dirfd(listing);
         while (msy_folder_ok(folder) && (name = msy_disk_next(listing, &result)) != NULL) {
             scan_add(scan, path, name);

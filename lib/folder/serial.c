@@ -115,7 +115,7 @@ bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap
     }
     const uint64_t now_ms = msy_clock_unix_ms();
     const uint64_t now_slot = now_ms << MSY_FOLDER_SLOT_SHIFT;
-    for (enum msy_row_kind kind = MSY_ROW_RECORD; kind < MSY_ROW_KINDS; kind++) {
+    for (enum msy_row_kind kind = MSY_ROW_RECORD; kind < MSY_ROW_PERMISSIONS; kind++) {
         msy_folder_clear(folder, kind);
     }
     progress->totals = (struct msy_folder_totals){.old_bytes = progress->totals.old_bytes};

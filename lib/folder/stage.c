@@ -11,12 +11,14 @@
 uint32_t msy_folder_local_mode(const struct msy_folder *folder, uint32_t mode,
                                const struct msy_folder_copy *previous)
 {
-    if (folder->all_modes) {
-        return mode | 0400; /* The node must be able to serve the file. */
-    }
     const bool inherits = previous != NULL && S_ISREG(previous->stamp.mode);
-    const uint32_t plain = (inherits ? previous->stamp.mode : folder->disk.default_mode) & 0666;
-    return (mode & 0100) != 0 ? plain | (plain & 0444) >> 2 : plain;
+    const uint32_t local = (inherits ? previous->stamp.mode : folder->disk.default_mode) & 0777;
+    const uint32_t executable = (local & 0100) != 0 ? local : local | (local & 0444) >> 2;
+    if (folder->all_modes) {
+        /* A peer gives other users no rights here. The node must be able to serve the file. */
+        return (inherits ? mode & (executable | 0700) : mode) | 0400;
+    }
+    return (mode & 0100) != 0 ? executable | 0100 : local & 0666;
 }
 
 /* Handles the result of a call of the content store. */
@@ -95,6 +97,7 @@ void msy_batch_stage_one(struct msy_folder_batch *batch, struct msy_folder_actio
     action->is_staged = true;
     if (!folder->has_leftovers) { /* The user may have deleted it. */
         (void)msy_disk_make_directory(&folder->disk, MSY_FOLDER_NEW);
+        msy_disk_protect(&folder->disk);
         folder->has_leftovers = true;
     }
     if (action->copy.content.kind == MSY_CONTENT_DIRECTORY) {

@@ -66,6 +66,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     info->held_deletions = totals->held;
     info->problems = totals->problems;
     info->state = folder->state;
+    info->watch = folder->watch_state;
     info->receive_only = folder->receive_only || !folder->may_write;
     memcpy(info->directory, folder->directory, sizeof info->directory);
     memcpy(info->collection, folder->collection, sizeof info->collection);

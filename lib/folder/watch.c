@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "folder/permissions.h"
 #include "folder/scan.h"
 
 enum {
@@ -33,14 +34,27 @@ struct msy_folder_watch {
     char events[16384];
 };
 
+const char *meshsync_folder_watch_text(int32_t watch)
+{
+    switch (watch) {
+    case MESHSYNC_FOLDER_WATCHED: return "";
+    case MESHSYNC_FOLDER_NO_WATCHES:
+        return "inotify watches have run out, so changes are found late, by scanning: raise "
+               "fs.inotify.max_user_watches with sysctl, or ignore large directory trees";
+    case MESHSYNC_FOLDER_NO_INSTANCE:
+        return "inotify instances have run out, so changes are found late, by scanning: raise "
+               "fs.inotify.max_user_instances with sysctl, and check 'ulimit -n'";
+    default:
+        return "inotify cannot watch a directory, so changes are found late, by scanning: check "
+               "the free memory and the security policy";
+    }
+}
+
 void msy_folder_watch_open(struct msy_folder *folder)
 {
     folder->watch = msy_new(folder->alloc, sizeof *folder->watch);
-    if (msy_rows_check(&folder->rows, folder->watch != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY,
-                       NULL)) {
-        folder->inotify = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-        msy_inherit_register(folder->inotify);
-    }
+    (void)msy_rows_check(&folder->rows, folder->watch != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY,
+                         NULL);
     folder->scan_ms = 0;
 }
 
@@ -204,8 +218,13 @@ static uint64_t watch_due_ms(const struct msy_folder *folder)
 static void watch_scan(struct msy_folder *folder, uint64_t now_ms)
 {
     folder->watch->has_overflowed = false;
-    folder->lacks_watches = false;
+    folder->watch_state = MESHSYNC_FOLDER_WATCHED;
+    if (folder->inotify < 0) {
+        folder->inotify = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+        msy_inherit_register(folder->inotify);
+    }
     msy_folder_scan(folder, "");
+    msy_permissions_expire(folder);
     const uint64_t end_ms = msy_clock_mono_ms();
     folder->scan_earliest_ms = end_ms + WATCH_SCAN_REST * (end_ms - now_ms);
     folder->scan_ms = folder->scan_earliest_ms + WATCH_SCAN_MS;
@@ -232,7 +251,7 @@ uint64_t msy_folder_watch_step(struct msy_folder *folder)
             watch_drop(folder, i);
         }
     }
-    if (folder->lacks_watches) {
+    if (folder->watch_state != MESHSYNC_FOLDER_WATCHED) {
         msy_folder_due(&folder->scan_ms, folder->scan_earliest_ms + WATCH_POLL_MS);
     }
     return watch_due_ms(folder);

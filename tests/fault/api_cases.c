@@ -970,7 +970,8 @@ const struct api_case api_cases[] = {
      "meshsync_content_verify "
      "meshsync_content_clean meshsync_content_get_status meshsync_content_peer_at",
      api_case_content_manage},
-    {"meshsync_spool_write meshsync_spool_read", api_case_spool},
+    {"meshsync_spool_write meshsync_spool_read meshsync_local_read meshsync_folder_watch_text",
+     api_case_spool},
     {"meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
      "meshsync_content_ready",
      api_case_content_fetch},

@@ -120,6 +120,10 @@ meshsync_status api_case_spool(struct api_world *world)
         meshsync_spool_write(fd, key, 1, meshsync_bytes_of("data"), &world->error);
     THEN(meshsync_spool_read(fd, key, 0, found, sizeof found, &world->error));
     assert_true(status != MESHSYNC_OK || memcmp(found, "\0data", sizeof found) == 0);
+    size_t got = 0;
+    THEN(meshsync_local_read("/proc/self/exe", 1, found, 3, &got, &world->error));
+    assert_true(status != MESHSYNC_OK || (got == 3 && memcmp(found, "ELF", 3) == 0));
+    assert_string_equal(meshsync_folder_watch_text(MESHSYNC_FOLDER_WATCHED), "");
     (void)close(fd);
     return status;
 }

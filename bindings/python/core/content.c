@@ -619,6 +619,27 @@ static PyObject *spool_call(PyObject *args, bool writes)
     return status == MESHSYNC_OK ? Py_NewRef(Py_None) : core_raise(status, &error);
 }
 
+static PyObject *local_read(PyObject *module, PyObject *args)
+{
+    const char *path = NULL;
+    unsigned long long at = 0;
+    size_t got = 0;
+    Py_buffer view;
+    meshsync_error error;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "yKw*", &path, &at, &view)) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    const meshsync_status status =
+        meshsync_local_read(path, at, view.buf, (size_t)view.len, &got, &error);
+    PyEval_RestoreThread(state);
+    PyBuffer_Release(&view);
+    errno = status == MESHSYNC_OK ? 0 : error.system_errno;
+    return status == MESHSYNC_OK ? PyLong_FromSize_t(got)
+                                 : PyErr_SetFromErrnoWithFilename(PyExc_OSError, path);
+}
+
 static PyObject *spool_read(PyObject *module, PyObject *args)
 {
     (void)module;
@@ -761,6 +782,7 @@ static PyMethodDef content_methods[] = {
     {"content_status", content_status, METH_VARARGS, NULL},
     {"content_peer_at", content_peer_at, METH_VARARGS, NULL},
     {"is_plain", content_is_plain, METH_O, NULL},
+    {"local_read", local_read, METH_VARARGS, NULL},
     {"spool_read", spool_read, METH_VARARGS, NULL},
     {"spool_write", spool_write, METH_VARARGS, NULL},
     {"syncfs", content_syncfs, METH_VARARGS, NULL},

@@ -89,13 +89,14 @@ static PyObject *folder_info(PyObject *module, PyObject *args)
         return folder_done(status == MESHSYNC_E_END ? MESHSYNC_OK : status, &error);
     }
     return Py_BuildValue(
-        "sNiNKKKKKKKKNKK", info.collection, PyUnicode_DecodeFSDefault(info.directory),
+        "sNiNKKKKKKKKNKKs", info.collection, PyUnicode_DecodeFSDefault(info.directory),
         (int)info.state, PyUnicode_DecodeFSDefault(info.reason), (unsigned long long)info.files,
         (unsigned long long)info.bytes, (unsigned long long)info.pending_files,
         (unsigned long long)info.pending_bytes, (unsigned long long)info.absent_files,
         (unsigned long long)info.conflicts, (unsigned long long)info.held_deletions,
         (unsigned long long)info.problems, PyBool_FromLong(info.receive_only),
-        (unsigned long long)info.work_done_bytes, (unsigned long long)info.work_total_bytes);
+        (unsigned long long)info.work_done_bytes, (unsigned long long)info.work_total_bytes,
+        meshsync_folder_watch_text(info.watch));
 }
 
 struct listing {

@@ -27,6 +27,7 @@ from ._file_io import COPY_BYTES, NO_SYNC, Reader, Spool, Text, Writer
 from ._file_links import INLINE_BYTES_MAX, Links, Target, Tree
 from ._file_paths import (File, Patterns, Selection, checked_path, encoded, key_of, key_prefix,
                           relative, size_of, value_for, walk, with_mode_of)
+from ._local_files import open_local
 from ._progress import Meter, Reporter
 from ._space_base import SnapshotBase
 from ._table import TableBase
@@ -548,7 +549,7 @@ class Files:
         if ((old.kind, old.size, old.mode) != ("file", info.st_size, info.st_mode & 0o777)
                 or not Contents(self._space).info(old).complete):
             return False
-        with Reader(self._space, old, Meter(0)) as stored, open(local, "rb") as file:
+        with Reader(self._space, old, Meter(0)) as stored, open_local(local) as file:
             while data := file.read(COPY_BYTES):
                 try:
                     if data != stored.read(len(data)):
@@ -569,7 +570,7 @@ class Files:
             return
         seen = set()  # Equal files are stored once.
         for local, size in sizes.items():
-            with open(local, "rb") as file:
+            with open_local(local) as file:
                 sample = size, hashlib.sha256(file.read(_SAMPLE_BYTES)).digest()
             room -= 0 if sample in seen else size
             seen.add(sample)

@@ -78,8 +78,12 @@ class Folder:
 
     def status(self) -> FolderStatus:
         """Return the folder's state and counts."""
-        _, _, state, *rest = _core.folder_info(self._space, self.table, 0)
-        return FolderStatus(_STATES[state], *rest)
+        status, unwatched = self._status()
+        return status._replace(reason="; ".join(filter(None, (status.reason, unwatched))))
+
+    def _status(self) -> tuple[FolderStatus, str]:
+        _, _, state, *rest, unwatched = _core.folder_info(self._space, self.table, 0)
+        return FolderStatus(_STATES[state], *rest), unwatched
 
     def list(self, kinds: str | Sequence[str] = _KINDS[:3]) -> builtins.list[FolderItem]:
         """List paths of the kinds conflict, problem, held, pending, absent, renamed or old."""
@@ -102,7 +106,7 @@ class Folder:
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
         started = advanced = time.monotonic()
         store, last = Contents(self._space), None
-        done, before = 0, self.status()
+        done, before = 0, self._status()[0]
         first = store.status().received_bytes
         with Meter(None, progress) as meter:
             while True:
@@ -110,7 +114,7 @@ class Folder:
                     _core.folder_sync(self._space, self.table, _SLICE_MS)
                     break
                 except Timeout as late:
-                    now, status, fetching = time.monotonic(), self.status(), store.status()
+                    now, status, fetching = time.monotonic(), self._status()[0], store.status()
                     reason = status.reason or (fetching.reason if status.pending_files else "")
                     advanced = advanced if reason and status == last else now
                     if now - started >= seconds or (timeout is None and now - advanced >= _STALL_S):
@@ -126,7 +130,7 @@ class Folder:
                     continue
                 meter.report(done, total, status.files, status.files + status.pending_files,
                              fetching.sources, reason)
-            status = self.status()
+            status = self._status()[0]
             meter.report(status.size, status.size, status.files, status.files, 0, "")
         if peers:
             self._check_committed()
@@ -168,13 +172,13 @@ class Folder:
         with Meter(None, progress) as meter:
             if meter.callback is None:
                 return self._command(_RELEASE, pattern)
-            before = self.status()
+            before = self._status()[0]
             with futures.ThreadPoolExecutor(1) as pool:
                 call = pool.submit(self._command, _RELEASE, pattern)
                 while futures.wait([call], _SLICE_MS / 1000).not_done:
-                    _report_work(meter, before, self.status())
+                    _report_work(meter, before, self._status()[0])
             count = call.result()
-            _report_work(meter, before, self.status())
+            _report_work(meter, before, self._status()[0])
             return count
 
     def restore(self, pattern: str | None = None) -> int:

@@ -29,6 +29,7 @@ from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source, key_fits
 from ._file_io import COPY_BYTES, SpooledFile
 from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
+from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
 from ._progress import Meter
 
@@ -665,11 +666,11 @@ class MeshFileSystem(AbstractFileSystem):
             return
         at, writes = self._path(rpath), _mode(mode)
         _unused(options)
-        with open(lpath, "rb") as source:
-            callback.set_size(os.fstat(source.fileno()).st_size)
+        with open_local(lpath) as source:
+            callback.set_size(os.stat(lpath).st_size)
             self._check_writable(at)
             self.mkdir(at.space)
-            if os.fstat(source.fileno()).st_size > VALUE_BYTES_MAX:
+            if os.stat(lpath).st_size > VALUE_BYTES_MAX:
                 self._check_target(at)
                 space = self._space(at.space)
                 content = space.contents.add(

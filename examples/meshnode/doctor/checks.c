@@ -239,6 +239,11 @@ static void check_folder(struct probe *probe, const meshsync_folder_info *folder
         report_evidence(report, "%" PRIu64 " path%s cannot be synced", folder->problems,
                         plural_s(folder->problems));
     }
+    if (folder->watch != MESHSYNC_FOLDER_WATCHED) {
+        report_add(report, &probe->origin, FINDING_FOLDER_UNWATCHED, NULL,
+                   "the folder '%s' notices changes late", folder->collection);
+        report_evidence(report, "%s", meshsync_folder_watch_text(folder->watch));
+    }
     if (folder->conflicts > 0) {
         report_add(report, &probe->origin, FINDING_FOLDER_CONFLICTS, NULL,
                    "files in the folder '%s' were edited concurrently", folder->collection);

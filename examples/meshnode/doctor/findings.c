@@ -88,6 +88,8 @@ static const struct kind {
     [FINDING_CONFLICTS] = {"conflicts", KIND_SPACE, "conflicts", "M conflicts S"},
     [FINDING_FOLDER_CONFLICTS] = {"folder-conflicts", KIND_SPACE, "conflicts",
                                   "M folder status --list conflict S"},
+    [FINDING_FOLDER_UNWATCHED] = {"folder-unwatched", KIND_SPACE, "folder-blocked",
+                                  "M folder status S"},
     [FINDING_COLLECTION_CLASH] = {"collection-clash", KIND_SPACE, "conflicts",
                                   "M collection list S"},
     [FINDING_INVALID_ANSWER] = {"invalid-answer", KIND_SPACE | KIND_LOCAL, "invalid-answer",

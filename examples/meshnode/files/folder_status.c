@@ -50,11 +50,15 @@ static const char *folder_state(const struct cli_context *ctx, const meshsync_fo
 
 json_t *json_of_folder(const struct cli_context *ctx, const meshsync_folder_info *info)
 {
+    char reason[2 * sizeof info->reason];
+    (void)snprintf(reason, sizeof reason, "%s%s%s", info->reason,
+                   info->reason[0] != '\0' && info->watch != MESHSYNC_FOLDER_WATCHED ? "; " : "",
+                   meshsync_folder_watch_text(info->watch));
     json_t *json = json_object();
     if (!json_put(json, "collection", json_of_bytes(meshsync_bytes_of(info->collection))) ||
         !json_put(json, "directory", json_of_bytes(meshsync_bytes_of(info->directory))) ||
         !json_put(json, "state", json_string(folder_state(ctx, info))) ||
-        !json_put(json, "reason", json_of_bytes(meshsync_bytes_of(info->reason))) ||
+        !json_put(json, "reason", json_of_bytes(meshsync_bytes_of(reason))) ||
         !json_put(json, "receive_only", json_boolean(info->receive_only)) ||
         !json_put(json, "files", json_of_u64(info->files)) ||
         !json_put(json, "bytes", json_of_u64(info->bytes)) ||
@@ -95,6 +99,9 @@ void folder_print_summary(struct cli_context *ctx, const meshsync_folder_info *i
     folder_print_count(ctx, info->held_deletions, "held deletion");
     folder_print_count(ctx, info->problems, "problem");
     io_printf(&ctx->io, "%s%s\n", info->reason[0] != '\0' ? "; " : "", info->reason);
+    if (info->watch != MESHSYNC_FOLDER_WATCHED) {
+        io_printf(&ctx->io, "  %s\n", meshsync_folder_watch_text(info->watch));
+    }
 }
 
 static int32_t listing_add(void *user, const meshsync_folder_item *item)

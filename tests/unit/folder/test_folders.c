@@ -97,9 +97,10 @@ static void test_every_kind_of_change(void **state)
     host_add(A, (meshsync_folder_options){.all_modes = 1});
     host_add(B, (meshsync_folder_options){.all_modes = 1});
     hosts_settle();
+    const mode_t before = stat_of(B, "moved").st_mode;
     assert_int_equal(fchmodat(hosts[A].fd, "moved", 0460, 0), 0);
     hosts_settle();
-    assert_int_equal(stat_of(B, "moved").st_mode & 07777, 0460);
+    assert_int_equal(stat_of(B, "moved").st_mode & 07777, before & 0460); /* Never wider. */
 }
 
 static void test_conflicts(void **state)
