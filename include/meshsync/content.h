@@ -105,7 +105,7 @@ typedef enum meshsync_content_flag {
                                            one if possible. The file must never be modified. */
     MESHSYNC_CONTENT_LOCAL = 8,       /**< open, save: return MESHSYNC_E_NOT_FOUND for missing bytes
                                            instead of fetching them. */
-    MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask the connected peers, for up to 5 s. */
+    MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask peers and their peers, for up to 5 s. */
     MESHSYNC_CONTENT_DROP_CACHE = 32, /**< clean: also remove all cached contents. */
     MESHSYNC_CONTENT_DROP_REPLACED = 64 /**< clean: also remove replaced contents that no tag, pin
                                              or history policy retains. */
@@ -255,7 +255,7 @@ meshsync_content_save(meshsync_space *space, const meshsync_value *value, const 
 typedef enum meshsync_holding {
     MESHSYNC_HOLDING_PART = 1,     /**< Some of the bytes. This release omits such peers. */
     MESHSYNC_HOLDING_RETAINED = 2, /**< All bytes, which its rules keep. */
-    MESHSYNC_HOLDING_CACHED = 3    /**< All bytes, in its cache or in a synced folder. */
+    MESHSYNC_HOLDING_CACHED = 3    /**< All bytes, but no rule keeps them there. */
 } meshsync_holding;
 
 /** A peer that has a content. This struct will never get more members. */
@@ -271,7 +271,7 @@ typedef struct meshsync_content_info {
     uint64_t local_bytes;   /**< The bytes that this node has. */
     int32_t complete;       /**< 1 if this node has all bytes. */
     uint32_t holders_count; /**< 0 without MESHSYNC_CONTENT_HOLDERS. */
-    meshsync_content_holder holders[MESHSYNC_CONTENT_HOLDERS_MAX]; /**< Connected holders. */
+    meshsync_content_holder holders[MESHSYNC_CONTENT_HOLDERS_MAX]; /**< Reachable holders. */
     char path[MESHSYNC_FILE_PATH_BYTES_MAX]; /**< A stored file with exactly these bytes, which may
                                                   be mapped for reading, or "". */
 } meshsync_content_info;
@@ -325,8 +325,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_prefetch(
 
 /**
  * Wait until this node has a version and all contents that its rules and pins want. If @p k is not
- * 0, also wait until each content that is live or tagged is complete on @p k connected peers,
- * and durable there. A content that was written after the version counts only if it is pinned or
+ * 0, also wait until each content that is live or tagged is durable on @p k other nodes whose
+ * rule for it is MESHSYNC_WANT_ALL. Nodes behind hubs count; caches, relays and bundles do not.
+ * A content that was written after the version counts only if it is pinned or
  * tagged, or has replaced one of the version. The progress covers all missing contents. With
  * the option `collection`, only that collection's files in the version and their replacements
  * count.
