@@ -7,7 +7,6 @@
 #include "base/dynamic_array.h"
 
 enum {
-    BATCH_ARENA_BYTES = 2 << 20, /* Keeps long paths within the size of a transaction. */
     BATCH_FILE_BYTES = 256 << 20 /* Lets the transfer start while a large tree is being hashed. */
 };
 
@@ -25,7 +24,8 @@ void msy_batch_fini(struct msy_folder_batch *batch)
 
 bool msy_batch_is_full(const struct msy_folder_batch *batch)
 {
-    return batch->count >= MSY_FOLDER_BATCH_FILES_MAX || batch->arena_bytes >= BATCH_ARENA_BYTES ||
+    return batch->count >= MSY_FOLDER_BATCH_FILES_MAX ||
+           batch->arena_bytes >= MSY_BATCH_ARENA_BYTES ||
            (batch->count > MSY_FOLDER_GROUP_FILES_MAX && batch->file_bytes >= BATCH_FILE_BYTES);
 }
 
@@ -82,7 +82,10 @@ const char *msy_batch_slot(struct msy_folder_batch *batch, const struct msy_fold
     }
     (void)snprintf(directory, sizeof directory, MSY_FOLDER_NEW "/%016llx" MSY_FOLDER_STAGED_SUFFIX,
                    (unsigned long long)action->directory_slot);
-    return msy_rows_join(&batch->folder->rows, directory, msy_file_name(action->copy.local));
+    /* Release 0.3 staged no subdirectories, and its journal has no length. */
+    return msy_rows_join(&batch->folder->rows, directory,
+                         action->directory_len > 0 ? action->copy.local + action->directory_len + 1
+                                                   : msy_file_name(action->copy.local));
 }
 
 void msy_batch_fail(struct msy_folder_batch *batch, struct msy_folder_action *action,
@@ -99,7 +102,10 @@ static void batch_code(struct msy_row_codec *codec, struct msy_folder_action *ac
     action->slot = msy_row_number(codec, action->slot);
     action->directory_slot = msy_row_number(codec, action->directory_slot);
     action->is_release = msy_row_number(codec, action->is_release) != 0;
-    action->is_late = msy_row_number(codec, action->is_late) != 0;
+    const uint64_t late =
+        msy_row_number(codec, (uint64_t)action->directory_len << 1 | action->is_late);
+    action->is_late = (late & 1) != 0;
+    action->directory_len = (uint32_t)(late >> 1);
     action->has_previous = msy_row_number(codec, action->has_previous) != 0;
     msy_folder_copy_code(codec, &action->copy, action->path);
     if (action->has_previous) {

@@ -6,6 +6,7 @@
 #include "folder/common.h"
 
 enum { MSY_FOLDER_BATCH_FILES_MAX = 4096 }; /* Files that share one commit or disk sync. */
+enum { MSY_BATCH_ARENA_BYTES = 2 << 20 };   /* Keeps long paths within a transaction. */
 
 /* These numbers are stored in the journal. */
 enum msy_action_type {
@@ -24,7 +25,8 @@ struct msy_folder_action {
     struct msy_folder_copy copy;     /* The file afterwards. `local` is set for every type. */
     struct msy_folder_copy previous; /* The file before, if `has_previous`. */
     uint64_t slot;
-    uint64_t directory_slot; /* If not 0, the file is staged there under its own name. */
+    uint64_t directory_slot; /* If not 0, the file moves with a directory (folder/whole.h), */
+    uint32_t directory_len;  /* which is this much of its path. */
     bool has_previous;
     bool is_release;
 
@@ -32,10 +34,12 @@ struct msy_folder_action {
     const char *data;       /* The bytes of an inline content that is committed. */
     const char *problem;    /* Why the action failed, or NULL. */
     uint32_t flags;         /* enum msy_queued_flag */
-    uint32_t together;      /* For the first file of a staged directory, how many it has. */
+    uint32_t together; /* For the first file of such a directory, the actions up to its last. */
     bool keeps_content;
-    bool depends;         /* On the action before it. */
-    bool is_late;         /* Runs after all installs. */
+    bool depends;    /* On the action before it. */
+    bool is_late;    /* Runs after all installs. */
+    bool is_pointer; /* Or a directory. Runs after the other installs. */
+    bool is_erased, lacks_space;
     bool is_in_directory; /* It has come with its directory, which leaves its ctime as it was. */
     bool is_staged, is_moved_out, is_done;
 };
@@ -44,6 +48,7 @@ struct msy_folder_batch {
     struct msy_folder *folder;
     struct msy_folder_action *actions;
     uint32_t count, cap;
+    uint32_t keys_max; /* Keys to examine, or 0 until the batch is full. */
     bool holds_ignore; /* A deletion of .meshignore is part of one that will be held. */
     struct msy_arena arena;
     uint64_t arena_bytes, file_bytes;

@@ -17,7 +17,8 @@ enum {
     MSY_FOLDER_COPYING_MS = 60000,    /* An old copy is complete after this time without a file. */
     MSY_FOLDER_COPY_PAUSE_MS = 2000,  /* The same, for files that look new by their mtimes. */
     MSY_FOLDER_FEW_DELETIONS = 16,    /* A number that is far below any delete guard. */
-    MSY_FOLDER_GROUP_FILES_MAX = 1000 /* Larger transactions are installed file by file. */
+    MSY_FOLDER_SERIES = 256,          /* Series of numbered files whose last arrival is known. */
+    MSY_FOLDER_GROUP_FILES_MAX = 1000 /* More files than this are bulk work. */
 };
 
 #define MSY_FOLDER_PUBLISH_TEXT "or run 'meshnode folder approve --publish'"
@@ -116,6 +117,17 @@ struct msy_folder {
     uint64_t old_spared;  /* and up to which no file can make room for a deleted one. */
     uint64_t old_splits;  /* The content store's count when files were last given up. */
     uint64_t old_shed_ms; /* The earliest time to do that again. */
+
+    /* What folder/order.h goes by. */
+    struct msy_folder_arrival {
+        uint32_t series;
+        uint64_t hlc;
+    } arrivals[MSY_FOLDER_SERIES];
+    char awaited[80]; /* The start of the earliest path that deletions wait for. */
+    bool has_gates;   /* False if there is certainly none. */
+    bool has_opened;  /* The last poll may have ended the wait of a pointer. */
+    bool has_waiting_deletions, lacks_space;
+    bool is_bulk; /* The last batch was full. */
 
     /* See meshsync_folder_info. Other threads read these two. */
     _Atomic uint64_t work_done_bytes, work_total_bytes;

@@ -630,10 +630,11 @@ int msy_disk_clear(struct msy_disk *disk, const char *path)
         return result == ENOENT ? 0 : result;
     }
     while (result == 0 && (name = msy_disk_next(listing, &result)) != NULL) {
-        char staged[48];
+        char staged[48 + MSY_DISK_STAGED_PATH_BYTES];
         result = disk_result(unlinkat(dirfd(listing), name, 0));
-        if (result == EISDIR && strstr(name, MSY_FOLDER_STAGED_SUFFIX) != NULL &&
-            snprintf(staged, sizeof staged, "%s/%s", path, name) < (int)sizeof staged) {
+        if (result == EISDIR &&
+            snprintf(staged, sizeof staged, "%s/%s", path, name) < (int)sizeof staged &&
+            strstr(staged, MSY_FOLDER_STAGED_SUFFIX) != NULL) {
             result = msy_disk_clear(disk, staged);
             (void)msy_disk_remove(disk, staged, true); /* It holds no data any more. */
         }

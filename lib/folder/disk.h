@@ -28,6 +28,7 @@ bool msy_disk_is_racy(const struct msy_disk_stamp *stamp, uint64_t unix_ms);
 bool msy_disk_is_absent(int errno_value);
 
 enum { MSY_DISK_LISTINGS = 8 };
+enum { MSY_DISK_STAGED_PATH_BYTES = 400 }; /* Limits the paths inside a staged directory. */
 
 struct msy_disk {
     struct msy_alloc *alloc;

@@ -10,9 +10,13 @@
 #include "folder/follow.h"
 #include "folder/guard.h"
 #include "folder/observe.h"
+#include "folder/order.h"
 #include "folder/patterns.h"
+#include "folder/pointer.h"
+#include "folder/sequence.h"
 #include "folder/stage.h"
 #include "folder/stale.h"
+#include "folder/whole.h"
 #include "fs/fs.h"
 
 enum {
@@ -450,6 +454,7 @@ static void examine_update(struct examine *at, const struct msy_folder_update *u
     if (action.has_previous) {
         action.previous = at->entry->found[update->file];
         action.copy.local = action.previous.local;
+        action.is_erased = at->facts->files[update->file].is_erased;
         const int32_t held = msy_folder_version_find(at->facts, &action.previous.content);
         action.keeps_content &= held >= 0 && at->facts->versions[held].data == NULL;
         if (version != NULL && held == update->version) {
@@ -458,6 +463,9 @@ static void examine_update(struct examine *at, const struct msy_folder_update *u
         }
     }
     if (version != NULL) {
+        action.is_pointer = at->facts->updates_count == 1 &&
+                            (version->content.kind != MSY_CONTENT_FILE ||
+                             msy_pointer_is_likely(action.path, version->content.root.size));
         action.copy = (struct msy_folder_copy){.local = version->local,
                                                .content = version->content,
                                                .stamp.mtime_ns = version->mtime_ns,
@@ -480,18 +488,18 @@ static void examine_updates(struct examine *at)
     } else {
         record->note = MESHSYNC_FOLDER_ABSENT;
     }
+    const char *wait = facts->is_wanted ? msy_order_withhold(at->folder, at->entry) : NULL;
     const int32_t missing = msy_folder_decide_updates(facts);
+    facts->updates_count = wait != NULL && facts->versions_count == 0 ? 0 : facts->updates_count;
     record->origin = facts->updates_count > 0 ? NULL : record->origin;
-    const bool is_grouped = facts->updates_count > 0 && facts->is_wanted &&
-                            msy_rows_get(&at->folder->rows, MSY_ROW_GROUPED, record->key, NULL);
-    if (missing >= 0 || is_grouped) {
+    if (missing >= 0 || wait != NULL) {
         record->note = MESHSYNC_FOLDER_PENDING;
-        record->is_retried = missing >= 0;
-        record->detail = missing >= 0 ? "" : "waits for related files";
+        record->is_retried = wait == NULL;
+        record->detail = wait != NULL ? wait : "";
         record->subject = missing >= 0 ? facts->versions[missing].content.root : record->subject;
     }
     /* While a save might not change the mtime, it could not be told from the synced file. */
-    for (int32_t i = 0; i < facts->updates_count && !is_grouped; i++) {
+    for (int32_t i = 0; i < facts->updates_count; i++) {
         const int32_t file = facts->updates[i].file;
         if (file >= 0 && at->entry->found[file].generation == 0 && !facts->files[file].is_erased) {
             msy_folder_postpone(at->folder, record, at->flags, EXAMINE_RACY_MS);
@@ -499,7 +507,7 @@ static void examine_updates(struct examine *at)
         }
     }
     const uint32_t first = at->batch->count;
-    for (int32_t i = 0; i < facts->updates_count && !is_grouped && msy_folder_ok(at->folder); i++) {
+    for (int32_t i = 0; i < facts->updates_count && msy_folder_ok(at->folder); i++) {
         examine_update(at, &facts->updates[i], at->batch->count > first);
     }
 }
@@ -620,6 +628,16 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
         }
     }
     hint->prefix = msy_bytes(NULL, 0);
+    if (removal.value.data != NULL && !is_put) {
+        /* A file that merely has the same bytes stays with its directory. A rename need not wait. */
+        msy_folder_record_get(rows, removal.key, &entry->record);
+        if (entry->record.copies_count > 0 &&
+            entry->record.copies[0].stamp.mtime_ns == batch->actions[index].copy.stamp.mtime_ns) {
+            msy_rows_delete(rows, MSY_ROW_GATE, removal.key);
+        } else if (msy_folder_deleted_parent(batch->folder, entry->record.path)[0] != 0) {
+            return;
+        }
+    }
     if (removal.value.data != NULL) {
         batch->folder->missing_ms = msy_clock_mono_ms();
         examine_key(batch, entry, &removal, is_put ? MSY_QUEUED_APPROVED : 0);
@@ -656,13 +674,16 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
         msy_folder_guard_would_hold(folder);
     for (enum msy_row_kind queue = MSY_ROW_FIRST; queue <= MSY_ROW_REMOVED; queue++) {
         struct msy_row row = {.kind = queue};
+        uint64_t earliest_ms = 0;
         if (queue == MSY_ROW_REMOVED &&
-            (count == MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch) ||
+            (count >= MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch) ||
              examine_removals_wait(folder) || !msy_folder_guard_decide(folder))) {
             break;
         }
-        while (count < MSY_FOLDER_BATCH_FILES_MAX && !msy_batch_is_full(batch) &&
-               msy_folder_next(folder, &row)) {
+        while (msy_whole_has_room(batch, &row, count) && msy_folder_next(folder, &row)) {
+            if (msy_sequence_waits(folder, &row, &earliest_ms)) {
+                continue;
+            }
             const uint32_t before = batch->count;
             examine_key(batch, entry, &row, 0);
             count++;
@@ -682,5 +703,6 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
             }
         }
     }
+    folder->is_bulk = count >= MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch);
     return count > 0;
 }

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the keys whose values differ from their records, and keeps the files of a received
- * transaction together. No position in the log is stored, so every start scans the collection. */
+/* Finds the keys whose values differ from their records. No position in the log is stored, so every start scans the collection. */
 #include "folder/follow.h"
 
 #include "base/path_encoding.h"
+#include "folder/order.h"
+#include "folder/pointer.h"
 
 enum {
     FOLLOW_EVENTS = 65536, /* Per step. */
     FOLLOW_PAGE_KEYS = 1024,
     FOLLOW_HANDOVER_MS = 500,
-    FOLLOW_HANDOVER_REST = 50, /* A poll is followed by a pause of this many times its time. */
-    FOLLOW_GROUP_BYTES = 16
+    FOLLOW_HANDOVER_REST = 50 /* A poll is followed by a pause of this many times its time. */
 };
 
 static void follow_read(struct msy_folder *folder, struct msy_folder_entry *entry,
@@ -51,14 +51,15 @@ static bool follow_is_synced(struct msy_folder *folder, const struct msy_folder_
             ((copy->mode ^ version->mode) & entry->facts.mode_mask) == 0);
 }
 
-/* Returns true if the key was queued. */
-static bool follow_key(struct msy_folder *folder, struct msy_folder_entry *entry,
+static void follow_key(struct msy_folder *folder, struct msy_folder_entry *entry,
                        meshsync_bytes key)
 {
     follow_read(folder, entry, key);
     msy_folder_note_handover(folder, &entry->record);
-    if (follow_is_synced(folder, entry)) {
-        return false;
+    const bool is_synced = follow_is_synced(folder, entry);
+    msy_order_note(folder, entry, !is_synced);
+    if (is_synced) {
+        return;
     }
     /* A conflict claims its copies before they can be taken for new files. */
     const int32_t count = entry->facts.versions_count;
@@ -67,7 +68,6 @@ static bool follow_key(struct msy_folder *folder, struct msy_folder_entry *entry
                        : count == 1 ? MSY_ROW_CHANGED
                                     : MSY_ROW_FIRST,
                        &entry->record, 0);
-    return true;
 }
 
 /* Appends encoded keys, starting at `from`. Returns their number. */
@@ -110,13 +110,13 @@ static void follow_scan(struct msy_folder *folder, struct msy_folder_entry *entr
         for (uint32_t i = 1; msy_folder_yield(folder) && msy_path_next(&rest, row.bytes, &key) &&
                              i < FOLLOW_PAGE_KEYS;
              i++) {
-            (void)follow_key(folder, entry, key);
+            follow_key(folder, entry, key);
             records += entry->record.stored.len > 0;
         }
     }
     msy_buf_fini(&page);
     while (records != folder->progress.totals.records && msy_folder_next(folder, &row)) {
-        (void)follow_key(folder, entry, row.key);
+        follow_key(folder, entry, row.key);
     }
 }
 
@@ -126,20 +126,10 @@ static void follow_event(struct msy_folder *folder, struct msy_folder_entry *ent
     uint8_t row[MSY_ROW_KEY_BYTES];
     meshsync_bytes path = event->key;
     meshsync_bytes key;
-    if (!msy_path_next(&path, row + FOLLOW_GROUP_BYTES, &key)) {
+    if (!msy_path_next(&path, row, &key)) {
         return;
     }
-    if (follow_key(folder, entry, key) && event->ops_count > 1 &&
-        event->ops_count <= MSY_FOLDER_GROUP_FILES_MAX &&
-        strcmp(entry->record.path, MSY_FOLDER_IGNORE_FILE) != 0) {
-        msy_put_be64(row, event->hlc);
-        memcpy(row + 8, event->actor, FOLLOW_GROUP_BYTES - 8);
-        msy_rows_put(&folder->rows, MSY_ROW_GROUP, msy_bytes(row, FOLLOW_GROUP_BYTES + key.len),
-                     msy_key_name(""));
-        msy_rows_put(&folder->rows, MSY_ROW_GROUPED, key, msy_bytes(row, FOLLOW_GROUP_BYTES));
-    } else if (folder->progress.totals.pending > 0) {
-        msy_rows_delete(&folder->rows, MSY_ROW_GROUPED, key);
-    }
+    follow_key(folder, entry, key);
     folder->has_new_contents = true;
     if (event->type != MESHSYNC_EVENT_PUT && folder->progress.totals.conflicts > 0) {
         msy_folder_postpone_parents(folder, entry->record.path);
@@ -180,43 +170,6 @@ bool msy_folder_follow(struct msy_folder *folder, struct msy_folder_entry *entry
     return false;
 }
 
-static meshsync_bytes follow_member(const struct msy_row *row)
-{
-    return msy_bytes(row->bytes + FOLLOW_GROUP_BYTES, row->key.len - FOLLOW_GROUP_BYTES);
-}
-
-/* False if a later transaction has written the key. */
-static bool follow_is_member(struct msy_folder *folder, const struct msy_row *row)
-{
-    meshsync_bytes latest;
-    return msy_rows_get(&folder->rows, MSY_ROW_GROUPED, follow_member(row), &latest) &&
-           msy_bytes_equal(latest, row->prefix);
-}
-
-static void follow_poll_group(struct msy_folder *folder, struct msy_folder_entry *entry,
-                              meshsync_bytes group)
-{
-    const struct msy_folder_version *winner = &entry->facts.versions[0];
-    struct msy_row row = {.kind = MSY_ROW_GROUP, .prefix = group};
-    while (!folder->is_erasing && msy_folder_next(folder, &row)) {
-        follow_read(folder, entry, follow_member(&row));
-        if (entry->facts.versions_count > 0 && winner->data == NULL &&
-            follow_is_member(folder, &row) && !follow_is_ignored(folder, entry) &&
-            entry->record.note != MESHSYNC_FOLDER_PROBLEM && msy_folder_is_wanted(folder, entry) &&
-            !msy_folder_fetch(folder, &winner->content.root)) {
-            return;
-        }
-    }
-    row.key.data = NULL;
-    while (msy_folder_next(folder, &row)) {
-        msy_rows_delete(&folder->rows, row.kind, row.key);
-        if (follow_is_member(folder, &row)) {
-            msy_rows_delete(&folder->rows, MSY_ROW_GROUPED, follow_member(&row));
-            (void)follow_key(folder, entry, follow_member(&row));
-        }
-    }
-}
-
 void msy_folder_note_handover(struct msy_folder *folder, const struct msy_folder_record *record)
 {
     if (msy_folder_handover(folder, record) != MSY_HANDOVER_NONE) {
@@ -246,21 +199,17 @@ void msy_folder_poll_handovers(struct msy_folder *folder)
 
 void msy_folder_poll_pending(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
-    struct msy_row row = {.kind = MSY_ROW_GROUP};
     struct msy_cstore_totals totals;
     folder->is_tight =
         folder->progress.totals.pending > 0 &&
         msy_cstore_totals(folder->contents, &totals) == MESHSYNC_OK &&
         totals.queued_bytes + folder->progress.totals.pending_bytes > totals.free_bytes;
-    while (msy_folder_next(folder, &row)) {
-        follow_poll_group(folder, entry, msy_bytes(row.bytes, FOLLOW_GROUP_BYTES));
-        /* Skip to the next transaction. */
-        memset(row.bytes + FOLLOW_GROUP_BYTES, 0xFF, MESHSYNC_PATH_BYTES_MAX);
-        row.key.len = MSY_ROW_KEY_BYTES;
-    }
-    for (row = (struct msy_row){.kind = MSY_ROW_PENDING}; msy_folder_next(folder, &row);) {
+    msy_order_poll(folder, entry);
+    for (struct msy_row row = {.kind = MSY_ROW_PENDING}; msy_folder_next(folder, &row);) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
-        if (entry->record.is_retried && msy_folder_fetch(folder, &entry->record.subject)) {
+        if (entry->record.is_retried
+                ? msy_folder_fetch(folder, &entry->record.subject)
+                : folder->has_opened && strcmp(entry->record.detail, MSY_POINTER_WAIT_TEXT) == 0) {
             msy_folder_enqueue(folder, MSY_ROW_CHANGED, &entry->record, 0);
         }
     }

@@ -11,6 +11,7 @@
 #include "folder/permissions.h"
 #include "folder/stage.h"
 #include "folder/versions.h"
+#include "folder/whole.h"
 
 /* An action with the paths of its two slots. */
 struct install {
@@ -184,7 +185,7 @@ static void install_record_copy(const struct install *at, struct msy_folder_reco
             msy_file_name(copy.local));
     }
     (void)msy_rows_check_errno(&folder->rows, result, "list a directory");
-    if (!at->action->is_in_directory) {
+    if (!at->action->is_in_directory || at->action->from[0] != 0) {
         (void)msy_disk_stat(at->disk, copy.local, &stamp);
         copy.stamp.ctime_ns = stamp.ctime_ns;
     }
@@ -229,33 +230,17 @@ static void install_record(const struct install *at, int displaced)
     }
 }
 
-/* Renames a staged directory into place. Otherwise its files follow one by one. */
-static void install_directory(const struct install *at)
-{
-    struct msy_folder_action *run = at->action;
-    const char *from = msy_folder_parent(at->folder, at->staged);
-    const char *to = msy_folder_parent(at->folder, at->local);
-    bool is_whole = msy_folder_ok(at->folder);
-    for (uint32_t i = 0; i < run->together; i++) {
-        is_whole &= run[i].problem == NULL;
-    }
-    is_whole = is_whole && msy_disk_move_directory(at->disk, from, to) == 0;
-    for (uint32_t i = 0; i < run->together; i++) {
-        run[i].is_in_directory = is_whole;
-    }
-}
-
 static void install_one(struct msy_folder_batch *batch, struct msy_folder_action *action)
 {
+    if (action->together > 0) {
+        msy_whole_move(batch, action);
+    }
     const struct install at = install_of(batch, action);
     int displaced = ENOENT;
     if (action->depends && action->problem == NULL) {
         action->problem = action[-1].problem;
     }
     if (action->problem == NULL && msy_folder_ok(at.folder)) {
-        if (action->together > 0) {
-            install_directory(&at);
-        }
         const int result = install_perform(&at);
         action->is_done = result == 0;
         if (result == ESTALE) {
@@ -322,6 +307,12 @@ static void install_finish(struct msy_folder_batch *batch)
     }
 }
 
+/* A pointer follows its target. The key of a directory must not take the name of a staged one. */
+static bool install_follows(const struct msy_folder_action *action)
+{
+    return action->is_pointer && action->directory_slot == 0;
+}
+
 void msy_batch_run(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
@@ -342,10 +333,12 @@ void msy_batch_run(struct msy_folder_batch *batch)
         msy_batch_commit(batch);
     }
     /* No records may be saved from here until the renames are durable. */
-    for (int is_late = 0; is_late <= 1; is_late++) {
+    for (int phase = 0; phase <= 2; phase++) {
         for (uint32_t i = 0; i < batch->count && msy_folder_ok(folder); i++) {
-            if (!msy_action_is_commit(&batch->actions[i]) && batch->actions[i].is_late == is_late) {
-                install_one(batch, &batch->actions[i]);
+            struct msy_folder_action *action = &batch->actions[i];
+            if (!msy_action_is_commit(action) &&
+                phase == (action->is_late ? 2 : install_follows(action))) {
+                install_one(batch, action);
             }
         }
     }
@@ -358,6 +351,7 @@ void msy_batch_run(struct msy_folder_batch *batch)
 static void install_recover(const struct install *at)
 {
     struct msy_folder_action *action = at->action;
+    msy_whole_undo(at->batch, action);
     action->is_staged = action->from[0] == 0 && action->copy.content.kind != MSY_CONTENT_DIRECTORY;
     const int displaced = install_archive(at);
     const int local = install_expect(at, at->local, &action->copy);

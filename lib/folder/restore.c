@@ -197,6 +197,7 @@ static bool restore_key(struct msy_folder_batch *batch, struct msy_folder_entry 
     const struct msy_folder_record *record = &entry->record;
     const struct msy_folder_copy *shown = msy_folder_copy_find(record, pattern);
     meshsync_value value = {.type = MESHSYNC_VALUE_NIL};
+    shown = entry->dots_count == 0 ? msy_folder_copy_find(record, record->path) : shown;
     if (shown != NULL && record->note == MESHSYNC_FOLDER_PENDING) {
         /* Keep the file instead of versions whose bytes may never come. */
         for (int32_t i = 0; i < entry->facts.versions_count; i++) {
@@ -232,6 +233,12 @@ uint64_t msy_folder_restore_versions(struct msy_folder *folder, struct msy_folde
                      msy_key_name(""));
     }
     restore_list_deleted(folder, pattern);
+    /* A file whose deletion waits is not in .meshsync/old yet. */
+    for (struct msy_row gate = {.kind = MSY_ROW_GATE}; msy_folder_next(folder, &gate);) {
+        if (msy_file_path_is_selected(pattern, (const char *)gate.bytes)) {
+            msy_rows_put(&folder->rows, MSY_ROW_RESTORE, gate.key, msy_key_name(""));
+        }
+    }
     while (msy_folder_next(folder, &row)) {
         struct msy_folder_old old;
         msy_folder_old_decode(&folder->rows, row.key, row.value, &old);

@@ -38,8 +38,8 @@ enum msy_row_kind {
     MSY_ROW_REMOVED = 13,
     MSY_ROW_LATER = 14,
     MSY_ROW_HINT = 15,      /* content or inode, key: a removal that may be half of a rename. */
-    MSY_ROW_GROUP = 16,     /* transaction, key: keys that are installed together. */
-    MSY_ROW_GROUPED = 17,   /* key: its latest such transaction. */
+    MSY_ROW_GROUP = 16,     /* Only release 0.3 writes this kind, */
+    MSY_ROW_GROUPED = 17,   /* and this one. */
     MSY_ROW_WATCH = 18,     /* be32 inotify descriptor: the directory. */
     MSY_ROW_DIRECTORY = 19, /* be64 position: a directory that a scan has yet to read. */
     MSY_ROW_RESTORE = 20,   /* key: the slot of the version that is being restored. */
@@ -49,6 +49,9 @@ enum msy_row_kind {
     MSY_ROW_LAST_OLD = 24,  /* key: the slot of its newest old version. Filled on demand. */
 
     MSY_ROW_PERMISSIONS = 31, /* hash of a local path. Stays when the records are voided. */
+    MSY_ROW_GATE = 28,        /* key: a change from a peer that waits (folder/order.h). */
+    MSY_ROW_SKIPPED = 29,     /* be64 HLC of a file that never came, be64 HLC of one like it. */
+    MSY_ROW_NOTICED = 30,     /* key: the be64 Unix time since which a local change waits. */
     MSY_ROW_KINDS = 32
 };
 enum { MSY_ROW_KEY_BYTES = 16 + MESHSYNC_PATH_BYTES_MAX };

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "folder/whole.h"
 #include "fs/fs.h"
 
 uint32_t msy_folder_local_mode(const struct msy_folder *folder, uint32_t mode,
@@ -29,6 +30,7 @@ static void stage_check(struct msy_folder_batch *batch, struct msy_folder_action
         (void)msy_rows_check(&batch->folder->rows, status, error);
     }
     if (status != MESHSYNC_OK) {
+        action->lacks_space = status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_STORE_FULL;
         msy_batch_fail(batch, action,
                        error->status == status ? error->message : meshsync_strerror(status));
     }
@@ -109,6 +111,7 @@ void msy_batch_stage_one(struct msy_folder_batch *batch, struct msy_folder_actio
         result = stage_file(batch, action, slot, data);
     }
     if (result != 0) {
+        action->lacks_space = result == ENOSPC || result == EDQUOT;
         msy_batch_fail(batch, action, msy_folder_errno_text(folder, "write the file", result));
     }
 }
@@ -127,50 +130,12 @@ static void stage_keep(struct msy_folder_batch *batch, struct msy_folder_action 
     }
 }
 
-static bool stage_is_new_file(const struct msy_folder_action *action)
-{
-    return action->type == MSY_DO_INSTALL && action->copy.content.kind == MSY_CONTENT_FILE &&
-           action->from[0] == 0 && !action->has_previous && !action->is_staged &&
-           !action->depends && !action->is_late;
-}
-
-/* A rename costs as much as creating a file. Many files of a new directory are therefore staged in
- * one of their own, which is renamed instead. Returns the index of the next action to consider. */
-static uint32_t stage_directory(struct msy_folder_batch *batch, uint32_t index)
-{
-    struct msy_folder *folder = batch->folder;
-    struct msy_folder_action *run = &batch->actions[index];
-    const char *local = run->copy.local;
-    const size_t len = (size_t)(msy_file_name(local) - local);
-    struct msy_disk_stamp stamp;
-    uint32_t count = 0;
-    while (index + count < batch->count && stage_is_new_file(&run[count]) &&
-           strncmp(run[count].copy.local, local, len) == 0 &&
-           strchr(run[count].copy.local + len, '/') == NULL) {
-        count++;
-    }
-    if (count > MSY_BATCH_FEW_FILES && len > 0 && !folder->disk.folds && !folder->disk.alters &&
-        msy_disk_stat(&folder->disk, msy_folder_parent(folder, local), &stamp) == ENOENT) {
-        run->directory_slot = run->slot;
-        const char *staged = msy_folder_parent(folder, msy_batch_slot(batch, run));
-        run->together = msy_folder_ok(folder) &&
-                                msy_disk_stat(&folder->disk, staged, &stamp) == ENOENT &&
-                                msy_disk_make_directory(&folder->disk, staged) == 0
-                            ? count
-                            : 0;
-        for (uint32_t i = 0; i < count; i++) {
-            run[i].directory_slot = run->together > 0 ? run->slot : 0;
-        }
-    }
-    return index + count;
-}
-
 void msy_batch_stage(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
     bool has_staged = false;
-    uint32_t considered = 0;
     int result = 0;
+    msy_whole_plan(batch);
     for (uint32_t i = 0; i < batch->count && result == 0 && msy_folder_yield(folder); i++) {
         struct msy_folder_action *action = &batch->actions[i];
         if (action->keeps_content && msy_folder_is_shared(&action->previous)) {
@@ -179,17 +144,19 @@ void msy_batch_stage(struct msy_folder_batch *batch)
         if (action->type != MSY_DO_INSTALL || action->from[0] != 0 || action->problem != NULL) {
             continue;
         }
-        considered = i >= considered ? stage_directory(batch, i) : considered;
         if (!action->is_staged) {
             msy_batch_stage_one(batch, action, NULL);
         }
         has_staged = true;
         if (batch->count <= MSY_BATCH_FEW_FILES && action->problem == NULL &&
             action->copy.content.kind == MSY_CONTENT_FILE) {
-            result = msy_disk_sync_file(&folder->disk,
-                                        msy_folder_slot(folder, MSY_FOLDER_NEW, action->slot));
+            result = msy_disk_sync_file(&folder->disk, msy_batch_slot(batch, action));
+        }
+        if (batch->count <= MSY_BATCH_FEW_FILES && action->directory_slot != 0 && result == 0) {
+            result = msy_disk_sync_parents(&folder->disk, msy_batch_slot(batch, action));
         }
     }
+    msy_whole_check_space(batch);
     if (has_staged && result == 0 && msy_folder_ok(folder)) {
         result = batch->count <= MSY_BATCH_FEW_FILES
                      ? msy_disk_sync_parents(&folder->disk, MSY_FOLDER_NEW "/")

@@ -14,6 +14,7 @@
 #include "folder/guard.h"
 #include "folder/install.h"
 #include "folder/old.h"
+#include "folder/order.h"
 #include "folder/patterns.h"
 #include "folder/serial.h"
 #include "folder/stale.h"
@@ -236,6 +237,9 @@ static void step_recover(struct msy_folder *folder)
     msy_folder_recover(folder);
     msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
     msy_folder_clear(folder, MSY_ROW_DIRECTORY);
+    msy_folder_clear(folder, MSY_ROW_GROUP);
+    msy_folder_clear(folder, MSY_ROW_GROUPED);
+    folder->has_gates = msy_rows_any(&folder->rows, MSY_ROW_GATE);
     msy_folder_watch_open(folder);
     folder->is_recovered = true;
     folder->has_worked = true;
@@ -326,7 +330,8 @@ static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry
     const bool is_few = folder->progress.totals.pending <= MSY_FOLDER_GROUP_FILES_MAX;
     /* Many pending keys are polled only between bursts of work, and at a bounded cost. */
     if (folder->is_erasing || (is_few && folder->has_new_contents) ||
-        (now_ms >= step_pending_ms(folder) && !msy_rows_any(&folder->rows, MSY_ROW_CHANGED))) {
+        ((now_ms >= step_pending_ms(folder) || (folder->is_hurried && folder->has_new_contents)) &&
+         !msy_rows_any(&folder->rows, MSY_ROW_CHANGED))) {
         folder->has_new_contents = false;
         msy_folder_poll_pending(folder, entry);
         const uint64_t end_ms = msy_clock_mono_ms();
@@ -354,6 +359,9 @@ static bool step_requeue(struct msy_folder *folder)
         folder->has_removed || now_ms >= folder->later_ms || now_ms >= folder->retry_ms;
     if (!msy_rows_any(&folder->rows, MSY_ROW_REMOVED)) {
         folder->missing = 0;
+        if (folder->later_ms == UINT64_MAX) {
+            msy_folder_clear(folder, MSY_ROW_NOTICED);
+        }
         /* A held deletion may still turn out to be a rename. */
         if (folder->progress.totals.held == 0) {
             step_clear_hints(folder);
@@ -433,9 +441,7 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
 {
     const struct msy_folder_totals *totals = &folder->progress.totals;
     if (totals->pending > 0) {
-        (void)msy_fail(
-            &folder->reason, MESHSYNC_E_TIMEOUT, "files that have yet to arrive: %llu (%llu bytes)",
-            (unsigned long long)totals->pending, (unsigned long long)totals->pending_bytes);
+        msy_order_explain(folder);
     } else if (is_settling) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT, "files are still being written");
     } else if (folder->lacks_ignore && !folder->has_queued && totals->held == 0 &&
@@ -475,7 +481,9 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     uint64_t due_ms = msy_folder_watch_step(folder);
     folder->is_settling = due_ms != UINT64_MAX;
     folder->has_queued = msy_folder_follow(folder, entry);
-    step_poll_pending(folder, entry);
+    if (!folder->has_queued) {
+        step_poll_pending(folder, entry);
+    }
     msy_folder_poll_handovers(folder);
     msy_stale_read_gaps(folder);
     msy_batch_init(&batch, folder);

@@ -259,6 +259,16 @@ bool msy_folder_has_children(struct msy_folder *folder, const char *path)
     return status != MESHSYNC_E_END && msy_rows_check(&folder->rows, status, NULL);
 }
 
+const char *msy_folder_deleted_parent(struct msy_folder *folder, const char *path)
+{
+    const char *deleted = "";
+    while ((path = msy_folder_parent(folder, path))[0] != 0 &&
+           !msy_folder_has_children(folder, path) && !msy_folder_is_live(folder, path, NULL)) {
+        deleted = path;
+    }
+    return deleted;
+}
+
 bool msy_folder_is_live(struct msy_folder *folder, const char *path,
                         const struct msy_folder_content *content)
 {

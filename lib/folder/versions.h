@@ -41,6 +41,8 @@ bool msy_folder_is_wanted(struct msy_folder *folder, const struct msy_folder_ent
 bool msy_folder_has_all_versions(struct msy_folder *folder, const struct msy_folder_record *record);
 /* True if a path is a directory by the keys below it. */
 bool msy_folder_has_children(struct msy_folder *folder, const char *path);
+/* Returns the topmost directory above a path that is no key and has none below it, or "". */
+const char *msy_folder_deleted_parent(struct msy_folder *folder, const char *path);
 /* True if the path has a key with this content, or with any value if `content` is NULL. */
 bool msy_folder_is_live(struct msy_folder *folder, const char *path,
                         const struct msy_folder_content *content);

@@ -3,6 +3,7 @@
  * overflows, a scan of the whole folder replaces the lost events. */
 #include "folder/watch.h"
 
+#include <stdio.h>
 #include <sys/inotify.h>
 #include <unistd.h>
 
@@ -23,13 +24,14 @@ struct watch_path {
     char *local;
     uint64_t first_ms, last_ms;
     bool is_open, is_directory;
+    bool is_moved_in; /* A directory that was renamed into place, and whose files settle with it. */
 };
 
 struct msy_folder_watch {
     uint32_t count;
     uint32_t hashes[MSY_FOLDER_UNSETTLED_MAX];
     struct watch_path paths[MSY_FOLDER_UNSETTLED_MAX];
-    bool has_overflowed;
+    bool has_overflowed, has_moved_in;
     struct watch_path overflow; /* The times of the lost events. */
     char events[16384];
 };
@@ -63,6 +65,7 @@ static void watch_drop(struct msy_folder *folder, uint32_t index)
     struct msy_folder_watch *watch = folder->watch;
     msy_free(folder->alloc, watch->paths[index].local, strlen(watch->paths[index].local) + 1);
     watch->count--;
+    watch->has_moved_in &= watch->count > 0;
     watch->paths[index] = watch->paths[watch->count];
     watch->hashes[index] = watch->hashes[watch->count];
 }
@@ -91,7 +94,24 @@ static struct watch_path *watch_find(struct msy_folder_watch *watch, const char 
 
 bool msy_folder_is_unsettled(const struct msy_folder *folder, const char *local)
 {
+    const struct msy_folder_watch *watch = folder->watch;
+    for (uint32_t i = 0; i < watch->count && watch->has_moved_in; i++) {
+        const size_t len = watch->paths[i].is_moved_in ? strlen(watch->paths[i].local) : 0;
+        if (len > 0 && strncmp(local, watch->paths[i].local, len) == 0 && local[len] == '/') {
+            return true;
+        }
+    }
     return watch_find(folder->watch, local) != NULL;
+}
+
+const char *msy_folder_unsettled_at(const struct msy_folder *folder, uint32_t index)
+{
+    return index < folder->watch->count ? folder->watch->paths[index].local : NULL;
+}
+
+bool msy_folder_has_lost_events(const struct msy_folder *folder)
+{
+    return folder->watch->has_overflowed;
 }
 
 static void watch_overflow(struct msy_folder_watch *watch, uint64_t now_ms)
@@ -132,6 +152,8 @@ static void watch_note(struct msy_folder *folder, const char *local, uint32_t ma
     }
     path->last_ms = now_ms;
     path->is_directory |= (mask & IN_ISDIR) != 0;
+    path->is_moved_in |= (mask & IN_ISDIR) != 0 && (mask & IN_MOVED_TO) != 0;
+    watch->has_moved_in |= path->is_moved_in;
     if ((mask & (IN_CREATE | IN_MODIFY)) != 0) {
         /* A new file that already has data is a hard link, or its IN_MODIFY follows. */
         path->is_open =
@@ -230,6 +252,19 @@ static void watch_scan(struct msy_folder *folder, uint64_t now_ms)
     folder->scan_ms = folder->scan_earliest_ms + WATCH_SCAN_MS;
 }
 
+/* Spares the last files of a renamed directory the wait that would part them from the others. */
+static void watch_close_files(struct msy_folder *folder, const char *directory)
+{
+    char prefix[MSY_FILE_KEY_PREFIX_BYTES + 1];
+    (void)snprintf(prefix, sizeof prefix, "%s/", directory);
+    for (struct msy_row row = {.kind = MSY_ROW_CHANGED, .prefix = msy_key_name(prefix)};
+         msy_folder_next(folder, &row);) {
+        struct msy_folder_record record;
+        (void)msy_folder_queued(folder, row.key, row.value, &record);
+        msy_folder_enqueue(folder, row.kind, &record, MSY_QUEUED_CLOSED);
+    }
+}
+
 uint64_t msy_folder_watch_step(struct msy_folder *folder)
 {
     struct msy_folder_watch *watch = folder->watch;
@@ -245,6 +280,9 @@ uint64_t msy_folder_watch_step(struct msy_folder *folder)
         if (now_ms >= watch_settled_ms(folder, path)) {
             if (path->is_directory && !scans) {
                 msy_folder_scan(folder, path->local);
+            }
+            if (path->is_moved_in) {
+                watch_close_files(folder, path->local);
             }
             msy_folder_check(folder, path->local,
                              path->is_open ? MSY_QUEUED_OPEN : MSY_QUEUED_CLOSED);

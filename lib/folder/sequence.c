@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* A change waits for the unsettled new files that were last written before it was noticed. A file
+ * that is written again thus stops counting. */
+#include "folder/sequence.h"
+
+#include "folder/pointer.h"
+#include "folder/versions.h"
+#include "folder/watch.h"
+
+enum {
+    SEQUENCE_POLL_MS = 100,
+    SEQUENCE_WAIT_MS = 10000, /* Every file settles sooner, unless a clock is wrong. */
+    SEQUENCE_FILES = 4096     /* Postponed files to look at. */
+};
+
+static void sequence_note(struct msy_folder *folder, const char *local, uint64_t *earliest_ms)
+{
+    struct msy_folder_record record;
+    struct msy_disk_stamp stamp;
+    if (msy_disk_stat(&folder->disk, local, &stamp) == 0 && stamp.ctime_ns > 0 &&
+        (S_ISDIR(stamp.mode) || (msy_folder_record_at(&folder->rows, local, &record) == NULL &&
+                                 !msy_pointer_is_likely(local, stamp.size)))) {
+        msy_folder_due(earliest_ms, (uint64_t)stamp.ctime_ns / 1000000);
+    }
+}
+
+static uint64_t sequence_earliest(struct msy_folder *folder)
+{
+    struct msy_row row = {.kind = MSY_ROW_LATER};
+    uint64_t earliest_ms = msy_folder_has_lost_events(folder) ? 1 : UINT64_MAX;
+    const char *local = NULL;
+    for (uint32_t i = 0; (local = msy_folder_unsettled_at(folder, i)) != NULL; i++) {
+        sequence_note(folder, local, &earliest_ms);
+    }
+    for (uint32_t i = 0; i < SEQUENCE_FILES && msy_rows_next(&folder->rows, &row); i++) {
+        sequence_note(folder, (const char *)row.bytes, &earliest_ms);
+    }
+    return earliest_ms;
+}
+
+static bool sequence_is_pointer(struct msy_folder *folder, const char *local)
+{
+    struct msy_disk_stamp stamp;
+    if (!msy_pointer_is_likely(local, 0) || msy_disk_stat(&folder->disk, local, &stamp) != 0 ||
+        S_ISDIR(stamp.mode) || !msy_pointer_is_likely(local, stamp.size)) {
+        return false;
+    }
+    /* A file of a new directory stays with the others. */
+    const char *parent = msy_folder_parent(folder, local);
+    return parent[0] == 0 || msy_folder_has_children(folder, parent);
+}
+
+bool msy_sequence_waits(struct msy_folder *folder, const struct msy_row *row, uint64_t *earliest_ms)
+{
+    const uint8_t flags = row->value.data[0];
+    uint8_t bytes[8];
+    meshsync_bytes noticed = msy_bytes(bytes, sizeof bytes);
+    if (row->kind == MSY_ROW_REMOVED ? (flags & MSY_QUEUED_MISSING) == 0
+                                     : (flags & MSY_QUEUED_CLOSED) == 0 ||
+                                           !sequence_is_pointer(folder, (const char *)row->bytes)) {
+        return false;
+    }
+    const uint64_t now_ms = folder->watched_ms; /* The same for all files of a directory. */
+    msy_put_be64(bytes, now_ms);
+    const bool has_waited = msy_rows_get(&folder->rows, MSY_ROW_NOTICED, row->key, &noticed);
+    const uint64_t noticed_ms = msy_get_be64(noticed.data);
+    *earliest_ms = *earliest_ms != 0 ? *earliest_ms : sequence_earliest(folder);
+    const bool waits = *earliest_ms <= noticed_ms && now_ms - noticed_ms < SEQUENCE_WAIT_MS;
+    if (waits) {
+        msy_folder_due(&folder->later_ms, msy_clock_mono_ms() + SEQUENCE_POLL_MS);
+    }
+    if (waits && !has_waited) {
+        msy_rows_put(&folder->rows, MSY_ROW_NOTICED, row->key, noticed);
+    } else if (!waits && has_waited) {
+        msy_rows_delete(&folder->rows, MSY_ROW_NOTICED, row->key);
+    }
+    return waits;
+}

@@ -1,0 +1,157 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that a peer of a folder with rotating checkpoints always has a complete one."""
+
+import os
+import shutil
+import time
+from pathlib import Path
+
+import support
+
+SECONDS = 90
+FILES = ["config.json", "state/rng", "weights.bin"]
+
+
+def write(path, data):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(os.urandom(data) if isinstance(data, int) else data)
+
+
+class Machine:
+    def __init__(self, place, name, inviter=None, options=()):
+        self.node, self.data = place.node(name), Path(place.path(name + "-files/data"))
+        self.data.mkdir(parents=True)
+        if inviter:
+            self("space", "join", inviter("space", "invite", "lab").out.strip())
+        else:
+            self("space", "create", "lab")
+        self.node.start(extra=options)
+        self("folder", "add", "lab", self.data, "--no-guard")
+        self("folder", "sync", "lab")
+
+    def __call__(self, *words):
+        answer = self.node.run(*words)
+        assert answer.code == 0, (words, answer)
+        return answer
+
+    def save(self, step, size=2000):
+        draft = self.data.parent / "draft"
+        for name, data in zip(FILES, (b"{}" * 100, 16, size)):
+            write(draft / name, data)
+        draft.rename(self.data / f"ckpt-{step}")
+        draft.symlink_to(f"ckpt-{step}")
+        draft.rename(self.data / "latest")
+
+    def drop(self, step):
+        shutil.rmtree(self.data / f"ckpt-{step}")
+
+    def names(self):
+        return sorted(set(os.listdir(self.data)) - {".meshsync"})
+
+    def files(self, name):
+        top = self.data / name
+        return sorted(str(path.relative_to(top)) for path in top.rglob("*") if path.is_file())
+
+    def carry(self, other, *options):
+        """Sends the changes in a bundle, which has no bytes of files unless the options say so."""
+        bundle = self.data.parent / "bundle"
+        self("folder", "sync", "lab")
+        self("bundle", "create", "lab", bundle, *options)
+        other("bundle", "apply", bundle)
+        bundle.unlink()
+
+
+def stalled(place, name):
+    """Returns two stopped machines. The second has checkpoint 0, and only knows of 2 and 3."""
+    first = Machine(place, name + "1")
+    second = Machine(place, name + "2", first)
+    first.node.stop()
+    second.node.stop()
+    first.save(0)
+    write(first.data / "secret", 500)
+    first.carry(second, "--content")
+    for step in (1, 2, 3):
+        first.save(step)
+        if step > 1:
+            first.drop(step - 2)
+        first.carry(second)
+    return first, second
+
+
+def waiting(checks, place):
+    first, second = stalled(place, "wait")
+    checks.equal(second.names(), ["ckpt-0", "latest", "secret"], "only whole checkpoints show")
+    checks.equal(second.files("latest"), FILES, "the link leads to the checkpoint that is here")
+    (first.data / "secret").unlink()
+    first.carry(second)
+    checks.that("secret" in second.names(), "a deletion waits for earlier files")
+    first("erase", "lab", "data", "secret", "--yes")
+    first.carry(second)
+    checks.equal(second.names(), ["ckpt-0", "latest"], "an erasure takes only its own file")
+    first.carry(second, "--content")
+    checks.equal(second.names(), ["ckpt-2", "ckpt-3", "latest"], "the bytes end the wait")
+    checks.equal(os.readlink(second.data / "latest"), "ckpt-3", "the link follows")
+
+    for size in (300, 400, 500):
+        write(first.data / "log", size)
+        first("folder", "sync", "lab")
+    first.drop(2)
+    first.carry(second)
+    checks.equal(second.names(), ["ckpt-3", "latest"], "no deletion waits for a changing file")
+
+    for number in range(4200):
+        write(first.data / f"many/{number}", 1)
+    write(first.data / "many/weights", 2000)
+    first.carry(second)
+    checks.that("many" not in second.names(), "a large directory waits for its last file")
+
+
+def resuming(checks, place):
+    _, second = stalled(place, "resume")
+    second.node.start()
+    checks.that(
+        support.until(lambda: "wait for ckpt-2/" in second("folder", "status", "lab").out, SECONDS),
+        "the status names the awaited file")
+    second("folder", "restore", "lab", "ckpt-0")
+    for step in (1, 2, 3, 4):
+        second.save(step)
+        if step > 1:
+            second.drop(step - 1)
+        write(second.data / "step", b"%d" % step)
+        second("folder", "get", "lab", "step")
+        checks.equal(second.files("latest"), FILES, "a reused name holds only the new files")
+    checks.equal([name for name in second.names() if name.startswith("ckpt")],
+                 ["ckpt-0", "ckpt-4"], "the lost checkpoints do not return in part")
+    second("folder", "release", "lab", "ckpt-2", "ckpt-3")
+    second("folder", "sync", "lab")
+    checks.equal(second.files("ckpt-0"), FILES, "a restored checkpoint outlasts the wait")
+
+
+def slow_link(checks, place):
+    """Each checkpoint is deleted before the link can have carried it."""
+    first = Machine(place, "slow1", options=("--rate", "400000"))
+    second = Machine(place, "slow2", first)
+    first.save(0)
+    assert support.until(lambda: second.names() == ["ckpt-0", "latest"], SECONDS)
+    step, end = 0, time.monotonic() + SECONDS
+    while os.readlink(second.data / "latest") == "ckpt-0" and time.monotonic() < end:
+        step += 1
+        first.save(step, 1_200_000)
+        first.drop(step - 1)
+        time.sleep(1)
+    first.node.kill()
+    second.node.stop()
+    checks.that(os.readlink(second.data / "latest") != "ckpt-0", "the peer advances")
+    for name in second.names():
+        checks.equal(second.files(name), FILES, f"{name} is complete")
+
+
+def test(checks):
+    for case in (waiting, resuming, slow_link):
+        with support.Place("folder-order") as place:
+            case(checks, place)
+
+
+if __name__ == "__main__":
+    support.main(test)
