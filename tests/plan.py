@@ -128,7 +128,7 @@ SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("e
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
                      "oracle_* round_trips")
-PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
+PYTHON_NEW = "columns file_links fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",

@@ -101,8 +101,8 @@ typedef enum meshsync_content_flag {
     MESHSYNC_CONTENT_NO_METADATA = 1, /**< add, save: omit the mode and modification time. */
     MESHSYNC_CONTENT_NO_SYNC = 2,     /**< add, create, save: do not sync the disk. After adding,
                                            call meshsync_content_sync() before the commit. */
-    MESHSYNC_CONTENT_LINK = 4,        /**< save: make a read-only file, as a hard link to the stored
-                                           one if possible. The file must never be modified. */
+    MESHSYNC_CONTENT_LINK = 4,        /**< save: make a read-only file, as a reflink if possible.
+                                           Writing to it cannot change the store. */
     MESHSYNC_CONTENT_LOCAL = 8,       /**< open, save: return MESHSYNC_E_NOT_FOUND for missing bytes
                                            instead of fetching them. */
     MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask peers and their peers, for up to 5 s. */
@@ -273,7 +273,7 @@ typedef struct meshsync_content_info {
     uint32_t holders_count; /**< 0 without MESHSYNC_CONTENT_HOLDERS. */
     meshsync_content_holder holders[MESHSYNC_CONTENT_HOLDERS_MAX]; /**< Reachable holders. */
     char path[MESHSYNC_FILE_PATH_BYTES_MAX]; /**< A stored file with exactly these bytes, which may
-                                                  be mapped for reading, or "". */
+                                                  be mapped but never written, or "". */
 } meshsync_content_info;
 
 /**

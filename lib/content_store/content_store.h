@@ -267,7 +267,7 @@ meshsync_status msy_cstore_check(struct msy_cstore *store, const struct msy_cont
 meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_content_root *root,
                                 int fd, const struct msy_cstore_progress *progress,
                                 meshsync_error *error);
-/* Appends the zero-terminated path of the store's read-only plain file, to map or hard-link it.
+/* Appends the zero-terminated path of the store's read-only plain file, to map it.
  * Returns E_NOT_FOUND if the content is packed, incomplete, only in place, encrypted, or in
  * memory. */
 meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,

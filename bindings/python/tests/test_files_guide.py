@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Runs the examples of the guide "Datasets and models", one of them with a real model."""
+"""Runs the examples of the guide "Datasets and models", two of them with a real model."""
 
 import importlib.util
 import os
@@ -25,6 +25,13 @@ assert found.equal(embed(AutoModel.from_pretrained(name), AutoTokenizer.from_pre
 _, similar, unrelated = torch.cosine_similarity(found[:1], found)
 assert similar > 0.6 > 0.3 > unrelated and path.startswith(cluster.node.path)
 assert cluster.contents.status().received_bytes > 30e6
+"""),
+    "cache": ("torch transformers", """
+import os
+assert os.path.islink(f"offline-hub/{snapshot}/model.safetensors")
+whole = AutoModel.from_pretrained(name, cache_dir=files.checkout(), local_files_only=True)
+for model in from_folder, from_checkout, whole:
+    assert all(a.equal(b) for a, b in zip(model.parameters(), original.parameters(), strict=True))
 """),
     "versions": ("", "assert received < 500_000\n"
                      "assert cluster.files('runs').read('a/weights.bin') == weights"),
