@@ -48,7 +48,7 @@ typedef struct meshsync_folder_options {
     int32_t all_links;    /**< 1 to create symbolic links that point outside the folder too. */
     int32_t all_modes;    /**< 1 to sync all nine permission bits instead of the execute bit. */
     int32_t receive_only; /**< 1 to commit no local changes, as on a device with the reader role. */
-    int32_t no_guard;     /**< 1 not to set a delete guard on a collection that has none. */
+    int32_t no_guard;     /**< 1 to set no delete guard, and to hold no deletions by size. */
     uint64_t reset;       /**< A set of meshsync_folder_reset. Since 0.4. */
 } meshsync_folder_options;
 

@@ -60,6 +60,7 @@ struct guard_round {
     struct msy_folder *folder;
     struct msy_folder_guard *guard;
     uint64_t now_ms, queued, checkouts;
+    uint64_t began_ms;           /* The Unix time at which the first of the files was missed. */
     struct guard_sum loss;       /* Neither replaced, nor part of an earlier hold. */
     struct guard_sum unfinished; /* Looks like ordinary work, but so does the start of `rm -r`. */
     struct guard_sum small;      /* The share of `loss` that may be bystanders. */
@@ -95,9 +96,10 @@ static void guard_code(struct msy_row_codec *codec, struct msy_folder_guard *gua
     for (uint32_t i = 0; i < guard->count; i++) {
         struct guard_series *series = &guard->series[i];
         struct msy_removed *held = &series->held;
-        guard_code_numbers(codec, (uint64_t *[]){&series->id, &series->decided_ms,
-                                                 &series->lost_bytes, &held->entries, &held->files,
-                                                 &held->bytes, &held->after_ms, NULL});
+        guard_code_numbers(codec,
+                           (uint64_t *[]){&series->id, &series->decided_ms, &series->lost_bytes,
+                                          &held->entries, &held->files, &held->bytes,
+                                          &held->transient, &held->after_ms, NULL});
         series->is_directory = msy_row_number(codec, series->is_directory) != 0;
         series->has_rotated = msy_row_number(codec, series->has_rotated) != 0;
     }
@@ -290,7 +292,10 @@ static void guard_count(struct guard_round *round, const struct guard_file *file
     const struct msy_disk_stamp *stamp = &file->record.copies[0].stamp;
     const uint64_t changed_ms = (uint64_t)(stamp->ctime_ns / 1000000);
     const uint32_t crc = msy_crc32c(0, file->entry, strlen(file->entry));
-    queued->entries += queued->files++ == 0 || crc != series->entry_crc;
+    if (queued->files++ == 0 || crc != series->entry_crc) {
+        queued->entries++;
+        queued->transient += changed_ms > round->began_ms;
+    }
     queued->bytes += file->bytes;
     queued->after_ms = changed_ms > queued->after_ms ? changed_ms : queued->after_ms;
     series->entry_crc = crc;
@@ -323,6 +328,7 @@ static bool guard_is_replaced(struct guard_round *round, struct msy_successor_se
         return true;
     }
     const uint64_t successors = guard_search(search, series, queued);
+    series->has_rotated |= successors > 0 && successors <= queued->entries;
     if (successors > queued->entries) {
         guard_sum_add(&round->unfinished, queued->files, queued->bytes);
     }
@@ -412,6 +418,8 @@ static void guard_assess(struct msy_folder *folder, struct guard_round *round)
     struct msy_folder_guard *guard = folder->guard;
     struct msy_successor_search search = {.folder = folder};
     *round = (struct guard_round){.folder = folder, .guard = guard, .now_ms = msy_clock_unix_ms()};
+    round->began_ms =
+        round->now_ms - (folder->missing > 0 ? msy_clock_mono_ms() - folder->first_missing_ms : 0);
     guard_expire(folder, round->now_ms);
     for (struct msy_row row = {.kind = MSY_ROW_REMOVED}; msy_folder_next(folder, &row);) {
         struct guard_file file;
@@ -510,6 +518,7 @@ static void guard_note_series(struct guard_round *round, struct guard_series *se
     if (verdict == GUARD_HOLD || (round->holds && verdict != GUARD_REPLACED &&
                                   (verdict == GUARD_LOSS || !round->spares_small))) {
         held->entries += series->queued.entries;
+        held->transient += series->queued.transient;
         held->files += series->queued.files;
         held->bytes += series->queued.bytes;
         held->after_ms = series->queued.after_ms;

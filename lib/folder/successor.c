@@ -182,7 +182,10 @@ static uint64_t successor_count(struct msy_successor_search *search, const char 
     }
     (void)closedir(listing);
     /* A job that keeps N checkpoints has N + 1 for a moment, and all may have been synced. */
-    return count + search->has_rotated >= removed->entries || bytes > removed->bytes ? count : 0;
+    return count + search->has_rotated + removed->transient >= removed->entries ||
+                   bytes > removed->bytes
+               ? count
+               : 0;
 }
 
 uint64_t msy_successors_find(struct msy_successor_search *search, const char *entry,

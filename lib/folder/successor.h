@@ -9,7 +9,8 @@
 /* Deleted entries of one series. An entry is a file or a whole directory. */
 struct msy_removed {
     uint64_t entries, files, bytes;
-    uint64_t after_ms; /* The Unix time since which a finished successor must have changed. */
+    uint64_t transient; /* Entries that came and went while earlier deletions waited. */
+    uint64_t after_ms;  /* The Unix time since which a finished successor must have changed. */
 };
 
 struct msy_successor_search {

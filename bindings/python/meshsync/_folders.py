@@ -218,7 +218,7 @@ class FoldersMixin(SpaceBase):
             all_links: Also create symbolic links that point outside the directory.
             all_modes: Sync all nine permission bits, instead of only the execute bit.
             receive_only: Commit no local changes.
-            guard: Pass False not to give the table a delete guard.
+            guard: Pass False to give the table no delete guard, and to hold no deletions by size.
             reset: Reset the options that are not given, including the ignore patterns.
         """
         if self._in_txn():
