@@ -41,6 +41,7 @@ enum msy_files_row {
     MSY_ROW_SETTINGS = 'S', /* Whether the copy of the rules and pins is out of date. */
     MSY_ROW_RELAYED = 'R',  /* Exists if the space has a relay. See courier/blob_state.h. */
     MSY_ROW_UNSENT = 'u',   /* Root that the relay may lack. */
+    MSY_ROW_IGNORED = 'I',  /* Exists once the ignore patterns have matched a content. */
     MSY_ROW_PIN = 'n',      /* Name: count and bytes. */
     MSY_ROW_PINNED = 'm'    /* Name, a zero and root. */
 };
@@ -96,6 +97,7 @@ struct msy_files_space {
     uint64_t settings_at_ms;     /* When the worker saves them, or 0. */
     bool settings_due;           /* As MSY_ROW_SETTINGS. */
     bool has_deferred;           /* There may be rows of MSY_ROW_DEFERRED. */
+    bool has_ignored;            /* As MSY_ROW_IGNORED. */
     bool has_sender;
     uint8_t sender[32];           /* The author of the latest reference from a peer. */
     meshsync_status copy_failure; /* Of copying a file out of a folder, since the latest tag. */

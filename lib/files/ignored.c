@@ -36,8 +36,19 @@ meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignor
 
 meshsync_status msy_ignored_load(struct msy_files_space *own)
 {
+    own->has_ignored =
+        msy_files_row_get(own, MSY_ROW_IGNORED, msy_bytes(NULL, 0)) != MESHSYNC_E_NOT_FOUND;
     msy_buf_reset(&own->ignored);
     return msy_ignored_read(own->store, &own->ignored);
+}
+
+meshsync_status msy_ignored_note(struct msy_files_space *own)
+{
+    if (own->has_ignored) {
+        return MESHSYNC_OK;
+    }
+    own->has_ignored = true;
+    return msy_files_row_put(own, MSY_ROW_IGNORED, msy_bytes(NULL, 0), msy_bytes(NULL, 0));
 }
 
 static meshsync_bytes ignored_find(meshsync_bytes ignored, meshsync_bytes collection)
@@ -68,6 +79,8 @@ static meshsync_status ignored_replace(struct msy_files_space *own, const char *
     char key[sizeof IGNORED_ROWS + MESHSYNC_NAME_BYTES_MAX];
     (void)snprintf(key, sizeof key, IGNORED_ROWS "%s", collection);
     meshsync_status status = msy_follower_rejudge(own);
+    status = status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_IGNORED, msy_bytes(NULL, 0))
+                                   : status;
     if (status == MESHSYNC_OK) {
         status = patterns.len > 0 ? msy_cstore_row_put(own->store, msy_key_name(key), patterns)
                                   : msy_cstore_row_delete(own->store, msy_key_name(key));

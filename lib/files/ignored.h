@@ -10,6 +10,8 @@
 meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignored);
 /* Updates own->ignored. */
 meshsync_status msy_ignored_load(struct msy_files_space *own);
+/* Records that a content is ignored. Until then, peers may expect this node to fetch them all. */
+meshsync_status msy_ignored_note(struct msy_files_space *own);
 /* `key` is not encoded as a path. */
 bool msy_ignored_has(meshsync_bytes ignored, meshsync_bytes collection, meshsync_bytes key);
 

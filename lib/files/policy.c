@@ -23,6 +23,7 @@ struct msy_rule msy_policy_rule(const struct msy_files_space *own,
     if (rule.want == MESHSYNC_WANT_ALL &&
         msy_ignored_has(msy_buf_bytes(&own->ignored), place->collection, key)) {
         rule.want = MESHSYNC_WANT_ASK;
+        rule.is_ignored = true;
     }
     return rule;
 }
@@ -87,6 +88,7 @@ static meshsync_status policy_judge(struct msy_files_space *own,
             continue;
         }
         const struct msy_rule rule = msy_policy_rule(own, &use.place, root->size);
+        status = rule.is_ignored && verdict->is_current ? msy_ignored_note(own) : status;
         verdict->want = rule.want < verdict->want ? rule.want : verdict->want;
         verdict->until = rule.until > verdict->until ? rule.until : verdict->until;
         if (rule.want == MESHSYNC_WANT_ALL && info->is_live && !info->is_complete) {

@@ -22,6 +22,7 @@ static bool rules_read(struct msy_cursor *in, struct msy_rule *rule)
     }
     rule->want = (meshsync_want)want;
     rule->until = (uint32_t)until;
+    rule->is_ignored = false;
     return rules_read_text(in, MESHSYNC_NAME_BYTES_MAX, &rule->collection) &&
            rules_read_text(in, MESHSYNC_CONTENT_PATTERN_BYTES_MAX, &rule->pattern);
 }

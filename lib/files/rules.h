@@ -16,6 +16,7 @@ struct msy_rule {
     uint64_t bytes_min, bytes_max;
     meshsync_want want;
     uint32_t until;
+    bool is_ignored; /* See files/ignored.h. Not encoded. */
     meshsync_bytes collection, pattern;
 };
 

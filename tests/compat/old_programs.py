@@ -75,6 +75,7 @@ REWORDED = {
     ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
     ("0.3", "bindings/python/tests/test_signatures.py"): [
         # The test demands a value for every parameter, also for one that was added later.
+        ("    guard=False),", "    guard=False, reset=False),"),
         ('    "Folder.release":',
          '    "Folder.approve": lambda w: dict(pattern="*", publish=False), "Folder.release":'),
         ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],

@@ -167,11 +167,12 @@ def downloads(lab: Lab, route: str) -> None:
             for node in (lab.b, lab.a, lab.b):
                 node.run("sync", "--timeout", "3")
         else:
-            for path in (lab.old, lab.backup):
-                path.unlink(missing_ok=True)
-            do(lab.b, "bundle", "request", "s", lab.old)
-            do(lab.a, "bundle", "create", "s", lab.backup, "--since", lab.old, "--content")
-            do(lab.b, "bundle", "apply", lab.backup, "--trust")
+            for flags in ((), ("--content",)):
+                for path in (lab.old, lab.backup):
+                    path.unlink(missing_ok=True)
+                do(lab.b, "bundle", "request", "s", lab.old)
+                do(lab.a, "bundle", "create", "s", lab.backup, "--since", lab.old, *flags)
+                do(lab.b, "bundle", "apply", lab.backup, "--trust")
         return (lab.there / name).exists()
 
     for name in ("1.ckpt", "2.ckpt"):

@@ -19,7 +19,7 @@ static PyObject *folder_add(PyObject *module, PyObject *args)
     const char *table = NULL, *directory = NULL;
     unsigned reset = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!syyppppI", core.space, &space, &table, &directory,
+    if (!PyArg_ParseTuple(args, "O!syypppp|I", core.space, &space, &table, &directory,
                           &options.ignore, &options.all_links, &options.all_modes,
                           &options.receive_only, &options.no_guard, &reset) ||
         core_check(space->node) != 0) {
