@@ -87,6 +87,10 @@ bool msy_wait_scope_needs(struct msy_files_space *own, const struct msy_wait_sco
     for (uint32_t i = 0; !is_needed && i < MSY_FILES_SLICE_ITEMS &&
                          (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK;
          i++) {
+        /* A wait for the copies of one folder is not about the files that it ignores. */
+        if (!is_whole && !is_local && msy_policy_rule(own, &use.place, root->size).is_ignored) {
+            continue;
+        }
         is_needed = (is_whole || msy_bytes_equal(use.place.collection, scope->collection)) &&
                     (!is_readable || scope_needs_place(own, &snapshot->view, &use.place, is_local));
     }

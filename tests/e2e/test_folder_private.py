@@ -82,6 +82,7 @@ def once_synced(lab: Lab) -> None:
     lab.settle()
     (lab.there / ".meshignore").write_text(RULES + "edited\nsame\n")
     lab.settle()
+    do(lab.b, "folder", "sync", "s", "--peers", "1")
     write(lab.there / "edited", "secret")
     (lab.here / ".meshignore").write_text(RULES)
     expect(lab, "an edit from while it was ignored", held=("edited",))
