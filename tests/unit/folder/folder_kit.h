@@ -32,6 +32,7 @@ extern struct shim {
     _Atomic bool is_basic; /* No openat2(), and no flags for renaming. */
     _Atomic bool folds;    /* Host B ignores the case of names. Needs `is_basic`. */
     _Atomic bool lacks_ctime, lacks_watches;
+    _Atomic int free_bytes;    /* What the folder threads see of the disk, unless it is 0. */
     _Atomic int minutes_ahead; /* Of the wall clock of the folder threads. */
     /* The process is killed, or the disk is full, when one of these counts down to 0. */
     _Atomic int kill_at, fail_at;

@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <strings.h>
+#include <sys/statvfs.h>
 #include <sys/syscall.h>
 
 #define WRAP(type, name, parameters)                                                               \
@@ -22,6 +23,7 @@ WRAP(int, linkat, (int source, const char *from, int target, const char *to, int
 WRAP(int, unlinkat, (int fd, const char *name, int flags));
 WRAP(int, fsync, (int fd));
 WRAP(int, fdatasync, (int fd));
+WRAP(int, fstatvfs, (int fd, struct statvfs *found));
 WRAP(int, syncfs, (int fd));
 WRAP(int, clock_gettime, (clockid_t clock, struct timespec *now));
 WRAP(int, inotify_add_watch, (int fd, const char *path, uint32_t mask));
@@ -42,6 +44,18 @@ int wrap_clock_gettime(clockid_t clock, struct timespec *now)
     const int result = real_clock_gettime(clock, now);
     if (clock == CLOCK_REALTIME && shim.minutes_ahead != 0 && shim_is_folder_thread()) {
         now->tv_sec += 60 * shim.minutes_ahead;
+    }
+    return result;
+}
+
+int wrap_fstatvfs(int fd, struct statvfs *found)
+{
+    struct stat meta;
+    const int result = real_fstatvfs(fd, found);
+    const int bytes = shim.free_bytes;
+    if (bytes != 0 && real_fstatat(fd, ".meshsync", &meta, 0) == 0) {
+        found->f_frsize = 1;
+        found->f_bavail = (fsblkcnt_t)bytes;
     }
     return result;
 }

@@ -124,6 +124,31 @@ static void test_an_old_copy_arrives_slowly(void **state)
     }
 }
 
+static void test_deleted_files_outrank_versions(void **state)
+{
+    static const char *const texts[] = {"one", "two", "six", "ten"};
+    (void)state;
+    hosts_begin(2);
+    shim.free_bytes = 70; /* A tenth of it holds two files. */
+    for (int i = 0; i < 2; i++) {
+        user_write(A, "deleted", i == 0 ? "old" : "end");
+        hosts_settle();
+    }
+    user_remove(A, "deleted");
+    for (int i = 0; i < 4; i++) {
+        hosts_settle();
+        user_write(A, "living", texts[i]);
+    }
+    hosts_settle();
+    shim.free_bytes = 40;
+    host_sync(B);
+    assert_string_equal(user_read(B, host_item(B, MESHSYNC_FOLDER_OLD)), "end");
+    shim.free_bytes = 10;
+    host_sync(B);
+    assert_string_equal(host_item(B, MESHSYNC_FOLDER_OLD), "");
+    shim.free_bytes = 0;
+}
+
 static void test_old_files_stay_for_a_week(void **state)
 {
     (void)state;
@@ -486,6 +511,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_open_files, hosts_end),
         cmocka_unit_test_teardown(test_an_old_copy_arrives_slowly, hosts_end),
         cmocka_unit_test_teardown(test_old_files_stay_for_a_week, hosts_end),
+        cmocka_unit_test_teardown(test_deleted_files_outrank_versions, hosts_end),
         cmocka_unit_test_teardown(test_the_directory_of_another_node, hosts_end),
         cmocka_unit_test_teardown(test_patterns_with_any_line_ending, hosts_end),
         cmocka_unit_test_teardown(test_restoring_own_deletions, hosts_end),
