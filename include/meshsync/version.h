@@ -56,6 +56,9 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
  * same data on every node. A tag is stored as one small change and is immutable. For a name that
  * can be moved, use meshsync_tag_alias().
  *
+ * If the bytes of some files cannot be secured, the tag is still created. A warning in the log and
+ * a MESHSYNC_EVENT_FOLDER name them. meshsync_tag_create_checked() returns the warning instead.
+ *
  * @param[in]  name     1 to MESHSYNC_NAME_BYTES_MAX bytes of UTF-8. The name must not look like a
  *     version token or a time.
  * @param[in]  version  The version to tag, in a form that meshsync_snapshot_open_at() accepts, or
@@ -70,12 +73,40 @@ meshsync_snapshot_open_at(meshsync_space *space, const char *version, meshsync_s
  * @retval MESHSYNC_E_NOT_FOUND  See meshsync_snapshot_open_at().
  * @retval MESHSYNC_E_FORGOTTEN  See meshsync_snapshot_open_at().
  * @threads Any. Blocks until the tag is durable on this node. If @p version is a token or a time,
- *     also reads all data of the space.
+ *     or the space has files, also reads all data of the space.
  * @since 0.2
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_tag_create(meshsync_space *space, const char *name, const char *version, const char *note,
                     meshsync_token *token, meshsync_error *error);
+
+/** The result of meshsync_tag_create_checked(). */
+typedef struct meshsync_tag_result {
+    size_t size;            /**< Set this to the sizeof of the struct. */
+    meshsync_token token;   /**< The version of the change that created the tag. */
+    char warning[2048];     /**< Names the files at risk, as far as they fit, or is empty. */
+    uint64_t files_at_risk; /**< Files that may be missing, outdated or unreadable at the tag. */
+} meshsync_tag_result;
+
+/**
+ * Create a tag like meshsync_tag_create(), and report the files whose bytes could not be secured.
+ * If there are none, this node or another one keeps every file until the tag is deleted.
+ *
+ * @param[in]  name     See meshsync_tag_create().
+ * @param[in]  version  The version to tag, or NULL for this node's current state.
+ * @param[in]  note     A description, or NULL.
+ * @param[out] result   Written on success.
+ *
+ * @retval MESHSYNC_OK  The tag was created, even if files are at risk.
+ * @retval MESHSYNC_E_EXISTS  A tag or alias with this name already exists.
+ * @retval MESHSYNC_E_DISK_FULL  The tag was created, but there is no room to copy its files.
+ * @threads Any. Copies files out of synced folders, and waits a few seconds for their writers and
+ *     for peers.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_tag_create_checked(meshsync_space *space, const char *name, const char *version,
+                            const char *note, meshsync_tag_result *result, meshsync_error *error);
 
 /**
  * Create an alias for a tag or for another alias, or move an existing alias. Snapshots that are

@@ -127,6 +127,8 @@ static meshsync_status draft_write(meshsync_space *space, const char *name, draf
 /* ---- Tags ---- */
 
 struct tag_spec {
+    const char *name;
+    meshsync_token *token;
     const char *version; /* NULL selects the current version. */
     const char *note;
 };
@@ -252,23 +254,71 @@ static meshsync_status tag_check_note(const char *note, meshsync_error *error)
                : msy_fail(error, MESHSYNC_E_INVALID, "the note is not UTF-8");
 }
 
+static meshsync_status tag_commit(meshsync_space *space, const void *user, meshsync_error *error)
+{
+    const struct tag_spec *spec = (const struct tag_spec *)user;
+    return draft_write(space, spec->name, tag_fill, spec, spec->token, error);
+}
+
+/* Spares a tag that will be refused the copying of files. */
+static bool tag_name_is_taken(meshsync_space *space, const char *name)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_tag tag;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_find(txn, msy_space_in(txn, space->number), msy_key_name(name), &tag);
+        msy_node_end_read(txn);
+    }
+    return status == MESHSYNC_OK;
+}
+
+static meshsync_status tag_create(meshsync_space *space, const struct tag_spec *spec,
+                                  meshsync_tag_result *result, meshsync_error *error)
+{
+    meshsync_status status = tag_check_name(spec->name, error);
+    status = status == MESHSYNC_OK ? tag_check_note(spec->note, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const struct msy_new_tag tag = {.name = spec->name,
+                                    .is_current = spec->version == NULL &&
+                                                  !tag_name_is_taken(space, spec->name),
+                                    .write = tag_commit,
+                                    .user = spec,
+                                    .result = result};
+    return msy_files_hooks.tag(space, &tag, error);
+}
+
 meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, const char *version,
                                     const char *note, meshsync_token *token, meshsync_error *error)
 {
-    const struct tag_spec spec = {.version = version, .note = note == NULL ? "" : note};
+    const struct tag_spec spec = {
+        .name = name, .token = token, .version = version, .note = note == NULL ? "" : note};
+    meshsync_tag_result result = {.size = sizeof result};
     meshsync_status status = msy_check_space(space, &space, error);
-    if (status == MESHSYNC_OK) {
-        status = tag_check_name(name, error);
+    status = status == MESHSYNC_OK ? tag_create(space, &spec, &result, error) : status;
+    if (status == MESHSYNC_OK && result.files_at_risk > 0) {
+        msy_log_write(&space->node->log, MSY_LOG_WARN, "tag", "%s", result.warning);
+        msy_node_notice(space->node, MESHSYNC_EVENT_FOLDER, space->number, NULL, result.warning);
     }
-    if (status == MESHSYNC_OK) {
-        status = tag_check_note(spec.note, error);
-    }
-    if (status == MESHSYNC_OK && version == NULL) {
-        status = msy_files_hooks.commit_folders(space, error);
-    }
-    status =
-        status == MESHSYNC_OK ? draft_write(space, name, tag_fill, &spec, token, error) : status;
-    return status == MESHSYNC_OK ? msy_files_hooks.tagged(space, error) : status;
+    return status;
+}
+
+meshsync_status meshsync_tag_create_checked(meshsync_space *space, const char *name,
+                                            const char *version, const char *note,
+                                            meshsync_tag_result *result, meshsync_error *error)
+{
+    meshsync_tag_result full = {.size = sizeof full};
+    const struct tag_spec spec = {
+        .name = name, .token = &full.token, .version = version, .note = note == NULL ? "" : note};
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(result, "result", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_result(result, "result", error) : status;
+    status = status == MESHSYNC_OK ? tag_create(space, &spec, &full, error) : status;
+    return status == MESHSYNC_OK
+               ? msy_check_write_sized(result, &full, sizeof full, "result", error)
+               : status;
 }
 
 /* ---- Aliases ---- */

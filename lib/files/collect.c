@@ -166,6 +166,60 @@ bool msy_collect_secure(struct msy_files_space *own, const struct msy_cstore_inf
     return false;
 }
 
+/* Returns E_NOT_FOUND unless only one collection uses the content, and it has a folder here. */
+static meshsync_status collect_find_folder(struct msy_files_space *own,
+                                           const struct msy_content_root *root)
+{
+    uint8_t key[sizeof MSY_FILES_FOLDER_ROWS + MESHSYNC_NAME_BYTES_MAX] = MSY_FILES_FOLDER_ROWS "/";
+    const size_t start = sizeof MSY_FILES_FOLDER_ROWS;
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    meshsync_bytes name = {key + start, 0};
+    meshsync_status status;
+    while ((status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK) {
+        if (use.place.collection.len > MESHSYNC_NAME_BYTES_MAX ||
+            (name.len > 0 && !msy_bytes_equal(name, use.place.collection))) {
+            return MESHSYNC_E_NOT_FOUND;
+        }
+        name.len = use.place.collection.len;
+        memcpy(key + start, use.place.collection.data, name.len);
+    }
+    return status == MESHSYNC_E_END
+               ? msy_cstore_row_get(own->store, msy_bytes(key, start + name.len), &own->row)
+               : status;
+}
+
+meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    enum msy_retention retention = MSY_RETAIN_COPY;
+    bool is_unreconciled = false;
+    meshsync_status status = collect_find_folder(own, root);
+    status = status == MESHSYNC_OK ? msy_cstore_check_copies(own->store, root) : status;
+    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, root, &info) : status;
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_history_unreconciled(txn, msy_space_in(txn, own->space->number), &is_unreconciled);
+    }
+    /* A verified copy was promised to a peer. */
+    if (status != MESHSYNC_OK || is_unreconciled ||
+        (info.flags & (MSY_CSTORE_VERIFY | MSY_CSTORE_VERIFIED)) != 0) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    own->collector->pass_at_ms =
+        msy_files_min(own->collector->pass_at_ms, own->files->now_ms); /* Compacts the packs. */
+    if (info.is_live) {
+        status = msy_cstore_set_flags(own->store, root, 0, MSY_CSTORE_OWN_COPY);
+        return status == MESHSYNC_OK && info.has_copies
+                   ? msy_cstore_drop_duplicate(own->store, root)
+                   : status;
+    }
+    status = msy_retention_decide(own, txn, &info, MESHSYNC_CONTENT_DROP_REPLACED, &retention);
+    return status == MESHSYNC_OK && retention == MSY_RETAIN_NOT
+               ? msy_cstore_remove(own->store, root)
+               : status;
+}
+
 /* ---- Reviewing ---- */
 
 static meshsync_status collect_remove(struct collect_slice *slice,

@@ -19,5 +19,8 @@ void msy_collect_settle(struct msy_files_space *own);
 /* Does a slice of meshsync_content_clean() after state->position. The follower must be idle. */
 meshsync_status msy_collect_clean(struct msy_files_space *own, uint64_t flags,
                                   struct msy_files_state *state);
+/* Frees the copy of a folder's file that only a tag, which is now deleted, has needed. */
+meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_store_txn *txn,
+                                     const struct msy_content_root *root);
 
 #endif

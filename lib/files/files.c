@@ -17,6 +17,7 @@
 #include "files/availability.h"
 #include "files/commit_gate.h"
 #include "files/dead_letters.h"
+#include "files/references.h"
 #include "files/rules.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -368,29 +369,35 @@ static meshsync_status files_commit_begin(struct msy_work *work, uint32_t space,
     return status;
 }
 
-static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
+static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks *risks,
+                                    meshsync_error *error)
 {
-    static const struct msy_files_request request = {.op = MSY_FILES_FOLDER, .number = 1};
+    const struct msy_files_request request = {.op = MSY_FILES_FOLDER,
+                                              .number = risks != NULL ? 2 : 1};
     meshsync_node *node = space->node;
     if (node->simulation != NULL || (node->read_only && !msy_files_space_exists(space)) ||
         !msy_requests_have_owner(node) || msy_node_may_block(node, true, NULL) != MESHSYNC_OK ||
         msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = msy_requests_call(space, &request, NULL, 0, error);
+    const meshsync_status status =
+        msy_requests_call(space, &request, risks, risks != NULL ? sizeof *risks : 0, error);
     msy_progress_leave(&node->progress);
     return status;
 }
 
-static meshsync_status files_tagged(meshsync_space *space, meshsync_error *error)
+static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
+{
+    return files_commit(space, NULL, error);
+}
+
+/* Waits until the worker has copied the tagged files out of this node's folders. */
+static meshsync_status files_secure(meshsync_space *space)
 {
     static const struct msy_files_request request = {.op = MSY_FILES_SECURE,
                                                      .wait_ms = MSY_FILES_SLICE_MS};
     struct msy_files_state state = {.is_done = false};
     struct msy_content_call call;
-    if (space->node->simulation != NULL || !msy_files_space_exists(space)) {
-        return MESHSYNC_OK;
-    }
     meshsync_status status =
         msy_content_call_begin(&call, (meshsync_space *)space->handle, NULL, 0);
     while (status == MESHSYNC_OK &&
@@ -399,12 +406,36 @@ static meshsync_status files_tagged(meshsync_space *space, meshsync_error *error
            !state.is_done) {
         status = msy_content_call_tick(&call);
     }
-    status = msy_content_call_end(&call, msy_files_ended(status), "tagging", NULL);
+    return msy_content_call_end(&call, msy_files_ended(status), "tagging", NULL);
+}
+
+static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag *tag,
+                                 meshsync_error *error)
+{
+    struct msy_tag_risks risks = {.count = 0};
+    meshsync_status status = tag->is_current ? files_commit(space, &risks, error) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? tag->write(space, tag->user, error) : status;
+    if (status != MESHSYNC_OK || space->node->simulation != NULL) {
+        return status;
+    }
+    /* A space that shows no sign of files does not pay for reading all its data. */
+    bool has_files = msy_files_space_exists(space);
+    if (has_files) {
+        status = files_secure(space);
+    } else if (!space->local && msy_node_may_block(space->node, true, NULL) == MESHSYNC_OK) {
+        status = msy_references_sample(space, &has_files);
+    }
+    if (has_files && (status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL)) {
+        const meshsync_status found = msy_tag_risks_find(space, tag->name, &risks);
+        status = status == MESHSYNC_OK ? found : status;
+    }
+    msy_tag_risks_report(&risks, tag->name, tag->result);
     if (status == MESHSYNC_E_DISK_FULL) {
-        return msy_fail(error, status,
-                        "the tag was created, but there is no room to copy its files out of their "
-                        "folders, so an edit would lose them: free disk space or raise "
-                        "content_bytes_max, and clean the contents");
+        return msy_fail(
+            error, status,
+            "the tag was created, but there is no room to copy its files: free disk space or raise "
+            "content_bytes_max, and clean the contents; an edit would lose %s",
+            risks.named > 0 ? risks.names : "them");
     }
     return status == MESHSYNC_OK
                ? status
@@ -442,7 +473,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .left = files_left,
                                                 .erase = files_erase,
                                                 .commit_folders = files_commit_folders,
-                                                .tagged = files_tagged,
+                                                .tag = files_tag,
                                                 .lacks = msy_availability_lacks,
                                                 .check_put = msy_availability_check_put,
                                                 .commit_begin = files_commit_begin,

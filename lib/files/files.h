@@ -11,6 +11,7 @@
 struct msy_share_message;
 
 struct msy_cstore;
+struct msy_tag_risks;
 
 /* The subdirectory of a node that has folders. */
 #define MSY_FILES_FOLDERS "folders"
@@ -30,8 +31,9 @@ struct msy_folder_hooks {
     void (*rules_changed)(meshsync_space *space);
     /* Removes the files of erased values, and waits for that. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
-    /* Scans the space's folders, and commits their changes. */
-    meshsync_status (*commit)(meshsync_space *space, meshsync_error *error);
+    /* Scans the space's folders, and commits their changes. `risks` is NULL except for a tag. */
+    meshsync_status (*commit)(meshsync_space *space, struct msy_tag_risks *risks,
+                              meshsync_error *error);
     /* Executes a client's MSY_SHARE_FILES request from MSY_FILES_FIRST_FOLDER_OP on. */
     meshsync_status (*request)(meshsync_space *space, const struct msy_share_message *message,
                                int fd, struct msy_buf *reply, meshsync_error *error);

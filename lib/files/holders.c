@@ -213,6 +213,39 @@ meshsync_status msy_holders_count(struct msy_files_space *own,
     return status;
 }
 
+meshsync_status msy_holders_find_kept(struct msy_files_space *own,
+                                      const struct msy_files_request *request,
+                                      struct msy_files_kept *kept)
+{
+    struct msy_transfer_peer peer;
+    struct msy_content_root root;
+    struct msy_cursor in;
+    struct survey *survey = survey_new(own, MSY_TRANSFER_RETAINS, 1);
+    if (survey == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    bool asks = request->number != 0;
+    msy_cursor_init(&in, request->data);
+    for (size_t i = 0;
+         status == MESHSYNC_OK && i < sizeof kept->is_kept && msy_root_read(&in, &root); i++) {
+        struct msy_cstore_info info;
+        status = msy_cstore_info(own->store, &root, &info);
+        kept->is_kept[i] =
+            status == MESHSYNC_OK && info.is_stored && (info.flags & MSY_CSTORE_KEEP) != 0;
+        asks = asks && survey_ask(own, survey, &root) == MESHSYNC_OK; /* The caller asks again. */
+    }
+    kept->has_sources = !msy_follower_is_idle(own) ||
+                        (msy_network_started(own->files->node->network) && own->relayed.is_on) ||
+                        msy_transfer_peer(own->files->transfer, own->space->number, 0, &peer);
+    status = status == MESHSYNC_OK ? survey_await(own, survey, &request->progress) : status;
+    for (uint32_t i = 0; i < survey->count; i++) {
+        kept->is_kept[i] |= survey->copies[i] > 0;
+    }
+    survey_free(own, survey);
+    return status;
+}
+
 /* ---- Answering ---- */
 
 static bool holders_is_releasing(const struct msy_holders *holders,

@@ -26,6 +26,10 @@ meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_c
 meshsync_status msy_holders_count(struct msy_files_space *own,
                                   const struct msy_files_request *request,
                                   struct msy_files_state *state);
+/* Answers a KEPT request. */
+meshsync_status msy_holders_find_kept(struct msy_files_space *own,
+                                      const struct msy_files_request *request,
+                                      struct msy_files_kept *kept);
 
 /* The waits of one call that adds a content to a full store. */
 struct msy_handover_wait {

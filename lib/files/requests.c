@@ -40,6 +40,7 @@ struct call {
     union {
         struct msy_files_state state;
         struct msy_files_added added;
+        struct msy_files_kept kept;
         struct msy_files_archive_counts counts;
         struct msy_transfer_holders holders;
         meshsync_content_rule rule;
@@ -192,6 +193,12 @@ static meshsync_status call_prefetch(struct call *call)
 static meshsync_status call_holders(struct call *call)
 {
     return msy_holders_list(call->own, &call->root, call->request, &call->as.holders);
+}
+
+static meshsync_status call_kept(struct call *call)
+{
+    call->must_sync = true;
+    return msy_holders_find_kept(call->own, call->request, &call->as.kept);
 }
 
 /* ---- Waiting ---- */
@@ -535,7 +542,7 @@ enum request_trait {
 static const struct request_type {
     meshsync_status (*handle)(struct call *call);
     uint16_t traits, result_size;
-} request_types[MSY_FILES_FOLDER] = {
+} request_types[MSY_FILES_OPS] = {
     [MSY_FILES_ADD_FILE] = {call_add, CREATES, sizeof(struct msy_files_added)},
     [MSY_FILES_ADD_BYTES] = {call_add, CREATES, sizeof(struct msy_files_added)},
     [MSY_FILES_FLUSH] = {call_flush, 0, 0},
@@ -557,6 +564,7 @@ static const struct request_type {
     [MSY_FILES_INDEX] = {call_index, CREATES | TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
     [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_KEPT] = {call_kept, CREATES | TURN | ROOTS, sizeof(struct msy_files_kept)},
     [MSY_FILES_BUNDLED] = {.handle = requests_bundled, .traits = CREATES},
     [MSY_FILES_ABANDON] = {call_abandon, TURN | ROOTS, 0},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
@@ -604,8 +612,13 @@ static meshsync_status requests_execute(meshsync_space *space,
                                         struct msy_buf *reply, meshsync_error *error)
 {
     if (request->op == MSY_FILES_FOLDER) {
-        return request->number == 0 ? msy_folder_hooks.erase(space, error)
-                                    : msy_folder_hooks.commit(space, error);
+        struct msy_tag_risks risks = {.count = 0};
+        const bool is_tag = request->number == 2;
+        const meshsync_status status =
+            request->number == 0 ? msy_folder_hooks.erase(space, error)
+                                 : msy_folder_hooks.commit(space, is_tag ? &risks : NULL, error);
+        return status == MESHSYNC_OK && is_tag ? msy_buf_append(reply, &risks, sizeof risks)
+                                               : status;
     }
     const struct request_type *type = &request_types[request->op];
     const bool creates = (type->traits & CREATES) != 0;

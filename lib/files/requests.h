@@ -5,6 +5,7 @@
 #ifndef MSY_FILES_REQUESTS_H
 #define MSY_FILES_REQUESTS_H
 
+#include "files/tag_risks.h"
 #include "files/wait_scope.h"
 #include "node/share_protocol.h"
 
@@ -34,7 +35,8 @@ enum msy_files_op {
     MSY_FILES_SECURE,  /* wait_ms: state, which is done once tagged files of folders are copied. */
     MSY_FILES_ABANDON, /* Roots. */
     MSY_FILES_BUNDLED, /* A client of release 0.3 has applied a bundle. */
-    MSY_FILES_FOLDER,  /* Completes erasures in the folders or, with number 1, commits them. */
+    MSY_FILES_FOLDER,  /* number: 0 completes erasures, 1 commits, 2 also gives msy_tag_risks. */
+    MSY_FILES_KEPT,    /* Roots, number (1 to ask peers too): struct msy_files_kept. */
     MSY_FILES_OPS
 };
 
@@ -49,6 +51,11 @@ enum msy_files_request_flag {
 struct msy_files_added {
     struct msy_cstore_added content;
     uint64_t opening;
+};
+
+struct msy_files_kept {
+    uint8_t is_kept[MSY_TAG_RISKS_BATCH];
+    uint8_t has_sources; /* A later answer may be better. */
 };
 
 struct msy_files_request {

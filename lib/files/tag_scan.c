@@ -2,6 +2,7 @@
 /* Scans tags for references. A round goes through the phases CHECK, SCAN and SWEEP, in order. */
 #include "files/tag_scan.h"
 
+#include "files/collect.h"
 #include "files/policy.h"
 #include "files/references.h"
 
@@ -185,17 +186,19 @@ static meshsync_status tag_scan_next(struct msy_files_space *own, struct msy_sto
     return msy_files_ended(status);
 }
 
-static meshsync_status tag_scan_sweep(struct msy_files_space *own)
+static meshsync_status tag_scan_sweep(struct msy_files_space *own, struct msy_store_txn *txn)
 {
     struct msy_tag_scan *tags = own->tags;
     uint8_t key[MSY_ROOT_BYTES];
-    if (!tags->must_sweep || tags->is_waiting) {
+    /* A tag that is not scanned yet may need the same contents. */
+    if (!tags->must_sweep || tags->is_waiting || tags->has_changed) {
         return MESHSYNC_E_END;
     }
     meshsync_status status = msy_files_root_next(own, MSY_ROW_TAGGED, &tags->swept);
     if (status == MESHSYNC_OK && !tag_scan_is_fresh(own)) {
         status = msy_files_row_delete(own, MSY_ROW_TAGGED, msy_root_write(&tags->swept, key));
         status = status == MESHSYNC_OK ? msy_policy_apply(own, &tags->swept) : status;
+        status = status == MESHSYNC_OK ? msy_collect_untagged(own, txn, &tags->swept) : status;
     }
     return status == MESHSYNC_E_END ? tag_scan_save(own, false) : status;
 }
@@ -209,7 +212,7 @@ static meshsync_status tag_scan_advance(struct msy_files_space *own, struct msy_
          work++) {
         status = tags->phase == TAG_SCAN_CHECK  ? tag_scan_check(own, txn)
                  : tags->phase == TAG_SCAN_SCAN ? tag_scan_next(own, txn, &work)
-                                                : tag_scan_sweep(own);
+                                                : tag_scan_sweep(own, txn);
         if (status == MESHSYNC_E_END) {
             tags->phase = tags->phase == TAG_SCAN_SWEEP ? TAG_SCAN_IDLE
                                                         : (enum tag_scan_phase)(tags->phase + 1);

@@ -43,6 +43,15 @@ struct msy_folder_progress {
 };
 enum { MSY_FOLDER_SLOT_SHIFT = 20 };
 
+/* See folder/capture.h. */
+struct msy_folder_capture {
+    uint64_t began_ms;           /* The Unix time at which a tag was requested, or 0. */
+    uint64_t patience_ms;        /* How much longer it may wait for writers. */
+    uint64_t rest_ms;            /* Afterwards, events wait until this monotonic time. */
+    struct msy_tag_risks *risks; /* Set in the last round. */
+    bool has_read_events, has_missed;
+};
+
 struct msy_folder {
     /* Settings. */
     meshsync_space *space;
@@ -65,6 +74,7 @@ struct msy_folder {
     meshsync_snapshot *snapshot; /* A handle, or NULL. Closed before anything slow. */
     meshsync_feed *feed;         /* NULL until the collection has been scanned. */
     struct msy_folder_watch *watch;
+    struct msy_folder_capture capture;
     struct msy_folder_guard *guard;
     int inotify;
     uint8_t watch_state; /* enum meshsync_folder_watch */

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "folder/capture.h"
+#include "folder/database.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
 #include "folder/observe.h"
@@ -79,6 +81,21 @@ static void examine_add_file(struct examine *at, const struct msy_observation *s
     at->entry->data[index] = seen->data;
 }
 
+/* Notes a file that has gone since a tag's scan. Returns true if the tag has the file already. */
+static bool examine_is_captured(struct examine *at, const struct msy_observation *seen,
+                                enum msy_observed result)
+{
+    if (at->folder->capture.began_ms != 0 &&
+        (result == MSY_SEEN_UNSETTLED ||
+         (result == MSY_SEEN_ABSENT &&
+          (at->flags & (MSY_QUEUED_MISSING | MSY_QUEUED_APPROVED)) == 0 && !at->was_held &&
+          (seen->known != NULL || at->facts->versions_count == 0)))) {
+        msy_folder_capture_missed(at->folder, seen->found.local);
+    }
+    at->is_postponed |= result == MSY_SEEN_CAPTURED;
+    return result == MSY_SEEN_CAPTURED;
+}
+
 /* Returns false if nothing can be decided about the key now. */
 static bool examine_file(struct examine *at, const char *local)
 {
@@ -98,6 +115,9 @@ static bool examine_file(struct examine *at, const char *local)
     }
     const enum msy_observed result = msy_folder_observe(at->folder, &seen);
     seen.known = known;
+    if (examine_is_captured(at, &seen, result)) {
+        return false;
+    }
     if (result != MSY_SEEN_PRESENT && result != MSY_SEEN_ABSENT && known == NULL) {
         msy_stale_note_origin(at->folder, at->record, &seen.found.stamp);
     }
@@ -110,7 +130,12 @@ static bool examine_file(struct examine *at, const char *local)
         return false;
     }
     if (result == MSY_SEEN_OPEN) {
-        examine_problem(at, "a program is still writing the file: close it to sync it now", true);
+        examine_problem(at,
+                        seen.is_database
+                            ? "a program is still writing the database: close it to sync it now, "
+                              "or open it once if that program has crashed"
+                            : "a program is still writing the file: close it to sync it now",
+                        true);
         at->record->wait = MSY_WAIT_OPEN;
         at->record->wait_time =
             seen.open_ms != 0 && !seen.is_growing ? seen.open_ms : msy_clock_unix_ms();
@@ -501,6 +526,14 @@ static void examine_updates(struct examine *at)
     /* While a save might not change the mtime, it could not be told from the synced file. */
     for (int32_t i = 0; i < facts->updates_count; i++) {
         const int32_t file = facts->updates[i].file;
+        if (file >= 0 && !facts->files[file].is_erased &&
+            msy_database_is_in_use(at->folder, &at->entry->found[file])) {
+            examine_problem(at,
+                            "a peer's change waits because the database is in use: close it, or "
+                            "open it once if its program has crashed",
+                            true);
+            return;
+        }
         if (file >= 0 && at->entry->found[file].generation == 0 && !facts->files[file].is_erased) {
             msy_folder_postpone(at->folder, record, at->flags, EXAMINE_RACY_MS);
             return;
@@ -524,6 +557,26 @@ static bool examine_is_ignored(struct examine *at)
                                      : examine_directory_version(at) >= 0);
 }
 
+/* The journals of a database are not synced, but a change to one is a change to the database. */
+static bool examine_is_journal(struct examine *at)
+{
+    const char *path = at->record->path;
+    const char *database = msy_database_of_journal(at->folder, path);
+    struct msy_folder_record record;
+    if (database != NULL && strcmp(path + strlen(database), "-wal") == 0) {
+        (void)msy_folder_record_at(&at->folder->rows, database, &record);
+        msy_folder_postpone(at->folder, &record, 0, 0);
+    }
+    if (database != NULL && at->facts->versions_count > 0) {
+        examine_problem(at,
+                        "a synced journal may not match its database: close the database "
+                        "everywhere, and delete this key",
+                        false);
+    }
+    /* A journal that an earlier release has synced must still be erased. */
+    return database != NULL && !(at->folder->is_erasing && at->record->copies_count > 0);
+}
+
 static void examine_compare(struct examine *at)
 {
     struct msy_folder_record *record = at->record;
@@ -531,6 +584,9 @@ static void examine_compare(struct examine *at)
         record->note = 0;
         record->hold = record->hold == MSY_HOLD_APPROVED ? MSY_HOLD_NONE : record->hold;
         record->choice = record->copies_count > 0 ? MSY_CHOICE_IGNORED : record->choice;
+        return;
+    }
+    if (examine_is_journal(at)) {
         return;
     }
     at->facts->ignores_deletions = !at->folder->may_write || record->choice == MSY_CHOICE_IGNORED ||

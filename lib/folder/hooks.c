@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* How the node and the content worker reach the folders, which lie above them. */
+#include "folder/capture.h"
 #include "folder/commands.h"
 #include "folder/registry.h"
 #include "folder/remote.h"
@@ -83,19 +84,29 @@ static meshsync_status hooks_erase(meshsync_space *space, meshsync_error *error)
     return folders != NULL ? msy_folders_run(folders, hooks_erase_job, space, error) : MESHSYNC_OK;
 }
 
+struct hooks_commit {
+    const meshsync_space *space;
+    struct msy_tag_risks *risks;
+};
+
 /* A paused folder has nothing to commit, but a failed one may. */
 static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
                                         meshsync_error *error)
 {
+    const struct hooks_commit *commit = user;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < folders->count; i++) {
         struct msy_folder *folder = folders->slots[i]->folder;
-        if (folder->space != user) {
+        if (folder->space != commit->space) {
             continue;
         }
         folder->scan_ms = 0;
-        if (msy_folder_drain(folder, &folders->entry) != MESHSYNC_OK &&
-            folder->state == MESHSYNC_FOLDER_FAILED && !folder->receive_only) {
+        const meshsync_status drained =
+            commit->risks != NULL && !folder->receive_only
+                ? msy_folder_capture(folder, &folders->entry, commit->risks)
+                : msy_folder_drain(folder, &folders->entry);
+        if (drained != MESHSYNC_OK && folder->state == MESHSYNC_FOLDER_FAILED &&
+            !folder->receive_only) {
             status = msy_fail(error, folder->reason.status, "cannot sync the folder \"%s\": %s",
                               folder->collection, folder->reason.message);
         }
@@ -105,10 +116,13 @@ static meshsync_status hooks_commit_job(struct msy_folders *folders, void *user,
     return status;
 }
 
-static meshsync_status hooks_commit(meshsync_space *space, meshsync_error *error)
+static meshsync_status hooks_commit(meshsync_space *space, struct msy_tag_risks *risks,
+                                    meshsync_error *error)
 {
+    struct hooks_commit commit = {space, risks};
     struct msy_folders *folders = msy_folders_of(space->node);
-    return folders != NULL ? msy_folders_run(folders, hooks_commit_job, space, error) : MESHSYNC_OK;
+    return folders != NULL ? msy_folders_run(folders, hooks_commit_job, &commit, error)
+                           : MESHSYNC_OK;
 }
 
 const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,

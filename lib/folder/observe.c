@@ -6,17 +6,12 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "folder/database.h"
+#include "folder/live.h"
 #include "folder/permissions.h"
 #include "folder/versions.h"
 #include "folder/watch.h"
 #include "fs/fs.h"
-
-enum {
-    MSY_FOLDER_OPEN_MINUTES_MAX = 10, /* Downloads time out sooner, and a log is still recent. */
-    OBSERVE_MINUTE_MS = 60000,
-    OBSERVE_GROWING_MINUTES = 24 * 60,
-    OBSERVE_COPY_BYTES = 64 << 10
-};
 
 static enum msy_observed observe_failed(struct msy_folder *folder, struct msy_observation *seen,
                                         int result)
@@ -25,9 +20,9 @@ static enum msy_observed observe_failed(struct msy_folder *folder, struct msy_ob
     return msy_disk_is_absent(result) ? MSY_SEEN_UNSETTLED : MSY_SEEN_PROBLEM;
 }
 
-static enum msy_observed observe_added(struct msy_folder *folder, struct msy_observation *seen,
-                                       meshsync_status status, const struct msy_cstore_added *added,
-                                       const meshsync_error *error)
+enum msy_observed msy_folder_added(struct msy_folder *folder, struct msy_observation *seen,
+                                   meshsync_status status, const struct msy_cstore_added *added,
+                                   const meshsync_error *error)
 {
     struct msy_content_root *root = &seen->found.content.root;
     if (status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_NO_MEMORY) {
@@ -72,36 +67,7 @@ static enum msy_observed observe_link(struct msy_folder *folder, struct msy_obse
     seen->found.content.kind = MSY_CONTENT_SYMLINK;
     const meshsync_status status =
         msy_cstore_add_bytes(folder->contents, msy_bytes(target, len), &added, &error);
-    return observe_added(folder, seen, status, &added, &error);
-}
-
-/* Copies what a log held at `stamp` into the store. Peers cannot fetch from a changing file. */
-static meshsync_status observe_copy(struct msy_folder *folder, int fd,
-                                    const struct msy_disk_stamp *stamp,
-                                    struct msy_cstore_added *added, meshsync_error *error)
-{
-    struct msy_cstore_writer *writer = NULL;
-    struct msy_disk_stamp after;
-    uint8_t *buffer = msy_rows_take(&folder->rows, OBSERVE_COPY_BYTES);
-    meshsync_status status =
-        buffer != NULL ? msy_cstore_writer_new(folder->contents, &writer) : MESHSYNC_E_NO_MEMORY;
-    for (uint64_t left = stamp->size; left > 0 && status == MESHSYNC_OK;) {
-        const ssize_t got =
-            msy_fs_pread(fd, buffer, left < OBSERVE_COPY_BYTES ? left : OBSERVE_COPY_BYTES, -1);
-        status = atomic_load(folder->is_stopping) ? MESHSYNC_E_CANCELLED
-                 : got > 0 ? msy_cstore_writer_append(writer, msy_bytes(buffer, (size_t)got), error)
-                 : got == 0 ? MESHSYNC_E_BUSY
-                            : MESHSYNC_E_IO;
-        left -= got > 0 ? (uint64_t)got : 0;
-    }
-    if (status == MESHSYNC_OK) {
-        status = msy_disk_stat_at(fd, "", &after) == 0 && after.inode == stamp->inode &&
-                         (after.size > stamp->size || msy_disk_same(&after, stamp))
-                     ? msy_cstore_writer_finish(writer, added, error)
-                     : MESHSYNC_E_BUSY;
-    }
-    msy_cstore_writer_free(writer);
-    return status;
+    return msy_folder_added(folder, seen, status, &added, &error);
 }
 
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen)
@@ -124,19 +90,17 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
     found->generation =
         msy_disk_is_racy(&found->stamp, msy_clock_unix_ms()) ? 0 : found->generation;
     meshsync_status status = MESHSYNC_E_BUSY;
-    if (seen->is_growing) {
-        status = observe_copy(folder, source.fd, &found->stamp, &added, &error);
-    } else if (msy_folder_ok(folder) && msy_disk_stat_at(source.fd, "", &stamp) == 0 &&
-               msy_disk_same(&stamp, &found->stamp)) {
+    if (msy_folder_ok(folder) && msy_disk_stat_at(source.fd, "", &stamp) == 0 &&
+        msy_disk_same(&stamp, &found->stamp)) {
         source.is_tentative = true; /* The file may turn out to be stale. */
         status = msy_cstore_add_file(folder->contents, &source, &added, &error);
     }
-    if (status == MESHSYNC_OK && !seen->is_growing &&
+    if (status == MESHSYNC_OK &&
         (added.stamp.size != found->stamp.size || added.stamp.mtime_ns != found->stamp.mtime_ns)) {
         status = MESHSYNC_E_BUSY;
     }
     msy_fs_close(source.fd);
-    return observe_added(folder, seen, status, &added, &error);
+    return msy_folder_added(folder, seen, status, &added, &error);
 }
 
 /* Recognizes a file whose directory was renamed, which saves hashing it. */
@@ -160,30 +124,6 @@ static bool observe_is_fresh(const struct msy_folder *folder, const struct msy_o
            written_ms >
                (int64_t)((seen->flags & MSY_QUEUED_CLOSED) != 0 ? folder->watched_ms : 0) &&
            age_ms > -MSY_FOLDER_IDLE_MS && age_ms < MSY_FOLDER_IDLE_MS;
-}
-
-static bool observe_is_open(struct msy_folder *folder, const struct msy_observation *seen)
-{
-    const struct msy_disk_stamp *stamp = &seen->found.stamp;
-    const int64_t age_ms = (int64_t)msy_clock_unix_ms() - stamp->mtime_ns / 1000000;
-    return S_ISREG(stamp->mode) &&
-           llabs(age_ms) / OBSERVE_MINUTE_MS < MSY_FOLDER_OPEN_MINUTES_MAX &&
-           (seen->known == NULL || !msy_disk_same(&seen->known->stamp, stamp)) &&
-           msy_disk_is_open(&folder->disk, seen->found.local,
-                            (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
-                                ((seen->flags & MSY_QUEUED_OPEN) != 0 || seen->open_ms != 0));
-}
-
-/* Each MiB adds a minute to the wait. A download grows faster than that, and a log more slowly. */
-static enum msy_observed observe_open(struct msy_folder *folder, struct msy_observation *seen)
-{
-    uint64_t minutes = MSY_FOLDER_OPEN_MINUTES_MAX + (seen->found.stamp.size >> 20);
-    msy_folder_due(&minutes, OBSERVE_GROWING_MINUTES);
-    seen->is_growing =
-        seen->open_ms != 0 && msy_clock_unix_ms() >= seen->open_ms + minutes * OBSERVE_MINUTE_MS;
-    const enum msy_observed result =
-        seen->is_growing ? msy_folder_ingest(folder, seen) : MSY_SEEN_OPEN;
-    return result == MSY_SEEN_UNSETTLED ? MSY_SEEN_OPEN : result;
 }
 
 /* Only a change of the permissions counts, since a file system may show any mode for all files. */
@@ -231,17 +171,22 @@ enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_obser
         seen->problem = "devices, sockets and pipes are not synced: add the path to .meshignore";
         return MSY_SEEN_PROBLEM;
     }
+    seen->is_database = msy_database_recognize(folder, found);
     if (seen->known != NULL && msy_folder_is_unchanged(folder, seen->known, &found->stamp)) {
         found->content = seen->known->content;
         return MSY_SEEN_PRESENT;
     }
     msy_permissions_note(folder, found->local);
-    if (observe_moved(folder, found)) {
+    if (!seen->is_database && observe_moved(folder, found)) {
         return MSY_SEEN_PRESENT;
     }
-    return seen->is_comparison                             ? msy_folder_ingest(folder, seen)
-           : msy_folder_is_unsettled(folder, found->local) ? MSY_SEEN_UNSETTLED
-           : observe_is_open(folder, seen)                 ? observe_open(folder, seen)
-           : observe_is_fresh(folder, seen)                ? MSY_SEEN_UNSETTLED
-                                                           : msy_folder_ingest(folder, seen);
+    if (seen->is_comparison) {
+        return msy_folder_ingest(folder, seen);
+    }
+    enum msy_observed live = MSY_SEEN_UNSETTLED;
+    return msy_folder_is_unsettled(folder, found->local) ||
+                   (S_ISREG(found->stamp.mode) && msy_live_observe(folder, seen, &live)) ||
+                   observe_is_fresh(folder, seen)
+               ? live
+               : msy_folder_ingest(folder, seen);
 }

@@ -10,6 +10,7 @@ enum msy_observed {
     MSY_SEEN_PRESENT,
     MSY_SEEN_UNSETTLED,
     MSY_SEEN_OPEN,
+    MSY_SEEN_CAPTURED, /* It was committed for the tag that is being made. */
     MSY_SEEN_PROBLEM
 };
 
@@ -22,10 +23,15 @@ struct msy_observation {
     const char *data;             /* The bytes of an inline content that was read. */
     const char *problem;
     bool is_growing;  /* Set internally: the file is read although it is being written. */
+    bool is_database; /* Set internally. */
     bool has_entries; /* True for a directory that is not empty. */
 };
 enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen);
 /* Reads the file that seen->found describes, whether or not it has settled. */
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen);
+/* Completes an observation with the result of adding the file to the content store. */
+enum msy_observed msy_folder_added(struct msy_folder *folder, struct msy_observation *seen,
+                                   meshsync_status status, const struct msy_cstore_added *added,
+                                   const meshsync_error *error);
 
 #endif

@@ -8,6 +8,7 @@
 #include <sys/inotify.h>
 
 #include "files/ignore.h"
+#include "folder/live.h"
 #include "folder/permissions.h"
 #include "folder/private.h"
 #include "system/thread.h"
@@ -62,7 +63,8 @@ static bool scan_compare(struct msy_folder *folder, const char *local, int resul
                record.choice == MSY_CHOICE_IGNORED ||
                (result != 0 ? !msy_disk_is_absent(result)
                             : !msy_folder_is_unchanged(folder, copy, stamp) &&
-                                  (copy != NULL || !has_entries))) {
+                                  (copy != NULL || !has_entries)) ||
+               (copy != NULL && !msy_live_secure(folder, copy))) {
         msy_folder_enqueue(folder, MSY_ROW_CHANGED, &record, flags);
     } else if (copy != NULL && scan_is_unshared(folder, copy)) {
         (void)msy_folder_share(folder, copy, local);
@@ -190,7 +192,7 @@ static void scan_page(struct scan *scan, const char *directory)
                                      MSY_RESIDENT_RANDOM);
         } else if (record.note == 0 && record.choice != MSY_CHOICE_IGNORED &&
                    copy->generation == folder->progress.generation &&
-                   !scan_is_unshared(folder, copy)) {
+                   !scan_is_unshared(folder, copy) && !msy_live_must_secure(folder, copy)) {
             page->entries[i].synced = copy->stamp;
         }
     }

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "folder/database.h"
 #include "folder/permissions.h"
 #include "folder/scan.h"
 
@@ -132,9 +133,10 @@ static void watch_note(struct msy_folder *folder, const char *local, uint32_t ma
             msy_folder_is_as_recorded(folder, local)) {
             return;
         }
-        if ((mask & IN_MODIFY) != 0 && folder->progress.totals.open > 0) {
+        const char *database = msy_database_stem(folder, local);
+        if (((mask & IN_MODIFY) != 0 || database != NULL) && folder->progress.totals.open > 0) {
             struct msy_folder_record record;
-            (void)msy_folder_record_at(&folder->rows, local, &record);
+            (void)msy_folder_record_at(&folder->rows, database != NULL ? database : local, &record);
             if (record.wait == MSY_WAIT_OPEN) {
                 return; /* It is examined when it is closed, and with the other problems. */
             }
@@ -210,7 +212,10 @@ static uint64_t watch_settled_ms(const struct msy_folder *folder, const struct w
                                        : folder->is_hurried ? 0
                                                             : MSY_FOLDER_CLOSED_MS);
     msy_folder_due(&due_ms, path->first_ms + WATCH_PATIENCE_MS);
-    return due_ms;
+    if (!folder->is_hurried && due_ms < folder->capture.rest_ms) {
+        return folder->capture.rest_ms;
+    }
+    return folder->capture.began_ms != 0 ? 0 : due_ms;
 }
 
 /* Returns when to queue the settled paths. The first waits up to a second for the others, so that
@@ -268,7 +273,10 @@ static void watch_close_files(struct msy_folder *folder, const char *directory)
 uint64_t msy_folder_watch_step(struct msy_folder *folder)
 {
     struct msy_folder_watch *watch = folder->watch;
-    watch_read(folder);
+    if (!folder->capture.has_read_events) { /* Later events are no concern of the tag. */
+        watch_read(folder);
+    }
+    folder->capture.has_read_events = folder->capture.began_ms != 0;
     const uint64_t now_ms = msy_clock_mono_ms();
     const bool is_due = now_ms >= watch_due_ms(folder);
     const bool scans = now_ms >= folder->scan_ms || (is_due && watch->has_overflowed);

@@ -12,6 +12,15 @@ struct msy_files_usage {
     uint64_t free_bytes;                  /* The least that fits in any space after eviction. */
 };
 
+/* A tag that is to be created. */
+struct msy_new_tag {
+    const char *name;
+    bool is_current; /* It names the current state, so the folders are committed first. */
+    meshsync_status (*write)(meshsync_space *space, const void *user, meshsync_error *error);
+    const void *user;
+    struct meshsync_tag_result *result;
+};
+
 struct msy_files_hooks {
     /* Sets node->files, before any thread of the node runs. */
     meshsync_status (*init)(meshsync_node *node, meshsync_error *error);
@@ -37,8 +46,9 @@ struct msy_files_hooks {
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
     /* Commits what was saved in the space's folders so far, if this process and thread can. */
     meshsync_status (*commit_folders)(meshsync_space *space, meshsync_error *error);
-    /* Waits until editing a file in a folder can no longer take it from a new tag. */
-    meshsync_status (*tagged)(meshsync_space *space, meshsync_error *error);
+    /* Writes a tag, secures its files, and reports those that remain at risk. */
+    meshsync_status (*tag)(meshsync_space *space, const struct msy_new_tag *tag,
+                           meshsync_error *error);
     /* True if an op's payload is a reference whose bytes are not all on this node. */
     bool (*lacks)(meshsync_space *space, meshsync_bytes payload);
     /* Refuses a reference that belongs to another space of this node, or whose add was erased. */

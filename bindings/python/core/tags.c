@@ -4,7 +4,7 @@
 
 enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE };
 
-/* tag(space, what, name, of, note) -> version. The `of` argument is the version to tag, or the tag
+/* tag(space, what, name, of, note) -> (version, warning). The `of` argument is the version to tag, or the tag
  * that an alias points to. */
 static PyObject *tags_write(PyObject *module, PyObject *args)
 {
@@ -12,7 +12,7 @@ static PyObject *tags_write(PyObject *module, PyObject *args)
     int what = 0;
     const char *name = NULL, *of = NULL, *note = NULL;
     char text[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    meshsync_token token = {.len = 0};
+    meshsync_tag_result result = {.size = sizeof result};
     meshsync_error error = {.status = 0};
     (void)module;
     if (!PyArg_ParseTuple(args, "O!iszz", core.space, &space, &what, &name, &of, &note) ||
@@ -21,12 +21,14 @@ static PyObject *tags_write(PyObject *module, PyObject *args)
     }
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
-        what == TAG_CREATE  ? meshsync_tag_create(space->handle, name, of, note, &token, &error)
-        : what == TAG_ALIAS ? meshsync_tag_alias(space->handle, name, of, &token, &error)
-                            : meshsync_tag_delete(space->handle, name, &token, &error);
+        what == TAG_CREATE
+            ? meshsync_tag_create_checked(space->handle, name, of, note, &result, &error)
+        : what == TAG_ALIAS ? meshsync_tag_alias(space->handle, name, of, &result.token, &error)
+                            : meshsync_tag_delete(space->handle, name, &result.token, &error);
     core_acquire_gil(space->node, state);
-    meshsync_token_format(&token, text);
-    return status != MESHSYNC_OK ? core_raise(status, &error) : PyUnicode_FromString(text);
+    meshsync_token_format(&result.token, text);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+                                 : Py_BuildValue("ss", text, result.warning);
 }
 
 /* tags(space) -> [(name, of, note, hlc, device, device name, version, digest, clash), ...] */

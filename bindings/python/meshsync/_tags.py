@@ -59,6 +59,7 @@ class TagsMixin(_core.Space):
         """Give a name to a version of the data.
 
         A tag never changes, and space.at(name) returns the same data on every node.
+        If the bytes of some files cannot be secured, a warning names them.
 
         Args:
             name: The name of the tag.
@@ -68,15 +69,18 @@ class TagsMixin(_core.Space):
         Returns:
             The version of the commit that created the tag.
         """
-        return _core.tag(self, _CREATE, name, version_or_none(version), note)
+        created, warning = _core.tag(self, _CREATE, name, version_or_none(version), note)
+        if warning:
+            warn(warning)
+        return created
 
     def alias(self, name: str, of: str) -> str:
         """Point the alias `name` at the tag `of`, and return the commit's version."""
-        return _core.tag(self, _ALIAS, name, of, None)
+        return _core.tag(self, _ALIAS, name, of, None)[0]
 
     def untag(self, name: str) -> str:
         """Delete a tag or an alias, but no data. Returns the commit's version."""
-        return _core.tag(self, _DELETE, name, None, None)
+        return _core.tag(self, _DELETE, name, None, None)[0]
 
     def tags(self) -> list[Tag]:
         """List the tags and aliases of the space, sorted by name."""

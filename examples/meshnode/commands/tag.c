@@ -111,20 +111,26 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
 {
     const char *of = cli_text(&ctx->args, CLI_OPT_ALIAS_OF);
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_token token = {.len = 0};
+    meshsync_tag_result result = {.size = sizeof result};
     meshsync_status status =
-        cli_given(&ctx->args, CLI_OPT_DELETE) ? meshsync_tag_delete(space, name, &token, &error)
-        : of != NULL                          ? meshsync_tag_alias(space, name, of, &token, &error)
-                     : meshsync_tag_create(space, name, cli_text(&ctx->args, CLI_OPT_AT),
-                                           cli_text(&ctx->args, CLI_OPT_NOTE), &token, &error);
+        cli_given(&ctx->args, CLI_OPT_DELETE)
+            ? meshsync_tag_delete(space, name, &result.token, &error)
+        : of != NULL
+            ? meshsync_tag_alias(space, name, of, &result.token, &error)
+            : meshsync_tag_create_checked(space, name, cli_text(&ctx->args, CLI_OPT_AT),
+                                          cli_text(&ctx->args, CLI_OPT_NOTE), &result, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
+    }
+    if (result.files_at_risk > 0) {
+        cli_warn(ctx, "%s", result.warning);
     }
     if (!ctx->json) {
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, "version", json_of_token(&token))) {
+    if (!json_put(line, "version", json_of_token(&result.token)) ||
+        (result.files_at_risk > 0 && !json_put(line, "warning", json_string(result.warning)))) {
         json_decref(line);
         return no_memory(ctx);
     }

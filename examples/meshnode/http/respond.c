@@ -155,8 +155,9 @@ static char *respond_warning(const struct request *request)
         json_dumps(json_object_get(report, "message"), JSON_ENCODE_ANY | JSON_ENSURE_ASCII);
     json_decref(line);
     if (text != NULL && strlen(text) > RESPOND_WARNING_BYTES_MAX) {
-        free(text);
-        return NULL;
+        /* No escape sequence contains a space. */
+        char *end = memrchr(text, ' ', RESPOND_WARNING_BYTES_MAX - sizeof " ...\"");
+        memcpy(end != NULL ? end : text + 1, " ...\"", sizeof " ...\"");
     }
     return text;
 }

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Asks, for each file of a new tag, whether a content store keeps it. */
+#include "files/tag_risks.h"
+
+#include <stdio.h>
+
+#include "base/path_encoding.h"
+#include "files/api_call.h"
+#include "files/references.h"
+
+enum {
+    RISKS_WAIT_MS = 4000, /* For peers to copy files out of their folders, or to send them. */
+    RISKS_ASK_MS = 30000, /* Peers that confirm every file are asked for this long. */
+    RISKS_POLL_MS = 200   /* Also lets the tag reach the peers before the first question. */
+};
+
+struct risks_search {
+    struct msy_content_call call;
+    struct msy_tag_risks *risks;
+    struct msy_reference_scan scan;
+    uint64_t asked_ms; /* When the peers were first needed, or 0. */
+    bool has_given_up;
+    size_t count;
+    uint8_t roots[MSY_TAG_RISKS_BATCH][MSY_ROOT_BYTES];
+    struct {
+        char collection[MESHSYNC_NAME_BYTES_MAX + 1], key[MESHSYNC_PATH_BYTES_MAX + 1];
+    } files[MSY_TAG_RISKS_BATCH];
+};
+
+void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, const char *path,
+                       const char *reason)
+{
+    char raw[900];
+    char item[sizeof raw];
+    const size_t len = strlen(risks->names);
+    (void)snprintf(raw, sizeof raw, "%s%.64s/%.512s (%.248s)", len > 0 ? ", " : "", collection,
+                   path, reason);
+    msy_text_escape(raw, item, sizeof item);
+    risks->count++;
+    if (len + strlen(item) < sizeof risks->names) {
+        memcpy(risks->names + len, item, strlen(item) + 1);
+        risks->named++;
+    }
+}
+
+void msy_tag_risks_report(const struct msy_tag_risks *risks, const char *tag,
+                          meshsync_tag_result *result)
+{
+    char more[32] = "";
+    if (risks->count > risks->named) {
+        (void)snprintf(more, sizeof more, " and %llu more",
+                       (unsigned long long)(risks->count - risks->named));
+    }
+    result->files_at_risk = risks->count;
+    if (risks->count > 0) {
+        (void)snprintf(result->warning, sizeof result->warning,
+                       "tag \"%.64s\" was created, but these files may be missing, outdated or "
+                       "unreadable in it: %s%s; remove the cause and tag again",
+                       tag, risks->names, more);
+    }
+}
+
+/* Asks about the gathered files, and leaves those that are not kept. */
+static meshsync_status risks_ask(struct risks_search *search, bool asks_peers, bool *has_sources)
+{
+    const struct msy_files_request request = {
+        .op = MSY_FILES_KEPT,
+        .number = asks_peers,
+        .wait_ms = MSY_FILES_SLICE_MS,
+        .data = msy_bytes(search->roots, search->count * MSY_ROOT_BYTES),
+        .progress = msy_content_call_work(&search->call)};
+    struct msy_files_kept kept = {.has_sources = 0};
+    size_t left = 0;
+    const meshsync_status status =
+        msy_requests_call(search->call.space, &request, &kept, sizeof kept, NULL);
+    for (size_t i = 0; i < search->count; i++) {
+        if (kept.is_kept[i] == 0) {
+            memmove(search->roots[left], search->roots[i], MSY_ROOT_BYTES);
+            memmove(&search->files[left++], &search->files[i], sizeof *search->files);
+        }
+    }
+    search->count = left;
+    *has_sources = kept.has_sources != 0;
+    return status;
+}
+
+static meshsync_status risks_settle(struct risks_search *search)
+{
+    bool has_sources = false;
+    meshsync_status status =
+        search->count > 0 ? risks_ask(search, false, &has_sources) : MESHSYNC_OK;
+    for (int i = 0;
+         status == MESHSYNC_OK && search->count > 0 && has_sources && !search->has_given_up; i++) {
+        if (i > 0 || search->asked_ms == 0) {
+            (void)msy_progress_sleep(&search->call.space->node->progress, RISKS_POLL_MS);
+        }
+        search->asked_ms = search->asked_ms != 0 ? search->asked_ms : msy_clock_mono_ms();
+        status = msy_content_call_tick(&search->call);
+        status = status == MESHSYNC_OK ? risks_ask(search, true, &has_sources) : status;
+        search->has_given_up = msy_clock_mono_ms() - search->asked_ms >=
+                               (uint64_t)(search->count > 0 ? RISKS_WAIT_MS : RISKS_ASK_MS);
+    }
+    const bool is_unknown = status == MESHSYNC_E_PROTOCOL;
+    for (size_t i = 0; i < search->count; i++) {
+        msy_tag_risks_add(search->risks, search->files[i].collection, search->files[i].key,
+                          is_unknown ? "not checked: upgrade the node's owner"
+                                     : "no reachable node has confirmed a copy");
+    }
+    search->count = 0;
+    return is_unknown ? MESHSYNC_OK : status;
+}
+
+static meshsync_status risks_visit(void *user, struct msy_view *view,
+                                   const struct msy_cstore_place *place,
+                                   const meshsync_entry *entry)
+{
+    struct risks_search *search = user;
+    struct msy_reference reference;
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes path = place->path;
+    meshsync_bytes key = msy_key_name("");
+    uint32_t index = 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (path.len <= sizeof scratch) {
+        (void)msy_path_next(&path, scratch, &key);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
+        const size_t at = search->count++;
+        (void)msy_root_write(&reference.root, search->roots[at]);
+        memcpy(search->files[at].collection, search->scan.collection,
+               sizeof search->scan.collection);
+        memcpy(search->files[at].key, key.data, key.len);
+        search->files[at].key[key.len] = 0;
+        status = search->count == MSY_TAG_RISKS_BATCH ? risks_settle(search) : status;
+    }
+    return msy_files_ended(status);
+}
+
+meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
+                                   struct msy_tag_risks *risks)
+{
+    meshsync_snapshot *snapshot = NULL;
+    struct risks_search *search = msy_new(&space->node->alloc, sizeof *search);
+    if (search == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    search->risks = risks;
+    meshsync_status status =
+        msy_content_call_begin(&search->call, (meshsync_space *)space->handle, NULL, 0);
+    status = status == MESHSYNC_OK ? msy_references_open(space, tag, &snapshot) : status;
+    if (status == MESHSYNC_OK) {
+        while (status == MESHSYNC_OK &&
+               (status = msy_content_call_tick(&search->call)) == MESHSYNC_OK) {
+            msy_store_release(snapshot->txn, 0);
+            status = msy_references_scan(&search->scan, &snapshot->view, risks_visit, search);
+        }
+        msy_snapshot_free(snapshot);
+    } else if (msy_references_unreadable(status)) {
+        msy_tag_risks_add(risks, "*", "*", "this node cannot read the tag");
+        status = MESHSYNC_OK;
+    }
+    status = status == MESHSYNC_E_END ? risks_settle(search) : status;
+    status = msy_content_call_end(&search->call, status, "tagging", NULL);
+    msy_free(&space->node->alloc, search, sizeof *search);
+    return status;
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Finds the files that a new tag lacks or could lose. */
+#ifndef MSY_FILES_TAG_RISKS_H
+#define MSY_FILES_TAG_RISKS_H
+
+#include <meshsync/version.h>
+
+enum { MSY_TAG_RISKS_BATCH = 256 }; /* Contents in one question to the peers. */
+
+/* Starts zeroed. The owner sends it to client processes. */
+struct msy_tag_risks {
+    uint64_t count, named;
+    char names[1792];
+};
+void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, const char *path,
+                       const char *reason);
+/* Adds the tag's files that neither this node nor a reachable one keeps in its content store. */
+meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
+                                   struct msy_tag_risks *risks);
+/* Sets the count and the warning of the result. */
+void msy_tag_risks_report(const struct msy_tag_risks *risks, const char *tag,
+                          meshsync_tag_result *result);
+
+#endif

@@ -1,0 +1,91 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Scans and commits a folder until no file has slipped away, and lists what the tag will lack. */
+#include "folder/capture.h"
+
+#include "files/tag_risks.h"
+#include "folder/commands.h"
+#include "folder/database.h"
+#include "folder/step.h"
+
+enum {
+    CAPTURE_ROUNDS = 4,         /* Only the first has much to read, so a later one is rarely hit. */
+    CAPTURE_PATIENCE_MS = 3000, /* All waits for writers together. */
+    CAPTURE_REST_MS = 500       /* Time to write the tag before the folder commits again. */
+};
+
+void msy_folder_capture_missed(struct msy_folder *folder, const char *local)
+{
+    folder->capture.has_missed = true;
+    if (folder->capture.risks != NULL) {
+        msy_tag_risks_add(folder->capture.risks, folder->collection, local,
+                          "removed before it could be read");
+    }
+}
+
+/* Returns why the tag lacks the file of a problem, or NULL if the problem is of another kind. */
+static const char *capture_reason(struct msy_folder *folder, const struct msy_folder_record *record)
+{
+    const struct msy_folder_copy *copy = msy_folder_copy_find(record, record->path);
+    struct msy_disk_stamp stamp;
+    if (record->wait == MSY_WAIT_OPEN) {
+        return "still being written";
+    }
+    if (!msy_folder_record_has_path(record)) {
+        return NULL;
+    }
+    if (msy_database_of_journal(folder, record->path) != NULL) {
+        return record->detail;
+    }
+    const int result = msy_folder_stat(folder, record->path, &stamp);
+    if (result != 0 || S_ISDIR(stamp.mode)) {
+        return msy_disk_is_absent(result) ? NULL : record->detail;
+    }
+    return (S_ISREG(stamp.mode) || S_ISLNK(stamp.mode)) &&
+                   (copy == NULL || !msy_disk_same(&copy->stamp, &stamp) ||
+                    msy_database_has_journal(folder, record->path))
+               ? record->detail
+               : NULL;
+}
+
+static meshsync_status capture_list(struct msy_folder *folder, struct msy_tag_risks *risks)
+{
+    const int32_t state = folder->state;
+    if (msy_folder_begin(folder)) {
+        for (struct msy_row row = {.kind = MSY_ROW_PROBLEM}; msy_folder_next(folder, &row);) {
+            struct msy_folder_record record;
+            msy_folder_record_get(&folder->rows, row.key, &record);
+            const char *reason = capture_reason(folder, &record);
+            if (reason != NULL) {
+                msy_tag_risks_add(risks, folder->collection, record.path, reason);
+            }
+        }
+        folder->state = state;
+    }
+    return msy_folder_end(folder);
+}
+
+meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                   struct msy_tag_risks *risks)
+{
+    struct msy_folder_capture *capture = &folder->capture;
+    meshsync_status status = MESHSYNC_OK;
+    *capture = (struct msy_folder_capture){
+        .began_ms = msy_clock_unix_ms(), .patience_ms = CAPTURE_PATIENCE_MS, .has_missed = true};
+    /* The successor of a rotated file may be newer than the scan. */
+    for (int i = 1; i <= CAPTURE_ROUNDS && capture->has_missed && status == MESHSYNC_OK; i++) {
+        capture->has_missed = false;
+        capture->risks = i == CAPTURE_ROUNDS ? risks : NULL;
+        folder->scan_ms = 0;
+        folder->later_ms = 0;
+        status = msy_folder_drain(folder, entry);
+    }
+    *capture = (struct msy_folder_capture){.rest_ms = msy_clock_mono_ms() + CAPTURE_REST_MS};
+    if (status == MESHSYNC_OK && folder->may_write && folder->progress.totals.problems > 0) {
+        status = capture_list(folder, risks);
+    }
+    if (folder->may_write && (status != MESHSYNC_OK || folder->lacks_ignore)) {
+        msy_tag_risks_add(risks, folder->collection, "",
+                          "the folder commits no new files now: see its status");
+    }
+    return status;
+}

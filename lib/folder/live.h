@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Files that programs are still writing: when to commit them, and how to get a consistent copy. */
+#ifndef MSY_FOLDER_LIVE_H
+#define MSY_FOLDER_LIVE_H
+
+#include "folder/observe.h"
+
+/* For a regular file that has changed. Returns false if it has no writer, and is to be hashed in
+ * place once it has settled. Otherwise sets *result. */
+bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
+                      enum msy_observed *result);
+/* While a tag is being made, copies a recently written file into the content store, before its
+ * writer returns. Returns false if the file has changed already. */
+bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *copy);
+/* True if that call may have work to do. */
+bool msy_live_must_secure(const struct msy_folder *folder, const struct msy_folder_copy *copy);
+
+#endif
