@@ -29,10 +29,6 @@ static const struct remedy {
      "revert them with space.undo(load=error.load), whose id is "},
     {"bundle create", "use a node that is open for writing", "pass --encrypt, or run the node",
      REMEDY_UNREACHED},
-    {"folder sync", "too few connected peers have the files",
-     "too few connected peers have the files; this covers all files of the space, and 'meshnode "
-     "peers' shows what each peer wants",
-     REMEDY_UNREACHED},
     {NULL, "commit with the option mass", "pass --mass",
      "pass mass=True to space.txn() or space.undo()"},
     {NULL, "grant the label too", "pass --label with that label", "pass label= with that label"},

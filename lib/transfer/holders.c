@@ -130,7 +130,6 @@ void msy_xfer_on_holder(const struct xfer_request *request, const struct msy_hav
     struct xfer_holder holder = {.via = peer->serial,
                                  .is_kept = is_named ? have->value == 1
                                                      : have->state == MSY_HAVE_RETAINED};
-    peer->paced_us = holder.is_kept ? 0 : peer->paced_us;
     if (query == NULL || have->state <= MSY_HAVE_PAUSED) {
         return;
     }
@@ -146,6 +145,7 @@ void msy_xfer_on_holder(const struct xfer_request *request, const struct msy_hav
             holders_ask(query, peer, MSY_TRANSFER_TAKES_OVER);
         }
     }
+    peer->paced_us = holder.is_kept ? 0 : peer->paced_us;
     memcpy(holder.device, is_named ? have->device : peer->info.device, sizeof holder.device);
     if (holders_same(holder.device, query->asker) ||
         (is_named && !holders_same(holder.device, peer->info.device) &&

@@ -337,6 +337,19 @@ def test_a_client_process_fetches_and_writes(lazy, run):
     assert tree_of(here.files("back").checkout()) == {**TREE, "big": b"12" * (5 * MIB)}
 
 
+def test_a_folder_waits_for_peers_only_once_its_files_are_committed(pair, tmp_path):
+    here, there = pair
+    (tmp_path / "logs").mkdir()
+    with open(tmp_path / "logs" / "log", "wb", buffering=0) as log:
+        log.write(b"x" * 500)
+        folder = here.add_folder(tmp_path / "logs")
+        with pytest.raises(meshsync.WrongState, match="the peers lack"):
+            folder.sync(peers=1)
+    folder.sync(peers=1)
+    here.node.close()
+    assert there.files("logs").read("log") == b"x" * 500
+
+
 def test_a_device_hands_its_files_over(pair):
     here, there = pair
     there.contents.want("none", until=1)

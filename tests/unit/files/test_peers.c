@@ -609,13 +609,14 @@ static void a_counted_copy_is_durable(void **state)
 {
     (void)state;
     site_open(0);
-    site_join(1, 0, MESHSYNC_WANT_ASK);
-    site_put_random(0, "f", 1, 5000, &a);
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    site_put_random(0, "e", 2, 5000, &b);
     site_settle(0, 1);
     sites[2].options = sites[1].options;
     sites[2].options.mode = MESHSYNC_MODE_READ;
     site_open(2);
     site_put_random(1, NULL, 1, 5000, &a);
+    site_put_random(0, "f", 1, 5000, &a);
     API_OK(meshsync_content_wait(sites[0].space, NULL, 1, &patient, &error));
     assert_true(site_has(2, &a));
 }
