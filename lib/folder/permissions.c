@@ -344,6 +344,14 @@ struct perms_origin {
     size_t score;
 };
 
+/* True for names in one directory that have the same extension or beginning. */
+static bool perms_are_similar(const char *a, const char *b, size_t common_end)
+{
+    const size_t len = (size_t)(msy_file_name(a) - a);
+    return strncmp(a, b, len) == 0 && strchr(b + len, '/') == NULL &&
+           (strncmp(a + len, b + len, 3) == 0 || strchr(a + strlen(a) - common_end, '.') != NULL);
+}
+
 /* Equal bytes count most, and then the length of the common end of the paths. */
 static void perms_consider(struct perms_origin *best, const struct msy_folder_copy *copy,
                            const struct msy_folder_copy *deleted)
@@ -356,22 +364,23 @@ static void perms_consider(struct perms_origin *best, const struct msy_folder_co
     if (msy_folder_content_equal(&copy->content, &deleted->content)) {
         score += MESHSYNC_FILE_PATH_BYTES_MAX;
     } else if (memchr(copy->local + a - score, '/', score) == NULL) {
-        score = 0;
+        score = perms_are_similar(copy->local, deleted->local, score);
     }
     if (score > best->score) {
         *best = (struct perms_origin){deleted->local, score};
     }
 }
 
-/* Returns the path from which a peer has probably moved a new file, or NULL. */
-static const char *perms_find_origin(struct msy_folder_batch *batch,
-                                     const struct msy_folder_action *action, uint32_t first_removal)
+/* Returns the path from which a peer has probably moved a new file, if any. */
+static struct perms_origin perms_find_origin(struct msy_folder_batch *batch,
+                                             const struct msy_folder_action *action,
+                                             uint32_t first_removal)
 {
     struct msy_rows *rows = &batch->folder->rows;
     struct perms_origin best = {0};
     uint8_t prefix[MSY_FOLDER_HINT_BYTES];
     if (action->from[0] != 0) {
-        return action->from;
+        return (struct perms_origin){action->from, SIZE_MAX};
     }
     for (uint32_t i = first_removal; i < batch->count; i++) {
         if (batch->actions[i].type == MSY_DO_REMOVE) {
@@ -390,7 +399,7 @@ static const char *perms_find_origin(struct msy_folder_batch *batch,
             perms_consider(&best, &action->copy, &deleted);
         }
     }
-    return best.local;
+    return best;
 }
 
 static bool perms_is_inside(const char *path, const char *directory)
@@ -457,20 +466,17 @@ static bool perms_of_file(struct msy_folder *folder, const char *local, struct p
     return perms_read(folder, local, S_IFREG, found) || perms_recall(folder, local, S_IFREG, found);
 }
 
-/* Narrows a file by the permissions that its path had before. */
-static void perms_limit(struct msy_folder *folder, const char *local, struct perms *file)
+/* Takes from a file the rights that `limit` does not give to the same users. */
+static void perms_limit(struct perms *file, const struct perms *limit)
 {
-    struct perms earlier;
-    if (perms_recall(folder, local, S_IFREG, &earlier)) {
-        const uint32_t rights = earlier.mode | (earlier.mode & 044) >> 2;
-        file->mode &= ~077u | (perms_same_users(file, &earlier) ? rights
-                               : earlier.acl.len == 0           ? (rights >> 3 & rights & 7) * 011
-                                                                : 0);
-    }
+    const uint32_t rights = limit->mode | (limit->mode & 044) >> 2;
+    file->mode &= ~077u | (perms_same_users(file, limit) ? rights
+                           : limit->acl.len == 0         ? (rights >> 3 & rights & 7) * 011
+                                                         : 0);
 }
 
 static struct perms perms_choose(struct msy_folder *folder, const struct msy_folder_action *action,
-                                 const char *origin)
+                                 struct perms_origin origin)
 {
     const char *local = action->copy.local;
     struct perms model;
@@ -478,9 +484,20 @@ static struct perms perms_choose(struct msy_folder *folder, const struct msy_fol
     const bool is_in_place =
         (action->has_previous && perms_read(folder, local, S_IFREG, &model)) ||
         (strcmp(local, action->path) != 0 && perms_of_file(folder, action->path, &model));
-    if (!is_in_place && origin != NULL && perms_of_file(folder, origin, &model)) {
-        perms_confine(folder, origin, local, &model);
-        perms_limit(folder, local, &model);
+    const bool is_guess = origin.score < MESHSYNC_FILE_PATH_BYTES_MAX;
+    if (!is_in_place && origin.local != NULL && perms_of_file(folder, origin.local, &model) &&
+        !(is_guess && perms_are_inherited(folder, origin.local, &model))) {
+        perms_confine(folder, origin.local, local, &model);
+        struct perms own = perms_of_new(folder, local, S_IFREG);
+        const bool is_known = perms_recall(folder, local, S_IFREG, &own);
+        /* A file that only has a similar name can restrict this one, but never open it up. */
+        if (is_guess &&
+            (is_known || (own.mode & S_IROTH) == 0 || own.acl.len > 0 || own.gid != getegid())) {
+            perms_limit(&own, &model);
+            model = own;
+        } else if (is_guess || is_known) {
+            perms_limit(&model, &own);
+        }
     } else if (!is_in_place && !perms_recall(folder, local, S_IFREG, &model)) {
         const struct perms parent = perms_of_directory(folder, msy_folder_parent(folder, local));
         model = perms_inherit(folder, parent, S_IFREG);
@@ -507,7 +524,7 @@ static int perms_narrow(struct msy_folder *folder, struct msy_folder_action *act
 }
 
 static void perms_prepare_file(struct msy_folder_batch *batch, struct msy_folder_action *action,
-                               const char *origin, const struct perms *staged)
+                               struct perms_origin origin, const struct perms *staged)
 {
     struct msy_folder *folder = batch->folder;
     const struct perms wanted = perms_choose(folder, action, origin);
@@ -527,7 +544,7 @@ static void perms_prepare_file(struct msy_folder_batch *batch, struct msy_folder
                 ? "the node's user cannot keep the file's group and permissions: add that "
                   "user to the group, or change the file's owner and group"
                 : msy_folder_errno_text(folder, "set the permissions", result));
-    } else if (origin != NULL && perms_group_matters(&wanted)) {
+    } else if (origin.local != NULL && perms_group_matters(&wanted)) {
         perms_remember(folder, action->copy.local, &wanted);
     }
 }
@@ -598,18 +615,18 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
             if (action->type != MSY_DO_INSTALL || action->problem != NULL) {
                 continue;
             }
-            const char *origin = has_moves && !action->has_previous
-                                     ? perms_find_origin(batch, action, first_removal)
-                                     : NULL;
+            struct perms_origin origin = has_moves && !action->has_previous
+                                             ? perms_find_origin(batch, action, first_removal)
+                                             : (struct perms_origin){0};
             if (does_files && action->directory_slot != 0) {
                 perms_prepare_directories(batch, action);
             }
             if (does_files && copy->content.kind == MSY_CONTENT_FILE) {
                 perms_prepare_file(batch, action, origin, &staged);
-            } else if (!does_files && origin != NULL) {
+            } else if (!does_files && origin.local != NULL) {
                 const bool is_directory = copy->content.kind == MSY_CONTENT_DIRECTORY;
                 perms_move_directories(
-                    folder, is_directory ? origin : msy_folder_parent(folder, origin),
+                    folder, is_directory ? origin.local : msy_folder_parent(folder, origin.local),
                     is_directory ? copy->local : msy_folder_parent(folder, copy->local));
             }
         }

@@ -28,6 +28,7 @@ from ._errors import DiskFull, Error, Invalid, NotFound, ReadOnly
 from ._file_io import COPY_BYTES, LINK, NO_SYNC, Reader
 from ._file_links import Tree
 from ._file_paths import File, encoded, key_of, key_prefix
+from ._local_files import open_local
 from ._progress import Meter
 from ._space_base import SpaceBase
 from ._temporary import check_destination
@@ -162,7 +163,7 @@ def _is_intact(space: SpaceBase, tree: Tree, read: Read, root: str) -> bool:
         if info.st_nlink > 1:
             warn("this checkout has hard links, so writing to it can damage the store: open the "
                  "node once without read_only=True")
-        with open(path, "rb") as local:
+        with open_local(path) as local:
             if file.content is None:
                 return local.read() == read(file)
             with contextlib.suppress(Error), Reader(space, file.content, Meter(0)) as stored:
