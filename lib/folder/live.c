@@ -176,7 +176,10 @@ static enum msy_observed live_copy(struct msy_folder *folder, struct msy_observa
     seen->is_growing = true;
     found->content.kind = MSY_CONTENT_FILE;
     if (seen->is_database) {
-        status = msy_database_copy(folder, found, until_ms, &added, &error);
+        /* Waiting does not help a database that a crash has left unfinished. */
+        const bool has_writer =
+            live_age_ms(&found->stamp) < LIVE_QUIET_MS || live_is_open(folder, seen);
+        status = msy_database_copy(folder, found, has_writer ? until_ms : 0, &added, &error);
     } else if (msy_disk_open(&folder->disk, found->local, O_RDONLY, &fd) == 0) {
         found->generation =
             msy_disk_is_racy(&found->stamp, msy_clock_unix_ms()) ? 0 : found->generation;
@@ -186,6 +189,12 @@ static enum msy_observed live_copy(struct msy_folder *folder, struct msy_observa
         return msy_folder_ingest(folder, seen); /* Reports the failure. */
     }
     const enum msy_observed result = msy_folder_added(folder, seen, status, &added, &error);
+    if (result == MSY_SEEN_PRESENT && msy_folder_is_shared(found) &&
+        msy_rows_check(&folder->rows,
+                       msy_cstore_mark(folder->contents, &found->content.root, MSY_CSTORE_SNAPSHOT),
+                       NULL)) {
+        msy_files_marked(folder->space);
+    }
     if (result == MSY_SEEN_PRESENT && found->generation != 0 &&
         !(seen->is_database && msy_database_has_journal(folder, found->local))) {
         (void)msy_folder_share(folder, found, found->local); /* The writer may be done. */
