@@ -141,6 +141,7 @@ SLOW = (*SIM_LONG, "e2e/test_old_versions", "unit/content_store/test_split",
         "fault/test_damage", "fault/test_mesh_fails", "fault/test_power_loss",
         "fault/test_syscalls", "sim/test_checkpoints", "unit/folder/test_folder_model",
         "e2e/test_folder_private", "unit/folder/test_folder_guard",
+        "e2e/test_folder_order",
         "e2e/test_folder_stale", "python/test_erased_copies",
         "python/test_journal",
         "unit/transfer/test_swarm")

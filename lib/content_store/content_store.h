@@ -191,6 +191,8 @@ meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_co
 /* Reads exactly `len` bytes without hashing them, for a peer or caller that verifies them. */
 meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
                                     uint64_t offset, void *buffer, size_t len);
+/* Counts those reads, for all contents if `root` is NULL. Contents may share a counter. */
+uint32_t msy_cstore_raw_reads(struct msy_cstore *store, const struct msy_content_root *root);
 /* Hashes the present chunks that overlap `range` (NULL for all), and drops the damaged ones. */
 meshsync_status msy_cstore_verify(struct msy_cstore *store, const struct msy_content_root *root,
                                   const struct msy_cstore_range *range, uint64_t *damaged_bytes);

@@ -72,6 +72,8 @@ struct msy_cstore {
     struct msy_cs_disk disk;
     uint8_t *key, *index_key; /* Of the data files and the index, or NULL. One allocation. */
 
+    _Atomic uint32_t all_raw_reads, raw_reads[256]; /* By the first byte of the id. */
+
     pthread_mutex_t sync_lock; /* Taken before `lock`. */
     pthread_mutex_t lock;      /* Guards all that follows. */
     struct msy_store *index;

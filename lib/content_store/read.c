@@ -236,6 +236,11 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
                : status;
 }
 
+uint32_t msy_cstore_raw_reads(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    return root != NULL ? store->raw_reads[root->id[0]] : store->all_raw_reads;
+}
+
 meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
                                     uint64_t offset, void *buffer, size_t len)
 {
@@ -243,6 +248,8 @@ meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_c
     if (offset > root->size || len > root->size - offset) {
         return MESHSYNC_E_INVALID;
     }
+    store->raw_reads[root->id[0]]++;
+    store->all_raw_reads++;
     meshsync_status status = len > 0 ? read_span(store, root, &span) : MESHSYNC_OK;
     if (status == MESHSYNC_E_IO) { /* Only verification knows which chunks to drop. */
         const struct msy_cstore_range range = {offset, offset + len};

@@ -76,6 +76,7 @@ struct msy_folder {
     struct msy_folder_watch *watch;
     struct msy_folder_capture capture;
     struct msy_folder_guard *guard;
+    struct msy_folder_linger *linger; /* NULL until it is needed. */
     int inotify;
     uint8_t watch_state; /* enum meshsync_folder_watch */
     /* For folder/permissions.c. It has no ACL, and serves for a millisecond. */

@@ -600,6 +600,20 @@ int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char 
     return result;
 }
 
+int msy_disk_hard_link(struct msy_disk *disk, const char *from, const char *to)
+{
+    int source = -1;
+    int target = -1;
+    int result = disk_parent(disk, from, false, &source);
+    result = result == 0 ? disk_parent(disk, to, false, &target) : result;
+    if (result == 0) {
+        result = disk_result(linkat(source, msy_file_name(from), target, msy_file_name(to), 0));
+    }
+    disk_close(disk, source);
+    disk_close(disk, target);
+    return result;
+}
+
 int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b)
 {
     return disk_rename(disk, a, b, RENAME_EXCHANGE);

@@ -92,6 +92,7 @@ int msy_disk_spell(struct msy_disk *disk, const char *path, char *out);
 /* Creates or overwrites a file of .meshsync, durably. */
 int msy_disk_write(struct msy_disk *disk, const char *path, const char *text);
 int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *target);
+int msy_disk_hard_link(struct msy_disk *disk, const char *from, const char *to);
 /* Creates a directory and its parents, unless they exist. */
 int msy_disk_make_directory(struct msy_disk *disk, const char *path);
 /* The same with mode 0700, but fails with EEXIST. */

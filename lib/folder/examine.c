@@ -11,6 +11,7 @@
 #include "folder/database.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
+#include "folder/linger.h"
 #include "folder/observe.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
@@ -684,13 +685,14 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
         }
     }
     hint->prefix = msy_bytes(NULL, 0);
-    if (removal.value.data != NULL && !is_put) {
+    if (removal.value.data != NULL) {
         /* A file that merely has the same bytes stays with its directory. A rename need not wait. */
         msy_folder_record_get(rows, removal.key, &entry->record);
         if (entry->record.copies_count > 0 &&
             entry->record.copies[0].stamp.mtime_ns == batch->actions[index].copy.stamp.mtime_ns) {
             msy_rows_delete(rows, MSY_ROW_GATE, removal.key);
-        } else if (msy_folder_deleted_parent(batch->folder, entry->record.path)[0] != 0) {
+        } else if (is_put ? msy_linger_keeps(batch->folder, entry->record.path)
+                          : msy_folder_deleted_parent(batch->folder, entry->record.path)[0] != 0) {
             return;
         }
     }

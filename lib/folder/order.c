@@ -115,9 +115,7 @@ static bool order_keeps_changing(struct msy_folder *folder, meshsync_bytes key)
     return order_history(folder, key, ORDER_CHANGING_PUTS).puts == ORDER_CHANGING_PUTS;
 }
 
-/* Identifies the paths that differ only in numbers. Those in the name of a file may tell the shards
- * of a directory apart. */
-static uint32_t order_series(const char *path, bool keeps_name)
+uint32_t msy_order_series(const char *path, bool keeps_name)
 {
     const char *name = msy_file_name(path);
     uint32_t hash = 0;
@@ -133,7 +131,7 @@ static void order_skip(struct msy_folder *folder, const struct msy_folder_record
                        uint64_t hlc)
 {
     const uint32_t series =
-        order_series(record->path, msy_folder_deleted_parent(folder, record->path)[0] != 0);
+        msy_order_series(record->path, msy_folder_deleted_parent(folder, record->path)[0] != 0);
     const struct msy_folder_arrival *last = &folder->arrivals[series % MSY_FOLDER_SERIES];
     uint8_t key[16];
     msy_put_be64(key, hlc);
@@ -307,7 +305,7 @@ static void order_open_put(struct order_poll *poll, meshsync_bytes key, struct o
         msy_rows_delete(&folder->rows, MSY_ROW_GATE, key);
     }
     for (int keeps_name = 0; keeps_name <= 1 && is_awaited && poll->has_deletions; keeps_name++) {
-        const uint32_t series = order_series(entry->record.path, keeps_name);
+        const uint32_t series = msy_order_series(entry->record.path, keeps_name);
         folder->arrivals[series % MSY_FOLDER_SERIES] =
             (struct msy_folder_arrival){series, gate.hlc};
     }

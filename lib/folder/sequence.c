@@ -3,6 +3,7 @@
  * that is written again thus stops counting. */
 #include "folder/sequence.h"
 
+#include "folder/linger.h"
 #include "folder/pointer.h"
 #include "folder/versions.h"
 #include "folder/watch.h"
@@ -53,12 +54,15 @@ static bool sequence_is_pointer(struct msy_folder *folder, const char *local)
 bool msy_sequence_waits(struct msy_folder *folder, const struct msy_row *row, uint64_t *earliest_ms)
 {
     const uint8_t flags = row->value.data[0];
-    uint8_t bytes[8];
+    uint8_t bytes[8] = {0};
     meshsync_bytes noticed = msy_bytes(bytes, sizeof bytes);
     if (row->kind == MSY_ROW_REMOVED ? (flags & MSY_QUEUED_MISSING) == 0
                                      : (flags & MSY_QUEUED_CLOSED) == 0 ||
                                            !sequence_is_pointer(folder, (const char *)row->bytes)) {
         return false;
+    }
+    if (row->kind == MSY_ROW_REMOVED && msy_linger_keeps(folder, (const char *)row->bytes)) {
+        return true;
     }
     const uint64_t now_ms = folder->watched_ms; /* The same for all files of a directory. */
     msy_put_be64(bytes, now_ms);

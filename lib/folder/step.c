@@ -13,6 +13,7 @@
 #include "folder/follow.h"
 #include "folder/guard.h"
 #include "folder/install.h"
+#include "folder/linger.h"
 #include "folder/old.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
@@ -62,6 +63,7 @@ void msy_folder_restart(struct msy_folder *folder)
 {
     msy_folder_unfollow(folder);
     msy_folder_watch_close(folder);
+    msy_linger_close(folder);
     folder->is_recovered = false;
     folder->has_ignore = false;
     folder->is_erasing = false;
@@ -392,7 +394,7 @@ static bool step_requeue(struct msy_folder *folder)
 static void step_clean(struct msy_folder *folder, uint64_t erasure)
 {
     /* After a crash, staged files were still of use as copies until now. */
-    if (folder->has_leftovers && msy_folder_save(folder)) {
+    if (folder->has_leftovers && !msy_linger_is_active(folder) && msy_folder_save(folder)) {
         folder->has_leftovers = false;
         (void)msy_rows_check_errno(&folder->rows, msy_disk_clear(&folder->disk, MSY_FOLDER_NEW),
                                    "clean " MSY_FOLDER_NEW);
@@ -486,11 +488,13 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     }
     msy_folder_poll_handovers(folder);
     msy_stale_read_gaps(folder);
+    msy_linger_step(folder);
     msy_batch_init(&batch, folder);
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
     /* If an old copy has arrived meanwhile, the next step starts again. */
     if (batch.count > 0 && msy_serial_read(folder) >= folder->progress.serial) {
         msy_batch_run(&batch);
+        msy_linger_note(&batch);
     } else if (batch.count > 0) {
         folder->has_ignore = false; /* Causes both scans. */
     }
