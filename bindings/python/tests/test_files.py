@@ -551,7 +551,8 @@ def test_a_client_manages_folders(space, tmp_path, run):
 
 def test_a_known_folder_keeps_its_options(pair, tmp_path):
     here, data = pair[0], make(tmp_path / "data", {"a.c": b"", "a.o": b""})
-    here.add_folder(data, ignore="*.o", receive_only=True)
+    here.add_folder(data, ignore="*.o")
+    here.add_folder(data, receive_only=True)
     assert here.add_folder(data, all_modes=True).sync().receive_only
     assert here.add_folder(data, receive_only=False).sync().files == 1
     assert here.add_folder(data, reset=True).sync().files == 2
