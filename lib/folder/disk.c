@@ -576,26 +576,9 @@ int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to)
     return disk_rename(disk, from, to, RENAME_NOREPLACE);
 }
 
-static bool disk_has_plain_parent(struct msy_disk *disk, const char *path)
-{
-    struct stat found;
-    int parent = -1;
-    const int fd = disk_parent(disk, path, true, &parent) == 0
-                       ? openat(parent, ".", O_RDONLY | O_CLOEXEC)
-                       : -1;
-    const bool is_plain = fd >= 0 && fstat(fd, &found) == 0 && (found.st_mode & S_ISGID) == 0 &&
-                          fgetxattr(fd, "system.posix_acl_default", NULL, 0) < 0 &&
-                          errno == ENODATA;
-    disk_close(disk, fd);
-    disk_close(disk, parent);
-    return is_plain;
-}
-
 int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to)
 {
-    const int result = disk_has_plain_parent(disk, from) && disk_has_plain_parent(disk, to)
-                           ? msy_disk_rename(disk, from, to)
-                           : ENOTSUP;
+    const int result = msy_disk_rename(disk, from, to);
     msy_disk_close_parents(disk);
     return result;
 }

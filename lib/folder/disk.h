@@ -99,8 +99,7 @@ int msy_disk_make_directory(struct msy_disk *disk, const char *path);
 int msy_disk_make_private_directory(struct msy_disk *disk, const char *path);
 /* Creates the parents of `to`, and never replaces a file. */
 int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to);
-/* Like msy_disk_rename(), but returns ENOTSUP if either parent passes its group or access control
- * list on to new directories. */
+/* Like msy_disk_rename(), for a directory. */
 int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to);
 /* Returns ENOTSUP if the file system cannot exchange files. */
 int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b);
