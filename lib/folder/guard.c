@@ -10,7 +10,7 @@
 enum {
     GUARD_BYTES_MIN = 16 << 20,  /* A smaller loss fits among the old versions of any peer. */
     GUARD_BYTES_MAX = 1 << 30,   /* A larger one is held in a folder of any size. */
-    GUARD_BYTES_SHARE = 4,       /* In between, the limit is this fraction of the folder. */
+    GUARD_BYTES_SHARE = 10,      /* In between, the limit is this fraction of the folder. */
     GUARD_SMALL_BYTES = 1 << 18, /* Less is worth neither a pause nor a search. */
     GUARD_MINUTES = 10,          /* As for transactions. */
     GUARD_WINDOW_MS = GUARD_MINUTES * 60000,
@@ -29,7 +29,8 @@ struct guard_sum {
 };
 
 struct guard_series {
-    uint64_t id, decided_ms, lost_bytes;
+    uint64_t id, lost_bytes;
+    uint64_t decided_ms, previous_ms; /* The Unix times of the last two decisions. */
     struct msy_removed held;
     bool is_directory, has_rotated;
 
@@ -52,6 +53,7 @@ struct msy_folder_guard {
     uint64_t stopped_ms; /* The Unix time of the last work before this run, until the first rest. */
     uint64_t hurried_ms; /* The last of the folder's that was served. */
     uint64_t pause_ms, pauses, paused_files, review_ms;
+    uint64_t replaced_bytes; /* Queued files that the totals of the folder still include. */
     bool is_dirty;
 };
 
@@ -97,9 +99,9 @@ static void guard_code(struct msy_row_codec *codec, struct msy_folder_guard *gua
         struct guard_series *series = &guard->series[i];
         struct msy_removed *held = &series->held;
         guard_code_numbers(codec,
-                           (uint64_t *[]){&series->id, &series->decided_ms, &series->lost_bytes,
-                                          &held->entries, &held->files, &held->bytes,
-                                          &held->transient, &held->after_ms, NULL});
+                           (uint64_t *[]){&series->id, &series->decided_ms, &series->previous_ms,
+                                          &series->lost_bytes, &held->entries, &held->files,
+                                          &held->bytes, &held->transient, &held->after_ms, NULL});
         series->is_directory = msy_row_number(codec, series->is_directory) != 0;
         series->has_rotated = msy_row_number(codec, series->has_rotated) != 0;
     }
@@ -216,6 +218,7 @@ static void guard_expire(struct msy_folder *folder, uint64_t now_ms)
         guard->lost[(guard->minute + i) % GUARD_MINUTES] = (struct guard_sum){0, 0};
     }
     guard->minute = now_ms / 60000;
+    guard->replaced_bytes = 0;
     if (is_resolved || guard->held_ms + GUARD_WINDOW_MS < now_ms) {
         guard->scope[0] = 0;
         guard->bystanders = 0;
@@ -317,8 +320,10 @@ static bool guard_is_replaced(struct guard_round *round, struct msy_successor_se
     struct msy_removed *queued = &series->queued;
     uint64_t from_ms = round->now_ms - GUARD_WINDOW_MS;
     msy_folder_due(&from_ms, round->guard->stopped_ms);
-    /* A successor counts once, or each shard of a data set would replace the one before it. */
-    from_ms = series->decided_ms > from_ms ? series->decided_ms : from_ms;
+    /* A successor counts once, or each shard of a data set would replace the one before it. In a
+     * rotation, the last decision may have seen the successor before the deletion was noticed. */
+    const uint64_t counted_ms = series->has_rotated ? series->previous_ms : series->decided_ms;
+    from_ms = counted_ms > from_ms ? counted_ms : from_ms;
     queued->after_ms = from_ms > queued->after_ms ? from_ms : queued->after_ms;
     if (search->budget == 0) {
         return false;
@@ -328,8 +333,9 @@ static bool guard_is_replaced(struct guard_round *round, struct msy_successor_se
         return true;
     }
     const uint64_t successors = guard_search(search, series, queued);
-    series->has_rotated |= successors > 0 && successors <= queued->entries;
-    if (successors > queued->entries) {
+    series->has_rotated |=
+        successors > 0 && (successors <= queued->entries || series->decided_ms > 0);
+    if (successors > 0 && !series->has_rotated) {
         guard_sum_add(&round->unfinished, queued->files, queued->bytes);
     }
     return successors > 0;
@@ -404,8 +410,8 @@ static bool guard_exceeds(struct msy_folder *folder, struct guard_sum loss,
         return false;
     }
     const uint64_t percent = policy.guard_percent > 0 ? policy.guard_percent : 50;
-    const uint64_t total =
-        folder->progress.totals.bytes + folder->guard->held_bytes + earlier.bytes;
+    const uint64_t total = folder->progress.totals.bytes + folder->guard->held_bytes +
+                           earlier.bytes - folder->guard->replaced_bytes;
     guard_sum_add(&loss, earlier.files, earlier.bytes);
     return (policy.guard_keys > 0 && loss.files > policy.guard_keys &&
             loss.files * 100 > percent * (info.entries + earlier.files)) ||
@@ -445,6 +451,7 @@ static void guard_assess(struct msy_folder *folder, struct guard_round *round)
         } else if (series->verdict != GUARD_LOSS) {
             round->loss.files -= series->queued.files;
             round->loss.bytes -= series->queued.bytes;
+            guard->replaced_bytes += series->verdict == GUARD_REPLACED ? series->queued.bytes : 0;
         }
     }
     /* The series that did not fit are smaller than these, and part of the same checkout. */
@@ -513,8 +520,8 @@ static void guard_note_series(struct guard_round *round, struct guard_series *se
 {
     const enum guard_verdict verdict = series->verdict;
     struct msy_removed *held = &series->held;
+    series->previous_ms = series->decided_ms;
     series->decided_ms = round->now_ms;
-    series->has_rotated |= verdict == GUARD_REPLACED;
     if (verdict == GUARD_HOLD || (round->holds && verdict != GUARD_REPLACED &&
                                   (verdict == GUARD_LOSS || !round->spares_small))) {
         held->entries += series->queued.entries;

@@ -128,6 +128,24 @@ static void test_rotation(void **state)
     }
 }
 
+static void test_a_late_rotation_hides_no_mistake(void **state)
+{
+    (void)state;
+    begin();
+    save("data", LARGE);
+    save("step-0", 5 * LARGE);
+    assert_int_equal(held(), 0);
+    save("step-1", 5 * LARGE);
+    assert_int_equal(held(), 0);
+    user_remove(A, "data");
+    assert_int_equal(held_after_removing("step-0"), 1);
+    /* One decision sees both successors. */
+    save("step-2", 5 * LARGE);
+    save("step-3", 5 * LARGE);
+    assert_int_equal(held_after_removing("step-1"), 1);
+    assert_int_equal(held_after_removing("step-2"), 1);
+}
+
 static void test_what_counts_as_a_successor(void **state)
 {
     static const struct {
@@ -180,6 +198,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_a_mistake_beside_other_work, hosts_end),
         cmocka_unit_test_teardown(test_a_slow_deletion_with_restarts, hosts_end),
         cmocka_unit_test_teardown(test_rotation, hosts_end),
+        cmocka_unit_test_teardown(test_a_late_rotation_hides_no_mistake, hosts_end),
         cmocka_unit_test_teardown(test_what_counts_as_a_successor, hosts_end),
         cmocka_unit_test_teardown(test_renames_old_losses_and_no_guard, hosts_end),
     };
