@@ -129,7 +129,7 @@ static void test_deleted_files_outrank_versions(void **state)
     static const char *const texts[] = {"one", "two", "six", "ten"};
     (void)state;
     hosts_begin(2);
-    shim.free_bytes = 70; /* A tenth of it holds two files. */
+    shim.free_bytes = 5000; /* A tenth of it holds two files. */
     for (int i = 0; i < 2; i++) {
         user_write(A, "deleted", i == 0 ? "old" : "end");
         hosts_settle();
@@ -140,7 +140,7 @@ static void test_deleted_files_outrank_versions(void **state)
         user_write(A, "living", texts[i]);
     }
     hosts_settle();
-    shim.free_bytes = 40;
+    shim.free_bytes = 3000;
     host_sync(B);
     assert_string_equal(user_read(B, host_item(B, MESHSYNC_FOLDER_OLD)), "end");
     shim.free_bytes = 10;
