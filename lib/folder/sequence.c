@@ -14,14 +14,17 @@ enum {
     SEQUENCE_FILES = 4096     /* Postponed files to look at. */
 };
 
-static void sequence_note(struct msy_folder *folder, const char *local, uint64_t *earliest_ms)
+/* A directory counts from `seen_ms`, because its stamp has no times. */
+static void sequence_note(struct msy_folder *folder, const char *local, uint64_t seen_ms,
+                          uint64_t *earliest_ms)
 {
     struct msy_folder_record record;
     struct msy_disk_stamp stamp;
-    if (msy_disk_stat(&folder->disk, local, &stamp) == 0 && stamp.ctime_ns > 0 &&
+    if (msy_disk_stat(&folder->disk, local, &stamp) == 0 &&
         (S_ISDIR(stamp.mode) || (msy_folder_record_at(&folder->rows, local, &record) == NULL &&
                                  !msy_pointer_is_likely(local, stamp.size)))) {
-        msy_folder_due(earliest_ms, (uint64_t)stamp.ctime_ns / 1000000);
+        msy_folder_due(earliest_ms,
+                       S_ISDIR(stamp.mode) ? seen_ms : (uint64_t)stamp.ctime_ns / 1000000);
     }
 }
 
@@ -30,11 +33,12 @@ static uint64_t sequence_earliest(struct msy_folder *folder)
     struct msy_row row = {.kind = MSY_ROW_LATER};
     uint64_t earliest_ms = msy_folder_has_lost_events(folder) ? 1 : UINT64_MAX;
     const char *local = NULL;
-    for (uint32_t i = 0; (local = msy_folder_unsettled_at(folder, i)) != NULL; i++) {
-        sequence_note(folder, local, &earliest_ms);
+    uint64_t age_ms = 0;
+    for (uint32_t i = 0; (local = msy_folder_unsettled_at(folder, i, &age_ms)) != NULL; i++) {
+        sequence_note(folder, local, folder->watched_ms - age_ms, &earliest_ms);
     }
     for (uint32_t i = 0; i < SEQUENCE_FILES && msy_rows_next(&folder->rows, &row); i++) {
-        sequence_note(folder, (const char *)row.bytes, &earliest_ms);
+        sequence_note(folder, (const char *)row.bytes, UINT64_MAX, &earliest_ms);
     }
     return earliest_ms;
 }

@@ -105,9 +105,14 @@ bool msy_folder_is_unsettled(const struct msy_folder *folder, const char *local)
     return watch_find(folder->watch, local) != NULL;
 }
 
-const char *msy_folder_unsettled_at(const struct msy_folder *folder, uint32_t index)
+const char *msy_folder_unsettled_at(const struct msy_folder *folder, uint32_t index,
+                                    uint64_t *age_ms)
 {
-    return index < folder->watch->count ? folder->watch->paths[index].local : NULL;
+    if (index >= folder->watch->count) {
+        return NULL;
+    }
+    *age_ms = msy_clock_mono_ms() - folder->watch->paths[index].first_ms;
+    return folder->watch->paths[index].local;
 }
 
 bool msy_folder_has_lost_events(const struct msy_folder *folder)

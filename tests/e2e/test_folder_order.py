@@ -86,7 +86,7 @@ def waiting(checks, place):
     (first.data / "secret").unlink()
     first.carry(second)
     checks.that("secret" in second.names(), "a deletion waits for earlier files")
-    first("erase", "lab", "data", "secret", "--yes")
+    first("erase", "lab", "data", "secret")
     first.carry(second)
     checks.equal(second.names(), ["ckpt-0", "latest"], "an erasure takes only its own file")
     first.carry(second, "--content")

@@ -461,7 +461,8 @@ static void note_rename(bool is_after)
 {
     installs += is_after;
     unsynced_renames += is_after;
-    unsynced_installs += !has_synced_data;
+    /* A new directory is put together in .meshsync first. */
+    unsynced_installs += !has_synced_data && faccessat(hosts[A].fd, "d", F_OK, 0) == 0;
 }
 
 static void note_sync(int fd)
