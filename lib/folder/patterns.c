@@ -79,50 +79,6 @@ static uint32_t patterns_compile(struct msy_folder *folder, meshsync_bytes sets,
 
 /* ---- The ignore files ---- */
 
-static int patterns_read_bytes(struct msy_folder *folder, const char *local, size_t len_max,
-                               meshsync_bytes *bytes)
-{
-    struct msy_disk_stamp stamp;
-    size_t len = 0;
-    int result = msy_disk_stat(&folder->disk, local, &stamp);
-    *bytes = msy_key_name("");
-    if (result != 0 || !S_ISREG(stamp.mode) || stamp.size > len_max) {
-        return result != 0 ? result : EILSEQ;
-    }
-    char *text = msy_rows_take(&folder->rows, stamp.size + 1);
-    if (text == NULL) {
-        return ENOMEM;
-    }
-    result = msy_disk_read(&folder->disk, local, text, stamp.size, &len);
-    text[len] = 0;
-    *bytes = msy_bytes(text, len);
-    return result;
-}
-
-int msy_patterns_read(struct msy_folder *folder, const char *local, const char **text)
-{
-    meshsync_bytes bytes;
-    int result = patterns_read_bytes(folder, local, MSY_IGNORE_BYTES_MAX, &bytes);
-    const char *found = (const char *)bytes.data;
-    if (result == EACCES || strlen(found) != bytes.len || strncmp(found, "\xFF\xFE", 2) == 0 ||
-        strncmp(found, "\xFE\xFF", 2) == 0) {
-        result = EILSEQ;
-    }
-    *text = result == 0 ? found : "";
-    return result;
-}
-
-bool msy_patterns_is_source(const struct msy_folder *folder, const char *path)
-{
-    const char *sources = (const char *)folder->ignore_sources.data;
-    for (size_t at = 0; at < folder->ignore_sources.len; at += strlen(sources + at) + 1) {
-        if (strcmp(sources + at, path) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void patterns_add_source(struct msy_folder *folder, const char *path)
 {
     (void)msy_rows_check(&folder->rows,
@@ -218,7 +174,7 @@ static meshsync_bytes patterns_stored(struct msy_folder *folder)
 {
     meshsync_bytes sets;
     const int result =
-        patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &sets);
+        msy_patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &sets);
     (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
                                "read " PATTERNS_STORED);
     return sets;
@@ -370,7 +326,7 @@ void msy_patterns_discard(struct msy_folder *folder)
     /* Two sets or more mean a conflict, which a peer may resolve before the folder returns. */
     meshsync_bytes rest;
     const char *texts[2];
-    (void)patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &rest);
+    (void)msy_patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &rest);
     if (!patterns_are_foreign(folder) && (!patterns_next(&rest, texts) || rest.len == 0)) {
         (void)msy_disk_remove(&folder->disk, PATTERNS_STORED, false);
     }

@@ -442,8 +442,8 @@ static PyObject *content_wait(PyObject *module, PyObject *args)
     unsigned int peers = 0;
     (void)module;
     return none_if(
-        PyArg_ParseTuple(args, "O!zIO&", core.space, &call.space, &version, &peers, options_from,
-                         &call) &&
+        PyArg_ParseTuple(args, "O!zIO&|z", core.space, &call.space, &version, &peers, options_from,
+                         &call, &call.options.collection) &&
         (version == NULL || CALL(call, meshsync_token_parse(version, &token, &call.error))) &&
         CALL(call, meshsync_content_wait(call.space->handle, version != NULL ? &token : NULL, peers,
                                          &call.options, &call.error)));

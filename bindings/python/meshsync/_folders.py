@@ -100,7 +100,7 @@ class Folder:
         """Wait until local changes are committed and the known, wanted files are in the directory.
 
         `timeout` and `progress` work as in Files. With `peers`, raise WrongState if a local file is
-        not committed, and then wait as `space.contents.wait(peers=peers)` does.
+        not committed, and then wait until that many nodes keep each file that the folder syncs.
         """
         peers = _arguments.integer("peers", peers, 0, _arguments.U32_MAX)
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
@@ -135,7 +135,9 @@ class Folder:
         if peers:
             self._check_committed()
             left = None if timeout is None else max(started + seconds - time.monotonic(), 0)
-            store.wait(peers=peers, timeout=left, progress=progress)
+            store._warn_of_relay()
+            with Meter(left, progress) as meter:
+                _core.content_wait(self._space, None, peers, meter.options(), self.table)
         if status.state == "idle" and status.reason:
             reason = status.reason.replace("run 'meshnode folder approve --publish'",
                                            "call approve(publish=True)")

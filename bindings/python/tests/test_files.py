@@ -558,6 +558,14 @@ def test_a_known_folder_keeps_its_options(pair, tmp_path):
     assert here.add_folder(data, reset=True).sync().files == 2
 
 
+def test_a_folder_awaits_no_copies_of_ignored_files(pair, tmp_path):
+    here, there = pair
+    there.contents.want("none")
+    folder = here.add_folder(make(tmp_path / "data", {"a.o": bytes(1000)}))
+    assert folder.sync().files == 1
+    here.add_folder(folder.directory, ignore="*.o").sync(peers=1)
+
+
 def test_synced_folders(pair, tmp_path):
     here, there = pair
     near = here.add_folder(make(tmp_path / "data", {**TREE, "a.o": b""}), ignore="*.o")
