@@ -58,7 +58,7 @@ class Machine:
         bundle = self.data.parent / "bundle"
         self("folder", "sync", "lab")
         self("bundle", "create", "lab", bundle, *options)
-        other("bundle", "apply", bundle)
+        other("bundle", "apply", bundle, "--trust")
         bundle.unlink()
 
 
