@@ -58,7 +58,7 @@ def tagged(space, name):
 
 def committed(space, data):
     space.add_folder(data).sync()
-    return space.files("marks").write("mark", b"")
+    return space.version
 
 
 def create(path, mode):
