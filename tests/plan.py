@@ -143,6 +143,7 @@ SLOW = (*SIM_LONG, "e2e/test_old_versions", "unit/content_store/test_split",
         "e2e/test_folder_private", "unit/folder/test_folder_guard",
         "e2e/test_folder_order",
         "e2e/test_folder_stale", "python/test_erased_copies", "python/test_local_program",
+        "python/test_tag_promise",
         "python/test_journal",
         "unit/transfer/test_swarm")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
