@@ -74,6 +74,7 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
     /* The successor of a rotated file may be newer than the scan. */
     for (int i = 1; i <= CAPTURE_ROUNDS && capture->has_missed && status == MESHSYNC_OK; i++) {
         capture->has_missed = false;
+        capture->is_first_round = i == 1;
         capture->risks = i == CAPTURE_ROUNDS ? risks : NULL;
         folder->scan_ms = 0;
         folder->later_ms = 0;

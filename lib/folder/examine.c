@@ -93,6 +93,10 @@ static bool examine_is_captured(struct examine *at, const struct msy_observation
           (seen->known != NULL || at->facts->versions_count == 0)))) {
         msy_folder_capture_missed(at->folder, seen->found.local);
     }
+    /* The first scan is slow, so a file may be replaced by one that its listing lacks. */
+    at->folder->capture.has_missed |=
+        at->folder->capture.is_first_round && result == MSY_SEEN_ABSENT &&
+        (at->flags & (MSY_QUEUED_MISSING | MSY_QUEUED_CLOSED)) == MSY_QUEUED_MISSING;
     at->is_postponed |= result == MSY_SEEN_CAPTURED;
     return result == MSY_SEEN_CAPTURED;
 }
