@@ -180,7 +180,8 @@ def floods(checks, api):
         checks.equal(now[name], stats[name], f"{name} ignores the log")
     api.put(C + "/r/keys/last", "v")
     node.stop()
-    checks.equal(log(node, "--limit", 1)[0].get("key"), "last", "stopping stores the last records")
+    checks.equal(log(node, "--kind", "write", "--limit", 1)[0].get("key"), "last",
+                 "stopping stores the last records")
 
 
 def test(checks):
