@@ -64,6 +64,10 @@ REWORDED = {
     # The test demands a line for every command, also for one that was added later.
     ("0.3", "tests/e2e/test_times.py"): [
         ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
+    # A note about discarded reads may follow the last write, in the release too.
+    ("0.3", "tests/e2e/test_audit.py"): [
+        ('"--limit", 1)[0].get("key"), "last"',
+         '"--kind", "write", "--limit", 1)[0].get("key"), "last"')],
     # A writer creates its journal when it opens the store.
     ("0.3", "tests/e2e/test_streams.py"): [
         ("sorted(os.listdir(self.node.folder))", '{*os.listdir(self.node.folder), "journal"}')],
