@@ -218,9 +218,9 @@ def test_permissions_outlast_the_changes_of_a_peer(pair):
     assert [(here / f"out-{name}").stat().st_mode & 0o077 for name in sizes] == [0, 0, 0]
     # Renamed and edited in one transaction.
     table = pair.b.table("f")
-    with pair.b.txn() as txn:
-        txn.put(table, "new-tiny.2", b"edited")
-        txn.delete(table, "new-tiny")
+    with pair.b.txn():
+        table["new-tiny.2"] = b"edited"
+        del table["new-tiny"]
     until((here / "new-tiny.2").exists)
     pair.settle()
     assert access(here / "new-tiny.2") == kept["tiny"]
