@@ -145,6 +145,7 @@ SLOW = (*SIM_LONG, "e2e/test_old_versions", "unit/content_store/test_split",
         "e2e/test_folder_stale", "python/test_erased_copies", "python/test_local_program",
         "python/test_tag_promise",
         "python/test_journal",
+        "e2e/test_kept_copies",
         "unit/transfer/test_swarm")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",

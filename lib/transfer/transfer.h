@@ -82,8 +82,8 @@ struct msy_transfer_peer {
     uint64_t distant_news; /* Counts its reports that a device behind it has made progress. */
 };
 
-/* The result of a holder query: distinct other members that answered this very query with a complete
- * copy, through a peer that is still connected. */
+/* The result of a holder query: distinct other members that answered this very query with a
+ * complete copy, through a peer that is still connected. */
 struct msy_transfer_holders {
     uint64_t token;
     uint8_t id[MSY_CONTENT_ID_BYTES];

@@ -73,11 +73,7 @@ int copies_await_folders(struct progress *progress, const struct folders *folder
         progress->options.collection = folders->infos[i].collection;
         const meshsync_status status =
             meshsync_content_wait(ctx->space, NULL, peers, progress_options(progress), &error);
-        code = status == MESHSYNC_E_TIMEOUT && !ctx->running && !ctx->beside
-                   ? cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
-                              "only connected peers can confirm their copies, not relays or "
-                              "bundles, and no node is running; start one with 'meshnode run'")
-                   : progress_end(progress, status, &error);
+        code = progress_end(progress, status, &error);
     }
     return code;
 }
