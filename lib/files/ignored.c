@@ -3,18 +3,11 @@
  * runs. In memory, each collection has its name and its patterns, both after a varint length. */
 #include "files/ignored.h"
 
-#include <stdio.h>
-
-#include "files/follower.h"
 #include "files/ignore.h"
-#include "files/spaces.h"
-#include "files/worker.h"
-
-#define IGNORED_ROWS MSY_FILES_FOLDER_ROWS "i" /* Followed by the collection. */
 
 meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignored)
 {
-    const meshsync_bytes prefix = msy_key_name(IGNORED_ROWS);
+    const meshsync_bytes prefix = msy_key_name(MSY_IGNORED_ROWS);
     meshsync_status status = MESHSYNC_OK;
     struct msy_buf key;
     struct msy_buf patterns;
@@ -51,7 +44,7 @@ meshsync_status msy_ignored_note(struct msy_files_space *own)
     return msy_files_row_put(own, MSY_ROW_IGNORED, msy_bytes(NULL, 0), msy_bytes(NULL, 0));
 }
 
-static meshsync_bytes ignored_find(meshsync_bytes ignored, meshsync_bytes collection)
+meshsync_bytes msy_ignored_find(meshsync_bytes ignored, meshsync_bytes collection)
 {
     struct msy_cursor in;
     meshsync_bytes name;
@@ -70,42 +63,5 @@ static meshsync_bytes ignored_find(meshsync_bytes ignored, meshsync_bytes collec
 bool msy_ignored_has(meshsync_bytes ignored, meshsync_bytes collection, meshsync_bytes key)
 {
     return ignored.len > 0 && key.len > 0 && !msy_bytes_equal(key, msy_key_name(".meshignore")) &&
-           msy_ignore_match(ignored_find(ignored, collection), key, false);
-}
-
-static meshsync_status ignored_replace(struct msy_files_space *own, const char *collection,
-                                       meshsync_bytes patterns)
-{
-    char key[sizeof IGNORED_ROWS + MESHSYNC_NAME_BYTES_MAX];
-    (void)snprintf(key, sizeof key, IGNORED_ROWS "%s", collection);
-    meshsync_status status = msy_follower_rejudge(own);
-    status = status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_IGNORED, msy_bytes(NULL, 0))
-                                   : status;
-    if (status == MESHSYNC_OK) {
-        status = patterns.len > 0 ? msy_cstore_row_put(own->store, msy_key_name(key), patterns)
-                                  : msy_cstore_row_delete(own->store, msy_key_name(key));
-    }
-    status = status == MESHSYNC_OK ? msy_ignored_load(own) : status;
-    own->handover_due = true;
-    msy_transfer_gained(own->files->transfer, own->space->number);
-    msy_files_wake(own->files);
-    return status == MESHSYNC_OK ? msy_cstore_sync(own->store, NULL) : status;
-}
-
-meshsync_status msy_files_ignore(meshsync_space *space, const char *collection,
-                                 meshsync_bytes patterns)
-{
-    struct msy_files_space *own = NULL;
-    meshsync_status status = msy_files_acquire(space, true, &own, NULL);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    msy_files_take_turn(own->files);
-    const meshsync_bytes old = ignored_find(msy_buf_bytes(&own->ignored), msy_key_name(collection));
-    if (own->is_attached && !msy_bytes_equal(old, patterns)) {
-        status = ignored_replace(own, collection, patterns);
-    }
-    msy_files_end_turn(own->files);
-    msy_files_release(own);
-    return status;
+           msy_ignore_match(msy_ignored_find(ignored, collection), key, false);
 }

@@ -6,12 +6,16 @@
 
 #include "files/common.h"
 
+#define MSY_IGNORED_ROWS MSY_FILES_FOLDER_ROWS "i" /* Followed by the collection. */
+
 /* Appends the patterns of all collections. Needs no turn. */
 meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignored);
 /* Updates own->ignored. */
 meshsync_status msy_ignored_load(struct msy_files_space *own);
 /* Records that a content is ignored. Until then, peers may expect this node to fetch them all. */
 meshsync_status msy_ignored_note(struct msy_files_space *own);
+/* Returns the patterns of one collection. */
+meshsync_bytes msy_ignored_find(meshsync_bytes ignored, meshsync_bytes collection);
 /* `key` is not encoded as a path. */
 bool msy_ignored_has(meshsync_bytes ignored, meshsync_bytes collection, meshsync_bytes key);
 

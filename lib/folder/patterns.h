@@ -14,7 +14,7 @@ void msy_patterns_announce(struct msy_folder *folder);
 bool msy_patterns_is_source(const struct msy_folder *folder, const char *path);
 /* Call this before a batch changes the disk. */
 void msy_patterns_note_batch(const struct msy_folder_batch *batch);
-/* Reads a regular file into the arena. Returns an errno value, which is EILSEQ for other or longer files. */
+/* Reads a regular file into the arena. Returns EILSEQ for other or longer files. */
 int msy_patterns_read_bytes(struct msy_folder *folder, const char *local, size_t len_max,
                             meshsync_bytes *bytes);
 /* Reads an ignore file into the arena. Returns an errno value, which is EILSEQ if the file is not
