@@ -42,6 +42,7 @@ struct order_poll {
     uint32_t count, cap;
     uint64_t oldest, newest; /* Of those with `has_winner`. */
     uint64_t spare_bytes;
+    struct msy_pointer_targets targets;
     bool has_deletions, has_opened, is_outdated;
 };
 
@@ -363,7 +364,8 @@ static bool order_deletion_waits(struct order_poll *poll, meshsync_bytes key,
     while (at < poll->count && !poll->blocked[at].has_winner) {
         at++;
     }
-    return at < poll->count ? poll->blocked[at].hlc <= gate.horizon : at == ORDER_BLOCKED_MAX;
+    return msy_pointer_is_target(&poll->targets, key) ||
+           (at < poll->count ? poll->blocked[at].hlc <= gate.horizon : at == ORDER_BLOCKED_MAX);
 }
 
 /* True if any deletion in a deleted directory waits. */
@@ -384,6 +386,9 @@ static void order_open_deletions(struct order_poll *poll)
     uint8_t directory[MSY_ROW_KEY_BYTES];
     size_t len = 0;
     bool waits = false;
+    if (poll->newest != 0) {
+        msy_pointer_find_targets(folder, &poll->targets);
+    }
     for (struct msy_row row = {.kind = MSY_ROW_GATE}; msy_folder_next(folder, &row);) {
         const struct order_gate gate = order_decode(folder, row.value);
         struct msy_folder_record record;
@@ -428,6 +433,7 @@ void msy_order_poll(struct msy_folder *folder, struct msy_folder_entry *entry)
     }
     folder->has_new_contents |= poll.is_outdated;
     folder->has_gates = msy_rows_any(&folder->rows, MSY_ROW_GATE);
+    folder->has_opened |= !folder->has_gates;
     msy_free(folder->alloc, poll.blocked, poll.cap * sizeof *poll.blocked);
 }
 
@@ -469,9 +475,8 @@ const char *msy_order_withhold(struct msy_folder *folder, struct msy_folder_entr
         if (!version->is_available || version->local == NULL || order_is_on_disk(facts, i)) {
             continue;
         }
-        if (msy_pointer_waits(folder, entry->record.path, version)) {
+        if (msy_pointer_withhold(folder, entry, i)) {
             reason = MSY_POINTER_WAIT_TEXT;
-            version->is_available = facts->versions_count == 1 && msy_pointer_rewind(folder, entry);
         } else if (is_gated && (i > 0 || gate.state != ORDER_LOSERS)) {
             reason = "waits for related files";
             version->is_available = false;

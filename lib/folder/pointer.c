@@ -16,6 +16,7 @@ struct pointer_search {
     struct msy_folder *folder;
     const char *path;
     uint32_t rows;
+    uint32_t found; /* The hash of the first key that is here. */
     bool is_awaited, is_here;
 };
 
@@ -63,7 +64,9 @@ static void pointer_look(struct pointer_search *search, const char *prefix, cons
             const bool is_new = record.copies_count == 0 && record.note != MESHSYNC_FOLDER_ABSENT &&
                                 msy_folder_is_live(search->folder, record.path, NULL);
             search->is_awaited = is_new && row.kind == MSY_ROW_GATE;
-            search->is_here |= is_new || record.copies_count > 0;
+            search->found = search->is_here ? search->found : msy_crc32c(0, row.bytes, row.key.len);
+            search->is_here |=
+                is_new || record.copies_count > 0 || record.note == MESHSYNC_FOLDER_ABSENT;
         }
     }
 }
@@ -116,15 +119,7 @@ static struct pointer_search pointer_search(struct msy_folder *folder, const cha
     return search;
 }
 
-bool msy_pointer_waits(struct msy_folder *folder, const char *path,
-                       const struct msy_folder_version *version)
-{
-    return (version->content.kind == MSY_CONTENT_SYMLINK ||
-            msy_pointer_is_likely(path, version->content.root.size)) &&
-           pointer_search(folder, path, version).is_awaited;
-}
-
-bool msy_pointer_rewind(struct msy_folder *folder, struct msy_folder_entry *entry)
+static bool pointer_rewind(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
     const char *path = entry->record.path;
     meshsync_history_change change = {.size = sizeof change};
@@ -154,4 +149,63 @@ bool msy_pointer_rewind(struct msy_folder *folder, struct msy_folder_entry *entr
     meshsync_history_close(history);
     (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
     return is_found;
+}
+
+bool msy_pointer_withhold(struct msy_folder *folder, struct msy_folder_entry *entry, int32_t index)
+{
+    struct msy_folder_version *version = &entry->facts.versions[index];
+    const bool is_likely = msy_pointer_is_likely(entry->record.path, version->content.root.size);
+    if (!is_likely && version->content.kind != MSY_CONTENT_SYMLINK) {
+        return false;
+    }
+    /* The writer may have deleted a target before its node could commit it. */
+    const struct pointer_search search = pointer_search(folder, entry->record.path, version);
+    const bool is_rewound = (search.is_awaited || (is_likely && !search.is_here)) &&
+                            entry->facts.versions_count == 1 && pointer_rewind(folder, entry);
+    version->is_available = is_rewound || !search.is_awaited;
+    return is_rewound || search.is_awaited;
+}
+
+static void pointer_add_target(struct msy_folder *folder, const char *path,
+                               struct msy_pointer_targets *targets)
+{
+    struct msy_folder_record record;
+    const struct msy_folder_copy *copy = msy_folder_record_at(&folder->rows, path, &record);
+    char *text = msy_rows_take(&folder->rows, POINTER_BYTES_MAX);
+    size_t len = 0;
+    if (copy == NULL || text == NULL || copy->content.root.size > POINTER_BYTES_MAX ||
+        !msy_folder_is_live(folder, path, NULL) ||
+        msy_folder_is_live(folder, path, &copy->content) ||
+        (copy->content.kind == MSY_CONTENT_SYMLINK ? msy_disk_read_link : msy_disk_read)(
+            &folder->disk, path, text, POINTER_BYTES_MAX, &len) != 0) {
+        return;
+    }
+    const struct msy_folder_version shown = {.content = {{.size = len}, copy->content.kind},
+                                             .data = text};
+    const struct pointer_search search = pointer_search(folder, path, &shown);
+    if (search.is_here && targets->count < sizeof targets->hashes / sizeof *targets->hashes) {
+        targets->hashes[targets->count++] = search.found;
+    }
+}
+
+void msy_pointer_find_targets(struct msy_folder *folder, struct msy_pointer_targets *targets)
+{
+    static const enum msy_row_kind kinds[] = {MSY_ROW_PENDING, MSY_ROW_CHANGED};
+    for (size_t i = 0; i < 2; i++) {
+        for (struct msy_row row = {.kind = kinds[i]}; msy_folder_next(folder, &row);) {
+            if (msy_pointer_is_likely((const char *)row.bytes, 0)) {
+                pointer_add_target(folder, (const char *)row.bytes, targets);
+            }
+        }
+    }
+}
+
+bool msy_pointer_is_target(const struct msy_pointer_targets *targets, meshsync_bytes key)
+{
+    const uint32_t hash = msy_crc32c(0, key.data, key.len);
+    bool is_target = false;
+    for (uint32_t i = 0; i < targets->count; i++) {
+        is_target |= targets->hashes[i] == hash;
+    }
+    return is_target;
 }

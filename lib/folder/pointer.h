@@ -9,11 +9,16 @@
 
 /* True for a small file with a name that programs give to pointers. */
 bool msy_pointer_is_likely(const char *path, uint64_t size);
-/* True if an available version names a path whose files have yet to arrive. */
-bool msy_pointer_waits(struct msy_folder *folder, const char *path,
-                       const struct msy_folder_version *version);
-/* Replaces the entry's only version with the last one whose target has arrived, if there is one.
- * Over a slow link, the target of the current version may never be here. */
-bool msy_pointer_rewind(struct msy_folder *folder, struct msy_folder_entry *entry);
+/* True if an available version of the entry must wait for its target. It is then marked as
+ * unavailable, or replaced by the last version whose target is here. Over a slow link, the current
+ * target may never be. */
+bool msy_pointer_withhold(struct msy_folder *folder, struct msy_folder_entry *entry, int32_t index);
+
+/* Hashes of the keys that outdated pointers on the disk still name. One key keeps a directory. */
+struct msy_pointer_targets {
+    uint32_t count, hashes[64];
+};
+void msy_pointer_find_targets(struct msy_folder *folder, struct msy_pointer_targets *targets);
+bool msy_pointer_is_target(const struct msy_pointer_targets *targets, meshsync_bytes key);
 
 #endif
