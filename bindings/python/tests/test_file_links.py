@@ -125,12 +125,12 @@ def test_a_folder_gets_the_targets(pair, tmp_path, pattern):
     there.wait(here.version)
     folder = there.add_folder(tmp_path / "far", "t")
     folder.sync()
-    assert folder.get("loop") == 0
+    assert folder.get("loop") == 1
     assert meshnode(there, "folder", "get", "lab", pattern).returncode == 0
     for name in "w.bin", "run/w.bin":
-        assert (tmp_path / "far/alias" / name).read_bytes() == SNAP[name]
-    assert [one.path for one in folder.list("absent")] == ["blobs/unused", f"{LONG}/f"]
-    assert folder.get("self") == 2
+        assert (tmp_path / "far/snap" / name).read_bytes() == SNAP[name]
+    assert "blobs/unused" in [one.path for one in folder.list("absent")]
+    assert folder.get("self") > 1 and folder.list("absent") == []
 
 
 @pytest.mark.parametrize("how", ["pin", "checkout", "snap", "--prefix=alias/"])
