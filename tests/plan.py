@@ -128,7 +128,7 @@ SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("e
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
                      "oracle_* round_trips")
-PYTHON_NEW = "columns file_links fsspec* integrations lineage load_* round_trip* rows sites"
+PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
@@ -146,6 +146,7 @@ SLOW = (*SIM_LONG, "e2e/test_old_versions", "unit/content_store/test_split",
         "python/test_tag_promise",
         "python/test_journal",
         "e2e/test_kept_copies",
+        "python/test_file_links",
         "unit/transfer/test_swarm")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",

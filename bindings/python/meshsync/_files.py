@@ -380,8 +380,8 @@ class Files:
     def fetch(self, path: LocalPath = "", *, include: Patterns = None, exclude: Patterns = None,
               timeout: float | None = None, progress: Reporter = False) -> None:
         """Fetch a file or directory ahead of all background transfers, and wait for it."""
-        Contents(self._space).fetch(self._contents(path, include, exclude, timeout), timeout=timeout,
-                                    progress=progress)
+        Contents(self._space).fetch(self._contents(path, include, exclude, timeout),
+                                    timeout=timeout, progress=progress)
 
     def prefetch(self, path: LocalPath = "", *, include: Patterns = None,
                  exclude: Patterns = None) -> None:
