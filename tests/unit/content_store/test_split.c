@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Shows that similar versions share their bytes, and stay readable through every kind of upkeep. */
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "unit/content_store/store_kit.h"
@@ -182,6 +184,27 @@ static void versions_stay_whole_without_room_for_pieces(void **state)
     msy_cstore_close(store);
 }
 
+/* The kept store has two split versions of one key. Never write it again. */
+static void the_kept_pieces_open(void **state)
+{
+    static uint8_t data[420000];
+    char command[1000];
+    (void)state;
+    memset(data, 'x', sizeof data);
+    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/%s -C '%s'",
+                   "contents-pieces-1.tar.gz", store_path(""));
+    OK(system(command)); /* NOLINT(cert-env33-c): the test's own paths. */
+    for (size_t i = 0; i < 2; i++) {
+        const meshsync_bytes bytes = {data, sizeof data - i * 1000};
+        const struct msy_content_root root = store_add(store_peer, bytes);
+        struct msy_cstore *store = store_open("kept", 0);
+        assert_true(store_info(store, root).is_split);
+        OK(store_read(store, root, bytes));
+        msy_cstore_close(store);
+        OK(msy_cstore_destroy(store_path("kept/index"), NULL));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -191,6 +214,7 @@ int main(void)
         STORE_TEST(large_sparse_versions_share_around_edits),
         STORE_TEST(rewritten_files_are_not_copied_and_yield_to_deleted_ones),
         STORE_TEST(versions_stay_whole_without_room_for_pieces),
+        STORE_TEST(the_kept_pieces_open),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
