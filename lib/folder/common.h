@@ -84,6 +84,12 @@ struct msy_folder {
         uint64_t hash, read_ms;
         uint32_t mode, uid, gid;
     } last_directory;
+    /* The last removed files with permissions of their own. Each may be half of a rename. */
+    struct msy_folder_departed {
+        uint64_t until_ms;
+        struct msy_folder_content content;
+        char local[256];
+    } departed[16];
 
     struct msy_buf ignore;         /* Compiled patterns. */
     struct msy_buf former_ignore;  /* The previous ones, during the scan after a change. */

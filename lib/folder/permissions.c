@@ -17,8 +17,9 @@
 #define PERMS_ACL "system.posix_acl_access"
 
 enum {
-    PERMS_DAYS = 365,   /* For how long a row outlasts its last use. */
-    PERMS_ORIGINS = 16, /* Of many deleted files with equal bytes, these are considered. */
+    PERMS_DAYS = 365,           /* For how long a row outlasts its last use. */
+    PERMS_DEPARTED_MS = 600000, /* The new file of a rename may have to be downloaded first. */
+    PERMS_ORIGINS = 16,         /* Of many deleted files with equal bytes, these are considered. */
     /* The kernel's format of an ACL: a version, then entries of le16 tag, le16 rights, le32 ID. */
     PERMS_ACL_HEAD_BYTES = 4,
     PERMS_ACL_ENTRY_BYTES = 8,
@@ -128,6 +129,20 @@ static bool perms_same_users(const struct perms *a, const struct perms *b)
 static bool perms_group_matters(const struct perms *of)
 {
     return ((of->mode >> 3 ^ of->mode) & 7) != 0 || of->acl.len > 0;
+}
+
+/* Takes from a file the rights that `limit` does not give to the same users. */
+static void perms_limit(struct perms *file, const struct perms *limit)
+{
+    const uint32_t rights = limit->mode | (S_ISREG(limit->mode) ? (limit->mode & 044) >> 2 : 0);
+    file->mode &= ~077u | (perms_same_users(file, limit) ? rights
+                           : limit->acl.len == 0         ? (rights >> 3 & rights & 7) * 011
+                                                         : 0);
+}
+
+static bool perms_are_public(const struct perms *of)
+{
+    return (of->mode & S_IROTH) != 0 && of->acl.len == 0 && of->gid == getegid();
 }
 
 /* ---- Remembering ---- */
@@ -399,6 +414,22 @@ static struct perms_origin perms_find_origin(struct msy_folder_batch *batch,
             perms_consider(&best, &action->copy, &deleted);
         }
     }
+    const struct msy_folder *folder = batch->folder;
+    for (size_t i = 0; i < sizeof folder->departed / sizeof *folder->departed; i++) {
+        const struct msy_folder_departed *gone = &folder->departed[i];
+        const struct msy_folder_copy deleted = {.local = gone->local, .content = gone->content};
+        struct perms_origin found = {0};
+        if (gone->until_ms > msy_clock_mono_ms() && strcmp(gone->local, action->copy.local) != 0) {
+            perms_consider(&found, &action->copy, &deleted);
+        }
+        /* Across batches, similar names prove too little, and equal bytes remain a guess. */
+        found.score -= found.score >= MESHSYNC_FILE_PATH_BYTES_MAX
+                           ? MESHSYNC_FILE_PATH_BYTES_MAX -
+                                 (gone->content.root.size > 0 ? sizeof gone->local : 0)
+                           : 0;
+        found.score = found.score > strlen(msy_file_name(gone->local)) ? found.score : 0;
+        best = found.score > best.score ? found : best;
+    }
     return best;
 }
 
@@ -409,18 +440,26 @@ static bool perms_is_inside(const char *path, const char *directory)
 }
 
 /* Lets each directory that is yet to be created take after its counterpart in the old path. */
-static void perms_move_directories(struct msy_folder *folder, const char *from, const char *to)
+static void perms_move_directories(struct msy_folder *folder, const char *from, const char *to,
+                                   bool is_guess)
 {
     struct msy_disk_stamp stamp;
     while (!perms_is_inside(to, from) && to[0] != 0 &&
            msy_disk_stat(&folder->disk, to, &stamp) == ENOENT) {
         struct perms model = perms_of_directory(folder, from);
-        struct perms earlier;
+        struct perms earlier = perms_of_new(folder, to, S_IFDIR);
         if ((model.mode & S_ISGID) != 0 || model.acl.len + model.default_acl.len > 0 ||
             !perms_are_inherited(folder, from, &model)) {
-            if (perms_recall(folder, to, S_IFDIR, &earlier)) {
-                earlier.mode &= model.mode | ~077u;
+            const bool is_known = perms_recall(folder, to, S_IFDIR, &earlier);
+            if (is_known && is_guess) {
+                return;
+            }
+            if (is_known || (is_guess && !perms_are_public(&earlier))) {
+                perms_limit(&earlier, &model);
                 model = earlier;
+            } else if (is_guess) {
+                perms_limit(&model, &earlier);
+                model.default_acl.len = 0;
             }
             /* The peer may have moved only one file out of a directory that is open to all. */
             model.mode &= folder->disk.default_mode | ~(uint32_t)S_IWOTH;
@@ -466,15 +505,6 @@ static bool perms_of_file(struct msy_folder *folder, const char *local, struct p
     return perms_read(folder, local, S_IFREG, found) || perms_recall(folder, local, S_IFREG, found);
 }
 
-/* Takes from a file the rights that `limit` does not give to the same users. */
-static void perms_limit(struct perms *file, const struct perms *limit)
-{
-    const uint32_t rights = limit->mode | (limit->mode & 044) >> 2;
-    file->mode &= ~077u | (perms_same_users(file, limit) ? rights
-                           : limit->acl.len == 0         ? (rights >> 3 & rights & 7) * 011
-                                                         : 0);
-}
-
 static struct perms perms_choose(struct msy_folder *folder, const struct msy_folder_action *action,
                                  struct perms_origin origin)
 {
@@ -486,13 +516,13 @@ static struct perms perms_choose(struct msy_folder *folder, const struct msy_fol
         (strcmp(local, action->path) != 0 && perms_of_file(folder, action->path, &model));
     const bool is_guess = origin.score < MESHSYNC_FILE_PATH_BYTES_MAX;
     if (!is_in_place && origin.local != NULL && perms_of_file(folder, origin.local, &model) &&
-        !(is_guess && perms_are_inherited(folder, origin.local, &model))) {
+        !(is_guess && (perms_are_inherited(folder, origin.local, &model) ||
+                       perms_recall(folder, local, S_IFREG, &model)))) {
         perms_confine(folder, origin.local, local, &model);
         struct perms own = perms_of_new(folder, local, S_IFREG);
         const bool is_known = perms_recall(folder, local, S_IFREG, &own);
         /* A file that only has a similar name can restrict this one, but never open it up. */
-        if (is_guess &&
-            (is_known || (own.mode & S_IROTH) == 0 || own.acl.len > 0 || own.gid != getegid())) {
+        if (is_guess && !perms_are_public(&own)) {
             perms_limit(&own, &model);
             model = own;
         } else if (is_guess || is_known) {
@@ -576,13 +606,25 @@ static void perms_prepare_directories(struct msy_folder_batch *batch,
 
 /* Remembers a file that will be removed, and the directories that may go with it. `before` is the
  * previous such file. */
-static void perms_prepare_removal(struct msy_folder *folder, const char *local, const char *before)
+static void perms_prepare_removal(struct msy_folder *folder, const struct msy_folder_copy *copy,
+                                  const char *before)
 {
-    for (; !perms_is_inside(before, local); local = msy_folder_parent(folder, local)) {
+    struct msy_folder_departed *gone = folder->departed;
+    bool has_own = false;
+    for (const char *path = copy->local; !perms_is_inside(before, path);
+         path = msy_folder_parent(folder, path)) {
         struct perms found;
-        if (perms_read(folder, local, 0, &found)) {
-            perms_remember(folder, local, &found);
+        if (perms_read(folder, path, 0, &found)) {
+            const bool is_own = !perms_are_inherited(folder, path, &found);
+            perms_store(folder, path, is_own ? &found : NULL);
+            has_own |= is_own;
         }
+    }
+    if (has_own && strlen(copy->local) < sizeof gone->local) {
+        memmove(gone + 1, gone, sizeof folder->departed - sizeof *gone);
+        *gone = (struct msy_folder_departed){msy_clock_mono_ms() + PERMS_DEPARTED_MS, copy->content,
+                                             ""};
+        memcpy(gone->local, copy->local, strlen(copy->local));
     }
 }
 
@@ -595,7 +637,7 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
         const struct msy_folder_action *action = &batch->actions[i];
         if (!msy_action_is_commit(action) && action->has_previous &&
             (action->type == MSY_DO_REMOVE || action->copy.content.kind != MSY_CONTENT_FILE)) {
-            perms_prepare_removal(folder, action->previous.local, before);
+            perms_prepare_removal(folder, &action->previous, before);
             before = action->previous.local;
             first_removal = i;
         }
@@ -603,8 +645,9 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
     if (first_removal < batch->count) {
         msy_disk_protect(&folder->disk);
     }
-    const bool has_moves =
-        first_removal < batch->count || msy_rows_any(&folder->rows, MSY_ROW_HINT);
+    const bool has_moves = first_removal < batch->count ||
+                           folder->departed[0].until_ms > msy_clock_mono_ms() ||
+                           msy_rows_any(&folder->rows, MSY_ROW_HINT);
     const struct perms slot = perms_of_new(folder, MSY_FOLDER_NEW "/0", S_IFREG);
     const struct perms staged = {.uid = slot.acl.len == 0 ? slot.uid : UINT32_MAX, .gid = slot.gid};
     /* The directories come first, because the files inherit from them. */
@@ -627,7 +670,8 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
                 const bool is_directory = copy->content.kind == MSY_CONTENT_DIRECTORY;
                 perms_move_directories(
                     folder, is_directory ? origin.local : msy_folder_parent(folder, origin.local),
-                    is_directory ? copy->local : msy_folder_parent(folder, copy->local));
+                    is_directory ? copy->local : msy_folder_parent(folder, copy->local),
+                    origin.score < MESHSYNC_FILE_PATH_BYTES_MAX);
             }
         }
     }

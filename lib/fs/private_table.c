@@ -15,6 +15,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -29,8 +30,9 @@ enum {
     TABLE_THREADS = 1024, /* One for each thread that is reading a file. */
     TABLE_IDLE_THREADS = 16,
     TABLE_STACK_BYTES = 256 << 10,
-    TABLE_SPIN_NS = 50000, /* About the cost of waking an idle core. */
-    TABLE_MISSES = 8       /* At worst, one wait in 2^8 spins in vain. */
+    TABLE_SPIN_NS = 50000,    /* About the cost of waking an idle core. */
+    TABLE_RECENT_NS = 200000, /* Less than a thread can lose to the scheduler after any stat(). */
+    TABLE_MISSES = 8          /* At worst, one wait in 2^8 spins in vain. */
 };
 
 enum { TABLE_EMPTY, TABLE_POSTED, TABLE_ASLEEP };
@@ -50,6 +52,9 @@ struct table_thread {
     void *user;
     int borrowed, errno_value;
     long result;
+    struct stat stat; /* Of the file, after the last work. */
+    bool has_stat;
+    int64_t replied_ns;
 };
 
 static struct table_thread table_threads[TABLE_THREADS];
@@ -166,6 +171,7 @@ static int table_serve(void *user)
         const int borrowed = borrows ? msy_fs_table_receive(own->sockets[1], 0) : own->borrowed;
         own->result = borrows && borrowed < 0 ? -1 : own->work(&fd, borrowed, own->user);
         own->errno_value = errno;
+        own->has_stat = fstatat(fd, "", &own->stat, AT_EMPTY_PATH) == 0;
         if (borrowed >= 0) {
             (void)syscall(SYS_close, borrowed);
         }
@@ -325,6 +331,14 @@ long msy_fs_table_run(int handle, int borrowed, msy_fs_work *work, void *user)
     own->borrowed = borrowed;
     table_post(&own->request);
     table_wait(&own->reply);
+    own->replied_ns = table_now_ns();
     errno = own->errno_value;
     return own->result;
+}
+
+bool msy_fs_table_recent_stat(int handle, struct stat *found)
+{
+    const struct table_thread *own = &table_threads[handle - MSY_FS_FIRST_HANDLE];
+    *found = own->stat;
+    return own->has_stat && table_now_ns() - own->replied_ns < TABLE_RECENT_NS;
 }

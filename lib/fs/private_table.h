@@ -18,6 +18,8 @@ void msy_fs_table_release(int handle);
 /* Returns the result and errno of `work`. A negative `borrowed` is passed on as it is. With a plain
  * descriptor for a handle, the work runs on the calling thread. */
 long msy_fs_table_run(int handle, int borrowed, msy_fs_work *work, void *user);
+/* Saves a thread switch right after other work. Returns false if the caller must ask the thread. */
+bool msy_fs_table_recent_stat(int handle, struct stat *found);
 
 /* Sends bytes with a descriptor of the calling thread's table. */
 long msy_fs_table_send(int socket_fd, struct iovec part, int fd);

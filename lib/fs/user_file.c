@@ -97,7 +97,10 @@ static int user_stat(int fd, void *found)
 
 int msy_fs_stat(int file, struct stat *found)
 {
-    return msy_fs_is_handle(file) ? msy_fs_with(file, user_stat, found) : fstat(file, found);
+    if (!msy_fs_is_handle(file)) {
+        return fstat(file, found);
+    }
+    return msy_fs_table_recent_stat(file, found) ? 0 : msy_fs_with(file, user_stat, found);
 }
 
 ssize_t msy_fs_pread(int file, void *buffer, size_t len, int64_t offset)

@@ -138,7 +138,7 @@ def until(condition):
     end = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < end
-        time.sleep(0.02)
+        time.sleep(0.1)
 
 
 def access(path):
@@ -239,6 +239,11 @@ def test_permissions_outlast_the_changes_of_a_peer(pair):
     assert pair.mine.restore("new-small") == 1
     until((here / "new-small").exists)
     check("new-")
+    subprocess.run(["rm", "-r", there / "new-small.d"], check=True)
+    pair.settle()
+    write(there / "late/other", 10)  # The second half of a rename.
+    pair.settle()
+    assert (here / "late").stat().st_mode & 0o007 == 0
 
 
 def test_new_files_and_conflict_copies_inherit(pair):
