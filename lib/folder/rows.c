@@ -132,18 +132,27 @@ const char *msy_rows_join(struct msy_rows *rows, const char *directory, const ch
 }
 
 struct rows_key {
-    uint8_t bytes[ROWS_HEAD_BYTES + MSY_ROW_KEY_BYTES + 1];
+    uint8_t bytes[ROWS_HEAD_BYTES + MSY_ROW_KEY_BYTES + 2];
 };
+
+/* Release 0.3 removes only the kinds that it knows with a folder, and takes the rest for damage.
+ * Later kinds are therefore stored beneath the journal, whose own key is empty. */
+static size_t rows_head_len(enum msy_row_kind kind)
+{
+    return ROWS_HEAD_BYTES + (size_t)(kind > MSY_ROW_LEAVING);
+}
 
 static meshsync_bytes rows_key(const struct msy_rows *rows, enum msy_row_kind kind,
                                meshsync_bytes key, struct rows_key *out)
 {
     msy_put_be32(out->bytes, rows->number);
-    out->bytes[4] = (uint8_t)kind;
+    const size_t head = rows_head_len(kind);
+    out->bytes[4] = MSY_ROW_JOURNAL;
+    out->bytes[head - 1] = (uint8_t)kind;
     if (key.len > 0) {
-        memcpy(out->bytes + ROWS_HEAD_BYTES, key.data, key.len);
+        memcpy(out->bytes + head, key.data, key.len);
     }
-    return msy_bytes(out->bytes, ROWS_HEAD_BYTES + key.len);
+    return msy_bytes(out->bytes, head + key.len);
 }
 
 bool msy_rows_get(struct msy_rows *rows, enum msy_row_kind kind, meshsync_bytes key,
@@ -205,7 +214,8 @@ bool msy_rows_next(struct msy_rows *rows, struct msy_row *row)
     struct rows_key full;
     meshsync_bytes key;
     meshsync_bytes value;
-    const size_t shared = ROWS_HEAD_BYTES + row->prefix.len;
+    const size_t head = rows_head_len(row->kind);
+    const size_t shared = head + row->prefix.len;
     /* A key followed by a zero byte is the smallest key after it. */
     const meshsync_bytes from =
         row->key.data != NULL ? msy_bytes(row->bytes, row->key.len + 1) : row->prefix;
@@ -213,8 +223,8 @@ bool msy_rows_next(struct msy_rows *rows, struct msy_row *row)
         key.len < shared || memcmp(key.data, full.bytes, shared) != 0) {
         return false;
     }
-    row->key = msy_bytes(row->bytes, key.len - ROWS_HEAD_BYTES);
-    memcpy(row->bytes, key.data + ROWS_HEAD_BYTES, row->key.len);
+    row->key = msy_bytes(row->bytes, key.len - head);
+    memcpy(row->bytes, key.data + head, row->key.len);
     row->bytes[row->key.len] = 0;
     row->value = msy_bytes(msy_rows_text(rows, value), value.len);
     return msy_rows_ok(rows);
