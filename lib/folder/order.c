@@ -386,6 +386,7 @@ static void order_open_deletions(struct order_poll *poll)
     uint8_t directory[MSY_ROW_KEY_BYTES];
     size_t len = 0;
     bool waits = false;
+    bool has_opened = false;
     if (poll->newest != 0) {
         msy_pointer_find_targets(folder, &poll->targets);
     }
@@ -409,7 +410,12 @@ static void order_open_deletions(struct order_poll *poll)
         } else {
             msy_rows_delete(&folder->rows, row.kind, row.key);
             msy_folder_enqueue(folder, MSY_ROW_REMOVED, &record, 0);
+            has_opened = true;
         }
+    }
+    /* A new file that still does not fit on the disk stops the deletions of its batch. */
+    if (has_opened) {
+        msy_folder_enqueue_index(folder, MSY_ROW_PROBLEM, true);
     }
 }
 

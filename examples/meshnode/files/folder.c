@@ -59,7 +59,14 @@ int folders_select(struct cli_context *ctx, const char *space, const char *direc
         if (info.state == MESHSYNC_FOLDER_SYNCING && info.pending_files > 0 &&
             meshsync_content_get_status(ctx->space, &content, NULL) == MESHSYNC_OK &&
             content.reason[0] != '\0') {
+            /* The cause replaces the count, but not the wait and the remedy that follow it. */
+            char rest[sizeof info.reason];
+            (void)snprintf(rest, sizeof rest, "%s", info.reason + strcspn(info.reason, ";"));
             (void)snprintf(info.reason, sizeof info.reason, "%s", content.reason);
+            const size_t len = strlen(info.reason);
+            const size_t kept = strnlen(rest, sizeof info.reason - len - 1);
+            memcpy(info.reason + len, rest, kept);
+            info.reason[len + kept] = '\0';
         }
         folders->infos = infos;
         infos[folders->count++] = info;
