@@ -88,7 +88,8 @@ class Folders(Keyed):
                  for row in device.http("collections/folders/keys").rows}
         expect("the sizes in the collection", sizes,
                {key: len(file_of(word)) for key, word in expected.items()})
-        [status] = device.http("folders")["folders"]
+        [status] = (one for one in device.http("folders")["folders"]
+                    if one["collection"] == self.name)
         if device in self.stale:  # The user deletes the old files that the node reports.
             listed = {item["path"] for item in status["items"]}
             for key, word in self.read(device).items():

@@ -1,0 +1,105 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The directory of a training job on the founder: a log and a database that stay open, a rotating
+checkpoint, a link to it, and a secret. Each step is tagged, and the other devices receive it."""
+
+import contextlib
+import os
+import sqlite3
+from collections.abc import Callable
+from pathlib import Path
+
+from device import Device
+from feature import Feature
+from shell import Mismatch, expect
+
+
+def files_at(step: int) -> dict[str, bytes]:
+    return {"events": b"".join(b"loss %d\n" % i * 3000 for i in range(1, step + 1)),
+            f"step-{step}/model": b"weights\n" * 5000 + b"%d\n" % step,
+            f"step-{step}/optimizer": b"moments %d\n" % step * 50}
+
+
+def compare(where: str, read: Callable[[str], bytes], step: int) -> None:
+    expect(f"wrong files {where}", [key for key, data in files_at(step).items()
+                                    if read(key) != data], [])
+    with contextlib.closing(sqlite3.connect(":memory:")) as log:
+        log.deserialize(read("log.sqlite"))
+        expect(f"the database {where}", log.execute("select step from log").fetchall(),
+               [(i,) for i in range(1, step + 1)])
+
+
+class Jobs(Feature):
+    def set_up(self, founder: Device) -> None:
+        self.top = Path(founder.name, "jobs")
+        self.step = 0
+        self.added: set[Device] = set()
+        self.shell.run("mkdir", str(self.top))
+        self.shell.append(f"{self.top}/.meshignore", ".env\n*.tmp\n")
+        self.shell.append(f"{self.top}/.env", "TOKEN=private\n")
+        self.shell.note(f"exec 9>>{self.top}/events")
+        self.shell.enter_context((self.top / "events").open("a"))
+        self.log = self.shell.enter_context(
+            contextlib.closing(sqlite3.connect(self.top / "log.sqlite")))
+        self.execute("create table log (step)")
+        self.settle(founder)
+        self.act(founder)
+
+    def execute(self, statement: str) -> None:
+        self.shell.note(f"sqlite3 {self.top}/log.sqlite '{statement}'")
+        self.log.executescript(statement)
+
+    def can_act(self, device: Device) -> bool:
+        return device is self.world.founder and not device.recovering and not device.old_id
+
+    def act(self, device: Device) -> None:
+        self.step = step = self.step + 1
+        self.execute(f"insert into log values ({step})")
+        self.shell.run("sh", "-ec", f"cd {self.top}; yes loss {step} | head -3000 >>events; "
+                       f"mkdir new.tmp; (yes weights | head -5000; echo {step}) >new.tmp/model; "
+                       f"yes moments {step} | head -50 >new.tmp/optimizer; mv new.tmp step-{step}; "
+                       f"ln -sfn step-{step} latest; rm -rf step-{step - 1}")
+        device.cli(f"tag lab job-{step}")
+        if step > 2:
+            device.cli(f"tag lab job-{step - 2} --delete")
+        self.record(device, "step", step)
+
+    def after(self, step: str, device: Device) -> None:
+        if step in ("restore", "leave --erase"):
+            self.added.discard(device)
+
+    def settle(self, device: Device) -> None:
+        if device not in self.added:
+            self.shell.run("mkdir", "-p", f"{device}/jobs")
+            option = "" if device is self.world.founder else "--receive-only"
+            device.cli(f"folder add lab {device}/jobs {option}")
+            self.added.add(device)
+
+    def check(self, device: Device) -> None:
+        step = self.view(device)["step"]
+        for tagged in range(max(1, step - 1), step + 1):
+            self.check_tag(device, tagged)
+        if device is not self.world.founder:
+            self.world.eventually(lambda: self.check_directory(device, step))
+
+    def check_tag(self, device: Device, step: int) -> None:
+        tag = f"job-{step}"
+        keys = self.world.eventually(lambda: device.scan("jobs", tag))
+        expect(f"the keys at {tag}", {key for key in keys if not key[-1].isdigit()},
+               {*files_at(step), "log.sqlite", "latest", ".meshignore"})
+        self.world.eventually(lambda: device.http("wait?content&timeout=0.2"))
+        compare(f"at {tag}", lambda key: device.http(f"collections/jobs/files/{key}?at={tag}").body,
+                step)
+
+    def check_directory(self, device: Device, step: int) -> None:
+        top = Path(device.name, "jobs")
+        [status] = (one for one in device.http("folders")["folders"] if one["collection"] == "jobs")
+        for item in status["items"]:  # The user deletes the stale files that the node reports.
+            if item["kind"] == "problem" and "delete" in item["detail"]:
+                self.shell.run("rm", "-rf", str(top / item["path"]))
+        try:
+            compare(f"in {top}, with {status}", lambda key: (top / key).read_bytes(), step)
+            expect("the link", os.readlink(top / "latest"), f"step-{step}")
+            expect(f"the checkpoints, with {status}",
+                   {path.parent.name for path in top.glob("step-*/*")}, {f"step-{step}"})
+        except FileNotFoundError as error:
+            raise Mismatch(f"{error}, with {status}") from None
