@@ -16,9 +16,8 @@ from harness import MESHNODE, ROOT, SEED, SOAK, Node, Place, clients, free_port,
 from kill_suite import difference, history
 from servers import Postgres
 
-from guide_shell import COMMAND, Shell  # isort: skip (harness has put it on the path)
+from guide_shell import COMMAND, STEP, Shell  # isort: skip (harness has put it on the path)
 
-STEP = re.compile(r"(?:<!-- test: ([^\n]*) -->\n)?```console\n(.*?)```", re.DOTALL)
 PORT = re.compile(r"\b(5432|9092|7201|8201|972\d)\b")
 TABLES = {"pgbench_accounts": "aid", "pgbench_tellers": "tid", "pgbench_branches": "bid"}
 EDGES = ("berlin", "lima")

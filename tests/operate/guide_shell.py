@@ -11,6 +11,7 @@ from pathlib import Path
 from support import until
 
 SECONDS = 120
+STEP = re.compile(r"(?:<!-- test: ([^\n]*) -->\n)?```console\n(.*?)```", re.DOTALL)
 COMMAND = re.compile(r"^\$ (.*<<END\n(?:.*\n)*?END|(?:.*\\\n)*.*)\n((?:[^$].*\n)*)", re.MULTILINE)
 
 
