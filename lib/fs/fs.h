@@ -29,7 +29,7 @@ meshsync_status msy_fs_fail(const char *label, int errno_value, const char *doin
 
 /* ---- The user's files ---- */
 
-/* Closing any descriptor of a file releases the process's POSIX locks on it, which corrupts a SQLite
+/* Closing any descriptor of a file releases the process's POSIX locks on it, which harms a SQLite
  * database. A file that the program may have locked is therefore opened on a thread with its own
  * descriptor table, and is known by a handle. One thread at a time may use a handle.
  *
