@@ -145,7 +145,8 @@ class Tree:
         return [link for link, _ in self._links.used.values() if link.size > INLINE_BYTES_MAX]
 
     def _walk(self) -> None:
-        seen, visits = set(), 0
+        seen: set[str] = set()
+        visits = 0
         while self._todo:
             visit = self._todo.popleft()
             for file in self._links.below(visit.directory):
