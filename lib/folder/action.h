@@ -48,6 +48,7 @@ struct msy_folder_batch {
     struct msy_folder *folder;
     struct msy_folder_action *actions;
     uint32_t count, cap;
+    bool has_missed;   /* A queued file without a record could not be read. */
     uint32_t keys_max; /* Keys to examine, or 0 until the batch is full. */
     bool holds_ignore; /* A deletion of .meshignore is part of one that will be held. */
     struct msy_arena arena;

@@ -11,7 +11,6 @@
 #include "folder/database.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
-#include "folder/linger.h"
 #include "folder/observe.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
@@ -120,6 +119,7 @@ static bool examine_file(struct examine *at, const char *local)
     }
     const enum msy_observed result = msy_folder_observe(at->folder, &seen);
     seen.known = known;
+    at->batch->has_missed |= known == NULL && result != MSY_SEEN_PRESENT;
     if (examine_is_captured(at, &seen, result)) {
         return false;
     }
@@ -695,7 +695,7 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
         if (entry->record.copies_count > 0 &&
             entry->record.copies[0].stamp.mtime_ns == batch->actions[index].copy.stamp.mtime_ns) {
             msy_rows_delete(rows, MSY_ROW_GATE, removal.key);
-        } else if (is_put ? msy_linger_keeps(batch->folder, entry->record.path)
+        } else if (is_put ? msy_sequence_stays(batch->folder, &entry->record)
                           : msy_folder_deleted_parent(batch->folder, entry->record.path)[0] != 0) {
             return;
         }
@@ -765,6 +765,7 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
             }
         }
     }
+    msy_whole_drop_vanished(batch);
     folder->is_bulk = count >= MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch);
     return count > 0;
 }

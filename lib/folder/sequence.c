@@ -7,6 +7,7 @@
 #include "folder/pointer.h"
 #include "folder/versions.h"
 #include "folder/watch.h"
+#include "folder/whole.h"
 
 enum {
     SEQUENCE_POLL_MS = 100,
@@ -14,17 +15,17 @@ enum {
     SEQUENCE_FILES = 4096     /* Postponed files to look at. */
 };
 
-/* A directory counts from `seen_ms`, because its stamp has no times. */
+/* A directory counts from `seen_ms`. So does a missing path, which may be the rest of a deletion. */
 static void sequence_note(struct msy_folder *folder, const char *local, uint64_t seen_ms,
                           uint64_t *earliest_ms)
 {
     struct msy_folder_record record;
     struct msy_disk_stamp stamp;
-    if (msy_disk_stat(&folder->disk, local, &stamp) == 0 &&
-        (S_ISDIR(stamp.mode) || (msy_folder_record_at(&folder->rows, local, &record) == NULL &&
-                                 !msy_pointer_is_likely(local, stamp.size)))) {
-        msy_folder_due(earliest_ms,
-                       S_ISDIR(stamp.mode) ? seen_ms : (uint64_t)stamp.ctime_ns / 1000000);
+    if (msy_disk_stat(&folder->disk, local, &stamp) != 0 || S_ISDIR(stamp.mode)) {
+        msy_folder_due(earliest_ms, seen_ms);
+    } else if (msy_folder_record_at(&folder->rows, local, &record) == NULL &&
+               !msy_pointer_is_likely(local, stamp.size)) {
+        msy_folder_due(earliest_ms, (uint64_t)stamp.ctime_ns / 1000000);
     }
 }
 
@@ -68,19 +69,33 @@ bool msy_sequence_waits(struct msy_folder *folder, const struct msy_row *row, ui
     if (row->kind == MSY_ROW_REMOVED && msy_linger_keeps(folder, (const char *)row->bytes)) {
         return true;
     }
-    const uint64_t now_ms = folder->watched_ms; /* The same for all files of a directory. */
-    msy_put_be64(bytes, now_ms);
-    const bool has_waited = msy_rows_get(&folder->rows, MSY_ROW_NOTICED, row->key, &noticed);
-    const uint64_t noticed_ms = msy_get_be64(noticed.data);
     *earliest_ms = *earliest_ms != 0 ? *earliest_ms : sequence_earliest(folder);
+    /* The files of a deleted directory share one row, which stays until the queues are empty. */
+    const char *directory = *earliest_ms != UINT64_MAX
+                                ? msy_whole_missing_parent(folder, (const char *)row->bytes)
+                                : "";
+    const meshsync_bytes key = directory[0] != 0 ? msy_key_name(directory) : row->key;
+    const uint64_t now_ms = folder->watched_ms;
+    msy_put_be64(bytes, now_ms);
+    const bool has_waited = msy_rows_get(&folder->rows, MSY_ROW_NOTICED, key, &noticed);
+    const uint64_t noticed_ms = msy_get_be64(noticed.data);
     const bool waits = *earliest_ms <= noticed_ms && now_ms - noticed_ms < SEQUENCE_WAIT_MS;
     if (waits) {
         msy_folder_due(&folder->later_ms, msy_clock_mono_ms() + SEQUENCE_POLL_MS);
     }
     if (waits && !has_waited) {
-        msy_rows_put(&folder->rows, MSY_ROW_NOTICED, row->key, noticed);
+        msy_rows_put(&folder->rows, MSY_ROW_NOTICED, key, noticed);
     } else if (!waits && has_waited) {
         msy_rows_delete(&folder->rows, MSY_ROW_NOTICED, row->key);
     }
     return waits;
+}
+
+bool msy_sequence_stays(struct msy_folder *folder, const struct msy_folder_record *record)
+{
+    /* The guard needs the pairs of many files, and of large ones. */
+    return msy_linger_keeps(folder, record->path) ||
+           (folder->missing <= MSY_FOLDER_FEW_DELETIONS && record->copies_count > 0 &&
+            record->copies[0].stamp.size <= MSY_CSTORE_PACKED_BYTES_MAX &&
+            msy_whole_missing_parent(folder, record->path)[0] != 0);
 }

@@ -9,5 +9,7 @@
  * of one batch, and starts as 0. */
 bool msy_sequence_waits(struct msy_folder *folder, const struct msy_row *row,
                         uint64_t *earliest_ms);
+/* True if a missing file is deleted with its directory, even if a new file has the same bytes. */
+bool msy_sequence_stays(struct msy_folder *folder, const struct msy_folder_record *record);
 
 #endif

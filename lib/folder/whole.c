@@ -46,8 +46,7 @@ static bool whole_is_candidate(const struct msy_folder_action *action)
                 : action->type == MSY_DO_INSTALL && !action->has_previous && !action->depends);
 }
 
-/* Returns the topmost directory above a path that is not on the disk, or "". */
-static const char *whole_missing_parent(struct msy_folder *folder, const char *path)
+const char *msy_whole_missing_parent(struct msy_folder *folder, const char *path)
 {
     struct msy_disk_stamp stamp;
     const char *missing = "";
@@ -121,7 +120,7 @@ void msy_whole_plan(struct msy_folder_batch *batch)
         if (whole_is_candidate(action) && !whole_are_siblings(previous, action) &&
             msy_folder_yield(folder)) {
             const size_t len = strlen(action->type == MSY_DO_INSTALL
-                                          ? whole_missing_parent(folder, action->copy.local)
+                                          ? msy_whole_missing_parent(folder, action->copy.local)
                                           : msy_folder_deleted_parent(folder, action->copy.local));
             previous = action;
             if (len > 0) {
@@ -130,6 +129,24 @@ void msy_whole_plan(struct msy_folder_batch *batch)
         }
     }
     msy_folder_close_snapshot(folder);
+}
+
+void msy_whole_drop_vanished(struct msy_folder_batch *batch)
+{
+    const char *previous = "";
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < batch->count && batch->has_missed; i++) {
+        const struct msy_folder_action action = batch->actions[i];
+        struct msy_disk_stamp stamp;
+        if (action.type != MSY_DO_PUT || action.has_previous ||
+            strcmp(action.path, previous) == 0 ||
+            (i + 1 < batch->count && strcmp(action.path, batch->actions[i + 1].path) == 0) ||
+            msy_disk_stat(&batch->folder->disk, action.copy.local, &stamp) != ENOENT) {
+            batch->actions[kept++] = action;
+        }
+        previous = action.path;
+    }
+    batch->count = batch->has_missed ? kept : batch->count;
 }
 
 void msy_whole_check_space(struct msy_folder_batch *batch)
@@ -180,7 +197,7 @@ bool msy_whole_has_room(struct msy_folder_batch *batch, const struct msy_row *la
 
 /* ---- Renaming ---- */
 
-void msy_whole_undo(struct msy_folder_batch *batch, const struct msy_folder_action *action)
+static void whole_move_back(struct msy_folder_batch *batch, const struct msy_folder_action *action)
 {
     struct msy_folder *folder = batch->folder;
     const bool is_removal = action->type == MSY_DO_REMOVE;
@@ -195,13 +212,29 @@ void msy_whole_undo(struct msy_folder_batch *batch, const struct msy_folder_acti
         return;
     }
     int result = msy_disk_rename(&folder->disk, hidden, home);
-    if (result == EEXIST || result == ENOTDIR) {
+    if (result == EEXIST && !is_removal && whole_is_at(&folder->disk, home, &action->copy)) {
+        result = 0;
+    } else if (result == EEXIST || result == ENOTDIR) {
         const char *label =
             msy_folder_labelled(folder, "recovered", msy_folder_slot(folder, "", action->slot));
         result = msy_disk_rename(&folder->disk, hidden, label);
     }
     msy_disk_close_parents(&folder->disk);
     (void)msy_rows_check_errno(&folder->rows, result, "move files back from " MSY_FOLDER_META);
+}
+
+void msy_whole_undo(struct msy_folder_batch *batch, const struct msy_folder_action *action)
+{
+    struct msy_folder *folder = batch->folder;
+    const char *old = msy_folder_slot(folder, MSY_FOLDER_OLD, action->slot);
+    whole_move_back(batch, action);
+    /* On some file systems, a rename is a link and an unlink, and may have ended in between. */
+    if (action->type == MSY_DO_REMOVE && action->directory_slot != 0 && msy_folder_ok(folder) &&
+        whole_is_at(&folder->disk, action->copy.local, &action->previous) &&
+        whole_is_at(&folder->disk, old, &action->previous)) {
+        (void)msy_rows_check_errno(&folder->rows, msy_disk_remove(&folder->disk, old, false),
+                                   "clean " MSY_FOLDER_OLD);
+    }
 }
 
 static void whole_install(struct msy_folder_batch *batch, struct msy_folder_action *run)

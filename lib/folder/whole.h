@@ -6,6 +6,11 @@
 
 #include "folder/action.h"
 
+/* Returns the topmost directory above a path that is not on the disk, or "". */
+const char *msy_whole_missing_parent(struct msy_folder *folder, const char *path);
+/* Drops the new files that were deleted while the batch was planned, if it has missed some others.
+ * Peers would otherwise get a part of a directory. */
+void msy_whole_drop_vanished(struct msy_folder_batch *batch);
 /* Assigns the actions to new and deleted directories. Call this before staging. */
 void msy_whole_plan(struct msy_folder_batch *batch);
 /* If the disk was too full for a new file, fails the rest of its directory and all deletions. */

@@ -5,6 +5,7 @@
 import os
 import shutil
 import time
+from functools import partial
 from pathlib import Path
 
 import support
@@ -45,6 +46,9 @@ class Machine:
 
     def drop(self, step):
         shutil.rmtree(self.data / f"ckpt-{step}")
+
+    def has_key(self, key):
+        return "put (file" in self.node.run("history", "lab", "data", key).out
 
     def names(self):
         return sorted(set(os.listdir(self.data)) - {".meshsync"})
@@ -139,7 +143,9 @@ def slow_link(checks, place):
         step += 1
         first.save(step, 1_200_000)
         first.drop(step - 1)
-        time.sleep(1)
+        # The job stays in step with its own node, however busy the machine is.
+        committed = partial(first.has_key, f"ckpt-{step}/weights.bin")
+        assert support.until(committed, SECONDS, 0.7)
     first.node.kill()
     second.node.stop()
     checks.that(os.readlink(second.data / "latest") != "ckpt-0", "the peer advances")
