@@ -57,6 +57,9 @@ meshsync_status msy_files_request(meshsync_space *space, const struct msy_conten
 void msy_files_gained(meshsync_space *space, const struct msy_content_root *root);
 /* Call this after msy_cstore_mark(), which may leave work for the worker. */
 void msy_files_marked(meshsync_space *space);
+/* Names a file in the warning of a tag, unless `risks` is NULL. */
+void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, const char *path,
+                       const char *reason);
 /* Makes the worker look at the fetch queue, which the content store extends without telling it. */
 void msy_files_check_queue(meshsync_node *node);
 /* Returns the absolute path of "content" in the directory of the node. */

@@ -32,6 +32,9 @@ void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, cons
 {
     char raw[900];
     char item[sizeof raw];
+    if (risks == NULL) {
+        return;
+    }
     const size_t len = strlen(risks->names);
     (void)snprintf(raw, sizeof raw, "%s%.64s/%.512s (%.248s)", len > 0 ? ", " : "", collection,
                    path, reason);

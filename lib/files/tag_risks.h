@@ -12,8 +12,6 @@ struct msy_tag_risks {
     uint64_t count, named;
     char names[1792];
 };
-void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, const char *path,
-                       const char *reason);
 /* Adds the tag's files that neither this node nor a reachable one keeps in its content store. */
 meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
                                    struct msy_tag_risks *risks);

@@ -2,7 +2,6 @@
 /* Scans and commits a folder until no file has slipped away, and lists what the tag will lack. */
 #include "folder/capture.h"
 
-#include "files/tag_risks.h"
 #include "folder/commands.h"
 #include "folder/database.h"
 #include "folder/step.h"
@@ -12,15 +11,6 @@ enum {
     CAPTURE_PATIENCE_MS = 3000, /* All waits for writers together. */
     CAPTURE_REST_MS = 500       /* Time to write the tag before the folder commits again. */
 };
-
-void msy_folder_capture_missed(struct msy_folder *folder, const char *local)
-{
-    folder->capture.has_missed = true;
-    if (folder->capture.risks != NULL) {
-        msy_tag_risks_add(folder->capture.risks, folder->collection, local,
-                          "removed before it could be read");
-    }
-}
 
 /* Returns why the tag lacks the file of a problem, or NULL if the problem is of another kind. */
 static const char *capture_reason(struct msy_folder *folder, const struct msy_folder_record *record)

@@ -8,7 +8,5 @@
 /* Like msy_folder_drain() after a scan. Adds the files that it could not commit to `risks`. */
 meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_entry *entry,
                                    struct msy_tag_risks *risks);
-/* Reports a file that went away between the scan and its examination. */
-void msy_folder_capture_missed(struct msy_folder *folder, const char *local);
 
 #endif

@@ -137,7 +137,7 @@ bool msy_database_is_in_use(struct msy_folder *folder, const struct msy_folder_c
            msy_database_has_journal(folder, file->local);
 }
 
-/* ---- Copying. These functions return 0, EAGAIN after interference, or another errno value. ---- */
+/* ---- Copying. These return 0, EAGAIN after interference, or another errno value. ---- */
 
 static int database_look(const struct database_copy *copy, struct database_state *state)
 {

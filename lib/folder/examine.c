@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "folder/capture.h"
 #include "folder/database.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
@@ -90,7 +89,9 @@ static bool examine_is_captured(struct examine *at, const struct msy_observation
          (result == MSY_SEEN_ABSENT &&
           (at->flags & (MSY_QUEUED_MISSING | MSY_QUEUED_APPROVED)) == 0 && !at->was_held &&
           (seen->known != NULL || at->facts->versions_count == 0)))) {
-        msy_folder_capture_missed(at->folder, seen->found.local);
+        at->folder->capture.has_missed = true;
+        msy_tag_risks_add(at->folder->capture.risks, at->folder->collection, seen->found.local,
+                          "removed before it could be read");
     }
     /* The first scan is slow, so a file may be replaced by one that its listing lacks. */
     at->folder->capture.has_missed |=

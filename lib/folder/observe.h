@@ -29,6 +29,9 @@ struct msy_observation {
 enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen);
 /* Reads the file that seen->found describes, whether or not it has settled. */
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen);
+/* Completes an observation with an errno value. */
+enum msy_observed msy_folder_unreadable(struct msy_folder *folder, struct msy_observation *seen,
+                                        int result);
 /* Completes an observation with the result of adding the file to the content store. */
 enum msy_observed msy_folder_added(struct msy_folder *folder, struct msy_observation *seen,
                                    meshsync_status status, const struct msy_cstore_added *added,

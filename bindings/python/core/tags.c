@@ -4,8 +4,8 @@
 
 enum tag_write { TAG_CREATE, TAG_ALIAS, TAG_DELETE };
 
-/* tag(space, what, name, of, note) -> (version, warning). The `of` argument is the version to tag, or the tag
- * that an alias points to. */
+/* tag(space, what, name, of, note) -> (version, warning). The `of` argument is the version to tag,
+ * or the tag that an alias points to. */
 static PyObject *tags_write(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
