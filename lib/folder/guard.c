@@ -52,6 +52,7 @@ struct msy_folder_guard {
     /* The rest is not stored. */
     uint64_t stopped_ms; /* The Unix time of the last work before this run, until the first rest. */
     uint64_t hurried_ms; /* The last of the folder's that was served. */
+    uint64_t rested_ms;  /* The last Unix time at which no deletion awaited a decision. */
     uint64_t pause_ms, pauses, paused_files, review_ms;
     uint64_t replaced_bytes; /* Queued files that the totals of the folder still include. */
     bool is_dirty;
@@ -426,6 +427,7 @@ static void guard_assess(struct msy_folder *folder, struct guard_round *round)
     *round = (struct guard_round){.folder = folder, .guard = guard, .now_ms = msy_clock_unix_ms()};
     round->began_ms =
         round->now_ms - (folder->missing > 0 ? msy_clock_mono_ms() - folder->first_missing_ms : 0);
+    round->began_ms = guard->rested_ms > round->began_ms ? guard->rested_ms : round->began_ms;
     guard_expire(folder, round->now_ms);
     for (struct msy_row row = {.kind = MSY_ROW_REMOVED}; msy_folder_next(folder, &row);) {
         struct guard_file file;
@@ -742,7 +744,7 @@ static bool guard_review_holds(struct msy_folder *folder)
 bool msy_folder_guard_review(struct msy_folder *folder)
 {
     struct msy_folder_guard *guard = folder->guard;
-    if (!msy_folder_ok(folder) || msy_rows_any(&folder->rows, MSY_ROW_REMOVED)) {
+    if (!msy_folder_ok(folder) || (!folder->is_guard_known && folder->may_delete)) {
         return false;
     }
     guard_expire(folder, msy_clock_unix_ms());
@@ -751,6 +753,7 @@ bool msy_folder_guard_review(struct msy_folder *folder)
     folder->held_renames = has_held ? folder->held_renames : 0;
     guard->hurried_ms = folder->hurried_ms;
     guard->stopped_ms = UINT64_MAX;
+    guard->rested_ms = msy_clock_unix_ms();
     if (guard->is_dirty) {
         guard_store(folder);
     }
