@@ -17,9 +17,9 @@ enum msy_files_op {
     MSY_FILES_DEMAND,    /* Roots, range, number (bytes to read ahead), flags, wait_ms: state. */
     MSY_FILES_TOUCH,     /* Root, flags. The caller has read the content. */
     MSY_FILES_PREFETCH,  /* Roots. */
-    MSY_FILES_HOLDERS, /* Root, flags, number (enough holders, or 0): struct msy_transfer_holders. */
-    MSY_FILES_WAIT,    /* scope, range (the last `resume` and `opening`), wait_ms: state. */
-    MSY_FILES_COPIES,  /* The last position if any, number (k), scope, wait_ms: state. */
+    MSY_FILES_HOLDERS,   /* Root, flags, number (enough holders, or 0): msy_transfer_holders. */
+    MSY_FILES_WAIT,      /* scope, range (the last `resume` and `opening`), wait_ms: state. */
+    MSY_FILES_COPIES,    /* The last position if any, number (k), scope, wait_ms: state. */
     MSY_FILES_SET_RULES, /* data. */
     MSY_FILES_RULE_AT,   /* number: meshsync_content_rule. */
     MSY_FILES_PIN,       /* name, roots, flags. */
