@@ -64,7 +64,7 @@ def train(directory: Path, steps: int) -> None:
         log.execute("pragma synchronous = off")  # A step takes less time than a disk flush.
         log.execute("create table if not exists losses (step integer primary key, loss real)")
         for step in range(done + 1, done + steps + 1):
-            batch = torch.randn(64, 128, generator=torch.Generator().manual_seed(step))
+            batch = torch.randn(4, 128, generator=torch.Generator().manual_seed(step))
             loss = torch.nn.functional.mse_loss(model(batch), teacher(batch))
             optimizer.zero_grad()
             loss.backward()
