@@ -691,7 +691,8 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
     }
     hint->prefix = msy_bytes(NULL, 0);
     if (removal.value.data != NULL) {
-        /* A file that merely has the same bytes stays with its directory. A rename need not wait. */
+        /* A file that merely has the same bytes stays with its directory. A rename need not
+         * wait. */
         msy_folder_record_get(rows, removal.key, &entry->record);
         if (entry->record.copies_count > 0 &&
             entry->record.copies[0].stamp.mtime_ns == batch->actions[index].copy.stamp.mtime_ns) {

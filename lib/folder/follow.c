@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the keys whose values differ from their records. No position in the log is stored, so every start scans the collection. */
+/* Finds the keys whose values differ from their records. No position in the log is stored, so every
+ * start scans the collection. */
 #include "folder/follow.h"
 
 #include "base/path_encoding.h"

@@ -38,7 +38,8 @@ static bool linger_is_read(struct linger_reads *reads, uint32_t count)
     return reads->changed_ms != 0 && msy_clock_mono_ms() < reads->changed_ms + LINGER_QUIET_MS;
 }
 
-/* Creates or removes a link. That changes the file's ctime, which must not cause another hashing. */
+/* Creates or removes a link. That changes the file's ctime, which must not cause another
+ * hashing. */
 static void linger_link(struct msy_folder *folder, struct linger_file *file, bool exists)
 {
     const char *slot = msy_folder_slot(folder, MSY_FOLDER_NEW, file->slot);

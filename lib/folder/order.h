@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides when a change from a peer may reach the disk (docs/internals/folders.md). Each such change
- * has a gate, which a poll opens once the files that it waits for have arrived. */
+/* Decides when a change from a peer may reach the disk (docs/internals/folders.md). Each such
+ * change has a gate, which a poll opens once the files that it waits for have arrived. */
 #ifndef MSY_FOLDER_ORDER_H
 #define MSY_FOLDER_ORDER_H
 

@@ -15,7 +15,8 @@ enum {
     SEQUENCE_FILES = 4096     /* Postponed files to look at. */
 };
 
-/* A directory counts from `seen_ms`. So does a missing path, which may be the rest of a deletion. */
+/* A directory counts from `seen_ms`. So does a missing path, which may be the rest of a
+ * deletion. */
 static void sequence_note(struct msy_folder *folder, const char *local, uint64_t seen_ms,
                           uint64_t *earliest_ms)
 {

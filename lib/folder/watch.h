@@ -11,7 +11,8 @@ void msy_folder_watch_close(struct msy_folder *folder);
  * monotonic time at which more will have settled, or UINT64_MAX if none is waiting. */
 uint64_t msy_folder_watch_step(struct msy_folder *folder);
 bool msy_folder_is_unsettled(const struct msy_folder *folder, const char *local);
-/* Lists the paths that have yet to settle, with the time since their first event. Returns NULL after the last. */
+/* Lists the paths that have yet to settle, with the time since their first event. Returns NULL
+ * after the last. */
 const char *msy_folder_unsettled_at(const struct msy_folder *folder, uint32_t index,
                                     uint64_t *age_ms);
 /* True if there are more of them, which only the next scan will find. */

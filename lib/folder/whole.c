@@ -64,7 +64,8 @@ static bool whole_are_siblings(const struct msy_folder_action *a, const struct m
            strchr(a->copy.local + len, '/') == NULL;
 }
 
-/* Creates the action's place in a staged directory, and moves a file there that is staged already. */
+/* Creates the action's place in a staged directory, and moves a file there that is staged
+ * already. */
 static bool whole_prepare(struct msy_folder_batch *batch, struct msy_folder_action *action,
                           const struct msy_folder_action *previous)
 {
@@ -264,7 +265,8 @@ static void whole_install(struct msy_folder_batch *batch, struct msy_folder_acti
     }
 }
 
-/* Subtracts the files and empty directories at and below a path from *left, until it is negative. */
+/* Subtracts the files and empty directories at and below a path from *left, until it is
+ * negative. */
 /* NOLINTNEXTLINE(misc-no-recursion): WHOLE_DEPTH limits the depth. */
 static void whole_count(struct msy_folder *folder, const char *path, int depth, int64_t *left)
 {

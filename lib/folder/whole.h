@@ -19,8 +19,8 @@ void msy_whole_check_space(struct msy_folder_batch *batch);
 void msy_whole_move(struct msy_folder_batch *batch, struct msy_folder_action *first);
 /* Puts back the user's files that an unfinished msy_whole_move() has left in .meshsync. */
 void msy_whole_undo(struct msy_folder_batch *batch, const struct msy_folder_action *action);
-/* True if a batch that has examined `count` keys may take the one after `last`. The first full batch
- * of a burst grows to the end of its directory. */
+/* True if a batch that has examined `count` keys may take the one after `last`. The first full
+ * batch of a burst grows to the end of its directory. */
 bool msy_whole_has_room(struct msy_folder_batch *batch, const struct msy_row *last, uint32_t count);
 
 #endif
