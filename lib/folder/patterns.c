@@ -14,7 +14,7 @@
 /* These are in the directory, so that they outlast a restore or repair of the node. */
 #define PATTERNS_NAME "patterns"
 #define PATTERNS_STORED MSY_FOLDER_META "/" PATTERNS_NAME /* The sets that were last in force. */
-#define PATTERNS_FOREIGN PATTERNS_STORED ".peer" /* Exists if a peer may have changed them. */
+#define PATTERNS_FOREIGN PATTERNS_STORED ".peer" /* Their next change is no edit by the user. */
 
 #define PATTERNS_UNUSABLE_TEXT                                                                     \
     "is unreadable, in UTF-16 instead of UTF-8, or longer than 65536 bytes"
@@ -26,6 +26,7 @@ struct patterns_search {
     struct msy_buf sets;
     const char *lack; /* As folder->lacks_ignore. */
     bool checks_writers, is_being_written;
+    bool has_file, has_conflict;
 };
 
 /* ---- Sets ---- */
@@ -126,6 +127,7 @@ static void patterns_search_file(struct patterns_search *search, const char *loc
         search->lack = PATTERNS_UNUSABLE_TEXT;
     } else if (msy_rows_check_errno(&folder->rows, result, "read " MSY_FOLDER_IGNORE_FILE)) {
         patterns_add(search, text, (const char *)folder->local_ignore.data);
+        search->has_file = true;
         search->is_being_written |=
             search->checks_writers &&
             (msy_disk_is_open(&folder->disk, local, false) ||
@@ -138,6 +140,7 @@ static void patterns_search_all(struct patterns_search *search)
     struct msy_folder *folder = search->folder;
     struct msy_buf *sources = &folder->ignore_sources;
     search->lack = NULL;
+    search->has_file = search->has_conflict = false;
     msy_buf_reset(&search->sets);
     msy_buf_reset(sources);
     patterns_add_source(folder, MSY_FOLDER_IGNORE_FILE);
@@ -152,6 +155,7 @@ static void patterns_search_all(struct patterns_search *search)
         patterns_search_file(search, path, at > 0, is_recorded);
         for (uint32_t i = 0; i < record.copies_count; i++) {
             if (strcmp(record.copies[i].local, path) != 0) {
+                search->has_conflict = true;
                 patterns_search_file(search, record.copies[i].local, at > 0, true);
             }
         }
@@ -276,6 +280,18 @@ static bool patterns_differ(const struct patterns_search *search)
                             msy_buf_bytes(&search->folder->ignore_sets));
 }
 
+/* True if the ignore file has gone, which a command such as `git stash` does in passing. */
+static bool patterns_have_vanished(const struct patterns_search *search)
+{
+    const char *texts[2];
+    bool had_text = false;
+    for (meshsync_bytes rest = msy_buf_bytes(&search->folder->ignore_sets);
+         !search->has_file && search->lack == NULL && patterns_next(&rest, texts);) {
+        had_text |= texts[0][0] != 0;
+    }
+    return had_text;
+}
+
 void msy_patterns_load(struct msy_folder *folder)
 {
     struct patterns_search search = {.folder = folder};
@@ -289,18 +305,43 @@ void msy_patterns_load(struct msy_folder *folder)
         search.checks_writers = true;
         patterns_search_all(&search);
     }
+    /* Resolving a conflict may put a peer's version in force, also if the user does it. */
+    if (!folder->has_foreign_ignore && (search.has_conflict || patterns_have_vanished(&search))) {
+        patterns_expect_foreign(folder);
+    }
     if (msy_folder_ok(folder) && (!folder->has_ignore || patterns_differ(&search) ||
                                   (folder->lacks_ignore != NULL && search.lack == NULL))) {
         patterns_adopt(&search);
     }
     folder->lacks_ignore = search.lack;
     if (folder->has_foreign_ignore && search.lack == NULL && !search.is_being_written &&
-        msy_folder_ok(folder)) {
+        !search.has_conflict && msy_folder_ok(folder)) {
         folder->has_foreign_ignore = false;
         /* After a failure, more files are held. */
         (void)msy_disk_remove(&folder->disk, PATTERNS_FOREIGN, false);
     }
     msy_buf_fini(&search.sets);
+}
+
+void msy_patterns_retire(struct msy_folder *folder)
+{
+    struct patterns_search search = {.folder = folder};
+    int result = msy_disk_attach(&folder->disk, folder->directory);
+    result = result == 0 ? msy_disk_write(&folder->disk, PATTERNS_FOREIGN, "") : result;
+    if (msy_rows_check_errno(&folder->rows, result,
+                             "replace the ignore patterns in " MSY_FOLDER_META)) {
+        /* The folder may not have run with them yet. */
+        const meshsync_bytes stored = patterns_stored(folder);
+        msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
+        (void)msy_rows_check(&folder->rows, msy_buf_append(&search.sets, stored.data, stored.len),
+                             NULL);
+        patterns_add(&search, "", (const char *)folder->local_ignore.data);
+        patterns_store(folder, msy_buf_bytes(&search.sets));
+        msy_buf_reset(&folder->ignore_sets);
+        folder->has_ignore = false;
+        msy_buf_fini(&search.sets);
+    }
+    msy_disk_detach(&folder->disk);
 }
 
 void msy_patterns_announce(struct msy_folder *folder)

@@ -20,6 +20,7 @@ enum {
     PERMS_DAYS = 365,           /* For how long a row outlasts its last use. */
     PERMS_DEPARTED_MS = 600000, /* The new file of a rename may have to be downloaded first. */
     PERMS_ORIGINS = 16,         /* Of many deleted files with equal bytes, these are considered. */
+    PERMS_FILTER_BYTES = 16384,
     /* The kernel's format of an ACL: a version, then entries of le16 tag, le16 rights, le32 ID. */
     PERMS_ACL_HEAD_BYTES = 4,
     PERMS_ACL_ENTRY_BYTES = 8,
@@ -378,7 +379,7 @@ static void perms_consider(struct perms_origin *best, const struct msy_folder_co
     }
     if (msy_folder_content_equal(&copy->content, &deleted->content)) {
         score += MESHSYNC_FILE_PATH_BYTES_MAX;
-    } else if (memchr(copy->local + a - score, '/', score) == NULL) {
+    } else if (strcmp(msy_file_name(copy->local), msy_file_name(deleted->local)) != 0) {
         score = perms_are_similar(copy->local, deleted->local, score);
     }
     if (score > best->score) {
@@ -431,6 +432,95 @@ static struct perms_origin perms_find_origin(struct msy_folder_batch *batch,
         best = found.score > best.score ? found : best;
     }
     return best;
+}
+
+/* Filters for a batch, which spare most of its files a search of it. */
+struct perms_filters {
+    uint8_t leaving[PERMS_FILTER_BYTES];  /* The contents and paths that are replaced or removed. */
+    uint8_t arriving[PERMS_FILTER_BYTES]; /* The contents that are installed. */
+    bool removes_private;
+};
+
+/* Returns true if the filter may have the hash, after adding it if `adds`. */
+static bool perms_filter(uint8_t *filter, uint64_t hash, bool adds)
+{
+    uint8_t *byte = &filter[hash / 8 % PERMS_FILTER_BYTES];
+    *byte |= (uint8_t)((adds ? 1u : 0u) << hash % 8);
+    return (*byte >> hash % 8 & 1) != 0;
+}
+
+static uint64_t perms_content_hash(const struct msy_folder_copy *copy)
+{
+    return msy_get_be64(copy->content.root.id);
+}
+
+static bool perms_is_leaving(const struct msy_folder_action *action)
+{
+    return !msy_action_is_commit(action) && action->has_previous && !action->is_release &&
+           action->previous.content.kind == MSY_CONTENT_FILE &&
+           action->previous.content.root.size > 0 &&
+           (action->type == MSY_DO_REMOVE ||
+            !msy_folder_content_equal(&action->previous.content, &action->copy.content));
+}
+
+static bool perms_removes_private(const struct msy_folder *folder,
+                                  const struct msy_folder_action *action)
+{
+    return action->type == MSY_DO_REMOVE &&
+           (~action->previous.stamp.mode & folder->disk.default_mode & 044) != 0;
+}
+
+static void perms_fill_filters(const struct msy_folder_batch *batch, struct perms_filters *filters)
+{
+    for (uint32_t i = 0; i < batch->count; i++) {
+        const struct msy_folder_action *action = &batch->actions[i];
+        (void)perms_filter(filters->arriving, perms_content_hash(&action->copy),
+                           action->type == MSY_DO_INSTALL);
+        if (perms_is_leaving(action)) {
+            (void)perms_filter(filters->leaving, perms_content_hash(&action->previous), true);
+            (void)perms_filter(filters->leaving, perms_hash(action->previous.local), true);
+            filters->removes_private |= perms_removes_private(batch->folder, action);
+        }
+    }
+}
+
+/* Improves on `origin` for the renames that it cannot show: the old path has a new file, the new
+ * path had one, or both the name and the bytes have changed. The result is only a guess. */
+static struct perms_origin perms_guess_origin(struct msy_folder_batch *batch,
+                                              struct perms_filters *filters,
+                                              const struct msy_folder_action *action,
+                                              struct perms_origin origin)
+{
+    const struct msy_folder_copy *copy = &action->copy;
+    const char *dot = strrchr(msy_file_name(copy->local), '.');
+    const char *stem = dot != NULL
+                           ? msy_rows_text(&batch->folder->rows,
+                                           msy_bytes(copy->local, (size_t)(dot - copy->local)))
+                           : "";
+    const bool is_unexplained = !action->has_previous && origin.score <= 1;
+    const bool may_be_rotated =
+        is_unexplained && perms_filter(filters->leaving, perms_hash(stem), false);
+    const bool searches = origin.score < MESHSYNC_FILE_PATH_BYTES_MAX &&
+                          (may_be_rotated || (is_unexplained && filters->removes_private) ||
+                           perms_filter(filters->leaving, perms_content_hash(copy), false));
+    for (uint32_t i = 0; searches && i < batch->count; i++) {
+        const struct msy_folder_action *other = &batch->actions[i];
+        const struct msy_folder_copy *gone = &other->previous;
+        if (!perms_is_leaving(other)) {
+            continue;
+        }
+        if (msy_folder_content_equal(&gone->content, &copy->content) ||
+            (may_be_rotated && strcmp(gone->local, stem) == 0)) {
+            return (struct perms_origin){gone->local, 1};
+        }
+        if (is_unexplained && perms_removes_private(batch->folder, other) &&
+            gone->content.root.size / 2 <= copy->content.root.size &&
+            copy->content.root.size / 2 <= gone->content.root.size &&
+            !perms_filter(filters->arriving, perms_content_hash(gone), false)) {
+            origin = (struct perms_origin){gone->local, 0};
+        }
+    }
+    return origin;
 }
 
 static bool perms_is_inside(const char *path, const char *directory)
@@ -532,6 +622,14 @@ static struct perms perms_choose(struct msy_folder *folder, const struct msy_fol
         const struct perms parent = perms_of_directory(folder, msy_folder_parent(folder, local));
         model = perms_inherit(folder, parent, S_IFREG);
         model.mode |= folder->all_modes && parent.default_acl.len == 0 ? 0777 : 0;
+    }
+    if (origin.local != NULL && origin.score > 0 && is_guess) {
+        struct perms source;
+        if (is_in_place && perms_of_file(folder, origin.local, &source) &&
+            (source.mode & S_IROTH) == 0 && !perms_are_inherited(folder, origin.local, &source)) {
+            perms_limit(&model, &source);
+        }
+        perms_confine(folder, origin.local, local, &model);
     }
     previous.stamp.mode = model.mode;
     model.mode = S_IFREG | 0400 | msy_folder_local_mode(folder, action->copy.mode, &previous);
@@ -650,6 +748,12 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
                            msy_rows_any(&folder->rows, MSY_ROW_HINT);
     const struct perms slot = perms_of_new(folder, MSY_FOLDER_NEW "/0", S_IFREG);
     const struct perms staged = {.uid = slot.acl.len == 0 ? slot.uid : UINT32_MAX, .gid = slot.gid};
+    struct perms_filters *filters = msy_new(folder->alloc, sizeof *filters);
+    if (filters == NULL) {
+        (void)msy_rows_check(&folder->rows, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
+    perms_fill_filters(batch, filters);
     /* The directories come first, because the files inherit from them. */
     for (int does_files = !has_moves; does_files <= 1; does_files++) {
         for (uint32_t i = 0; i < batch->count && msy_folder_yield(folder); i++) {
@@ -665,6 +769,7 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
                 perms_prepare_directories(batch, action);
             }
             if (does_files && copy->content.kind == MSY_CONTENT_FILE) {
+                origin = perms_guess_origin(batch, filters, action, origin);
                 perms_prepare_file(batch, action, origin, &staged);
             } else if (!does_files && origin.local != NULL) {
                 const bool is_directory = copy->content.kind == MSY_CONTENT_DIRECTORY;
@@ -675,4 +780,5 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
             }
         }
     }
+    msy_free(folder->alloc, filters, sizeof *filters);
 }

@@ -5,6 +5,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "files/ignore.h"
@@ -131,5 +132,15 @@ void msy_private_approve(struct msy_folder *folder, const char *path, const char
     for (; folder->has_marks && path[0] != 0 && msy_file_path_is_selected(pattern, path);
          path = msy_folder_parent(folder, path)) {
         private_unmark(folder, path);
+    }
+}
+
+void msy_private_get_birth(struct msy_folder *folder, const char *local, int64_t *unix_ns)
+{
+    struct statx file = {0};
+    if (statx(AT_FDCWD, msy_rows_join(&folder->rows, folder->directory, local), AT_SYMLINK_NOFOLLOW,
+              STATX_BTIME, &file) == 0 &&
+        (file.stx_mask & STATX_BTIME) != 0 && file.stx_btime.tv_sec > 0) {
+        *unix_ns = (int64_t)((uint64_t)file.stx_btime.tv_sec * 1000000000 + file.stx_btime.tv_nsec);
     }
 }

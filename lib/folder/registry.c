@@ -479,6 +479,9 @@ static void registry_set_options(struct msy_folder *folder, const struct msy_fol
     const char *ignore = options->ignore != NULL ? options->ignore : "";
     if (ignore[0] == 0 && (kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0) {
         ignore = msy_rows_text(&folder->rows, msy_buf_bytes(&known->local_ignore));
+    } else if ((kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0 && folder->local_ignore.len > 1 &&
+               strcmp(ignore, (const char *)folder->local_ignore.data) != 0) {
+        msy_patterns_retire(folder);
     }
     struct msy_buf text;
     msy_buf_init(&text, folder->alloc, MSY_IGNORE_BYTES_MAX + 1);

@@ -226,6 +226,15 @@ static meshsync_bytes stale_hint(const struct msy_disk_stamp *stamp, uint8_t key
     return msy_bytes(key, 17);
 }
 
+/* Identifies a private file after an edit too, if the file system records times of birth. */
+static meshsync_bytes stale_private_hint(struct msy_folder *folder,
+                                         const struct msy_folder_copy *found, uint8_t key[17])
+{
+    struct msy_disk_stamp stamp = found->stamp;
+    msy_private_get_birth(folder, found->local, &stamp.mtime_ns);
+    return stale_hint(&stamp, key);
+}
+
 /* Checks a file that differs from its record and from every live version against the marks. */
 static enum msy_folder_hold stale_private_hold(struct msy_folder *folder,
                                                struct msy_folder_entry *entry)
@@ -236,9 +245,10 @@ static enum msy_folder_hold stale_private_hold(struct msy_folder *folder,
     meshsync_bytes value;
     if (record->hold >= MSY_HOLD_PRIVATE) { /* The marks decide again. */
         record->hold = MSY_HOLD_NONE;
-        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key));
+        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_private_hint(folder, found, key));
     } else if (folder->has_marks &&
-               msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key), &value) &&
+               msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_private_hint(folder, found, key),
+                            &value) &&
                value.data[0] >= MSY_HOLD_PRIVATE) {
         msy_private_mark(folder, found->local); /* A held file was renamed. */
     } else if (entry->facts.files[0].has_base && record->choice != MSY_CHOICE_IGNORED) {
@@ -355,8 +365,10 @@ static void stale_hold(struct msy_folder *folder, struct msy_folder_record *reco
     record->wait_time = (uint64_t)found->stamp.mtime_ns;
     msy_folder_copy_drop(record, found->local); /* Deleting it must not delete the key. */
     msy_folder_unshare(folder, found, found->local);
-    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key), NULL)) {
-        msy_rows_put(&folder->rows, MSY_ROW_HINT, msy_bytes(key, sizeof key), msy_bytes(&hold, 1));
+    const meshsync_bytes hint = hold >= MSY_HOLD_PRIVATE ? stale_private_hint(folder, found, key)
+                                                         : stale_hint(&found->stamp, key);
+    if (!msy_rows_get(&folder->rows, MSY_ROW_HINT, hint, NULL)) {
+        msy_rows_put(&folder->rows, MSY_ROW_HINT, hint, msy_bytes(&hold, 1));
     }
 }
 
@@ -379,6 +391,7 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
         record->hold = MSY_HOLD_NONE;
     } else if (record->hold == MSY_HOLD_APPROVED) {
         msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_hint(&found->stamp, key));
+        msy_rows_delete(&folder->rows, MSY_ROW_HINT, stale_private_hint(folder, found, key));
         record->origin = NULL;
         return false; /* The approval lasts until the commit. */
     } else {

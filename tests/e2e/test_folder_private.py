@@ -6,6 +6,7 @@ downloaded. Arguments select cases by name."""
 import hashlib
 import shutil
 import socket
+import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -109,6 +110,39 @@ def conflict(lab: Lab) -> None:
     expect(lab, "resolved by the peer", held=SECRETS[1:])
 
 
+def resolved_here(lab: Lab) -> None:
+    begin(lab)
+    lab.settle()
+    lab.b.stop()
+    (lab.there / ".meshignore").write_text(RULES + "mine\n")
+    (lab.here / ".meshignore").write_text("theirs\n")
+    do(lab.a, "folder", "sync", "s")
+    expect(lab, "during the conflict")
+    mine, = (path for path in lab.there.glob(".meshignore*") if "mine" in path.read_text())
+    mine.unlink()
+    expect(lab, "the peer's version remains", held=SECRETS)
+
+
+def vanished(lab: Lab) -> None:
+    begin(lab)
+    lab.settle()
+    (lab.there / ".meshignore").unlink()
+    expect(lab, "without the file", held=SECRETS)
+    lab.b.stop()
+    moved = (lab.there / ".env").rename(lab.there / "env")
+    if int(subprocess.check_output(["stat", "-c%W", moved])) > 0:  # It has a time of birth.
+        write(moved, "secret 2")
+    expect(lab, "renamed and edited", held=("env", *SECRETS[1:]))
+
+
+def replaced(lab: Lab) -> None:
+    begin(lab, "--ignore", RULES, rules={})
+    lab.add("--ignore", ".env")
+    expect(lab, "before the first run", held=SECRETS[1:])
+    lab.add("--ignore", "other")
+    expect(lab, "while running", held=SECRETS)
+
+
 def link(lab: Lab) -> None:
     lab.there.mkdir()
     (lab.there / ".meshignore").symlink_to(".gitignore")
@@ -206,7 +240,7 @@ def downloads(lab: Lab, route: str) -> None:
 CASES: list[tuple[Callable[..., None], tuple[str, ...]]] = [
     *((peer, (act,)) for act in ("negates", "renames", "erases")),
     *((case, ()) for case in (holds, once_synced, lost_node, conflict, link, as_saved, kept_state,
-                              options)),
+                              options, resolved_here, vanished, replaced)),
     *((downloads, (route,)) for route in ("direct", "relay", "bundle"))]
 
 

@@ -295,7 +295,7 @@ def ignored_at_first(lab: Lab, compacts: bool) -> None:
     lab.move_on(compacts)
     write(lab.there / "added", "new")
     lab.b.stop()
-    lab.add("--ignore", "other")
+    lab.add("--reset", "--ignore", "other")
     lab.expect("no longer ignored", "deleted edited erased" if compacts else "deleted erased",
                added="new")
 

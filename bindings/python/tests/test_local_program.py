@@ -246,6 +246,31 @@ def test_permissions_outlast_the_changes_of_a_peer(pair):
     assert (here / "late").stat().st_mode & 0o007 == 0
 
 
+def test_private_bytes_stay_private_under_another_name(pair):
+    table = pair.b.table("f")
+    # The old path, what it holds afterwards, the new path, and the bytes that are appended.
+    moves = [("notes.txt", None, "diary.md", b"+"), ("key", None, "sub/key", b"+" * 70),
+             ("vault/pin", None, "pin", b"+"), ("draft", None, "public", b""),
+             ("pay", b"new", "earlier", b""), ("log", b"next", "log.1", b"+")]
+    data = {name: write(pair.here / name, 30)
+            for name in ("public", "vault/stays", *(move[0] for move in moves))}
+    for old, *_ in moves:
+        (pair.here / old.split("/")[0]).chmod(0o700 if "/" in old else 0o600)
+    pair.settle()
+    for number, (old, successor, new, added) in enumerate(moves):
+        with pair.b.txn():
+            table[new] = data[old] + added
+            table[f"unrelated{number}"] = b"%d" % number
+            if successor is None:
+                del table[old]
+            else:
+                table[old] = successor
+        until((pair.here / f"unrelated{number}").exists)
+        pair.settle()
+        assert (pair.here / new).stat().st_mode & 0o077 == 0, new
+        assert (pair.here / f"unrelated{number}").stat().st_mode & 0o044 == 0o044
+
+
 def test_new_files_and_conflict_copies_inherit(pair):
     here, there = pair.here, pair.there
     (here / "team").mkdir()
