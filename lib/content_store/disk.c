@@ -185,12 +185,12 @@ bool msy_cs_is_zero(meshsync_bytes bytes)
            (bytes.data[0] == 0 && memcmp(bytes.data, bytes.data + 1, bytes.len - 1) == 0);
 }
 
-void msy_cs_file_name(uint64_t number, char name[MSY_CS_NAME_BYTES])
+void msy_cs_file_name(const struct msy_cs_disk *disk, uint64_t number, char name[MSY_CS_NAME_BYTES])
 {
     (void)snprintf(name, MSY_CS_NAME_BYTES, "%012llx.%s", (unsigned long long)number,
-                   (number & MSY_CS_PART) != 0 ? "part"
-                   : msy_cs_is_pack(number)    ? "pack"
-                                               : "bin");
+                   (number & disk->part_bit) != 0 ? "part"
+                   : msy_cs_is_pack(number)       ? "pack"
+                                                  : "bin");
 }
 
 int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_cs_mode mode,
@@ -202,7 +202,7 @@ int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_c
     if (disk->memory != NULL) {
         return memory_open(disk->memory, number, mode);
     }
-    msy_cs_file_name(number, name);
+    msy_cs_file_name(disk, number, name);
     const int all_flags = flags[mode] | O_CLOEXEC | O_NOFOLLOW;
     file->fd = openat(disk->fd, name, all_flags, 0600);
     /* A sealed file is written again when it is repaired. */
@@ -322,7 +322,7 @@ int msy_cs_disk_unlink(const struct msy_cs_disk *disk, uint64_t number)
         memory_unlink(disk->memory, memory_lock(disk->memory, number));
         return memory_unlock(disk->memory, 0);
     }
-    msy_cs_file_name(number, name);
+    msy_cs_file_name(disk, number, name);
     return unlinkat(disk->fd, name, 0) == 0 || errno == ENOENT ? 0 : errno;
 }
 
@@ -330,7 +330,7 @@ int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd
 {
     char own[MSY_CS_NAME_BYTES];
     struct stat file;
-    msy_cs_file_name(number, own);
+    msy_cs_file_name(disk, number, own);
     if (fstatat(disk->fd, own, &file, 0) != 0 || file.st_nlink != 1) {
         return EMLINK;
     }
@@ -398,7 +398,7 @@ int msy_cs_disk_list(const struct msy_cs_disk *disk, struct msy_buf *numbers)
     for (const char *name; (name = disk_next_name(directory, &result)) != NULL;) {
         char expected[MSY_CS_NAME_BYTES];
         const uint64_t number = strtoull(name, NULL, 16);
-        msy_cs_file_name(number, expected);
+        msy_cs_file_name(disk, number, expected);
         if (number != 0 && strcmp(name, expected) == 0 &&
             msy_buf_append_be64(numbers, number) != MESHSYNC_OK) {
             result = ENOMEM;

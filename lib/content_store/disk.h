@@ -13,6 +13,7 @@ enum { MSY_CS_NAME_BYTES = 24 };
 struct msy_cs_disk {
     struct msy_cstore_disk *memory; /* NULL on a real disk. */
     int fd;                         /* The directory of the data files. */
+    uint64_t part_bit;              /* MSY_CS_PART, or 0 in a relay, whose numbers are random. */
 };
 struct msy_cs_file {
     struct msy_cstore_disk *memory;
@@ -27,7 +28,8 @@ static inline bool msy_cs_is_pack(uint64_t number)
 }
 meshsync_status msy_cs_status(int errno_value);
 bool msy_cs_is_zero(meshsync_bytes bytes);
-void msy_cs_file_name(uint64_t number, char name[MSY_CS_NAME_BYTES]);
+void msy_cs_file_name(const struct msy_cs_disk *disk, uint64_t number,
+                      char name[MSY_CS_NAME_BYTES]);
 
 int msy_cs_file_open(const struct msy_cs_disk *disk, uint64_t number, enum msy_cs_mode mode,
                      struct msy_cs_file *file);

@@ -212,7 +212,7 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
     }
     *store = (struct msy_cstore){.options = *options,
                                  .dir_fd = -1,
-                                 .disk = {options->disk, -1},
+                                 .disk = {options->disk, -1, MSY_CS_PART},
                                  .sync_lock = PTHREAD_MUTEX_INITIALIZER,
                                  .lock = PTHREAD_MUTEX_INITIALIZER};
     store->options.on_damage = NULL; /* The caller does not have the store yet. */

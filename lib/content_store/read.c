@@ -563,7 +563,7 @@ meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_conte
     msy_cs_load(store, root, &record);
     if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && record.is.file != 0 &&
         store->dir_fd >= 0 && store->key == NULL) {
-        msy_cs_file_name(record.is.file, name);
+        msy_cs_file_name(&store->disk, record.is.file, name);
         const size_t start = msy_buf_begin(path);
         (void)msy_buf_append(path, store->options.path, strlen(store->options.path));
         (void)msy_buf_append(path, "/data/", strlen("/data/"));

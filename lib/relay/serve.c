@@ -362,7 +362,7 @@ static meshsync_status serve_wait(struct msy_relay_call *call)
 static void serve_report_damage(const struct msy_relay_call *call, const struct msy_relay_row *row)
 {
     char name[MSY_CS_NAME_BYTES];
-    msy_cs_file_name(row->file, name);
+    msy_cs_file_name(&call->storage->disk, row->file, name);
     if (call->storage->failed == MESHSYNC_OK) {
         msy_log_write(call->storage->log, MSY_LOG_ERROR, "relay",
                       "mailboxes/%s is missing or damaged: check the disk", name);
