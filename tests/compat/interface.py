@@ -12,7 +12,7 @@ import sys
 from releases import COMMITS, ROOT, source_tree
 
 FUNCTION = re.compile(r"@since (\S+)(?:(?!@since).)*?\*/[^;(]*?\b(meshsync_\w+)\s*\(", re.DOTALL)
-STRUCT_SIZE = re.compile(r"struct \w+ size \d+")
+ROOM_TO_GROW = re.compile(r"struct \w+(\.reserved at \d+)? size \d+")
 
 
 def read(path):
@@ -40,13 +40,14 @@ def wrong_tags():
 
 
 def lost_lines(release):
-    """Accepting a new interface must not hide a break. Structs carry a size, so they may grow."""
+    """Accepting a new interface must not hide a break. Structs carry a size, so they may grow, and
+    new members may take reserved bytes."""
     for golden in ("symbols", "symbols-ml", "status", "layout"):
         if golden == "symbols-ml" and release in ("0.1", "0.2"):
             continue
         current = set(read(f"{ROOT}/tests/abi/{golden}.golden").splitlines())
         for line in read(f"{source_tree(release)}/tests/abi/{golden}.golden").splitlines():
-            if line not in current and not STRUCT_SIZE.fullmatch(line):
+            if line not in current and not ROOM_TO_GROW.fullmatch(line):
                 yield f"release {release} had: {line}"
 
 
