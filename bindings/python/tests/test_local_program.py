@@ -112,6 +112,11 @@ def test_missing_watches_are_reported_until_they_return(tmp_path, shim):
                    check=True, timeout=120)
 
 
+def finds(run, code):
+    findings = json.loads(run("doctor", "--json", check=False).stdout)["findings"]
+    return next(finding for finding in findings if finding["code"] == code)
+
+
 def test_meshnode_reports_missing_watches(tmp_path, shim):
     command = [os.environ["MESHNODE"], "-d", tmp_path / "node"]
 
@@ -128,7 +133,7 @@ def test_meshnode_reports_missing_watches(tmp_path, shim):
             until(lambda: run("peers", check=False).returncode == 0)
             folder, = json.loads(run("folder", "sync", "lab", "--json").stdout)["folders"]
             for text in (folder["reason"], run("folder", "status", "lab").stdout,
-                         run("doctor", check=False).stdout):
+                         finds(run, "folder-unwatched")["evidence"][0]):
                 assert "fs.inotify.max_user_watches" in text
         finally:
             daemon.terminate()
