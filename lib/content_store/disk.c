@@ -60,7 +60,7 @@ meshsync_status msy_cstore_disk_clone(const struct msy_cstore_disk *disk, bool w
     msy_store_close((*copy)->index);
     (*copy)->index = NULL;
     status = msy_store_memory_clone(disk->index, &(*copy)->index);
-    const struct msy_cs_disk target = {*copy, -1};
+    const struct msy_cs_disk target = {*copy, -1, MSY_CS_PART};
     for (const struct memory_file *from = disk->files;
          with_files && from != NULL && status == MESHSYNC_OK; from = from->next) {
         struct msy_cs_file file;
