@@ -134,7 +134,8 @@ PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_parallel_fetch", "sim/test_message_storm")
 # These run in the campaign instead of the check, which has a quicker test of each feature.
-SLOW = (*SIM_LONG, "e2e/test_old_versions", "unit/content_store/test_split",
+SLOW = (*SIM_LONG, "e2e/test_deltas",
+        "e2e/test_old_versions", "unit/content_store/test_split",
         "e2e/test_relay_lifecycle",
         "e2e/test_fifty_nodes", "e2e/test_options", "e2e/test_consistency",
         "fault/test_alloc_api", "fault/test_alloc_replica", "fault/test_catch_up_crash",

@@ -111,8 +111,8 @@ def rotation(checks: support.Checks, pair: Pair, here: Path, there: Path) -> Non
 
 
 def unrelated(checks: support.Checks, pair: Pair) -> None:
-    extra = [pair.send(f"shard-{i}.tar", noise(i, 4 * MIB)) - 4 * MIB for i in range(12)]
-    checks.that(max(extra) < 0.02 * 4 * MIB and min(extra[-2:]) < extra[1] / 2,
+    extra = [pair.send(f"shard-{i}.tar", noise(i, 8 * MIB)) - 8 * MIB for i in range(12)]
+    checks.that(max(extra) < 0.02 * 8 * MIB and min(extra[-2:]) < extra[1] / 2,
                 "guesses for unrelated files cost little, and then stop", extra)
 
 
