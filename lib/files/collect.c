@@ -188,6 +188,12 @@ static meshsync_status collect_find_folder(struct msy_files_space *own,
                : status;
 }
 
+/* True if the store's bytes have taken the place of a file in .meshsync/old. */
+static bool collect_is_old_version(const struct msy_cstore_info *info)
+{
+    return info->is_old && info->disk_bytes > 0 && (info->is_split || !info->has_copies);
+}
+
 meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_store_txn *txn,
                                      const struct msy_content_root *root)
 {
@@ -215,7 +221,7 @@ meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_sto
                    : status;
     }
     status = msy_retention_decide(own, txn, &info, MESHSYNC_CONTENT_DROP_REPLACED, &retention);
-    return status == MESHSYNC_OK && retention == MSY_RETAIN_NOT
+    return status == MESHSYNC_OK && retention == MSY_RETAIN_NOT && !collect_is_old_version(&info)
                ? msy_cstore_remove(own->store, root)
                : status;
 }
@@ -278,9 +284,8 @@ static meshsync_status collect_review(struct collect_slice *slice,
     meshsync_status status =
         msy_retention_decide(slice->own, slice->txn, info, slice->flags, &retention);
     slice->count++;
-    if (retention == MSY_RETAIN_NOT && info->is_old && info->disk_bytes > 0 &&
-        (info->is_split || !info->has_copies)) {
-        retention = MSY_RETAIN_IF_ROOM; /* It stands for a file in .meshsync/old. */
+    if (retention == MSY_RETAIN_NOT && collect_is_old_version(info)) {
+        retention = MSY_RETAIN_IF_ROOM;
     }
     if (!info->is_complete && info->touched_ms != 0 && collect_salvage(slice, &info->root)) {
         msy_transfer_gained(slice->own->files->transfer, slice->own->space->number);

@@ -82,6 +82,8 @@ def test(checks: support.Checks) -> None:
         for index, node in enumerate(mesh.nodes):
             expect_small(checks, node, empty[index], len(log))
         assert support.until(lambda: not os.listdir(mesh.there / ".meshsync/old"), SECONDS)
+        run(mesh.peer, "tag", "lab", "t5", "--delete")
+        run(mesh.peer, "content", "clean", "lab")
         mesh.author.stop()
         mesh.hub.stop()
         mesh.peer.kill()
