@@ -28,32 +28,43 @@ static bool series_is_digit(uint8_t byte)
     return byte >= '0' && byte <= '9';
 }
 
-/* True if the number at `at` follows a word such as "step", with at most one byte between them. */
-static bool series_counts_steps(meshsync_bytes path, size_t at)
+/* What a number in a path counts. */
+enum series_number { SERIES_STEP = 1, SERIES_SHARD = 2, SERIES_OTHER = 4 };
+
+/* Judges the number from `at` to `end` by the word before it, with at most one byte between. */
+static enum series_number series_classify(meshsync_bytes path, size_t at, size_t end)
 {
-    static const char *const words[] = {"checkpoint", "ckpt",  "epoch", "iter",
-                                        "iteration",  "round", "step"};
+    static const struct {
+        const char *text;
+        enum series_number number;
+    } words[] = {{"checkpoint", SERIES_STEP}, {"ckpt", SERIES_STEP},      {"epoch", SERIES_STEP},
+                 {"iter", SERIES_STEP},       {"iteration", SERIES_STEP}, {"round", SERIES_STEP},
+                 {"step", SERIES_STEP},       {"rank", SERIES_SHARD},     {"shard", SERIES_SHARD},
+                 {"-of", SERIES_SHARD},       {"/_", SERIES_SHARD} /* As in __3_0.distcp. */};
+    if (path.len - end >= 4 && memcmp(path.data + end, "-of-", 4) == 0) {
+        return SERIES_SHARD;
+    }
     at -= at > 0 && memchr("-_=./ ", path.data[at - 1], 6) != NULL;
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        const size_t len = strlen(words[i]);
-        if (len <= at && memcmp(path.data + at - len, words[i], len) == 0) {
-            return true;
+        const size_t len = strlen(words[i].text);
+        if (len <= at && memcmp(path.data + at - len, words[i].text, len) == 0) {
+            return words[i].number;
         }
     }
-    return false;
+    return SERIES_OTHER;
 }
 
-/* Returns 0 if there is no number to leave out. */
-static uint32_t series_without_numbers(uint32_t crc, meshsync_bytes path, bool only_steps)
+/* Leaves out the numbers of the given kinds. Returns 0 if there is none. */
+static uint32_t series_without(uint32_t crc, meshsync_bytes path, uint32_t numbers)
 {
     size_t first = 0;
-    for (size_t at = 0; at < path.len; at++) {
-        if (series_is_digit(path.data[at]) && (!only_steps || series_counts_steps(path, at))) {
+    for (size_t at = 0, end = 0; at < path.len; at = ++end) {
+        while (end < path.len && series_is_digit(path.data[end])) {
+            end++;
+        }
+        if (end > at && (series_classify(path, at, end) & numbers) != 0) {
             crc = msy_crc32c(crc, path.data + first, at - first);
-            while (at < path.len && series_is_digit(path.data[at])) {
-                at++;
-            }
-            first = at;
+            first = end;
         }
     }
     return first > 0 ? msy_crc32c(crc, path.data + first, path.len - first) : 0;
@@ -67,8 +78,14 @@ static uint32_t series_of(const struct msy_cstore_place *place, uint64_t size, u
     size_t name = path.len;
     size_t extension = path.len;
     uint8_t encoded[8];
-    if (kind == SERIES_STEPS || kind == SERIES_NUMBERS) {
-        return series_without_numbers(crc, path, kind == SERIES_STEPS);
+    if (kind == SERIES_STEPS) {
+        const uint32_t series = series_without(crc, path, SERIES_STEP);
+        return series == 0 && series_without(crc, path, SERIES_SHARD) != 0
+                   ? series_without(crc, path, SERIES_OTHER)
+                   : series;
+    }
+    if (kind == SERIES_NUMBERS) {
+        return series_without(crc, path, SERIES_STEP | SERIES_SHARD | SERIES_OTHER);
     }
     if (size <= MSY_CSTORE_PACKED_BYTES_MAX) {
         return 0; /* Small files are many, and seldom related. */

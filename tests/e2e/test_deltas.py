@@ -60,6 +60,8 @@ def names(checks: support.Checks, pair: Pair) -> None:
             ("epoch=1-loss=0.52.ckpt", "last.ckpt", "epoch=2-loss=0.4.ckpt", 2 * MIB),
             ("run7/100.pt", "run6/200.pt", "run7/200.pt", 2 * MIB),
             ("base/weights.bin", "tuned/optimizer.bin", "tuned/weights.bin", 2 * MIB),
+            ("net_100_rank0.pt", "net_200_rank1.pt", "net_200_rank0.pt", 300_000),
+            ("v1/net-1-of-2", "v2/net-2-of-2", "v2/net-1-of-2", 300_000),
             ("adapter-1.npy", "labels-1.npy", "adapter-2.npy", 300_000)):
         data = noise(old, size)
         pair.send(old, edited(data, b"zero"))
