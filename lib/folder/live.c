@@ -26,19 +26,25 @@ enum {
 /* Nothing but its name tells a new log from the first half of a checkpoint. */
 #define LIVE_LOGS ".log.jsonl.ndjson.out.err.wandb."
 #define LIVE_TEXTS ".csv.tsv.txt."
+#define LIVE_CHECKPOINTS ".pt.pth.ckpt.distcp.safetensors.gguf.onnx.keras."
 #define LIVE_INDIVISIBLE                                                                           \
-    ".pt.pth.ckpt.distcp.safetensors.gguf.onnx.keras.h5.hdf5.npy.npz.pkl.pickle.joblib.parquet"    \
-    ".zip.tmp.part.partial.incomplete.crdownload."
+    LIVE_CHECKPOINTS "h5.hdf5.npy.npz.pkl.pickle.joblib.parquet"                                   \
+                     ".zip.tmp.part.partial.incomplete.crdownload."
 
-static bool live_has_ending(const struct msy_observation *seen, const char *endings)
+static bool live_has_ending(const char *path, const char *endings)
 {
-    const char *ending = strrchr(msy_file_name(seen->found.local), '.');
+    const char *ending = strrchr(msy_file_name(path), '.');
     for (const char *at = endings; ending != NULL && (at = strstr(at, ending)) != NULL; at++) {
         if (at[strlen(ending)] == '.') {
             return true;
         }
     }
     return false;
+}
+
+bool msy_live_is_checkpoint(const char *path)
+{
+    return live_has_ending(path, LIVE_CHECKPOINTS);
 }
 
 static bool live_is_event_file(const struct msy_observation *seen)
@@ -48,7 +54,7 @@ static bool live_is_event_file(const struct msy_observation *seen)
 
 static bool live_is_log(const struct msy_observation *seen)
 {
-    return live_is_event_file(seen) || live_has_ending(seen, LIVE_LOGS);
+    return live_is_event_file(seen) || live_has_ending(seen->found.local, LIVE_LOGS);
 }
 
 static int64_t live_age_ms(const struct msy_disk_stamp *stamp)
@@ -109,7 +115,7 @@ static bool live_was_appended(struct msy_folder *folder, const struct msy_observ
 {
     int fd = -1;
     if (!live_has_base(seen) || seen->found.stamp.size <= seen->known->content.root.size ||
-        live_has_ending(seen, LIVE_INDIVISIBLE) ||
+        live_has_ending(seen->found.local, LIVE_INDIVISIBLE) ||
         msy_disk_open(&folder->disk, seen->found.local, O_RDONLY, &fd) != 0) {
         return false;
     }
@@ -234,7 +240,7 @@ static enum msy_observed live_capture(struct msy_folder *folder, struct msy_obse
     const struct msy_disk_stamp first = found->stamp;
     const bool is_log =
         live_was_appended(folder, seen) || (live_is_log(seen) && !live_has_base(seen));
-    bool is_rewritten = live_has_ending(seen, LIVE_INDIVISIBLE) ||
+    bool is_rewritten = live_has_ending(seen->found.local, LIVE_INDIVISIBLE) ||
                         (live_has_base(seen) && !is_log && !live_is_log(seen));
     for (int i = 0;; i++) {
         const struct msy_disk_stamp last = found->stamp;
@@ -308,7 +314,8 @@ static uint64_t live_interval_ms(struct msy_folder *folder, const struct msy_obs
     uint64_t ms = (MSY_FOLDER_OPEN_MINUTES_MAX + mib) * LIVE_MINUTE_MS;
     if (seen->is_database || live_is_event_file(seen) || live_was_appended(folder, seen)) {
         ms = LIVE_INTERVAL_MS + mib * LIVE_MIB_MS;
-    } else if (live_is_log(seen) || (live_has_ending(seen, LIVE_TEXTS) && !live_has_base(seen))) {
+    } else if (live_is_log(seen) ||
+               (live_has_ending(seen->found.local, LIVE_TEXTS) && !live_has_base(seen))) {
         ms = LIVE_INTERVAL_MS + mib * LIVE_MINUTE_MS;
     }
     msy_folder_due(&ms, LIVE_DAY_MS);

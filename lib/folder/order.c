@@ -8,6 +8,7 @@
 #include <meshsync/version.h>
 
 #include "base/dynamic_array.h"
+#include "folder/live.h"
 #include "folder/pointer.h"
 
 enum {
@@ -110,10 +111,16 @@ static struct order_history order_history(struct msy_folder *folder, meshsync_by
     return found;
 }
 
-/* The bytes of a log or a database may be gone whenever a peer asks for them. */
+/* The bytes of a log or a database may be gone whenever a peer asks for them. So may those of an
+ * overwritten checkpoint, but its first version to arrive is worth the wait. */
 static bool order_keeps_changing(struct msy_folder *folder, meshsync_bytes key)
 {
-    return order_history(folder, key, ORDER_CHANGING_PUTS).puts == ORDER_CHANGING_PUTS;
+    struct msy_folder_record record;
+    if (order_history(folder, key, ORDER_CHANGING_PUTS).puts < ORDER_CHANGING_PUTS) {
+        return false;
+    }
+    msy_folder_record_get(&folder->rows, key, &record);
+    return record.copies_count > 0 || !msy_live_is_checkpoint(msy_rows_text(&folder->rows, key));
 }
 
 uint32_t msy_order_series(const char *path, bool keeps_name)

@@ -133,6 +133,22 @@ static void scan_watch(struct msy_folder *folder, const char *path, int fd, uint
     }
 }
 
+/* A new directory may have been renamed into place unwatched. Its closed files do not wait to
+ * settle, or the youngest would miss the transaction of the others. */
+static uint32_t scan_flags(const struct scan *scan, const char *directory, const char *local,
+                           const struct msy_disk_stamp *stamp)
+{
+    struct msy_folder *folder = scan->folder;
+    const int64_t age_ms = (int64_t)folder->watched_ms - stamp->mtime_ns / 1000000;
+    if (scan->directory.len == 0 || !S_ISREG(stamp->mode) || age_ms < 0 ||
+        age_ms >= MSY_FOLDER_IDLE_MS) {
+        return 0;
+    }
+    const bool is_new = !msy_folder_has_children(folder, directory);
+    msy_folder_close_snapshot(folder);
+    return is_new && !msy_disk_is_open(&folder->disk, local, true) ? MSY_QUEUED_CLOSED : 0;
+}
+
 static void scan_entry(struct scan *scan, const char *directory, const struct scan_entry *entry)
 {
     struct msy_folder *folder = scan->folder;
@@ -154,7 +170,8 @@ static void scan_entry(struct scan *scan, const char *directory, const struct sc
                entry->synced.ctime_ns == stamp.ctime_ns && entry->synced.mode == stamp.mode) {
         scan->copies++;
     } else {
-        scan->copies += scan_compare(folder, local, entry->result, &stamp, false, 0);
+        scan->copies += scan_compare(folder, local, entry->result, &stamp, false,
+                                     scan_flags(scan, directory, local, &stamp));
     }
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "folder/live.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
 
@@ -17,15 +18,26 @@ enum {
     SUCCESSOR_SHAPE_BYTES = MSY_FILE_NAME_BYTES + 1
 };
 
+/* Returns the length of a metric such as -1.5e-05, or 0. */
+static size_t successor_metric(const char *text)
+{
+    size_t len = strspn(text, "0123456789.e+-");
+    while (len > 0 && strchr(".e+-", text[len - 1]) != NULL) {
+        len--;
+    }
+    return len;
+}
+
 /* Replaces each decimal or hexadecimal number of a name with a slash, which no name contains. */
 static void successor_shape(const char *name, char shape[SUCCESSOR_SHAPE_BYTES])
 {
     size_t len = 0;
     while (*name != 0 && *name != '/' && len < SUCCESSOR_SHAPE_BYTES - 1) {
         const size_t run = strspn(name, "0123456789abcdef");
-        if (strspn(name, "abcdef") < run) {
+        const size_t metric = len > 0 && shape[len - 1] == '=' ? successor_metric(name) : 0;
+        if (metric > 0 || strspn(name, "abcdef") < run) {
             shape[len++] = '/';
-            name += run;
+            name += metric > run ? metric : run;
         } else {
             shape[len++] = *name++;
         }
@@ -146,8 +158,10 @@ static bool successor_check(struct msy_successor_search *search, const char *sha
     successor_measure(search, path, &tree);
     const bool is_same = successor_is_same(shape, other);
     const bool is_new = tree.newest_ms >= removed->after_ms;
+    /* A new log starts small, but a small checkpoint is a save that has failed. */
+    const bool may_be_small = !search->is_directory && !msy_live_is_checkpoint(path);
     if (is_same && is_new &&
-        (!search->is_directory || tree.bytes >= removed->bytes / removed->entries / 2)) {
+        (may_be_small || tree.bytes >= removed->bytes / removed->entries / 2)) {
         *bytes += tree.bytes;
         return true;
     }
@@ -188,9 +202,36 @@ static uint64_t successor_count(struct msy_successor_search *search, const char 
                : 0;
 }
 
+/* True if the entry was set aside, as "last.old" for example, and "last" has been saved since. */
+static bool successor_has_taken_name(struct msy_successor_search *search, const char *entry,
+                                     const struct msy_removed *removed)
+{
+    static const char *const suffixes[] = {"old", "bak", "backup", "prev", "previous"};
+    const char *name = msy_file_name(entry);
+    char shape[SUCCESSOR_SHAPE_BYTES];
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
+        const char *at = strstr(name, suffixes[i]);
+        const char *rest = at != NULL ? at + strlen(suffixes[i]) : "";
+        char path[SUCCESSOR_PATH_BYTES];
+        if (at != NULL && at > name + 1 && strchr("._-", at[-1]) != NULL &&
+            (*rest == 0 || *rest == '.') &&
+            (size_t)snprintf(path, sizeof path, "%.*s%s", (int)(at - 1 - entry), entry, rest) <
+                sizeof path) {
+            successor_shape(msy_file_name(path), shape);
+            return successor_check(search, shape, msy_file_name(path), path, removed, &bytes) &&
+                   bytes >= removed->bytes / 2;
+        }
+    }
+    return false;
+}
+
 uint64_t msy_successors_find(struct msy_successor_search *search, const char *entry,
                              const struct msy_removed *removed)
 {
+    if (successor_has_taken_name(search, entry, removed)) {
+        return 1;
+    }
     const char *parent = msy_folder_parent(search->folder, entry);
     const uint64_t count = successor_count(search, entry, "", removed);
     /* Some jobs delete step-1/model.pt, and leave the directory. */

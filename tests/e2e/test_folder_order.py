@@ -153,8 +153,29 @@ def slow_link(checks, place):
         checks.equal(second.files(name), FILES, f"{name} is complete")
 
 
+def overwritten_and_unwatched(checks, place):
+    first, second = stalled(place, "over")
+    first.carry(second, "--content")
+    for size in (300, 400, 500):
+        write(first.data / "last.pt", size)
+        first("folder", "sync", "lab")
+    first.drop(2)
+    first.carry(second)
+    checks.that("ckpt-2" in second.names(), "a deletion waits for an overwritten checkpoint")
+    first.carry(second, "--content")
+    checks.that("ckpt-2" not in second.names(), "until one of its versions has arrived")
+
+    first.save(4)
+    os.utime(first.data / "ckpt-4/state/rng", (1000, 1000))
+    first.node.start()
+    assert support.until(partial(first.has_key, "ckpt-4/weights.bin"), SECONDS)
+    first.node.stop()
+    first.carry(second)
+    checks.that("ckpt-4" not in second.names(), "a directory that a scan finds stays whole")
+
+
 def test(checks):
-    for case in (waiting, resuming, slow_link):
+    for case in (waiting, resuming, overwritten_and_unwatched, slow_link):
         with support.Place("folder-order") as place:
             case(checks, place)
 

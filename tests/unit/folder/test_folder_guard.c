@@ -158,6 +158,9 @@ static void test_what_counts_as_a_successor(void **state)
                  {"step-1/model", "step-1/model", "step-2/model", 0},
                  {"last.pt", "last.pt", "last.pt.tmp", 0},
                  {"job.log.1", "job.log.1", "job.log.2.gz", 0},
+                 {"loss=0.53.x", "loss=0.53.x", "loss=-1e-05.x", 0},
+                 {"step-1.pt", "step-1.pt", "step-2.pt", 1},
+                 {"data.old", "data.old", "data", 1},
                  {"run-1/model", "run-1", "run-2/config", 1},
                  {"cifar10/all", "cifar10", "step-2.tmp/model", 1},
                  {"model.bin", "model.bin", "model.bin.sha256", 1}};
@@ -174,6 +177,20 @@ static void test_what_counts_as_a_successor(void **state)
         assert_true(!stays_open || close(fd) == 0);
         (void)hosts_end(state);
     }
+}
+
+static void test_a_checkpoint_that_was_set_aside(void **state)
+{
+    (void)state;
+    begin();
+    save("last.old/model", LARGE);
+    save("best_prev.pt", LARGE);
+    assert_int_equal(held(), 0);
+    save("last/model", LARGE);
+    save("best.pt", LARGE);
+    assert_int_equal(held(), 0);
+    assert_int_equal(held_after_removing("last.old"), 0);
+    assert_int_equal(held_after_removing("best_prev.pt"), 0);
 }
 
 static void test_renames_old_losses_and_no_guard(void **state)
@@ -200,6 +217,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_rotation, hosts_end),
         cmocka_unit_test_teardown(test_a_late_rotation_hides_no_mistake, hosts_end),
         cmocka_unit_test_teardown(test_what_counts_as_a_successor, hosts_end),
+        cmocka_unit_test_teardown(test_a_checkpoint_that_was_set_aside, hosts_end),
         cmocka_unit_test_teardown(test_renames_old_losses_and_no_guard, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
