@@ -323,23 +323,28 @@ void msy_patterns_load(struct msy_folder *folder)
     msy_buf_fini(&search.sets);
 }
 
-void msy_patterns_retire(struct msy_folder *folder)
+/* Records the local patterns, with which the folder may not have run yet. */
+static void patterns_keep_local(struct msy_folder *folder)
 {
     struct patterns_search search = {.folder = folder};
-    int result = msy_disk_attach(&folder->disk, folder->directory);
-    result = result == 0 ? msy_disk_write(&folder->disk, PATTERNS_FOREIGN, "") : result;
-    if (msy_rows_check_errno(&folder->rows, result,
+    const meshsync_bytes stored = patterns_stored(folder);
+    (void)msy_rows_check_errno(&folder->rows, msy_disk_write(&folder->disk, PATTERNS_FOREIGN, ""),
+                               "write " PATTERNS_FOREIGN);
+    msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
+    (void)msy_rows_check(&folder->rows, msy_buf_append(&search.sets, stored.data, stored.len),
+                         NULL);
+    patterns_add(&search, "", (const char *)folder->local_ignore.data);
+    patterns_store(folder, msy_buf_bytes(&search.sets));
+    msy_buf_fini(&search.sets);
+}
+
+void msy_patterns_retire(struct msy_folder *folder)
+{
+    if (msy_rows_check_errno(&folder->rows, msy_disk_attach(&folder->disk, folder->directory),
                              "replace the ignore patterns in " MSY_FOLDER_META)) {
-        /* The folder may not have run with them yet. */
-        const meshsync_bytes stored = patterns_stored(folder);
-        msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
-        (void)msy_rows_check(&folder->rows, msy_buf_append(&search.sets, stored.data, stored.len),
-                             NULL);
-        patterns_add(&search, "", (const char *)folder->local_ignore.data);
-        patterns_store(folder, msy_buf_bytes(&search.sets));
+        patterns_keep_local(folder);
         msy_buf_reset(&folder->ignore_sets);
         folder->has_ignore = false;
-        msy_buf_fini(&search.sets);
     }
     msy_disk_detach(&folder->disk);
 }
@@ -364,6 +369,10 @@ void msy_patterns_announce(struct msy_folder *folder)
 
 void msy_patterns_discard(struct msy_folder *folder)
 {
+    if (folder->local_ignore.len > 1) {
+        patterns_keep_local(folder);          /* The folder may be added again without them. */
+        msy_error_clear(&folder->rows.error); /* A folder on a full disk can be removed too. */
+    }
     /* Two sets or more mean a conflict, which a peer may resolve before the folder returns. */
     meshsync_bytes rest;
     const char *texts[2];

@@ -268,7 +268,7 @@ bool msy_folder_begin(struct msy_folder *folder)
         return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,
                           "the directory does not have this folder's " MSY_FOLDER_MARKER
                           ": mount its disk, add the folder at its new path if it has moved, or "
-                          "remove the folder and add it again");
+                          "remove the folder and add it again with its ignore patterns");
     }
     if (device != folder->disk.device || inode != folder->disk.inode) {
         msy_folder_restart(folder);

@@ -194,6 +194,13 @@ def options(lab: Lab) -> None:
     expect(lab, "after a reset", " ".join(SECRETS))
 
 
+def removed(lab: Lab) -> None:
+    begin(lab, "--ignore", RULES, rules={})
+    do(lab.b, "folder", "remove", "s")
+    lab.add()
+    expect(lab, "added again without the patterns", held=SECRETS)
+
+
 def downloads(lab: Lab, route: str) -> None:
     def has_arrived(name: str) -> bool:
         if route == "direct":
@@ -240,7 +247,7 @@ def downloads(lab: Lab, route: str) -> None:
 CASES: list[tuple[Callable[..., None], tuple[str, ...]]] = [
     *((peer, (act,)) for act in ("negates", "renames", "erases")),
     *((case, ()) for case in (holds, once_synced, lost_node, conflict, link, as_saved, kept_state,
-                              options, resolved_here, vanished, replaced)),
+                              options, resolved_here, vanished, replaced, removed)),
     *((downloads, (route,)) for route in ("direct", "relay", "bundle"))]
 
 
