@@ -7,6 +7,7 @@
 #include "content_store/content_store.h"
 #include "files/files.h"
 #include "folder/record.h"
+#include "leaf/path_history.h"
 #include "node/node.h"
 #include "store/resident.h"
 #include "system/clock.h"
@@ -75,15 +76,16 @@ struct msy_folder {
     meshsync_feed *feed;         /* NULL until the collection has been scanned. */
     struct msy_folder_watch *watch;
     struct msy_folder_capture capture;
+    struct msy_pathlog past; /* The cache of folder/past.h. */
     struct msy_folder_guard *guard;
     struct msy_folder_linger *linger; /* NULL until it is needed. */
     int inotify;
     uint8_t watch_state; /* enum meshsync_folder_watch */
-    /* For folder/permissions.c. It has no ACL, and serves for a millisecond. */
+    /* For folder/permissions.c. Each has no ACL, and serves for a millisecond. */
     struct msy_folder_last_directory {
         uint64_t hash, read_ms;
         uint32_t mode, uid, gid;
-    } last_directory;
+    } last_directories[8];
     /* The last removed files with permissions of their own. Each may be half of a rename. */
     struct msy_folder_departed {
         uint64_t until_ms;

@@ -5,10 +5,9 @@
 
 #include <stdio.h>
 
-#include <meshsync/version.h>
-
 #include "base/dynamic_array.h"
 #include "folder/live.h"
+#include "folder/past.h"
 #include "folder/pointer.h"
 
 enum {
@@ -82,41 +81,12 @@ static void order_put(struct msy_folder *folder, meshsync_bytes key, struct orde
 
 /* ---- What the history says about a key ---- */
 
-struct order_history {
-    uint32_t puts;    /* Since the key was last deleted. */
-    uint64_t put_hlc; /* Of the last put, or 0. */
-    bool has_erasure;
-};
-
-static struct order_history order_history(struct msy_folder *folder, meshsync_bytes key,
-                                          uint64_t changes_max)
-{
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    struct order_history found = {.puts = 0};
-    meshsync_status status = meshsync_history_open(folder->space->handle, folder->collection,
-                                                   &(meshsync_path){&key, 1}, &history, NULL);
-    for (uint64_t i = 0; i < changes_max && status == MESHSYNC_OK &&
-                         (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK;
-         i++) {
-        const int32_t type = change.ops_count > 0 ? change.ops[0].type : MESHSYNC_EVENT_DELETE;
-        found.has_erasure |= change.erasure != 0 || type == MESHSYNC_EVENT_ERASED;
-        if (type == MESHSYNC_EVENT_PUT) {
-            found.puts += found.puts == i;
-            found.put_hlc = found.put_hlc == 0 ? change.hlc : found.put_hlc;
-        }
-    }
-    meshsync_history_close(history);
-    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
-    return found;
-}
-
 /* The bytes of a log or a database may be gone whenever a peer asks for them. So may those of an
  * overwritten checkpoint, but its first version to arrive is worth the wait. */
 static bool order_keeps_changing(struct msy_folder *folder, meshsync_bytes key)
 {
     struct msy_folder_record record;
-    if (order_history(folder, key, ORDER_CHANGING_PUTS).puts < ORDER_CHANGING_PUTS) {
+    if (msy_past_read(folder, key, ORDER_CHANGING_PUTS).puts < ORDER_CHANGING_PUTS) {
         return false;
     }
     msy_folder_record_get(&folder->rows, key, &record);
@@ -360,7 +330,7 @@ static bool order_deletion_waits(struct order_poll *poll, meshsync_bytes key,
     struct msy_folder *folder = poll->folder;
     uint32_t at = 0;
     if (gate.horizon == 0) {
-        gate.born = order_history(folder, key, ORDER_HISTORY_CHANGES).put_hlc;
+        gate.born = msy_past_read(folder, key, ORDER_HISTORY_CHANGES).put_hlc;
         gate.hlc = poll->newest;
     }
     if (gate.horizon == 0 || order_inherits(folder, &gate)) {
@@ -477,7 +447,7 @@ const char *msy_order_withhold(struct msy_folder *folder, struct msy_folder_entr
         /* Compaction also takes a version out of the history. */
         struct msy_folder_file *file = &facts->files[i];
         file->is_erased =
-            file->is_erased && order_history(folder, entry->record.key, UINT64_MAX).has_erasure;
+            file->is_erased && msy_past_read(folder, entry->record.key, UINT64_MAX).has_erasure;
         has_files |= file->is_present && !file->is_erased;
     }
     if (facts->versions_count == 0) {

@@ -20,6 +20,7 @@ enum {
     PERMS_DAYS = 365,           /* For how long a row outlasts its last use. */
     PERMS_DEPARTED_MS = 600000, /* The new file of a rename may have to be downloaded first. */
     PERMS_ORIGINS = 16,         /* Of many deleted files with equal bytes, these are considered. */
+    PERMS_SEARCH_FILES = 256,   /* Larger batches are searched only for unusual permissions. */
     PERMS_FILTER_BYTES = 16384,
     /* The kernel's format of an ACL: a version, then entries of le16 tag, le16 rights, le32 ID. */
     PERMS_ACL_HEAD_BYTES = 4,
@@ -230,11 +231,13 @@ void msy_permissions_expire(struct msy_folder *folder)
 /* Returns the permissions that a directory has, or will have once it is created. */
 static struct perms perms_of_directory(struct msy_folder *folder, const char *local)
 {
-    struct msy_folder_last_directory *last = &folder->last_directory;
+    struct msy_folder_last_directory *last = folder->last_directories;
     const uint64_t hash = perms_hash(local);
     const uint64_t now_ms = msy_clock_mono_ms();
-    if (last->hash == hash && last->read_ms == now_ms) {
-        return (struct perms){.mode = last->mode, .uid = last->uid, .gid = last->gid};
+    for (size_t i = 0; i < sizeof folder->last_directories / sizeof *last; i++) {
+        if (last[i].hash == hash && last[i].read_ms == now_ms) {
+            return (struct perms){.mode = last[i].mode, .uid = last[i].uid, .gid = last[i].gid};
+        }
     }
     struct perms found = {0};
     const char *path = local;
@@ -244,6 +247,7 @@ static struct perms perms_of_directory(struct msy_folder *folder, const char *lo
     }
     found = path == local ? found : perms_inherit(folder, found, S_IFDIR);
     if (found.acl.len + found.default_acl.len == 0) {
+        memmove(last + 1, last, sizeof folder->last_directories - sizeof *last);
         *last = (struct msy_folder_last_directory){hash, now_ms, found.mode, found.uid, found.gid};
     }
     return found;
@@ -554,7 +558,7 @@ static void perms_move_directories(struct msy_folder *folder, const char *from, 
             /* The peer may have moved only one file out of a directory that is open to all. */
             model.mode &= folder->disk.default_mode | ~(uint32_t)S_IWOTH;
             perms_store(folder, to, &model);
-            folder->last_directory.hash = 0;
+            memset(folder->last_directories, 0, sizeof folder->last_directories);
         }
         from = msy_folder_parent(folder, from);
         to = msy_folder_parent(folder, to);
@@ -677,15 +681,16 @@ static void perms_prepare_file(struct msy_folder_batch *batch, struct msy_folder
     }
 }
 
-/* Covers the staged directories of an action, except those that it shares with the one before. */
+/* Covers the staged directories of an action, except those that it shares with `previous`. */
 static void perms_prepare_directories(struct msy_folder_batch *batch,
-                                      struct msy_folder_action *action)
+                                      struct msy_folder_action *action,
+                                      const struct msy_folder_action *previous)
 {
     struct msy_folder *folder = batch->folder;
-    const char *before =
-        action > batch->actions && action[-1].directory_slot == action->directory_slot
-            ? action[-1].copy.local
-            : "";
+    const char *before = previous != NULL && previous->problem == NULL &&
+                                 previous->directory_slot == action->directory_slot
+                             ? previous->copy.local
+                             : "";
     const char *slot = msy_batch_slot(batch, action);
     const char *local = action->copy.local;
     bool is_directory = action->copy.content.kind == MSY_CONTENT_DIRECTORY;
@@ -703,8 +708,8 @@ static void perms_prepare_directories(struct msy_folder_batch *batch,
 }
 
 /* Remembers a file that will be removed, and the directories that may go with it. `before` is the
- * previous such file. */
-static void perms_prepare_removal(struct msy_folder *folder, const struct msy_folder_copy *copy,
+ * previous such file. Returns true if any has permissions of its own. */
+static bool perms_prepare_removal(struct msy_folder *folder, const struct msy_folder_copy *copy,
                                   const char *before)
 {
     struct msy_folder_departed *gone = folder->departed;
@@ -724,18 +729,22 @@ static void perms_prepare_removal(struct msy_folder *folder, const struct msy_fo
                                              ""};
         memcpy(gone->local, copy->local, strlen(copy->local));
     }
+    return has_own;
 }
 
 void msy_permissions_prepare(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
     const char *before = "";
+    const struct msy_folder_action *previous = NULL;
     uint32_t first_removal = batch->count;
+    bool has_own = false;
+    memset(folder->last_directories, 0, sizeof folder->last_directories);
     for (uint32_t i = batch->count; i-- > 0 && msy_folder_yield(folder);) {
         const struct msy_folder_action *action = &batch->actions[i];
         if (!msy_action_is_commit(action) && action->has_previous &&
             (action->type == MSY_DO_REMOVE || action->copy.content.kind != MSY_CONTENT_FILE)) {
-            perms_prepare_removal(folder, &action->previous, before);
+            has_own |= perms_prepare_removal(folder, &action->previous, before);
             before = action->previous.local;
             first_removal = i;
         }
@@ -746,6 +755,7 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
     const bool has_moves = first_removal < batch->count ||
                            folder->departed[0].until_ms > msy_clock_mono_ms() ||
                            msy_rows_any(&folder->rows, MSY_ROW_HINT);
+    first_removal = has_own || batch->count <= PERMS_SEARCH_FILES ? first_removal : batch->count;
     const struct perms slot = perms_of_new(folder, MSY_FOLDER_NEW "/0", S_IFREG);
     const struct perms staged = {.uid = slot.acl.len == 0 ? slot.uid : UINT32_MAX, .gid = slot.gid};
     struct perms_filters *filters = msy_new(folder->alloc, sizeof *filters);
@@ -766,7 +776,8 @@ void msy_permissions_prepare(struct msy_folder_batch *batch)
                                              ? perms_find_origin(batch, action, first_removal)
                                              : (struct perms_origin){0};
             if (does_files && action->directory_slot != 0) {
-                perms_prepare_directories(batch, action);
+                perms_prepare_directories(batch, action, previous);
+                previous = action;
             }
             if (does_files && copy->content.kind == MSY_CONTENT_FILE) {
                 origin = perms_guess_origin(batch, filters, action, origin);

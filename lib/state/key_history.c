@@ -125,12 +125,12 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
     keylog->pathlog.copy = &keylog->copy;
     msy_lineage_init(&keylog->lineage_buf, alloc);
     keylog->lineage.size = sizeof keylog->lineage;
+    keylog->pathlog.parsed = (struct msy_change *)msy_new(alloc, sizeof(struct msy_change));
+    if (keylog->pathlog.parsed == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    msy_change_init(keylog->pathlog.parsed, alloc);
     if (of->collection.len == 0) {
-        keylog->pathlog.parsed = (struct msy_change *)msy_new(alloc, sizeof(struct msy_change));
-        if (keylog->pathlog.parsed == NULL) {
-            return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
-        }
-        msy_change_init(keylog->pathlog.parsed, alloc);
         const meshsync_status read = msy_history_last_lsn(of->txn, &keylog->unread);
         return read == MESHSYNC_OK ? read : msy_fail(error, read, "the log cannot be read");
     }
