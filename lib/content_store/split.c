@@ -343,6 +343,29 @@ meshsync_status msy_cstore_mark(struct msy_cstore *store, const struct msy_conte
 
 /* ---- Recovery ---- */
 
+/* A sweep resizes the files that pieces name, so a checksum is not enough. */
+static bool split_is_sound(const struct msy_cs_segment *segment, uint64_t size)
+{
+    struct msy_cs_piece last = msy_cs_segment_head(msy_get_be64(segment->file));
+    uint64_t at = msy_get_be64(segment->first);
+    if (segment->count == 0 || segment->count > MSY_CS_SEGMENT_PIECES ||
+        segment->tail_count > segment->count || size > MSY_CONTENT_BYTES_MAX || at > size) {
+        return false;
+    }
+    for (size_t i = 0; i < segment->count; i++) {
+        const struct msy_cs_piece piece = msy_cs_segment_piece(segment, i);
+        if (piece.length == 0 || piece.length > MSY_CHUNK_BYTES_MAX || piece.repeats == 0 ||
+            piece.repeats > (size - at) / piece.length ||
+            (piece.file != 0 && (piece.file & MSY_CS_PART) == 0) ||
+            (piece.file == last.file && piece.offset != msy_cs_piece_end(&last))) {
+            return false;
+        }
+        last = piece.file == last.file ? piece : last;
+        at += piece.length * piece.repeats;
+    }
+    return true;
+}
+
 meshsync_status msy_cs_adopt_part(struct msy_cstore *store, uint64_t number)
 {
     const struct msy_cs_piece head = msy_cs_segment_head(number);
@@ -358,8 +381,7 @@ meshsync_status msy_cs_adopt_part(struct msy_cstore *store, uint64_t number)
     store->meta.counter = msy_cs_max(store->meta.counter, (number & ~MSY_CS_PART) / 2);
     if (result != ENODATA && msy_cs_check_errno(store, result) &&
         msy_get_be32(segment->crc) == msy_cs_segment_crc(segment) &&
-        msy_get_be64(segment->file) == number && segment->count <= MSY_CS_SEGMENT_PIECES &&
-        segment->tail_count <= segment->count &&
+        msy_get_be64(segment->file) == number && split_is_sound(segment, root.size) &&
         msy_cs_split_get(store, &root).bytes == msy_get_be64(segment->first)) {
         msy_cs_segment_add(store, segment);
     }
