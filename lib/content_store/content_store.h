@@ -55,6 +55,8 @@ struct msy_cstore_options {
  * the rows of upper layers are then gone, so their owners must rescan. */
 meshsync_status msy_cstore_open(const struct msy_cstore_options *options, struct msy_cstore **store,
                                 meshsync_error *error);
+/* Returns the errno value for which opening has left a data file hard-linked, or 0. */
+int msy_cstore_unshare_errno(const struct msy_cstore *store);
 /* Syncs and closes the store. Accepts NULL. */
 void msy_cstore_close(struct msy_cstore *store);
 /* Closes the store without syncing, as a crash would. */

@@ -91,6 +91,7 @@ struct msy_cstore {
     uint64_t batch_records, last_record; /* Counts changed records, except immediate repeats. */
     uint64_t reserved_bytes;             /* Written by unfinished writers. */
     uint64_t refused_bytes;
+    int unshare_errno;
     bool has_updates;
     bool has_unswept;      /* Released pieces still take space. */
     bool has_split_packed; /* Belongs to the thread that splits. */

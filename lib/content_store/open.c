@@ -233,7 +233,7 @@ static meshsync_status open_store(const struct msy_cstore_options *options, bool
         }
         status = status == MESHSYNC_OK ? msy_cs_open_index(store, error) : status;
         if (status == MESHSYNC_OK && !options->read_only && store->key == NULL) {
-            msy_cs_unshare(&store->disk);
+            msy_cs_unshare(store);
         }
     }
     status = status == MESHSYNC_OK ? msy_cs_explain(store, open_load(store), error) : status;

@@ -33,6 +33,7 @@ static int unshare_copy(int from, int to, off_t size)
 
 static int unshare_visit(void *user, int dir_fd, const char *name)
 {
+    struct msy_cstore *store = user;
     struct msy_fs_replacement copy = {
         .dir_fd = dir_fd, .name = name, .temporary = UNSHARE_TEMPORARY};
     struct stat found;
@@ -44,7 +45,7 @@ static int unshare_visit(void *user, int dir_fd, const char *name)
     int result = from.fd >= 0 ? msy_fs_replace_begin(&copy) : errno;
     if (result == 0) {
         if (!msy_cs_reflink(from.fd, copy.fd)) {
-            result = msy_cs_disk_spare(user) / 512 >= found.st_blocks
+            result = msy_cs_disk_spare(&store->disk) / 512 >= found.st_blocks
                          ? unshare_copy(from.fd, copy.fd, found.st_size)
                          : ENOSPC;
         }
@@ -52,14 +53,20 @@ static int unshare_visit(void *user, int dir_fd, const char *name)
         result = msy_fs_replace_end(&copy, result);
     }
     msy_cs_file_close(&from);
-    return result;
+    store->unshare_errno = result != 0 ? result : store->unshare_errno;
+    return 0; /* A smaller file may still fit. */
 }
 
-void msy_cs_unshare(const struct msy_cs_disk *disk)
+void msy_cs_unshare(struct msy_cstore *store)
 {
-    struct msy_cs_disk own = *disk;
+    const struct msy_cs_disk *disk = &store->disk;
     if (faccessat(disk->fd, UNSHARE_TEMPORARY, F_OK, 0) == 0) { /* A crash has left it. */
         (void)unlinkat(disk->fd, UNSHARE_TEMPORARY, 0);
     }
-    (void)msy_fs_each(disk->fd, ".", unshare_visit, &own); /* The store works with links too. */
+    (void)msy_fs_each(disk->fd, ".", unshare_visit, store); /* The store works with links too. */
+}
+
+int msy_cstore_unshare_errno(const struct msy_cstore *store)
+{
+    return store->unshare_errno;
 }

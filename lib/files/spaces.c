@@ -137,6 +137,18 @@ static void spaces_announce(const struct msy_files_space *own)
     msy_files_wake(files);
 }
 
+static void spaces_warn_of_links(const struct msy_files_space *own)
+{
+    const int cause = msy_cstore_unshare_errno(own->store);
+    meshsync_error warning;
+    if (cause != 0) {
+        (void)msy_fail_errno(&warning, MESHSYNC_E_IO, cause,
+                             "writing to a checkout of release 0.3 can damage stored files: unpin "
+                             "it, or free disk space and restart; cannot replace its hard links");
+        msy_files_notice(own->files->node, own->space->number, warning.status, warning.message);
+    }
+}
+
 meshsync_status msy_files_space_open(meshsync_space *space, struct msy_files_space **out,
                                      meshsync_error *error)
 {
@@ -174,6 +186,7 @@ meshsync_status msy_files_space_open(meshsync_space *space, struct msy_files_spa
     (void)pthread_mutex_unlock(&files->lock);
     if (own->is_attached) {
         spaces_announce(own);
+        spaces_warn_of_links(own);
     }
     *out = own;
     return MESHSYNC_OK;

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from test_files import MIB, make, noise
+from test_files import MIB, eventually, make, noise
 
 import meshsync as ms
 
@@ -230,7 +230,7 @@ def test_a_changed_checkout_spares_the_store_and_is_replaced(space, tmp_path, is
     assert "__pycache__" in os.listdir(files.checkout(**options))
 
 
-def test_opening_separates_the_hard_links_of_release_0_3(space):
+def test_opening_separates_the_hard_links_of_release_0_3(space, caplog):
     data = noise(MIB) + bytes(MIB) + b"middle" + bytes(MIB)
     space.files("t").write("w", data)
     file = Path(space.files("t").checkout(), "w")
@@ -243,6 +243,12 @@ def test_opening_separates_the_hard_links_of_release_0_3(space):
     with (ms.open(space.node.path, read_only=True) as node,
           pytest.warns(ms.ArgumentWarning, match="hard links")):
         assert node.space("lab").files("t").checkout() == str(file.parent)
+    obstacle = stored.with_name("unshare.tmp")  # Fails the copy, as a full disk would.
+    obstacle.mkdir()
+    with ms.open(space.node.path, network=False) as node:
+        assert node.space("lab").files("t").read("w") == data
+        eventually(lambda: "cannot replace its hard links" in caplog.text)
+    obstacle.rmdir()
     with ms.open(space.node.path, network=False) as node:
         file.chmod(0o644)
         file.write_bytes(b"")
