@@ -25,7 +25,8 @@ def pytest_sessionfinish(session):
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
     skipped = reporter.stats.get("skipped", ()) if os.environ.get("MESHSYNC_WITH_ALL") else ()
     for report in skipped:
-        if "not permitted here" in str(report.longrepr):  # No package provides a privilege.
+        # No package provides a privilege or a network.
+        if any(text in str(report.longrepr) for text in ("not permitted here", "unreachable here")):
             continue
         print(f"\n{report.nodeid} was skipped, and nothing may be: {report.longrepr}")
         session.exitstatus = 1

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Runs the examples of the guide "Datasets and models", two of them with a real model."""
 
+import functools
 import importlib.util
 import os
 import re
@@ -12,6 +13,7 @@ from test_docs import read_page
 
 PAGE = read_page("guides/datasets-and-models.md")
 BLOCKS = re.findall(r"<!-- step: (\w+) -->\n```python\n(.*?)```", PAGE, re.DOTALL)
+MODEL = "sentence-transformers/all-MiniLM-L6-v2"
 # The packages that each example needs, and the code that checks its outcome.
 EXAMPLES = {
     "model": ("torch transformers", """
@@ -46,6 +48,18 @@ assert column.equals(frame[["c"]]) and cluster.contents.status().received_bytes 
 }
 
 
+@functools.cache
+def hub_problem() -> str:
+    """Why the model cannot be downloaded, or ""."""
+    hub = importlib.import_module("huggingface_hub")
+    try:
+        hub.get_hf_file_metadata(hub.hf_hub_url(MODEL, "config.json"),
+                                 timeout=int(os.environ.get("HF_HUB_ETAG_TIMEOUT", "10")))
+    except OSError as error:  # Includes HTTP errors and the offline mode.
+        return repr(error)
+    return ""
+
+
 def test_every_example_is_run():
     assert len(BLOCKS) == PAGE.count("```python") and dict(BLOCKS).keys() == {"sites", *EXAMPLES}
 
@@ -56,6 +70,8 @@ def test_example(name, tmp_path):
     if missing := [one for one in needs.split() if importlib.util.find_spec(one) is None]:
         pytest.skip(f"needs {', '.join(missing)}")
     program = "\n".join(text for part, text in BLOCKS if part in ("sites", name)) + check
+    if MODEL in program and hub_problem():
+        pytest.skip(f"the Hugging Face hub is unreachable here: {hub_problem()}")
     env = {"HF_HOME": os.path.expanduser("~/.cache/huggingface"), **os.environ,
            "HOME": str(tmp_path), "HF_HUB_DISABLE_TELEMETRY": "1", "OMP_NUM_THREADS": "1"}
     subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=env, timeout=300, check=True)
