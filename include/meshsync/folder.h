@@ -194,7 +194,8 @@ typedef enum meshsync_folder_item_kind {
     MESHSYNC_FOLDER_ABSENT = 16,  /**< A file that is left out by a rule or was released. */
     MESHSYNC_FOLDER_RENAMED = 32, /**< A file whose name is taken. `detail` is its local path. */
     MESHSYNC_FOLDER_OLD = 64      /**< A version that a peer replaced or deleted. `detail` is its
-                                       path in .meshsync/old. */
+                                       path in .meshsync/old. If no file is there, pass that path to
+                                       meshsync_folder_get() or `meshnode folder get`. */
 } meshsync_folder_item_kind;
 
 /** One path of a folder. Its strings are valid until the callback returns. */
