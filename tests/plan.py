@@ -146,7 +146,7 @@ SLOW = (*SIM_LONG, "e2e/test_deltas",
         "e2e/test_folder_stale", "python/test_erased_copies", "python/test_local_program",
         "python/test_tag_promise",
         "python/test_journal",
-        "e2e/test_kept_copies",
+        "e2e/test_kept_copies", "e2e/test_folder_kept",
         "python/test_file_links",
         "unit/transfer/test_swarm")
 # These repeat on bulk data the code paths that shorter tests run under ASan.
@@ -403,6 +403,7 @@ def compatibility(make):
     for release in without(RELEASES, EARLY_RELEASES):
         jobs += [released_tests(release, "python"), released_tests(release, "services"),
                  with_release("program_interface", release, goals=["drivers", "python"]),
+                 with_release("folders_with_release", release),
                  with_release("tokens_with_release", release),
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
