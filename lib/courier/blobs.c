@@ -196,10 +196,11 @@ static meshsync_status blobs_collect(struct msy_blobs *blobs)
 static meshsync_status blobs_send(struct msy_blobs *blobs)
 {
     struct msy_courier *courier = blobs->courier;
+    const uint64_t room = blobs_room(msy_mailbox_state(courier->client));
     meshsync_status status =
         blobs->refusal.status == MESHSYNC_OK ? msy_blobs_send(blobs) : MESHSYNC_E_END;
-    if (status == MESHSYNC_E_END && blobs->has_oversized) {
-        blobs->refused_room = blobs_room(msy_mailbox_state(courier->client));
+    if (blobs->has_oversized) { /* Any reply may bring a higher quota, which must not be missed. */
+        blobs->refused_room = msy_files_min(blobs->refused_room, room);
     }
     if (msy_files_is_full(status)) {
         (void)msy_fail(&blobs->refusal, status, "%s",
@@ -274,6 +275,10 @@ static meshsync_status blobs_work(struct msy_blobs *blobs)
             msy_node_mono_ms(courier->node) >= blobs->until_ms) {
             return MESHSYNC_E_TIMEOUT;
         }
+    }
+    if (status == MESHSYNC_OK &&
+        blobs_room(msy_mailbox_state(courier->client)) > blobs->refused_room) {
+        msy_courier_due(courier, 0);
     }
     if (status == MESHSYNC_OK && courier->complete && blobs->refusal.status == MESHSYNC_OK) {
         status = blobs_finish(blobs);
