@@ -80,6 +80,9 @@ REWORDED = {
     ("0.3", "bindings/python/tests/test_signatures.py"): [
         # The test demands a value for every parameter, also for one that was added later.
         ("    guard=False),", "    guard=False, reset=False),"),
+        ('"Folder.sync": lambda w: WAIT,',
+         '"Folder.sync": lambda w: dict(peers=0, **WAIT), '
+         '"salvage": lambda w: dict(NO_SECRET, folder=w.closed_node()),'),
         ('    "Folder.release":',
          '    "Folder.approve": lambda w: dict(pattern="*", publish=False), "Folder.release":'),
         ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],

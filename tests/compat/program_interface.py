@@ -26,6 +26,11 @@ HERE = Path(__file__).resolve().parent
 COLLECTIONS = {"files": "files", "content": "files", "lineage": "models", "quarantine": "rows"}
 QUERIES = {"diff": "?from=first", "events": "?from=start&limit=1", "profile": "?source=table",
            "drift": "?from=table&to=cells", "lineage": "?upstream"}
+# None still selects the released default for a new folder. A known folder keeps its options.
+RESTATED = {f"Space.add_folder has the default {name}={value}":
+            f"Space.add_folder has the default {name}=None"
+            for name, value in (("all_links", False), ("all_modes", False),
+                                ("receive_only", False), ("guard", True))}
 
 
 def flags(build: str) -> Iterator[str]:
@@ -140,6 +145,7 @@ def test(checks: Checks) -> None:
                           ("HTTP", (http(build, release, routes) for build in builds)),
                           ("Python", map(python, builds))):
         old, new = map(set, both)
+        old = {RESTATED.get(fact, fact) for fact in old}
         print(f"{subject}: {len(old)} facts")
         checks.that(old, f"{subject}: the release is described")
         checks.equal(sorted(fact for fact in old - new if " requires " not in fact), [],

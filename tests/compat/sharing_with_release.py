@@ -32,6 +32,7 @@ def sent_structs(tree: str) -> set[str]:
     """The sizes of the public structs that an owner can send to its clients."""
     code = "".join(Path(tree, path).read_text() for path in SERVERS)
     names = set(re.findall(r"meshsync_\w+", code))
+    names.discard("meshsync_folder_options")  # A client sends its members one by one.
     layout = Path(tree, "tests/abi/layout.golden").read_text().splitlines()
     return {line for line in layout if line.split()[1] in names}
 
