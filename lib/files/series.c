@@ -44,7 +44,7 @@ static enum series_number series_classify(meshsync_bytes path, size_t at, size_t
     if (path.len - end >= 4 && memcmp(path.data + end, "-of-", 4) == 0) {
         return SERIES_SHARD;
     }
-    at -= at > 0 && memchr("-_=./ ", path.data[at - 1], 6) != NULL;
+    at -= at > 0 && strchr("-_=./ ", path.data[at - 1]) != NULL;
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
         const size_t len = strlen(words[i].text);
         if (len <= at && memcmp(path.data + at - len, words[i].text, len) == 0) {

@@ -21,6 +21,7 @@ struct user_call {
     long number, a, b, c;
 };
 
+/* NOLINTBEGIN(readability-non-const-parameter): the signatures are that of msy_fs_work. */
 static long user_syscall(int *fd, int borrowed, void *user)
 {
     const struct user_call *call = user;
@@ -143,6 +144,7 @@ static long user_send(int *fd, int socket_fd, void *part)
 {
     return msy_fs_table_send(socket_fd, *(const struct iovec *)part, *fd);
 }
+/* NOLINTEND(readability-non-const-parameter) */
 
 ssize_t msy_fs_send(int file, int socket_fd, void *bytes, size_t len)
 {
