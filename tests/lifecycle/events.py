@@ -233,6 +233,8 @@ def lost_mailbox(world: World) -> None:
     """The relay is restored without its mailbox. Only an administrator has to act."""
     relay = world.route
     assert isinstance(relay, Relay)
+    if world.founder.recovering:
+        world.sync([])  # It would come online last, and the others need it to find the new mailbox.
     for device in world.devices:
         world.begin("lost mailbox", device)
     relay.restore_host()
