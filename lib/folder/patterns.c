@@ -226,6 +226,41 @@ void msy_patterns_note_batch(const struct msy_folder_batch *batch)
     }
 }
 
+/* The content store's row with the local patterns of a removed folder. */
+static meshsync_bytes patterns_removed_key(struct msy_folder *folder)
+{
+    return msy_key_name(msy_rows_join(&folder->rows, "f:removed", folder->collection));
+}
+
+void msy_patterns_remember(struct msy_folder *folder)
+{
+    if (folder->local_ignore.len > 1 && msy_folder_ok(folder)) {
+        (void)msy_rows_check(&folder->rows,
+                             msy_cstore_row_put(folder->contents, patterns_removed_key(folder),
+                                                msy_buf_bytes(&folder->local_ignore)),
+                             NULL);
+    }
+}
+
+/* Adds those patterns to the ones that were last in force. */
+static void patterns_recall(struct msy_folder *folder)
+{
+    struct msy_rows *rows = &folder->rows;
+    const meshsync_bytes key = patterns_removed_key(folder);
+    const meshsync_status status = msy_cstore_row_get(folder->contents, key, &rows->value);
+    if (status == MESHSYNC_E_NOT_FOUND || !msy_rows_check(rows, status, NULL)) {
+        return;
+    }
+    struct patterns_search search = {.folder = folder, .sets = folder->ignore_sets};
+    patterns_add(&search, "", msy_rows_text(rows, msy_buf_bytes(&rows->value)));
+    folder->ignore_sets = search.sets;
+    patterns_store(folder, msy_buf_bytes(&folder->ignore_sets));
+    if (msy_folder_ok(folder)) {
+        folder->has_shared =
+            msy_rows_check(rows, msy_cstore_row_delete(folder->contents, key), NULL);
+    }
+}
+
 static void patterns_resume(struct msy_folder *folder)
 {
     if (folder->ignore_sets.len == 0) {
@@ -234,7 +269,9 @@ static void patterns_resume(struct msy_folder *folder)
                              msy_buf_append(&folder->ignore_sets, sets.data, sets.len), NULL);
     }
     folder->has_foreign_ignore = patterns_are_foreign(folder);
-    if (folder->progress.serial == 0) { /* An old directory or node brings old patterns. */
+    if (folder->progress.serial == 0 && msy_folder_ok(folder)) {
+        /* An old directory or node brings old patterns. */
+        patterns_recall(folder);
         patterns_expect_foreign(folder);
     }
     msy_private_open(folder);
@@ -323,28 +360,23 @@ void msy_patterns_load(struct msy_folder *folder)
     msy_buf_fini(&search.sets);
 }
 
-/* Records the local patterns, with which the folder may not have run yet. */
-static void patterns_keep_local(struct msy_folder *folder)
-{
-    struct patterns_search search = {.folder = folder};
-    const meshsync_bytes stored = patterns_stored(folder);
-    (void)msy_rows_check_errno(&folder->rows, msy_disk_write(&folder->disk, PATTERNS_FOREIGN, ""),
-                               "write " PATTERNS_FOREIGN);
-    msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
-    (void)msy_rows_check(&folder->rows, msy_buf_append(&search.sets, stored.data, stored.len),
-                         NULL);
-    patterns_add(&search, "", (const char *)folder->local_ignore.data);
-    patterns_store(folder, msy_buf_bytes(&search.sets));
-    msy_buf_fini(&search.sets);
-}
-
 void msy_patterns_retire(struct msy_folder *folder)
 {
-    if (msy_rows_check_errno(&folder->rows, msy_disk_attach(&folder->disk, folder->directory),
+    struct patterns_search search = {.folder = folder};
+    int result = msy_disk_attach(&folder->disk, folder->directory);
+    result = result == 0 ? msy_disk_write(&folder->disk, PATTERNS_FOREIGN, "") : result;
+    if (msy_rows_check_errno(&folder->rows, result,
                              "replace the ignore patterns in " MSY_FOLDER_META)) {
-        patterns_keep_local(folder);
+        /* The folder may not have run with them yet. */
+        const meshsync_bytes stored = patterns_stored(folder);
+        msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
+        (void)msy_rows_check(&folder->rows, msy_buf_append(&search.sets, stored.data, stored.len),
+                             NULL);
+        patterns_add(&search, "", (const char *)folder->local_ignore.data);
+        patterns_store(folder, msy_buf_bytes(&search.sets));
         msy_buf_reset(&folder->ignore_sets);
         folder->has_ignore = false;
+        msy_buf_fini(&search.sets);
     }
     msy_disk_detach(&folder->disk);
 }
@@ -369,10 +401,6 @@ void msy_patterns_announce(struct msy_folder *folder)
 
 void msy_patterns_discard(struct msy_folder *folder)
 {
-    if (folder->local_ignore.len > 1) {
-        patterns_keep_local(folder);          /* The folder may be added again without them. */
-        msy_error_clear(&folder->rows.error); /* A folder on a full disk can be removed too. */
-    }
     /* Two sets or more mean a conflict, which a peer may resolve before the folder returns. */
     meshsync_bytes rest;
     const char *texts[2];

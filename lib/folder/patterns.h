@@ -10,6 +10,8 @@
 void msy_patterns_load(struct msy_folder *folder);
 /* Call this before replacing the local patterns, so that the files that they ignored are held. */
 void msy_patterns_retire(struct msy_folder *folder);
+/* The same before removing the folder, in case it is added again. Needs folder->contents. */
+void msy_patterns_remember(struct msy_folder *folder);
 /* Keeps the node from fetching ignored files between the adding of a folder and its first step. */
 void msy_patterns_announce(struct msy_folder *folder);
 /* True for .meshignore, and for a file to which it links. */

@@ -115,6 +115,7 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
     msy_error_clear(&folder->rows.error);
     if (has_space) {
         msy_folder_copy_settings(folder, false);
+        msy_patterns_remember(folder);
         (void)msy_rows_check(
             &folder->rows, msy_files_ignore(folder->space, folder->collection, msy_bytes(NULL, 0)),
             NULL);
