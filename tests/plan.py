@@ -134,7 +134,9 @@ PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
             "sim/test_parallel_fetch", "sim/test_message_storm")
 # These run in the campaign instead of the check, which has a quicker test of each feature.
-SLOW = (*SIM_LONG, "e2e/test_deltas",
+SLOW = (*SIM_LONG, "e2e/test_deltas", "e2e/test_terminal", "python/test_stolen_disk",
+        "fault/test_background_flush", "sim/test_folded_counters", "unit/replica/test_step_size",
+        "unit/replica/test_pinned_tags",
         "e2e/test_old_versions", "unit/content_store/test_split",
         "e2e/test_relay_lifecycle",
         "e2e/test_fifty_nodes", "e2e/test_options", "e2e/test_consistency",
@@ -474,8 +476,8 @@ def python_campaign(make):
     is_full_clone = os.path.exists(".git") and not os.path.exists(".git/shallow")
     from_git = make.argv("python-git") if is_full_clone else [
         "sh", "-c", "echo this is not a full git clone; exit 77"]
-    # The last two need a shell and a compiler, and have their own jobs in the campaign.
-    elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal")
+    # The last three need a shell and a compiler, and have their own jobs in the campaign.
+    elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program")
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
                        without(python_files(f"{letters}*"), elsewhere))

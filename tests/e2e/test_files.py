@@ -155,7 +155,10 @@ def folders(case):
                  "release")
     shown = case.node.run("folder", "status", "f", "--list", "absent").out
     checks.that("a\\u001B[2J\n" in shown and "b\\xFF\n" in shown, "names are escaped", shown)
-    case.one("folder-add", "folder", "add", "f", data.parent / "new")
+    case.one("folder-add", "folder", "add", "f", data.parent / "new", "--receive-only")
+    case.one("folder-add", "folder", "add", "f", data.parent / "new", "--reset")
+    status = case.one("folder-status", "folder", "sync", "f", "--collection", "new")
+    checks.equal(status["folders"][0]["receive_only"], False, "the options are reset")
     case.fails(*INVALID, "folder", "get", "f", says="--collection")
     case.one("folder-change", "folder", "get", "f", "--collection", "data")
     case.one("folder-add", "folder", "remove", "f", "../data/", cwd=data)
