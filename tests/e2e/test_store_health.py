@@ -83,13 +83,19 @@ def replaced(line: str) -> Scenario:
         node.process.send_signal(signal.SIGSTOP)  # No read may meet the file while cp empties it.
         shell(scene, line)
         node.process.send_signal(signal.SIGCONT)
-        checks.that(until(lambda: probes(node) == [503, 503], SECONDS), f"{line}: the probes")
         is_reachable = os.path.exists(f"{node.folder}/control.sock")
-        if is_reachable:
-            refused = put(node, "late")
-            checks.that(refused.code and "restart the node" in refused.err, line, refused)
-            scene.finds(node, "restart-needed", says="replaced")
-        checks.equal(node.stop(), 0, f"{line}: the node ends in order")
+        try:
+            checks.that(until(lambda: probes(node) == [503, 503], SECONDS), f"{line}: the probes")
+        except OSError:  # The pause fell into a read of a page that the copy lacks.
+            checks.that(node.process.wait(SECONDS) == 4 and
+                        "as cp does" in Path(node.log).read_text(),
+                        f"{line}: the node names the cause", Path(node.log).read_text())
+        else:
+            if is_reachable:
+                refused = put(node, "late")
+                checks.that(refused.code and "restart the node" in refused.err, line, refused)
+                scene.finds(node, "restart-needed", says="replaced")
+            checks.equal(node.stop(), 0, f"{line}: the node ends in order")
         now, old = files_of(node.folder), files_of(scene.place.path("old"))
         checks.that(now["data.mdb"].startswith(old["data.mdb"]) and (is_reachable or now == old),
                     f"{line}: the replacement is unchanged")
