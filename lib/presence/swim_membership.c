@@ -274,6 +274,10 @@ static void swim_apply(struct msy_swim_run *run, struct msy_swim_member *member,
     msy_swim_changed(swim, member, from);
     const uint64_t at_ms = swim_member_at(swim, member);
     swim->members_at_ms = at_ms < swim->members_at_ms ? at_ms : swim->members_at_ms;
+    /* A peer's own update must not pass for evidence that other nodes monitor it. */
+    if (from != NULL && from == member->peer && age_ms < swim->now_ms - from->heard_ms) {
+        member->peer->heard_ms = swim->now_ms - age_ms;
+    }
     msy_swim_watch_on_update(run, member, age_ms);
     msy_swim_report(run, member);
 }

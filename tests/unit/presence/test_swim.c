@@ -491,6 +491,20 @@ static void test_who_is_alone_tells_nobody_what_it_thinks(void **state)
     end();
 }
 
+static void test_a_peer_that_fails_right_after_its_update_is_detected(void **state)
+{
+    (void)state;
+    start();
+    meet(ANN);
+    pass(STEP_MS);
+    tell(ANN, ANN, 4, MSY_SWIM_ALIVE, 0);
+    heard[ANN] = 0;
+    msy_swim_gone(&swim, member(ANN)->update.device, true);
+    pass(10000);
+    assert_int_equal(shown(ANN), MSY_SWIM_DEAD);
+    end();
+}
+
 static void test_who_was_late_blames_nobody(void **state)
 {
     (void)state;
@@ -708,6 +722,7 @@ int main(void)
         cmocka_unit_test(test_the_dead_are_not_brought_back),
         cmocka_unit_test(test_a_slept_machine_forgets_in_time),
         cmocka_unit_test(test_who_is_alone_tells_nobody_what_it_thinks),
+        cmocka_unit_test(test_a_peer_that_fails_right_after_its_update_is_detected),
         cmocka_unit_test(test_who_was_late_blames_nobody),
         cmocka_unit_test(test_who_pays_for_its_link_is_given_time),
         cmocka_unit_test(test_hearsay_comes_to_an_end),
