@@ -8,6 +8,7 @@
 
 #include "content_store/copies.h"
 #include "content_store/ingest.h"
+#include "content_store/pieces.h"
 #include "content_store/split.h"
 #include "fs/fs.h"
 #include "system/thread.h"
@@ -116,6 +117,37 @@ static int recover_order(const void *a, const void *b)
     return memcmp(a, b, 8);
 }
 
+static bool recover_has_file(meshsync_bytes files, uint64_t number)
+{
+    uint8_t key[8];
+    msy_put_be64(key, number);
+    return files.len > 0 && bsearch(key, files.data, files.len / 8, 8, recover_order) != NULL;
+}
+
+/* Advances `root` to the next split content, and drops its chunks whose part files are gone. */
+static meshsync_status recover_split(struct msy_cstore *store, meshsync_bytes files,
+                                     struct msy_content_root *root)
+{
+    struct msy_cs_key key;
+    struct msy_store_row row = {.key = msy_cs_key_rooted(&key, MSY_CS_SPLITS, root)};
+    bool is_whole = true;
+    msy_cs_begin(store);
+    if (!msy_cs_next(store, msy_bytes(key.data, 1), &row)) {
+        (void)msy_cs_check(store, MESHSYNC_E_END);
+        return msy_cs_end(store);
+    }
+    msy_cs_tail_root(store, row.key, root);
+    for (const struct msy_cs_segment *segment = msy_cs_segment_at(store, root, 0); segment != NULL;
+         segment = msy_cs_segment_at(store, root, msy_cs_segment_end(segment))) {
+        for (size_t i = 0; i < segment->count && is_whole; i++) {
+            const uint64_t file = msy_cs_segment_piece(segment, i).file;
+            is_whole = file == 0 || recover_has_file(files, file);
+        }
+    }
+    const meshsync_status status = msy_cs_end(store);
+    return status == MESHSYNC_OK && !is_whole ? msy_cstore_verify(store, root, NULL, NULL) : status;
+}
+
 /* Checks the entry after `key`, and advances past it or its whole file. */
 static meshsync_status recover_entry(struct msy_cstore *store, meshsync_bytes files,
                                      struct msy_cs_key *key)
@@ -130,7 +162,7 @@ static meshsync_status recover_entry(struct msy_cstore *store, meshsync_bytes fi
     }
     const uint8_t *place = msy_cs_tail(store, row.key, 16);
     msy_cs_key_numbered(key, MSY_CS_ENTRIES, msy_get_be64(place));
-    if (files.len > 0 && bsearch(place, files.data, files.len / 8, 8, recover_order) != NULL) {
+    if (recover_has_file(files, msy_get_be64(place))) {
         msy_cs_key_add_number(key, UINT64_MAX);
         return msy_cs_end(store);
     }
@@ -176,6 +208,10 @@ static meshsync_status recover_files(struct msy_cstore *store, meshsync_bytes fi
         status = status == MESHSYNC_OK ? recover_unindexed(store, number) : status;
     }
     status = status == MESHSYNC_OK ? msy_cs_recover_splits(store, rebuilds) : status;
+    for (struct msy_content_root root = {.size = 0}; status == MESHSYNC_OK;) {
+        status = recover_split(store, files, &root);
+    }
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     msy_cs_key_init(&key, MSY_CS_ENTRIES);
     while (status == MESHSYNC_OK) {
         status = recover_entry(store, files, &key);

@@ -187,6 +187,7 @@ static void random_schedules(void **state)
     const uint64_t first = number_of("MESHSYNC_SEED", 1);
     uint8_t traces[2][MESHSYNC_DIGEST_BYTES];
     (void)state;
+    run(UINT64_C(1798583822027), traces[0]); /* Restores an index without its part files. */
     for (uint64_t i = 8 + number_of("MESHSYNC_SCHEDULES", 0) / 2000; i-- > 0;) {
         run(first + i, traces[0]);
     }
