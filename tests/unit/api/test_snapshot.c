@@ -423,7 +423,10 @@ static void test_resume(void **state)
 static void carry(meshsync_space *from, meshsync_space *to, const char *file)
 {
     meshsync_error error = {0};
-    API_OK(meshsync_bundle_create(from, file, NULL, NULL, &error));
+    /* An encrypted node would address the bundle only to the members that it knows. */
+    const meshsync_content_options plain = {.size = sizeof plain,
+                                            .flags = MESHSYNC_ARCHIVE_PLAINTEXT};
+    API_OK(meshsync_bundle_create_with(from, file, NULL, &plain, NULL, &error));
     API_OK(meshsync_bundle_apply(meshsync_space_node(to), file, NULL, &error));
     assert_int_equal(remove(file), 0);
 }
