@@ -19,6 +19,8 @@ enum {
     MSY_FOLDER_COPY_PAUSE_MS = 2000,  /* The same, for files that look new by their mtimes. */
     MSY_FOLDER_FEW_DELETIONS = 16,    /* A number that is far below any delete guard. */
     MSY_FOLDER_SERIES = 256,          /* Series of numbered files whose last arrival is known. */
+    MSY_FOLDER_DEPARTED = 16,         /* Removed files that are remembered, */
+    MSY_FOLDER_SAMPLES = 16,          /* each with this many hashes of its bytes. */
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* More files than this are bulk work. */
 };
 
@@ -86,12 +88,13 @@ struct msy_folder {
         uint64_t hash, read_ms;
         uint32_t mode, uid, gid;
     } last_directories[8];
-    /* The last removed files with permissions of their own. Each may be half of a rename. */
+    /* For folder/origin.c: the last restricted files to go. Each may be half of a rename. */
     struct msy_folder_departed {
         uint64_t until_ms;
         struct msy_folder_content content;
+        uint32_t restriction, samples[MSY_FOLDER_SAMPLES];
         char local[256];
-    } departed[16];
+    } departed[MSY_FOLDER_DEPARTED];
 
     struct msy_buf ignore;         /* Compiled patterns. */
     struct msy_buf former_ignore;  /* The previous ones, during the scan after a change. */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/date.h"
+#include "folder/origin.h"
 #include "folder/stage.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
@@ -17,11 +18,7 @@
 #define PERMS_ACL "system.posix_acl_access"
 
 enum {
-    PERMS_DAYS = 365,           /* For how long a row outlasts its last use. */
-    PERMS_DEPARTED_MS = 600000, /* The new file of a rename may have to be downloaded first. */
-    PERMS_ORIGINS = 16,         /* Of many deleted files with equal bytes, these are considered. */
-    PERMS_SEARCH_FILES = 256,   /* Larger batches are searched only for unusual permissions. */
-    PERMS_FILTER_BYTES = 16384,
+    PERMS_DAYS = 365, /* For how long a row outlasts its last use. */
     /* The kernel's format of an ACL: a version, then entries of le16 tag, le16 rights, le32 ID. */
     PERMS_ACL_HEAD_BYTES = 4,
     PERMS_ACL_ENTRY_BYTES = 8,
@@ -359,172 +356,24 @@ int msy_permissions_make_directory(struct msy_folder *folder, const char *local)
 
 /* ---- Renames ---- */
 
-struct perms_origin {
-    const char *local;
-    size_t score;
-};
-
-/* True for names in one directory that have the same extension or beginning. */
-static bool perms_are_similar(const char *a, const char *b, size_t common_end)
+/* Implements msy_origin_restriction_fn. */
+static uint32_t perms_restriction(struct msy_folder *folder, const char *local, bool is_removed)
 {
-    const size_t len = (size_t)(msy_file_name(a) - a);
-    return strncmp(a, b, len) == 0 && strchr(b + len, '/') == NULL &&
-           (strncmp(a + len, b + len, 3) == 0 || strchr(a + strlen(a) - common_end, '.') != NULL);
-}
-
-/* Equal bytes count most, and then the length of the common end of the paths. */
-static void perms_consider(struct perms_origin *best, const struct msy_folder_copy *copy,
-                           const struct msy_folder_copy *deleted)
-{
-    const size_t a = strlen(copy->local), b = strlen(deleted->local);
-    size_t score = 0;
-    while (score < a && score < b && copy->local[a - score - 1] == deleted->local[b - score - 1]) {
-        score++;
+    struct perms found;
+    if (!perms_read(folder, local, 0, &found)) {
+        return 0;
     }
-    if (msy_folder_content_equal(&copy->content, &deleted->content)) {
-        score += MESHSYNC_FILE_PATH_BYTES_MAX;
-    } else if (strcmp(msy_file_name(copy->local), msy_file_name(deleted->local)) != 0) {
-        score = perms_are_similar(copy->local, deleted->local, score);
+    if (is_removed) {
+        perms_remember(folder, local, &found);
     }
-    if (score > best->score) {
-        *best = (struct perms_origin){deleted->local, score};
+    const struct perms usual = perms_of_new(folder, local, found.mode & S_IFMT);
+    const uint32_t fields[] = {found.mode, found.uid, found.gid};
+    if (perms_same_users(&found, &usual) &&
+        (usual.mode & ~found.mode & (S_ISDIR(found.mode) ? 077u : 066u)) == 0) {
+        return 0;
     }
-}
-
-/* Returns the path from which a peer has probably moved a new file, if any. */
-static struct perms_origin perms_find_origin(struct msy_folder_batch *batch,
-                                             const struct msy_folder_action *action,
-                                             uint32_t first_removal)
-{
-    struct msy_rows *rows = &batch->folder->rows;
-    struct perms_origin best = {0};
-    uint8_t prefix[MSY_FOLDER_HINT_BYTES];
-    if (action->from[0] != 0) {
-        return (struct perms_origin){action->from, SIZE_MAX};
-    }
-    for (uint32_t i = first_removal; i < batch->count; i++) {
-        if (batch->actions[i].type == MSY_DO_REMOVE) {
-            perms_consider(&best, &action->copy, &batch->actions[i].previous);
-        }
-    }
-    struct msy_row hint = {.kind = MSY_ROW_HINT,
-                           .prefix = msy_folder_hint(&action->copy.content, prefix)};
-    for (int i = 0; i < PERMS_ORIGINS && msy_rows_next(rows, &hint); i++) {
-        struct msy_folder_record record;
-        msy_folder_record_get(
-            rows, msy_bytes(hint.bytes + sizeof prefix, hint.key.len - sizeof prefix), &record);
-        if (record.copies_count > 0) {
-            struct msy_folder_copy deleted = record.copies[0];
-            deleted.local = msy_rows_text(rows, msy_key_name(deleted.local));
-            perms_consider(&best, &action->copy, &deleted);
-        }
-    }
-    const struct msy_folder *folder = batch->folder;
-    for (size_t i = 0; i < sizeof folder->departed / sizeof *folder->departed; i++) {
-        const struct msy_folder_departed *gone = &folder->departed[i];
-        const struct msy_folder_copy deleted = {.local = gone->local, .content = gone->content};
-        struct perms_origin found = {0};
-        if (gone->until_ms > msy_clock_mono_ms() && strcmp(gone->local, action->copy.local) != 0) {
-            perms_consider(&found, &action->copy, &deleted);
-        }
-        /* Across batches, similar names prove too little, and equal bytes remain a guess. */
-        found.score -= found.score >= MESHSYNC_FILE_PATH_BYTES_MAX
-                           ? MESHSYNC_FILE_PATH_BYTES_MAX -
-                                 (gone->content.root.size > 0 ? sizeof gone->local : 0)
-                           : 0;
-        found.score = found.score > strlen(msy_file_name(gone->local)) ? found.score : 0;
-        best = found.score > best.score ? found : best;
-    }
-    return best;
-}
-
-/* Filters for a batch, which spare most of its files a search of it. */
-struct perms_filters {
-    uint8_t leaving[PERMS_FILTER_BYTES];  /* The contents and paths that are replaced or removed. */
-    uint8_t arriving[PERMS_FILTER_BYTES]; /* The contents that are installed. */
-    bool removes_private;
-};
-
-/* Returns true if the filter may have the hash, after adding it if `adds`. */
-static bool perms_filter(uint8_t *filter, uint64_t hash, bool adds)
-{
-    uint8_t *byte = &filter[hash / 8 % PERMS_FILTER_BYTES];
-    *byte |= (uint8_t)((adds ? 1u : 0u) << hash % 8);
-    return (*byte >> hash % 8 & 1) != 0;
-}
-
-static uint64_t perms_content_hash(const struct msy_folder_copy *copy)
-{
-    return msy_get_be64(copy->content.root.id);
-}
-
-static bool perms_is_leaving(const struct msy_folder_action *action)
-{
-    return !msy_action_is_commit(action) && action->has_previous && !action->is_release &&
-           action->previous.content.kind == MSY_CONTENT_FILE &&
-           action->previous.content.root.size > 0 &&
-           (action->type == MSY_DO_REMOVE ||
-            !msy_folder_content_equal(&action->previous.content, &action->copy.content));
-}
-
-static bool perms_removes_private(const struct msy_folder *folder,
-                                  const struct msy_folder_action *action)
-{
-    return action->type == MSY_DO_REMOVE &&
-           (~action->previous.stamp.mode & folder->disk.default_mode & 044) != 0;
-}
-
-static void perms_fill_filters(const struct msy_folder_batch *batch, struct perms_filters *filters)
-{
-    for (uint32_t i = 0; i < batch->count; i++) {
-        const struct msy_folder_action *action = &batch->actions[i];
-        (void)perms_filter(filters->arriving, perms_content_hash(&action->copy),
-                           action->type == MSY_DO_INSTALL);
-        if (perms_is_leaving(action)) {
-            (void)perms_filter(filters->leaving, perms_content_hash(&action->previous), true);
-            (void)perms_filter(filters->leaving, perms_hash(action->previous.local), true);
-            filters->removes_private |= perms_removes_private(batch->folder, action);
-        }
-    }
-}
-
-/* Improves on `origin` for the renames that it cannot show: the old path has a new file, the new
- * path had one, or both the name and the bytes have changed. The result is only a guess. */
-static struct perms_origin perms_guess_origin(struct msy_folder_batch *batch,
-                                              struct perms_filters *filters,
-                                              const struct msy_folder_action *action,
-                                              struct perms_origin origin)
-{
-    const struct msy_folder_copy *copy = &action->copy;
-    const char *dot = strrchr(msy_file_name(copy->local), '.');
-    const char *stem = dot != NULL
-                           ? msy_rows_text(&batch->folder->rows,
-                                           msy_bytes(copy->local, (size_t)(dot - copy->local)))
-                           : "";
-    const bool is_unexplained = !action->has_previous && origin.score <= 1;
-    const bool may_be_rotated =
-        is_unexplained && perms_filter(filters->leaving, perms_hash(stem), false);
-    const bool searches = origin.score < MESHSYNC_FILE_PATH_BYTES_MAX &&
-                          (may_be_rotated || (is_unexplained && filters->removes_private) ||
-                           perms_filter(filters->leaving, perms_content_hash(copy), false));
-    for (uint32_t i = 0; searches && i < batch->count; i++) {
-        const struct msy_folder_action *other = &batch->actions[i];
-        const struct msy_folder_copy *gone = &other->previous;
-        if (!perms_is_leaving(other)) {
-            continue;
-        }
-        if (msy_folder_content_equal(&gone->content, &copy->content) ||
-            (may_be_rotated && strcmp(gone->local, stem) == 0)) {
-            return (struct perms_origin){gone->local, 1};
-        }
-        if (is_unexplained && perms_removes_private(batch->folder, other) &&
-            gone->content.root.size / 2 <= copy->content.root.size &&
-            copy->content.root.size / 2 <= gone->content.root.size &&
-            !perms_filter(filters->arriving, perms_content_hash(gone), false)) {
-            origin = (struct perms_origin){gone->local, 0};
-        }
-    }
-    return origin;
+    const uint32_t hash = msy_crc32c(0, fields, sizeof fields);
+    return (found.acl.len > 0 ? msy_crc32c(hash, found.acl.data, found.acl.len) : hash) | 1;
 }
 
 static bool perms_is_inside(const char *path, const char *directory)
@@ -600,7 +449,7 @@ static bool perms_of_file(struct msy_folder *folder, const char *local, struct p
 }
 
 static struct perms perms_choose(struct msy_folder *folder, const struct msy_folder_action *action,
-                                 struct perms_origin origin)
+                                 const struct msy_origin *origin)
 {
     const char *local = action->copy.local;
     struct perms model;
@@ -608,33 +457,30 @@ static struct perms perms_choose(struct msy_folder *folder, const struct msy_fol
     const bool is_in_place =
         (action->has_previous && perms_read(folder, local, S_IFREG, &model)) ||
         (strcmp(local, action->path) != 0 && perms_of_file(folder, action->path, &model));
-    const bool is_guess = origin.score < MESHSYNC_FILE_PATH_BYTES_MAX;
-    if (!is_in_place && origin.local != NULL && perms_of_file(folder, origin.local, &model) &&
-        !(is_guess && (perms_are_inherited(folder, origin.local, &model) ||
-                       perms_recall(folder, local, S_IFREG, &model)))) {
-        perms_confine(folder, origin.local, local, &model);
-        struct perms own = perms_of_new(folder, local, S_IFREG);
-        const bool is_known = perms_recall(folder, local, S_IFREG, &own);
-        /* A file that only has a similar name can restrict this one, but never open it up. */
-        if (is_guess && !perms_are_public(&own)) {
-            perms_limit(&own, &model);
-            model = own;
-        } else if (is_guess || is_known) {
-            perms_limit(&model, &own);
-        }
-    } else if (!is_in_place && !perms_recall(folder, local, S_IFREG, &model)) {
+    const bool is_known = is_in_place || perms_recall(folder, local, S_IFREG, &model);
+    const bool is_renamed = !is_in_place && origin->evidence == MSY_ORIGIN_RENAMED;
+    if (!is_known) {
         const struct perms parent = perms_of_directory(folder, msy_folder_parent(folder, local));
         model = perms_inherit(folder, parent, S_IFREG);
         model.mode |= folder->all_modes && parent.default_acl.len == 0 ? 0777 : 0;
     }
-    if (origin.local != NULL && origin.score > 0 && is_guess) {
+    for (uint32_t i = 0; i < origin->count; i++) {
         struct perms source;
-        if (is_in_place && perms_of_file(folder, origin.local, &source) &&
-            (source.mode & S_IROTH) == 0 && !perms_are_inherited(folder, origin.local, &source)) {
-            perms_limit(&model, &source);
+        if (perms_of_file(folder, origin->paths[i], &source) &&
+            (is_renamed || !perms_are_inherited(folder, origin->paths[i], &source))) {
+            /* A guess can restrict a file, but never open it up. */
+            if (is_renamed || (!is_known && perms_are_public(&model))) {
+                if (is_known || !is_renamed) {
+                    perms_limit(&source, &model);
+                }
+                model = source;
+            } else if (!is_in_place || (source.mode & S_IROTH) == 0) {
+                perms_limit(&model, &source);
+            }
         }
-        perms_confine(folder, origin.local, local, &model);
+        perms_confine(folder, origin->paths[i], local, &model);
     }
+    model.mode &= origin->has_more ? ~077u : ~0u;
     previous.stamp.mode = model.mode;
     model.mode = S_IFREG | 0400 | msy_folder_local_mode(folder, action->copy.mode, &previous);
     return model;
@@ -656,7 +502,7 @@ static int perms_narrow(struct msy_folder *folder, struct msy_folder_action *act
 }
 
 static void perms_prepare_file(struct msy_folder_batch *batch, struct msy_folder_action *action,
-                               struct perms_origin origin, const struct perms *staged)
+                               const struct msy_origin *origin, const struct perms *staged)
 {
     struct msy_folder *folder = batch->folder;
     const struct perms wanted = perms_choose(folder, action, origin);
@@ -676,7 +522,7 @@ static void perms_prepare_file(struct msy_folder_batch *batch, struct msy_folder
                 ? "the node's user cannot keep the file's group and permissions: add that "
                   "user to the group, or change the file's owner and group"
                 : msy_folder_errno_text(folder, "set the permissions", result));
-    } else if (origin.local != NULL && perms_group_matters(&wanted)) {
+    } else if (origin->count > 0 && perms_group_matters(&wanted)) {
         perms_remember(folder, action->copy.local, &wanted);
     }
 }
@@ -707,89 +553,57 @@ static void perms_prepare_directories(struct msy_folder_batch *batch,
     }
 }
 
-/* Remembers a file that will be removed, and the directories that may go with it. `before` is the
- * previous such file. Returns true if any has permissions of its own. */
-static bool perms_prepare_removal(struct msy_folder *folder, const struct msy_folder_copy *copy,
-                                  const char *before)
-{
-    struct msy_folder_departed *gone = folder->departed;
-    bool has_own = false;
-    for (const char *path = copy->local; !perms_is_inside(before, path);
-         path = msy_folder_parent(folder, path)) {
-        struct perms found;
-        if (perms_read(folder, path, 0, &found)) {
-            const bool is_own = !perms_are_inherited(folder, path, &found);
-            perms_store(folder, path, is_own ? &found : NULL);
-            has_own |= is_own;
-        }
-    }
-    if (has_own && strlen(copy->local) < sizeof gone->local) {
-        memmove(gone + 1, gone, sizeof folder->departed - sizeof *gone);
-        *gone = (struct msy_folder_departed){msy_clock_mono_ms() + PERMS_DEPARTED_MS, copy->content,
-                                             ""};
-        memcpy(gone->local, copy->local, strlen(copy->local));
-    }
-    return has_own;
-}
-
 void msy_permissions_prepare(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
-    const char *before = "";
     const struct msy_folder_action *previous = NULL;
-    uint32_t first_removal = batch->count;
-    bool has_own = false;
-    memset(folder->last_directories, 0, sizeof folder->last_directories);
-    for (uint32_t i = batch->count; i-- > 0 && msy_folder_yield(folder);) {
+    bool has_updates = false, has_removals = false;
+    for (uint32_t i = 0; i < batch->count; i++) {
         const struct msy_folder_action *action = &batch->actions[i];
-        if (!msy_action_is_commit(action) && action->has_previous &&
-            (action->type == MSY_DO_REMOVE || action->copy.content.kind != MSY_CONTENT_FILE)) {
-            has_own |= perms_prepare_removal(folder, &action->previous, before);
-            before = action->previous.local;
-            first_removal = i;
-        }
+        has_updates |= !msy_action_is_commit(action);
+        has_removals |=
+            !msy_action_is_commit(action) && action->has_previous &&
+            (action->type == MSY_DO_REMOVE || action->copy.content.kind != MSY_CONTENT_FILE);
     }
-    if (first_removal < batch->count) {
-        msy_disk_protect(&folder->disk);
+    if (!has_updates) {
+        return;
     }
-    const bool has_moves = first_removal < batch->count ||
-                           folder->departed[0].until_ms > msy_clock_mono_ms() ||
-                           msy_rows_any(&folder->rows, MSY_ROW_HINT);
-    first_removal = has_own || batch->count <= PERMS_SEARCH_FILES ? first_removal : batch->count;
-    const struct perms slot = perms_of_new(folder, MSY_FOLDER_NEW "/0", S_IFREG);
-    const struct perms staged = {.uid = slot.acl.len == 0 ? slot.uid : UINT32_MAX, .gid = slot.gid};
-    struct perms_filters *filters = msy_new(folder->alloc, sizeof *filters);
-    if (filters == NULL) {
+    struct msy_origin *origins = msy_new(folder->alloc, batch->count * sizeof *origins);
+    if (origins == NULL) {
         (void)msy_rows_check(&folder->rows, MESHSYNC_E_NO_MEMORY, NULL);
         return;
     }
-    perms_fill_filters(batch, filters);
+    if (has_removals) {
+        msy_disk_protect(&folder->disk);
+    }
+    memset(folder->last_directories, 0, sizeof folder->last_directories);
+    msy_origin_find(batch, perms_restriction, origins);
     /* The directories come first, because the files inherit from them. */
-    for (int does_files = !has_moves; does_files <= 1; does_files++) {
-        for (uint32_t i = 0; i < batch->count && msy_folder_yield(folder); i++) {
-            struct msy_folder_action *action = &batch->actions[i];
-            const struct msy_folder_copy *copy = &action->copy;
-            if (action->type != MSY_DO_INSTALL || action->problem != NULL) {
-                continue;
-            }
-            struct perms_origin origin = has_moves && !action->has_previous
-                                             ? perms_find_origin(batch, action, first_removal)
-                                             : (struct perms_origin){0};
-            if (does_files && action->directory_slot != 0) {
-                perms_prepare_directories(batch, action, previous);
-                previous = action;
-            }
-            if (does_files && copy->content.kind == MSY_CONTENT_FILE) {
-                origin = perms_guess_origin(batch, filters, action, origin);
-                perms_prepare_file(batch, action, origin, &staged);
-            } else if (!does_files && origin.local != NULL) {
-                const bool is_directory = copy->content.kind == MSY_CONTENT_DIRECTORY;
-                perms_move_directories(
-                    folder, is_directory ? origin.local : msy_folder_parent(folder, origin.local),
-                    is_directory ? copy->local : msy_folder_parent(folder, copy->local),
-                    origin.score < MESHSYNC_FILE_PATH_BYTES_MAX);
-            }
+    for (uint32_t i = 0; i < batch->count && msy_folder_yield(folder); i++) {
+        const struct msy_folder_copy *copy = &batch->actions[i].copy;
+        const bool is_directory = copy->content.kind == MSY_CONTENT_DIRECTORY;
+        const char *from = origins[i].paths[0];
+        if (origins[i].evidence >= MSY_ORIGIN_LIKELY) {
+            perms_move_directories(folder, is_directory ? from : msy_folder_parent(folder, from),
+                                   is_directory ? copy->local
+                                                : msy_folder_parent(folder, copy->local),
+                                   origins[i].evidence != MSY_ORIGIN_RENAMED);
         }
     }
-    msy_free(folder->alloc, filters, sizeof *filters);
+    const struct perms slot = perms_of_new(folder, MSY_FOLDER_NEW "/0", S_IFREG);
+    const struct perms staged = {.uid = slot.acl.len == 0 ? slot.uid : UINT32_MAX, .gid = slot.gid};
+    for (uint32_t i = 0; i < batch->count && msy_folder_yield(folder); i++) {
+        struct msy_folder_action *action = &batch->actions[i];
+        if (action->type != MSY_DO_INSTALL || action->problem != NULL) {
+            continue;
+        }
+        if (action->directory_slot != 0) {
+            perms_prepare_directories(batch, action, previous);
+            previous = action;
+        }
+        if (action->copy.content.kind == MSY_CONTENT_FILE) {
+            perms_prepare_file(batch, action, &origins[i], &staged);
+        }
+    }
+    msy_free(folder->alloc, origins, batch->count * sizeof *origins);
 }
