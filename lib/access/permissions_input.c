@@ -13,6 +13,7 @@
 #include "leaf/control.h"
 #include "leaf/leaf.h"
 #include "leaf/path_history.h"
+#include "secure/crypto.h"
 #include "secure/ticket_format.h"
 #include "wire/msgpack_check.h"
 
@@ -185,8 +186,8 @@ static bool records_invitation(meshsync_bytes array, struct msy_records_entry *r
 }
 
 /* Parses a member record. Returns true only if the joining device wrote the record itself and its
- * ticket proof is correct. */
-static bool records_member(const struct records_at *at, meshsync_bytes array,
+ * ticket proof is correct. Replaces record->subject, the device, with the invitation. */
+static bool records_member(const struct msy_records_source *from, meshsync_bytes array,
                            struct msy_records_entry *record)
 {
     uint8_t proof[64];
@@ -199,9 +200,9 @@ static bool records_member(const struct records_at *at, meshsync_bytes array,
         msy_mp_uint(&cursor, &role)) {
         record->stated = (uint8_t)(role & MSY_ACTIONS_ALL);
     }
-    return memcmp(record->author, at->key, sizeof at->key) == 0 &&
+    return memcmp(record->author, record->subject, sizeof record->author) == 0 &&
            msy_access_read_member(array, record->subject, proof) &&
-           msy_ticket_check_cached(at->from->verified, at->from->id, record->subject, at->key,
+           msy_ticket_check_cached(from->verified, from->id, record->subject, record->author,
                                    proof);
 }
 
@@ -266,7 +267,7 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
     case MSY_RULES_DECISION: good = records_decision(array, &decision, &record); break;
     case MSY_RULES_INVITATION: good = records_invitation(array, &record); break;
     case MSY_RULES_MEMBER:
-        good = records_member(at, array, &record);
+        good = records_member(at->from, array, &record);
         record.retries = said->kills_count > 0;
         status = msy_control_timestamp(at->from->txn, change->lsn, &hlc);
         record.time_ms = hlc >> 16;
@@ -453,6 +454,103 @@ meshsync_status msy_records_collect(struct msy_records *list, const struct msy_r
         status = records_of_all_types(&at, number);
     }
     if (list->records_count > 1) {
+        qsort(list->records, list->records_count, sizeof *list->records, records_sort);
+    }
+    return status;
+}
+
+/* ---- Records of unapplied changes ---- */
+
+bool msy_records_classify(const struct msy_change *change, uint32_t index,
+                          enum msy_rules_type *type, uint8_t key[32])
+{
+    const struct msy_op *op = &change->ops[index];
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes rest = op->path, part;
+    if (op->kind != MSY_OP_VALUE || change->collections[op->collection].len != 0 ||
+        !msy_path_next(&rest, scratch, &part) || !msy_path_next(&rest, scratch, &part) ||
+        rest.len != 0 || part.len != 32) {
+        return false;
+    }
+    memcpy(key, part.data, part.len);
+    *type = msy_control_is(op->path, "access")   ? MSY_RULES_DECISION
+            : msy_control_is(op->path, "invite") ? MSY_RULES_INVITATION
+                                                 : MSY_RULES_MEMBER;
+    return *type != MSY_RULES_MEMBER || msy_control_is(op->path, "member");
+}
+
+static bool records_add_kill(struct msy_records *list, struct msy_records_dot kill)
+{
+    if (!msy_array_grow(list->alloc, &list->kills, &list->kills_cap, list->kills_count + 1,
+                        sizeof *list->kills)) {
+        return false;
+    }
+    list->kills[list->kills_count++] = kill;
+    return true;
+}
+
+meshsync_status msy_records_add_unapplied(struct msy_records *list,
+                                          const struct msy_records_source *from,
+                                          const struct msy_change *change, const uint8_t author[32])
+{
+    uint8_t hash[MSY_CHANGE_HASH_BYTES];
+    msy_change_hash(&msy_hasher_default, change->header_bytes, change->signature, hash);
+    const struct msy_ref own = {change->header.actor, change->header.seq, msy_get_be64(hash)};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
+        const struct msy_op *op = &change->ops[i];
+        struct msy_records_entry record = {
+            .dot = {own, i}, .level = MSY_RULES_LEVEL_OTHERS, .kills_first = list->kills_count};
+        struct msy_decision decision = {0};
+        meshsync_bytes array;
+        bool good = false;
+        if (!msy_records_classify(change, i, &record.type, record.subject) ||
+            !msy_control_array(op->payload, &array)) {
+            continue;
+        }
+        memcpy(record.author, author, sizeof record.author);
+        switch (record.type) {
+        case MSY_RULES_DECISION:
+            good = records_decision(array, &decision, &record);
+            record.labelled = good && records_has_label(decision.labels, from->label);
+            record.had_cutoff = decision.from.count > 0;
+            record.kills_count = op->kills_count;
+            break;
+        case MSY_RULES_INVITATION: good = records_invitation(array, &record); break;
+        case MSY_RULES_MEMBER:
+            good = records_member(from, array, &record);
+            record.time_ms = change->header.hlc >> 16;
+            break;
+        }
+        for (uint32_t k = 0; good && k < record.kills_count; k++) {
+            const struct msy_kill kill = change->kills[op->kills_first + k];
+            const struct msy_ref ref = kill.ref == 0 ? own : change->refs[kill.ref - 1];
+            if (!records_add_kill(list, (struct msy_records_dot){ref, kill.index})) {
+                return MESHSYNC_E_NO_MEMORY;
+            }
+        }
+        status = good ? records_add(list, &record) : status;
+    }
+    return status;
+}
+
+meshsync_status msy_records_merge(struct msy_records *list, const struct msy_records *unapplied)
+{
+    const uint32_t stored = list->records_count, kills = list->kills_count;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < unapplied->kills_count && status == MESHSYNC_OK; i++) {
+        status = records_add_kill(list, unapplied->kills[i]) ? status : MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < unapplied->records_count && status == MESHSYNC_OK; i++) {
+        struct msy_records_entry record = unapplied->records[i];
+        uint32_t index = 0;
+        record.kills_first += kills;
+        if (!msy_array_find(list->records, stored, sizeof record, &record.dot, records_order_dot,
+                            &index)) {
+            status = records_add(list, &record);
+        }
+    }
+    if (list->records_count > stored) {
         qsort(list->records, list->records_count, sizeof *list->records, records_sort);
     }
     return status;

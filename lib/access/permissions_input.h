@@ -22,18 +22,19 @@ struct msy_records_entry {
     bool own;
     bool signer;
     bool stolen;
-    bool labelled;  /* True if the decision lists the label that the space requires. */
-    bool compared;  /* True once the `late` field has been computed (access/dependent_members.c). */
-    bool late;      /* True if this join is concurrent with its ticket's withdrawal, or later. */
-    bool retries;   /* True if this member record supersedes one, because a ticket was refused. */
-    uint8_t stated; /* The rights that a member record's ticket states, or 0. */
+    bool labelled; /* True if the decision lists the label that the space requires. */
+    bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
+    bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
+    bool retries;  /* True if this member record supersedes one, because a ticket was refused. */
+    bool had_cutoff; /* True if the cutoff of this unapplied decision was left out. */
+    uint8_t stated;  /* The rights that a member record's ticket states, or 0. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];
     uint8_t subject[32]; /* The device that a decision is about, or the invitation's key. */
     uint8_t invite[32];  /* For a decision: key of the invitation that the device used, or zeros. */
     uint64_t uses;       /* Use limit of an invitation, or 0 for no limit. */
-    uint64_t lsn;
+    uint64_t lsn;        /* 0 if the change is not applied yet. */
     uint64_t time_ms;    /* As in struct msy_rules_record. */
     uint64_t open_ms;    /* Earliest expiry time that the issuer has set for the invitation, or
                             0. */
@@ -79,5 +80,16 @@ void msy_records_fini(struct msy_records *list);
 /* Collects all records. Call it once per list. Returns E_STORE_CORRUPT if a record is corrupt. */
 meshsync_status msy_records_collect(struct msy_records *list,
                                     const struct msy_records_source *from);
+
+/* True if op `index` writes one of these records. `key` receives the key in its path. */
+bool msy_records_classify(const struct msy_change *change, uint32_t index,
+                          enum msy_rules_type *type, uint8_t key[32]);
+/* Appends the records of an authentic change, unsorted and without their cutoffs. */
+meshsync_status msy_records_add_unapplied(struct msy_records *list,
+                                          const struct msy_records_source *from,
+                                          const struct msy_change *change,
+                                          const uint8_t author[32]);
+/* Adds those of the unapplied records that a collected list lacks. */
+meshsync_status msy_records_merge(struct msy_records *list, const struct msy_records *unapplied);
 
 #endif

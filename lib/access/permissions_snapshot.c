@@ -312,13 +312,14 @@ static meshsync_status perms_positions(struct msy_perms *perms, struct msy_store
         struct msy_tip tip = {.actor = record->dot.ref.actor, .seq = record->dot.ref.seq};
         uint32_t device = 0;
         msy_put_be64(tip.hash, record->dot.ref.hash_prefix);
-        meshsync_status status =
-            perms->named_count > 0 ? msy_history_resolve_tip(txn, space, &tip) : MESHSYNC_OK;
+        /* An unapplied change comes after every cutoff, whatever position it claims. */
+        const bool named = perms->named_count > 0 && record->lsn != 0;
+        meshsync_status status = named ? msy_history_resolve_tip(txn, space, &tip) : MESHSYNC_OK;
         if (status != MESHSYNC_OK) {
             return status;
         }
         at->seq = tip.seq;
-        if (!perms_chain(perms, &tip.actor, &at->chain)) {
+        if (!named || !perms_chain(perms, &tip.actor, &at->chain)) {
             (void)perms_find_key((const uint8_t(*)[32])perms->devices, perms->devices_count,
                                  record->author, &device);
             at->chain = perms->named_count + device;
@@ -461,9 +462,9 @@ static meshsync_status perms_build(struct msy_perms *perms, struct msy_store_txn
     return status;
 }
 
-meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                              struct msy_sig_cache *verified, const struct msy_perms *earlier,
-                              struct msy_perms **out)
+static meshsync_status perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                                 struct msy_sig_cache *verified, const struct msy_perms *earlier,
+                                 const struct msy_records *unapplied, struct msy_perms **out)
 {
     struct msy_space_row_descriptor row;
     struct msy_access_terms terms;
@@ -487,6 +488,9 @@ meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn
         from.label = terms.version >= 2 ? terms.terms.label : row.label;
         status = msy_records_collect(&perms->source, &from);
     }
+    if (status == MESHSYNC_OK && unapplied != NULL) {
+        status = msy_records_merge(&perms->source, unapplied);
+    }
     if (status == MESHSYNC_OK) {
         status = perms_build(perms, txn, space, row.founder, &terms);
     }
@@ -497,6 +501,20 @@ meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn
     }
     *out = perms;
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
+                              struct msy_sig_cache *verified, const struct msy_perms *earlier,
+                              struct msy_perms **out)
+{
+    return perms_new(alloc, txn, space, verified, earlier, NULL, out);
+}
+
+meshsync_status msy_perms_extend(const struct msy_perms *stored, struct msy_store_txn *txn,
+                                 uint32_t space, const struct msy_records *unapplied,
+                                 struct msy_perms **out)
+{
+    return perms_new(stored->alloc, txn, space, NULL, stored, unapplied, out);
 }
 
 void msy_perms_free(struct msy_perms *perms)

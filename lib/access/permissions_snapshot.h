@@ -19,6 +19,11 @@ struct msy_perms; /* Opaque; used by one thread. */
 meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
                               struct msy_sig_cache *verified, const struct msy_perms *earlier,
                               struct msy_perms **perms);
+struct msy_records;
+/* Builds a snapshot that also has records of unapplied changes. It serves only msy_perms_now(). */
+meshsync_status msy_perms_extend(const struct msy_perms *stored, struct msy_store_txn *txn,
+                                 uint32_t space, const struct msy_records *unapplied,
+                                 struct msy_perms **out);
 /* Accepts NULL. */
 void msy_perms_free(struct msy_perms *perms);
 

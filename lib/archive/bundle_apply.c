@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks a bundle file, and applies its signed snapshots and changes to a space. */
+#include "access/rights_preview.h"
 #include "archive/bundle_catch_up.h"
 #include "archive/bundle_file.h"
 #include "archive/bundle_install.h"
@@ -422,6 +423,23 @@ meshsync_status msy_bundle_apply_excerpt(struct msy_bundle *bundle, const meshsy
     }
     status = msy_bundle_submit(bundle, space, batch);
     return status == MESHSYNC_OK ? bundle_apply_all(bundle, space) : status;
+}
+
+meshsync_status msy_bundle_collect_evidence(struct msy_bundle *bundle, struct msy_buf *evidence)
+{
+    meshsync_bytes content = {NULL, 0}, list;
+    uint32_t channel = 0, flags = 0;
+    uint8_t type = 0;
+    meshsync_status status = MESHSYNC_OK;
+    bundle->at = BUNDLE_HEADER_BYTES;
+    while (status == MESHSYNC_OK &&
+           (status = msy_bundle_next(bundle, &type, &content)) == MESHSYNC_OK) {
+        if (type == MSY_MESSAGE_CHANGES &&
+            msy_message_get_changes(content, &channel, &flags, &list)) {
+            status = msy_preview_collect(evidence, list);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "access/rights_preview.h"
 #include "log/log.h"
 #include "state/state.h"
 
@@ -67,6 +68,12 @@ static meshsync_status port_may_delete(void *user, struct msy_store_txn *txn, ui
     return status;
 }
 
+static meshsync_status port_preview(void *user, struct msy_store_txn *txn, uint32_t space,
+                                    meshsync_bytes evidence, const uint8_t device[32], bool *may)
+{
+    return msy_preview_may_delete(user, txn, space, evidence, device, may);
+}
+
 static meshsync_status port_digest(void *user, struct msy_store_txn *txn, uint32_t space,
                                    uint8_t digest[32])
 {
@@ -97,6 +104,8 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
                                    .refusal = port_refusal,
                                    .revocation = port_removal,
                                    .may_delete = port_may_delete,
+                                   .preview_collect = msy_preview_collect,
+                                   .preview_may_delete = port_preview,
                                    .digest = port_digest,
                                    .collection = port_collection,
                                    .image_read = msy_image_read,

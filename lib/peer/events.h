@@ -55,6 +55,11 @@ struct msy_mesh_ports {
      * that values were erased. If this callback is NULL, all devices are trusted. */
     meshsync_status (*may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
                                   const uint8_t device[32], bool *may);
+    /* See access/rights_preview.h. Both are needed if may_delete is set. */
+    meshsync_status (*preview_collect)(struct msy_buf *evidence, meshsync_bytes list);
+    meshsync_status (*preview_may_delete)(void *user, struct msy_store_txn *txn, uint32_t space,
+                                          meshsync_bytes evidence, const uint8_t device[32],
+                                          bool *may);
     /* Gets the content digest of the space. Peers compare digests when their version vectors are
      * equal. */
     meshsync_status (*digest)(void *user, struct msy_store_txn *txn, uint32_t space,

@@ -18,6 +18,7 @@
 #include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
+#include "sync/fetch_receive.h"
 #include "sync/fetch_state.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
@@ -683,8 +684,8 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               struct msy_channel *channel, struct msy_mesh_space *space, bool gap)
 {
     struct msy_tip undelivered = {.seq = 0};
-    gap = gap || channel->fetch->dropped;
-    channel->fetch->dropped = false;
+    const bool dropped = channel->fetch->dropped;
+    gap = msy_fetch_end_dropping(mesh, link, channel, space) || gap;
     for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link != link->number) {
@@ -697,7 +698,7 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
         want_fail(mesh, space, want);
         want->at_ms = mesh->now_ms + want_backoff(want);
         msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
-        if (!gap) {
+        if (!gap && !dropped) {
             msy_pace_metered_pause(mesh, link);
         }
     }

@@ -159,6 +159,21 @@ static bool intake_is_behind(struct msy_mesh *mesh, const struct msy_mesh_space 
     return is_behind;
 }
 
+/* True if the access records that the peer has streamed give it the delete permission. */
+static bool intake_has_evidence(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                const struct msy_channel *channel)
+{
+    const struct msy_mesh_ports *ports = &mesh->ports;
+    struct msy_store_txn *txn = NULL;
+    bool may = false;
+    const bool checked = msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
+                         ports->preview_may_delete(ports->user, txn, channel->space,
+                                                   msy_buf_bytes(&channel->fetch->evidence),
+                                                   link->device, &may) == MESHSYNC_OK;
+    msy_store_abort(txn);
+    return checked && may;
+}
+
 /* Returns true if we accept redacted changes from the peer. It must have the delete permission,
  * unless this node is catching up: the peer's rights may then depend on these very changes, and the
  * replica demands a proof instead. A refusal is no protocol violation, because either side may have
@@ -166,19 +181,29 @@ static bool intake_is_behind(struct msy_mesh *mesh, const struct msy_mesh_space 
 static bool intake_trusts(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           struct msy_channel *channel, const struct msy_mesh_space *space)
 {
-    if (space->newcomer || msy_space_trusts(mesh, NULL, space, link->device) ||
-        (channel->refuses != MESHSYNC_REFUSAL_REMOVED && intake_is_behind(mesh, space))) {
-        return true;
-    }
-    if (!channel->fetch->dropped && channel->fetch->gap.count == 0) {
+    const struct msy_fetch_channel *fetch = channel->fetch;
+    return space->newcomer || msy_space_trusts(mesh, NULL, space, link->device) ||
+           (channel->refuses != MESHSYNC_REFUSAL_REMOVED && intake_is_behind(mesh, space)) ||
+           (!fetch->dropped && fetch->evidence.len > 0 && intake_has_evidence(mesh, link, channel));
+}
+
+bool msy_fetch_end_dropping(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            struct msy_channel *channel, const struct msy_mesh_space *space)
+{
+    struct msy_fetch_channel *fetch = channel->fetch;
+    const bool refuses = fetch->dropped && !intake_has_evidence(mesh, link, channel);
+    if (refuses && fetch->gap.count == 0) {
         msy_mesh_log(mesh, MSY_LOG_WARN, link, space->number,
                      "link %u: the peer has erased changes missing in space %u, and is not known "
                      "here as a device that may delete: sync with such a device, or have the "
                      "space compacted",
                      link->number, space->first);
     }
-    channel->fetch->dropped = true;
-    return false;
+    if (refuses || !fetch->dropped) {
+        msy_buf_fini(&fetch->evidence);
+    }
+    fetch->dropped = false;
+    return refuses;
 }
 
 static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -187,7 +212,16 @@ static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link
 {
     channel->fetch->fetch_credit -= (int64_t)bytes.len;
     channel->fetch->progress_ms = mesh->now_ms;
-    if (list->is_new && (!list->trimmed || intake_trusts(mesh, link, channel, space))) {
+    const bool drops = list->is_new && list->trimmed && !intake_trusts(mesh, link, channel, space);
+    channel->fetch->dropped = channel->fetch->dropped || drops;
+    if (channel->fetch->dropped) {
+        const meshsync_status status =
+            mesh->ports.preview_collect(&channel->fetch->evidence, bytes);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    if (list->is_new && !drops) {
         return msy_submit_is_full(mesh)
                    ? MESHSYNC_E_LIMIT
                    : msy_submit_put(mesh, link, channel, space, &list->submit, bytes);
@@ -232,7 +266,7 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
     if (list.submit.stream && (!channel->fetching || channel->fetch->fetch_credit <= 0)) {
         return MESHSYNC_E_PROTOCOL; /* The stream is unrequested or exceeds its credit. */
     }
-    if (list.submit.stream && !list.trimmed &&
+    if (list.submit.stream && !list.trimmed && !channel->fetch->dropped &&
         msy_fetch_parallel_take(mesh, link, channel, space, bytes)) {
         return MESHSYNC_OK;
     }

@@ -186,6 +186,7 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     channel->compare = &made->compare;
     channel->fetch = &made->fetch;
     channel->serve = &made->serve;
+    msy_buf_init(&made->fetch.evidence, mesh->alloc, UINT32_MAX);
     msy_buf_init(&made->fetch.held, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_vector_init(&made->compare.early, mesh->alloc);
     msy_vector_init(&made->compare.pending, mesh->alloc);
@@ -216,6 +217,7 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_stream_fini(&made->serve.stream);
     msy_pruned_fini(mesh, &made->serve.pruned);
     msy_pruned_fini(mesh, &made->fetch.pruned);
+    msy_buf_fini(&made->fetch.evidence);
     msy_buf_fini(&made->fetch.held);
     msy_sketching_free(mesh, &made->compare.learn.seeking);
     msy_sketching_free(mesh, &made->compare.show.sketching);
@@ -235,6 +237,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_pruned_fini(mesh, &channel->fetch->pruned);
     msy_sketching_free(mesh, &compare->learn.seeking);
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
+    msy_buf_fini(&channel->fetch->evidence);
     msy_buf_fini(&channel->fetch->held);
     /* Keep the serial numbers of requests, because they must never decrease, and the notices that
      * both sides remember. */
@@ -242,6 +245,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                                  .image_serial = channel->fetch->image_serial,
                                                  .told_busy = channel->fetch->told_busy,
                                                  .peer_busy = channel->fetch->peer_busy,
+                                                 .evidence = channel->fetch->evidence,
                                                  .held = channel->fetch->held};
 }
 
