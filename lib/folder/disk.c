@@ -173,6 +173,8 @@ int msy_disk_attach(struct msy_disk *disk, const char *directory)
     }
     disk->device = found.st_dev;
     disk->inode = found.st_ino;
+    disk->uid = geteuid();
+    disk->gid = getegid();
     return 0;
 }
 

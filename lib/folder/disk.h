@@ -35,6 +35,7 @@ struct msy_disk {
     int root;               /* -1 between steps, so that the disk can be unmounted. */
     uint64_t device, inode; /* Of the root. */
     uint32_t default_mode;  /* The permissions that the umask leaves. */
+    uint32_t uid, gid;      /* Of the process, when the root was opened. */
     bool lacks_openat2;
     bool folds;  /* Different names can stand for one file. */
     bool alters; /* A file can get a name other than the one it was created with. */

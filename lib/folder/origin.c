@@ -201,13 +201,16 @@ static void origin_add_waiting(struct origin_search *search, enum msy_row_kind k
     msy_folder_close_snapshot(folder);
 }
 
-/* Keeps the restricted files whose heirs may come in a later batch. */
+/* Keeps the restricted files whose heirs may come in a later batch: of many, one per directory. */
 static void origin_note_departed(struct origin_search *search)
 {
     struct msy_folder_departed *gone = search->folder->departed;
     for (uint32_t i = 0, noted = 0; i < search->count && noted < MSY_FOLDER_DEPARTED; i++) {
         struct origin_source *source = &search->sources[i];
-        if (source->fate == ORIGIN_REMOVED && strlen(source->local) < sizeof gone->local) {
+        const bool repeats = noted > 0 && search->count - i > MSY_FOLDER_DEPARTED - noted &&
+                             origin_are_siblings(gone->local, source->local);
+        if (source->fate == ORIGIN_REMOVED && !repeats &&
+            strlen(source->local) < sizeof gone->local) {
             memmove(gone + 1, gone, (MSY_FOLDER_DEPARTED - 1) * sizeof *gone);
             *gone =
                 (struct msy_folder_departed){msy_clock_mono_ms() + ORIGIN_DEPARTED_MS,
@@ -236,7 +239,9 @@ static void origin_link(struct origin_search *search, uint32_t index, struct ori
     if (end == a && end == b) {
         return;
     }
-    source->heir = evidence > source->heir ? evidence : source->heir;
+    if (evidence > source->heir && search->batch->actions[index].problem == NULL) {
+        source->heir = evidence;
+    }
     while (evidence < MSY_ORIGIN_COPIED && at < origin->count &&
            origin->restrictions[at] != source->restriction) {
         at++;

@@ -106,8 +106,8 @@ static bool perms_read(struct msy_folder *folder, const char *local, uint32_t ty
 /* Returns what the kernel gives to a new entry of a directory. */
 static struct perms perms_inherit(struct msy_folder *folder, struct perms parent, uint32_t type)
 {
-    struct perms child = {.uid = geteuid(),
-                          .gid = (parent.mode & S_ISGID) != 0 ? parent.gid : getegid()};
+    struct perms child = {.uid = folder->disk.uid,
+                          .gid = (parent.mode & S_ISGID) != 0 ? parent.gid : folder->disk.gid};
     child.mode =
         type | (parent.default_acl.len > 0 ? perms_split_acl(folder, parent.default_acl, &child)
                                            : folder->disk.default_mode);
@@ -276,7 +276,7 @@ void msy_permissions_note(struct msy_folder *folder, const char *local)
         return;
     }
     if (S_ISDIR(found.mode) || found.acl.len > 0 ||
-        (perms_group_matters(&found) && found.gid != getegid())) {
+        (perms_group_matters(&found) && found.gid != folder->disk.gid)) {
         perms_remember(folder, local, &found);
     } else {
         perms_store(folder, local, NULL); /* The record has the mode. */
@@ -522,7 +522,9 @@ static void perms_prepare_file(struct msy_folder_batch *batch, struct msy_folder
                 ? "the node's user cannot keep the file's group and permissions: add that "
                   "user to the group, or change the file's owner and group"
                 : msy_folder_errno_text(folder, "set the permissions", result));
-    } else if (origin->count > 0 && perms_group_matters(&wanted)) {
+    } else if (origin->count > 0 &&
+               (perms_group_matters(&wanted) || (wanted.mode & S_IROTH) == 0)) {
+        /* The origin may be gone if the install has to be repeated. */
         perms_remember(folder, action->copy.local, &wanted);
     }
 }

@@ -5,6 +5,7 @@ inotify fails it."""
 import fcntl
 import json
 import os
+import shutil
 import struct
 import subprocess
 import sys
@@ -256,7 +257,8 @@ def test_private_bytes_stay_private_under_another_name(pair):
     # The old path, what it holds afterwards, the new path, and the bytes that are appended.
     moves = [("notes.txt", None, "diary.md", b"+"), ("key", None, "sub/key", b"+" * 70),
              ("vault/pin", None, "pin", b"+"), ("draft", None, "public", b""),
-             ("pay", b"new", "earlier", b""), ("log", b"next", "log.1", b"+")]
+             ("pay", b"new", "earlier", b""), ("log", b"next", "log.1", b"+"),
+             ("memo", None, "far/away.md", b"+" * 200), ("vault/tan", None, "code", b"+")]
     data = {name: write(pair.here / name, 30)
             for name in ("public", "vault/stays", *(move[0] for move in moves))}
     for old, *_ in moves:
@@ -274,6 +276,59 @@ def test_private_bytes_stay_private_under_another_name(pair):
         pair.settle()
         assert (pair.here / new).stat().st_mode & 0o077 == 0, new
         assert (pair.here / f"unrelated{number}").stat().st_mode & 0o044 == 0o044
+
+
+def test_a_restriction_passes_to_what_may_be_the_same_file(pair):
+    here, table = pair.here, pair.b.table("f")
+    data = {name: write(here / name, 60) for name in ("one", "two", "three", "four", "open")}
+    private, *_ = [restrict(here / name, 0o640, ACL) for name in data if name != "open"]
+    pair.settle()
+
+    def change(old, new):
+        with pair.b.txn():
+            for name, value in new.items():
+                table[name] = value
+            if old:
+                del table[old]
+        until(lambda: not (here / old).exists() if old else all((here / n).exists() for n in new))
+        pair.settle()
+        return {name for name in new if not (here / name).stat().st_mode & 0o004}
+
+    assert change("one", {"a/rewritten": b"short"}) == {"a/rewritten"}
+    assert access(here / "a/rewritten") == private
+    assert change("two", {f"set/{i}": os.urandom(60) for i in range(20)}) == set()
+    assert change(None, {"late": b"title" + data["two"], "news": os.urandom(60)}) == {"late"}
+    many = {f"{i}.txt": os.urandom(60) for i in range(20)}
+    assert change("three", {**many, "b/grown": data["three"] * 3}) == {"b/grown"}
+    assert change("four", {"open": data["four"] + b"+"}) == {"open"}
+
+
+def test_a_restored_node_keeps_permissions_through_renames(tmp_path, request):
+    umask = os.umask(0o022)
+    request.addfinalizer(lambda: os.umask(umask))
+    with ms.open(tmp_path / "b", listen="127.0.0.1:0") as b:
+        with ms.open(tmp_path / "a") as a:
+            pair = Pair(tmp_path, b, a, False)
+            write(pair.here / "first", 9)
+            pair.settle()
+        source, restored = pair.here, pair.there
+        shutil.copytree(tmp_path / "a", tmp_path / "backup")
+        for name, size in {"vault/sub/large": 200_000, "vault/tiny": 9, "memo": 900}.items():
+            write(source / name, size)
+        with ms.open(tmp_path / "a") as a:
+            pair.theirs = a.space("lab").add_folder(restored, "f")
+            pair.settle()
+        kept = restrict(restored / "vault", 0o750), restrict(restored / "memo", 0o640)
+        (source / "vault").rename(source / "attic")
+        (source / "letter").write_bytes((source / "memo").read_bytes() * 3)
+        (source / "memo").unlink()
+        write(source / "public/file", 5000)
+        pair.mine.sync()
+        with ms.open(tmp_path / "backup") as a:
+            a.space("lab").add_folder(restored, "f")
+            until(lambda: all((restored / name).exists() for name in ("attic", "letter", "public")))
+        assert (access(restored / "attic"), access(restored / "letter")) == kept
+        assert (restored / "public").stat().st_mode & 0o055 == 0o055
 
 
 def test_new_files_and_conflict_copies_inherit(pair):
