@@ -20,15 +20,17 @@ enum {
     LIVE_WAIT_MS = 1000,      /* How long a tag waits for one writer, */
     LIVE_RETRY_MS = 250,      /* and how long ordinary syncing does. */
     LIVE_POLL_MS = 2,
+    LIVE_SAMPLE_BYTES = 2048, /* At each end of a file, to recognize text. */
     LIVE_COPY_BYTES = MSY_CHUNK_BYTES_MAX
 };
 
-/* Nothing but its name tells a new log from the first half of a checkpoint. */
 #define LIVE_LOGS ".log.jsonl.ndjson.out.err.wandb."
 #define LIVE_TEXTS ".csv.tsv.txt."
+#define LIVE_MARKERS ".lock.lck.pid."
 #define LIVE_CHECKPOINTS ".pt.pth.ckpt.distcp.safetensors.gguf.onnx.keras."
 #define LIVE_INDIVISIBLE                                                                           \
     LIVE_CHECKPOINTS "h5.hdf5.npy.npz.pkl.pickle.joblib.parquet"                                   \
+                     ".bin.msgpack.pb.yaml.yml.toml.xml.svg.ipynb"                                 \
                      ".zip.tmp.part.partial.incomplete.crdownload."
 
 static bool live_has_ending(const char *path, const char *endings)
@@ -70,11 +72,15 @@ static bool live_is_recent(const struct msy_disk_stamp *stamp)
 static bool live_is_open(struct msy_folder *folder, const struct msy_observation *seen)
 {
     const struct msy_disk_stamp *stamp = &seen->found.stamp;
-    return (seen->is_database ||
-            (live_is_recent(stamp) &&
-             (seen->known == NULL || !msy_disk_same(&seen->known->stamp, stamp)))) &&
+    const bool is_active = seen->is_database || live_is_recent(stamp);
+    /* A writer may stall for long. Asking about every old file would slow the first scan. */
+    const bool is_suspect = is_active || seen->open_ms != 0 || folder->capture.began_ms != 0 ||
+                            live_has_ending(seen->found.local, LIVE_INDIVISIBLE);
+    return is_suspect &&
+           (seen->is_database || seen->known == NULL ||
+            !msy_disk_same(&seen->known->stamp, stamp)) &&
            msy_disk_is_open(&folder->disk, seen->found.local,
-                            (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
+                            is_active && (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
                                 ((seen->flags & MSY_QUEUED_OPEN) != 0 || seen->open_ms != 0));
 }
 
@@ -125,6 +131,42 @@ static bool live_was_appended(struct msy_folder *folder, const struct msy_observ
                            live_has_chunk(folder, fd, root, root->size - 1, buffer);
     msy_fs_close(fd);
     return is_intact;
+}
+
+/* True if the file starts and ends with text, and has lines. In JSON, a line must be a record. */
+static bool live_has_lines(struct msy_folder *folder, const struct msy_observation *seen)
+{
+    const uint64_t size = seen->found.stamp.size;
+    const bool is_json = live_has_ending(seen->found.local, ".json.");
+    uint8_t text[LIVE_SAMPLE_BYTES];
+    bool has_lines = false;
+    int fd = -1;
+    bool is_text = msy_disk_open(&folder->disk, seen->found.local, O_RDONLY, &fd) == 0;
+    for (int end = 0; end < (size > sizeof text ? 2 : 1) && is_text; end++) {
+        size_t len = 0;
+        is_text = msy_fs_read_at(fd, text, sizeof text, end ? size - sizeof text : 0, &len) == 0;
+        for (size_t i = 0; i < len && is_text; i++) {
+            is_text = text[i] >= ' ' || (text[i] >= '\a' && text[i] <= '\r') || text[i] == '\033';
+        }
+        const uint8_t *line = memchr(text, '\n', len);
+        has_lines |= !is_json ? line != NULL || memchr(text, '\r', len) != NULL
+                              : memmem(text, len, "}\n{", 3) != NULL ||
+                                    (end == 0 && line != NULL && text[0] == '{' && line[-1] == '}');
+    }
+    msy_fs_close(fd);
+    return is_text && has_lines;
+}
+
+/* True if a prefix of the file is known to be usable. Any other file may be half a checkpoint, and
+ * is not committed while it has a writer. */
+static bool live_is_divisible(struct msy_folder *folder, const struct msy_observation *seen)
+{
+    const char *name = msy_file_name(seen->found.local);
+    return !live_has_ending(name, LIVE_INDIVISIBLE) &&
+           (live_is_log(seen) || live_has_ending(name, LIVE_TEXTS) ||
+            live_has_ending(name, LIVE_MARKERS) || strcmp(name, "LOCK") == 0 ||
+            strcmp(name, "stdout") == 0 || strcmp(name, "stderr") == 0 ||
+            live_has_lines(folder, seen) || live_was_appended(folder, seen));
 }
 
 /* Computes the checksum of the first bytes, and gives them to `writer` unless that is NULL. */
@@ -231,8 +273,8 @@ bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *co
            MESHSYNC_E_NOT_FOUND;
 }
 
-/* Waits for a moment at which the file is closed. Failing that, takes it for a log unless it shows
- * a sign of being rewritten. */
+/* Waits for a moment at which the file is closed. Failing that, takes a usable prefix, unless the
+ * file shows a sign of being rewritten. */
 static enum msy_observed live_capture(struct msy_folder *folder, struct msy_observation *seen,
                                       uint64_t until_ms)
 {
@@ -240,8 +282,7 @@ static enum msy_observed live_capture(struct msy_folder *folder, struct msy_obse
     const struct msy_disk_stamp first = found->stamp;
     const bool is_log =
         live_was_appended(folder, seen) || (live_is_log(seen) && !live_has_base(seen));
-    bool is_rewritten = live_has_ending(seen->found.local, LIVE_INDIVISIBLE) ||
-                        (live_has_base(seen) && !is_log && !live_is_log(seen));
+    bool is_rewritten = live_has_base(seen) && !is_log && !live_is_log(seen);
     for (int i = 0;; i++) {
         const struct msy_disk_stamp last = found->stamp;
         if (!live_is_open(folder, seen) && !(is_log && live_age_ms(&last) < LIVE_QUIET_MS)) {
@@ -262,7 +303,8 @@ static enum msy_observed live_capture(struct msy_folder *folder, struct msy_obse
         is_rewritten |= found->stamp.size < last.size || found->stamp.inode != last.inode;
     }
     is_rewritten |= found->stamp.size == first.size && !msy_disk_same(&first, &found->stamp);
-    return is_rewritten ? MSY_SEEN_OPEN : live_copy(folder, seen, until_ms);
+    return is_rewritten || !live_is_divisible(folder, seen) ? MSY_SEEN_OPEN
+                                                            : live_copy(folder, seen, until_ms);
 }
 
 static enum msy_observed live_observe_for_tag(struct msy_folder *folder,
@@ -335,7 +377,9 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
         *result = live_observe_for_tag(folder, seen);
         return true;
     }
-    if (!is_open && !live_is_busy(folder, seen)) {
+    const bool is_idle = is_open && !seen->is_database && !live_is_recent(&seen->found.stamp) &&
+                         live_is_divisible(folder, seen);
+    if (is_idle || (!is_open && !live_is_busy(folder, seen))) {
         if (!seen->is_database || (!msy_disk_is_racy(&seen->found.stamp, msy_clock_unix_ms()) &&
                                    !msy_database_has_journal(folder, seen->found.local))) {
             return false;
@@ -345,7 +389,8 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
     }
     const uint64_t waited_ms = seen->open_ms != 0 ? msy_clock_unix_ms() - seen->open_ms : 0;
     const uint64_t interval_ms = live_interval_ms(folder, seen);
-    const bool is_due = (int64_t)waited_ms >= (int64_t)interval_ms && folder->may_write;
+    const bool is_due = (int64_t)waited_ms >= (int64_t)interval_ms && folder->may_write &&
+                        (!is_open || seen->is_database || live_is_divisible(folder, seen));
     *result = is_due ? live_copy(folder, seen, now_ms + LIVE_RETRY_MS) : MSY_SEEN_OPEN;
     /* A retry examines all problems, so their number delays it. */
     msy_folder_due(&folder->retry_ms, msy_clock_mono_ms() + folder->progress.totals.problems +

@@ -91,9 +91,10 @@ def lab(tmp_path, data):
         yield space
 
 
-@pytest.mark.parametrize("name", ["train.log", "progress"])
+@pytest.mark.parametrize("name", ["train.log", "progress", "result.json"])
 def test_an_open_log_is_tagged_as_it_was(lab, data, name):
-    whole, sizes = noise(MIB), (50, 300_000, 700_000)
+    whole = noise(MIB) if name == "train.log" else b'{"loss": 0.25}\n' * 50_000
+    sizes = 50, 300_000, 700_000
     with open(data / name, "wb", 0) as log:
         for size in sizes:
             log.write(whole[log.tell():size])
@@ -113,6 +114,30 @@ def test_half_written_files_are_named(lab, data):
         warning = tag(lab, "v2")
     assert "data/state" in warning and "data/last.pt" in warning
     assert tagged(lab, "v2") == {"state": before}
+
+
+def test_an_unusable_prefix_is_named_and_not_committed(lab, data):
+    halves = {"model.bin": b"text\n" * 99, "weights": noise(9000), "empty.xyz": b"",
+              "mesh.ply": b"header\n" * 999 + noise(9000), "config.json": b'{\n "a": {}\n'}
+    with contextlib.ExitStack() as stack:
+        for name, half in {**halves, "run.lock": b""}.items():
+            stack.enter_context(open(data / name, "wb", 0)).write(half)
+        warning = tag(lab, "v1")
+        assert all(f"data/{name} (" in warning for name in halves) and "run.lock" not in warning
+        for name in halves:
+            os.utime(data / name, (1000, 1000))  # The writers have stalled.
+        committed(lab, data)
+        assert list(lab.files("data")) == ["run.lock"]
+    assert not tag(lab, "v2")
+    assert tagged(lab, "v2") == {**halves, "run.lock": b""}
+
+
+def test_a_truncated_file_is_named_once(lab, data):
+    (data / "rows.csv").write_bytes(b"1,2\n" * 9000)
+    committed(lab, data)
+    with open(data / "rows.csv", "wb", 0) as file:
+        file.write(b"3,4\n" * 99)
+        assert tag(lab, "v1").count("data/rows.csv") == 1
 
 
 def test_overwritten_bytes_of_an_earlier_version_are_named(lab, data):
