@@ -276,6 +276,9 @@ meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_conte
  * memory. */
 meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,
                                 struct msy_buf *path);
+/* Verifies a file that was written to since msy_cstore_path() gave it out. Returns E_STORE_CORRUPT
+ * if it was damaged. Call this before giving a path out again. */
+meshsync_status msy_cstore_recheck(struct msy_cstore *store, const struct msy_content_root *root);
 
 /* In-place copies: users' files that hold a content. Paths are absolute and may exceed PATH_MAX.
  * The store never changes these files, and ignores one while its stamp differs. These calls accept

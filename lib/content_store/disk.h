@@ -20,6 +20,8 @@ struct msy_cs_file {
     uint64_t number;
     int fd; /* -1 if closed or in memory. */
 };
+/* The permissions of a complete file, and of one that msy_cstore_recheck() watches. */
+enum { MSY_CS_SEALED = 0444, MSY_CS_WATCHED = 0400 };
 enum msy_cs_mode { MSY_CS_READ, MSY_CS_WRITE, MSY_CS_CREATE };
 
 static inline bool msy_cs_is_pack(uint64_t number)

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Stores the list nodes and chunks that a transfer has verified. */
+#include <sys/stat.h>
+
 #include "content_store/budget.h"
 #include "content_store/pieces.h"
 #include "system/thread.h"
@@ -154,7 +156,11 @@ static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
     record->is.disk_bytes += is_plain && chunks.len > 0 ? gained : 0;
     const bool seals = is_plain && msy_cs_ok(store) && msy_cs_is_stored(record);
     if (seals) {
-        msy_cs_file_seal(&file);
+        if ((record->is.flags & MSY_CS_DAMAGED) != 0 && file.fd >= 0) {
+            (void)fchmod(file.fd, MSY_CS_WATCHED); /* Chunks that nobody has read may be damaged. */
+        } else {
+            msy_cs_file_seal(&file);
+        }
         msy_cs_refresh(store, record);
     }
     if (seals ||

@@ -498,9 +498,14 @@ static meshsync_status info_look(struct msy_content_call *call, const struct msy
     struct msy_buf path;
     msy_buf_init(&path, &call->space->node->alloc, sizeof info->path);
     meshsync_status status = msy_files_acquire(call->space, false, &own, &call->error);
-    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, root, &stored) : status;
+    status = status == MESHSYNC_OK ? msy_cstore_recheck(own->store, root) : status;
+    const bool is_damaged = own != NULL && status == MESHSYNC_E_STORE_CORRUPT;
+    status =
+        status == MESHSYNC_OK || is_damaged ? msy_cstore_info(own->store, root, &stored) : status;
     info->local_bytes = stored.present_bytes;
-    info->complete = stored.is_complete ? 1 : 0;
+    /* Only the node's owner can record the damage. */
+    info->complete = stored.is_complete && !(is_damaged && stored.is_stored) ? 1 : 0;
+    status = status == MESHSYNC_OK && is_damaged ? MESHSYNC_E_NOT_FOUND : status;
     status = status == MESHSYNC_OK ? msy_cstore_path(own->store, root, &path) : status;
     if (status == MESHSYNC_OK) {
         memcpy(info->path, path.data, path.len);

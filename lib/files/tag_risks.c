@@ -17,6 +17,7 @@ enum {
 struct risks_search {
     struct msy_content_call call;
     struct msy_tag_risks *risks;
+    struct msy_files_space *own; /* Or NULL without a content store. */
     struct msy_reference_scan scan;
     uint64_t asked_ms; /* When the peers were first needed, or 0. */
     bool has_given_up;
@@ -27,12 +28,23 @@ struct risks_search {
     } files[MSY_TAG_RISKS_BATCH];
 };
 
+/* True if the list names the file already. The first reason is the cause of any other. */
+static bool risks_has(const struct msy_tag_risks *risks, const char *collection, const char *path)
+{
+    char raw[900];
+    char item[sizeof raw];
+    (void)snprintf(raw, sizeof raw, "), %.64s/%.800s (", collection, path);
+    msy_text_escape(raw, item, sizeof item);
+    const char *first = item + strlen("), ");
+    return strncmp(risks->names, first, strlen(first)) == 0 || strstr(risks->names, item) != NULL;
+}
+
 void msy_tag_risks_add(struct msy_tag_risks *risks, const char *collection, const char *path,
                        const char *reason)
 {
     char raw[900];
     char item[sizeof raw];
-    if (risks == NULL) {
+    if (risks == NULL || risks_has(risks, collection, path)) {
         return;
     }
     const size_t len = strlen(risks->names);
@@ -135,6 +147,12 @@ static meshsync_status risks_visit(void *user, struct msy_view *view,
                sizeof search->scan.collection);
         memcpy(search->files[at].key, key.data, key.len);
         search->files[at].key[key.len] = 0;
+        if (search->own != NULL &&
+            msy_cstore_recheck(search->own->store, &reference.root) != MESHSYNC_OK) {
+            msy_tag_risks_add(search->risks, search->scan.collection, search->files[at].key,
+                              "a program has written to its stored copy");
+            search->count--;
+        }
         status = search->count == MSY_TAG_RISKS_BATCH ? risks_settle(search) : status;
     }
     return msy_files_ended(status);
@@ -151,6 +169,9 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
     search->risks = risks;
     meshsync_status status =
         msy_content_call_begin(&search->call, (meshsync_space *)space->handle, NULL, 0);
+    if (status == MESHSYNC_OK) { /* risks_ask() meets any failure again. */
+        (void)msy_files_acquire(space, false, &search->own, NULL);
+    }
     status = status == MESHSYNC_OK ? msy_references_open(space, tag, &snapshot) : status;
     if (status == MESHSYNC_OK) {
         while (status == MESHSYNC_OK &&
@@ -164,6 +185,7 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
         status = MESHSYNC_OK;
     }
     status = status == MESHSYNC_E_END ? risks_settle(search) : status;
+    msy_files_release(search->own);
     status = msy_content_call_end(&search->call, status, "tagging", NULL);
     msy_free(&space->node->alloc, search, sizeof *search);
     return status;

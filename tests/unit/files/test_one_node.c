@@ -283,6 +283,32 @@ static void the_only_copy_survives_a_temporary_read_failure(void **state)
     }
 }
 
+static void a_write_to_a_stored_path_is_detected(void **state)
+{
+    meshsync_tag_result result = {.size = sizeof result};
+    meshsync_reference asked, tagged, same;
+    (void)state;
+    site_open(0);
+    site_put_random(0, "asked", 1, LARGE, &asked);
+    site_put_random(0, "tagged", 2, LARGE, &tagged);
+    site_put_random(0, "same", 3, LARGE, &same);
+    site_damage(0, &asked);
+    site_damage(0, &tagged);
+    const meshsync_content_info info = *site_info(0, &same, 0);
+    assert_int_equal(chmod(info.path, 0600), 0);
+    sites_write_file(info.path, 3, LARGE);
+    site_close(0);
+    site_open(0);
+    assert_string_equal(site_info(0, &asked, 0)->path, "");
+    assert_false(site_has(0, &asked));
+    assert_string_equal(site_info(0, &same, 0)->path, info.path);
+    API_OK(meshsync_tag_create_checked(sites[0].space, "v", NULL, NULL, &result, &error));
+    assert_int_equal(result.files_at_risk, 2);
+    assert_int_equal(chmod(info.path, 0600) | truncate(info.path, LARGE + 1), 0);
+    assert_string_equal(site_info(0, &same, 0)->path, "");
+    site_check(0, &same, 3, LARGE);
+}
+
 static void a_file_in_a_folder_may_be_overwritten_right_after_tagging(void **state)
 {
     meshsync_reference tagged;
@@ -303,6 +329,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         SITE_TEST(a_file_in_a_folder_may_be_overwritten_right_after_tagging),
+        SITE_TEST(a_write_to_a_stored_path_is_detected),
         SITE_TEST(the_only_copy_survives_a_temporary_read_failure),
         SITE_TEST(without_files_there_is_no_thread_or_directory),
         SITE_TEST(files_of_all_sizes_come_back),
