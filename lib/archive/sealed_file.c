@@ -81,7 +81,7 @@ meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshs
 {
     struct stat info;
     *size = 0;
-    if (fstat(file->fd, &info) != 0) {
+    if (msy_fs_stat(file->fd, &info) != 0) {
         return msy_file_fail(file, errno, "stat failed", error);
     }
     *size = file->cipher != NULL ? file->cipher->size : (uint64_t)info.st_size;
@@ -90,9 +90,9 @@ meshsync_status msy_file_size(const struct msy_file *file, uint64_t *size, meshs
 
 void msy_file_close(struct msy_file *file)
 {
-    if (file->fd >= 0) {
-        (void)close(file->fd); /* The file was only read, or is temporary, so an error loses no
-                                  data. */
+    msy_fs_close(file->fd); /* The file was only read, or is temporary. */
+    if (msy_fs_is_handle(file->fd)) {
+        msy_fs_stop_idle_threads(); /* A restore has no node that would do it. */
     }
     if (file->is_stream && file->stream_fd >= 0) {
         (void)close(file->stream_fd); /* msy_file_seal() has synced any output. */
@@ -238,19 +238,21 @@ meshsync_status msy_file_open(struct msy_file *file, const char *path, meshsync_
 {
     struct stat info;
     size_t len = file->header_len;
-    file->fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    const bool is_regular = stat(path, &info) == 0 && S_ISREG(info.st_mode);
+    file->fd = is_regular ? msy_fs_open_user(AT_FDCWD, path, O_RDONLY)
+                          : open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (file->fd < 0 && file_descriptor(path) >= 0) {
         /* If the path names an open descriptor, duplicate that descriptor. A socket or another
          * user's pipe cannot be reopened by path. */
         file->fd = fcntl(file_descriptor(path), F_DUPFD_CLOEXEC, 3);
     }
-    if (file->fd < 0 || fstat(file->fd, &info) != 0) {
+    if (file->fd < 0 || msy_fs_stat(file->fd, &info) != 0) {
         return file_fail_path(file, errno, "open", path, error);
     }
     if (S_ISDIR(info.st_mode)) {
         return file_is_directory(file, path, MESHSYNC_E_IO, error);
     }
-    if (S_ISREG(info.st_mode)) {
+    if (is_regular || S_ISREG(info.st_mode)) {
         return info.st_size < (off_t)len ? file_no_header(file, error)
                                          : msy_file_read(file, file->header, len, 0, error);
     }

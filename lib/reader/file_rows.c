@@ -16,6 +16,9 @@ static const char rows_no_memory[] = "out of memory";
 
 static ssize_t input_read(const struct file_input *input, void *data, size_t len, uint64_t offset)
 {
+    if (input->read_at != NULL) {
+        return input->read_at(input->user, data, len, offset);
+    }
     if (input->spool_key.len == 0) {
         return pread(input->fd, data, len, (off_t)offset);
     }

@@ -26,6 +26,8 @@ struct file_input {
     bool sheet;                /* True for a worksheet that was written as CSV, with only its text
                                   cells in quotes. Messages then count rows, not lines. */
     bool (*alive)(void *user); /* Called now and then. It returns false to cancel. May be NULL. */
+    /* Replaces pread() on `fd`, unless it is NULL. */
+    ssize_t (*read_at)(void *user, void *data, size_t len, uint64_t offset);
     void *user;
 };
 

@@ -2,12 +2,17 @@
 /* Loads an Arrow stream or a file into a table, with meshsync_table_load(). */
 #include "load_stream.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <string.h>
+
+#include <meshsync/folder.h>
 
 #include "reader/file_load.h"
 #include "reader/remedies.h"
 
 enum { LOAD_TEXT_LISTS = 5 }; /* Key columns, inputs, notes, comments and missing markers. */
+enum { LOAD_WINDOW_BYTES = 1 << 20 }; /* Each read of a user's file opens it again. */
 
 struct load_call {
     struct core_table *table;
@@ -23,6 +28,9 @@ struct load_call {
     struct file_load file;
     const char **texts[LOAD_TEXT_LISTS];
     size_t texts_count;
+    uint8_t *window;
+    uint64_t window_at;
+    size_t window_len;
 };
 
 /* Returns the strings of a tuple as a NULL-terminated array that lives as long as the call. */
@@ -105,6 +113,27 @@ static void load_warn(void *warnings, const char *message)
     }
 }
 
+/* Reads the file of an O_PATH descriptor, and keeps the program's locks on it. */
+static ssize_t load_read_at(void *user, void *data, size_t len, uint64_t offset)
+{
+    struct load_call *call = user;
+    if (offset < call->window_at || offset - call->window_at >= call->window_len) {
+        char path[32];
+        meshsync_error error;
+        (void)snprintf(path, sizeof path, "/proc/self/fd/%d", call->file.input.fd);
+        call->window_at = offset;
+        if (meshsync_local_read(path, offset, call->window, LOAD_WINDOW_BYTES, &call->window_len,
+                                &error) != MESHSYNC_OK) {
+            errno = error.system_errno;
+            return -1;
+        }
+    }
+    const size_t skip = (size_t)(offset - call->window_at);
+    len = len < call->window_len - skip ? len : call->window_len - skip;
+    memcpy(data, call->window + skip, len);
+    return (ssize_t)len;
+}
+
 /* See _load_file.TextFile for the members of the tuple. */
 static bool load_parse_file(struct load_call *call, PyObject *source)
 {
@@ -153,6 +182,11 @@ static bool load_parse_file(struct load_call *call, PyObject *source)
     input->sheet = sheet;
     input->alive = load_alive;
     input->user = call;
+    if (!PyErr_Occurred() && (fcntl(input->fd, F_GETFL) & O_PATH) != 0) {
+        input->read_at = load_read_at;
+        call->window = PyMem_Malloc(LOAD_WINDOW_BYTES);
+        return call->window != NULL || PyErr_NoMemory() != NULL;
+    }
     return !PyErr_Occurred();
 }
 
@@ -258,6 +292,7 @@ static void load_source(struct load_call *call, PyObject *source)
         load_stream(call, &stream);
     } else if (!PyErr_Occurred() && load_parse_file(call, source)) {
         load_file(call);
+        PyMem_Free(call->window);
     }
 }
 

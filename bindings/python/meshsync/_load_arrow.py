@@ -21,6 +21,7 @@ from urllib.parse import unquote
 from ._errors import Invalid, Unsupported
 from ._load import Source, Target, slice_rows
 from ._load_column import is_number, key_text, key_value
+from ._local_files import open_local
 
 
 def require(module: str, purpose: str) -> Any:
@@ -308,6 +309,10 @@ def from_parquet_folder(folder: Path, target: Target) -> Source:
     def fail(error: OSError) -> None:
         raise error
 
+    def read(function: Callable[[Any], Any], path: Path) -> Any:
+        with open_local(path) as local:
+            return function(local)
+
     paths: list[Path] = []
     for parent, folders, names in os.walk(folder, onerror=fail, followlinks=True):
         folders[:] = sorted(name for name in folders if name[0] not in "._" or "=" in name)
@@ -319,7 +324,7 @@ def from_parquet_folder(folder: Path, target: Target) -> Source:
     parquet = require("pyarrow.parquet", "a Parquet folder")
     pyarrow = require("pyarrow", "a Parquet folder")
     try:
-        schema = pyarrow.unify_schemas([parquet.read_schema(path) for path in paths])
+        schema = pyarrow.unify_schemas([read(parquet.read_schema, path) for path in paths])
     except pyarrow.ArrowException as error:
         raise Invalid(f"the files cannot be combined: {error}; load them one by one") from None
     partitions = _partitions([path.relative_to(folder) for path in paths], target)
@@ -328,7 +333,7 @@ def from_parquet_folder(folder: Path, target: Target) -> Source:
 
     def batches() -> Iterator[Any]:
         for at, path in enumerate(paths):
-            with parquet.ParquetFile(path) as file:
+            with open_local(path) as local, parquet.ParquetFile(local) as file:
                 for batch in _parquet_batches(file):
                     arrays = {name: pyarrow.repeat(values[at], len(batch))
                               for name, values in partitions.items()}
@@ -336,7 +341,7 @@ def from_parquet_folder(folder: Path, target: Target) -> Source:
                     yield pyarrow.RecordBatch.from_arrays(
                         [arrays[field.name].cast(field.type) if field.name in arrays else
                          pyarrow.nulls(len(batch), field.type) for field in schema], schema=schema)
-    total = sum(parquet.read_metadata(path).num_rows for path in paths)
+    total = sum(read(parquet.read_metadata, path).num_rows for path in paths)
     # Partitioning reorders the rows, so they no longer match the range index in the metadata.
     return _from_batches(schema, batches, None, target)._replace(total=total, check=True)
 

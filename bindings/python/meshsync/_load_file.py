@@ -7,7 +7,6 @@ import codecs
 import importlib
 import os
 import re
-import stat
 import zipfile
 import zlib
 from collections.abc import Sequence
@@ -20,6 +19,7 @@ from ._load import Source, Target
 from ._load_arrow import from_feather, from_parquet, from_parquet_folder
 from ._load_column import key_text
 from ._load_sheet import write_csv
+from ._local_files import open_local
 from ._temporary import describe
 
 
@@ -112,8 +112,8 @@ def _copy(file: Any, target: Target) -> IO[bytes]:
 def _open(source: Any, target: Target) -> IO[bytes]:
     """Return the uncompressed contents as a regular file, which can be read several times."""
     if isinstance(source, (str, os.PathLike)):
-        file: IO[bytes] = target.cleanup.enter_context(open(os.path.expanduser(source), "rb"))
-        file = file if stat.S_ISREG(os.fstat(file.fileno()).st_mode) else _copy(file, target)
+        file: IO[bytes] = target.cleanup.enter_context(open_local(os.path.expanduser(source)))
+        file = file if os.path.isfile(f"/proc/self/fd/{file.fileno()}") else _copy(file, target)
     else:
         file = _copy(source, target)
     for signature, module in _COMPRESSIONS.items():
