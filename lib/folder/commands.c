@@ -133,7 +133,7 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
     }
     status = status == MESHSYNC_OK ? msy_folder_drain(folder, entry) : status;
     uint64_t more = command == MSY_FOLDER_GET && pattern != NULL;
-    for (int i = 0; i <= MSY_TARGETS_LINKS_MAX && more > 0 && status == MESHSYNC_OK; i++) {
+    for (int i = 0; i <= MSY_WALK_LINKS && more > 0 && status == MESHSYNC_OK; i++) {
         more = msy_folder_begin(folder) ? msy_targets_get(folder, pattern) : 0;
         status = msy_folder_end(folder);
         status = status == MESHSYNC_OK && more > 0 ? msy_folder_drain(folder, entry) : status;

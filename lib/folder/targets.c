@@ -11,9 +11,10 @@ struct targets {
     struct msy_folder *folder;
     uint64_t count;
     struct msy_buf queue; /* The directories that links lead to, each between two zeros. */
-    char path[TARGETS_PATH_BYTES + 2], pattern[2 * TARGETS_PATH_BYTES + 2];
+    char pattern[2 * TARGETS_PATH_BYTES + 2];
     char prefix[TARGETS_PATH_BYTES + 2];
-    char names[(MSY_TARGETS_LINKS_MAX + 2) * TARGETS_PATH_BYTES];
+    char wanted[TARGETS_PATH_BYTES + 2];
+    struct msy_link_walk walk;
 };
 
 /* Requests a record's file if it is absent. Returns true if it is an installed link. */
@@ -29,47 +30,27 @@ static bool targets_request(struct targets *at, struct msy_folder_record *record
     return copy != NULL && copy->content.kind == MSY_CONTENT_SYMLINK;
 }
 
-/* Requests everything along a path, and leaves its end in at->path, with a slash unless that is the
- * top. Returns false if the path loops or leaves the folder. */
+static enum msy_walk_step targets_look(void *user, struct msy_link_walk *walk)
+{
+    struct targets *at = user;
+    struct msy_folder_record record;
+    if (!msy_folder_yield(at->folder)) {
+        return MSY_WALK_STOP;
+    }
+    (void)msy_folder_record_at(&at->folder->rows, walk->path, &record);
+    if (!targets_request(at, &record)) {
+        return MSY_WALK_ENTER;
+    }
+    const int result = msy_disk_read_link(&at->folder->disk, walk->path, walk->target,
+                                          sizeof walk->target, &walk->target_len);
+    return result == 0 ? MSY_WALK_FOLLOW : MSY_WALK_STOP;
+}
+
+/* Requests everything along a path. Returns false if the path loops or leaves the folder. */
 static bool targets_resolve(struct targets *at, meshsync_bytes path)
 {
-    char *rest = at->names + sizeof at->names - 1;
-    size_t end = 0;
-    if (path.len >= TARGETS_PATH_BYTES) {
-        return false;
-    }
-    rest = memcpy(rest - path.len, path.data, path.len);
-    for (uint32_t links = 0; *rest != '\0' && msy_folder_yield(at->folder);) {
-        struct msy_folder_record record;
-        const char *name = rest;
-        size_t len = strcspn(name, "/");
-        const bool is_up = len == 2 && memcmp(name, "..", 2) == 0;
-        rest += len > 0 ? len : 1;
-        if (is_up ? end == 0 : end + len >= TARGETS_PATH_BYTES) {
-            return false;
-        }
-        while (is_up && --end > 0 && at->path[end - 1] != '/') {
-        }
-        if (is_up || len == 0 || (len == 1 && name[0] == '.')) {
-            continue;
-        }
-        memcpy(at->path + end, name, len);
-        at->path[end + len] = '\0';
-        (void)msy_folder_record_at(&at->folder->rows, at->path, &record);
-        if (!targets_request(at, &record)) {
-            end += len;
-            at->path[end++] = '/';
-        } else if (++links > MSY_TARGETS_LINKS_MAX ||
-                   msy_disk_read_link(&at->folder->disk, at->path, at->names, TARGETS_PATH_BYTES,
-                                      &len) != 0 ||
-                   at->names[0] == '/') {
-            return false;
-        } else {
-            rest = memcpy(rest - len, at->names, len);
-        }
-    }
-    at->path[end] = '\0';
-    return msy_rows_ok(&at->folder->rows);
+    return msy_walk_links(&at->walk, path.data, path.len, targets_look, at) == MSY_WALK_DONE &&
+           msy_rows_ok(&at->folder->rows);
 }
 
 static struct msy_row targets_below(const char *prefix)
@@ -79,22 +60,22 @@ static struct msy_row targets_below(const char *prefix)
                                 msy_bytes(prefix, strnlen(prefix, MSY_FILE_KEY_PREFIX_BYTES))};
 }
 
-/* Queues at->path if it is a directory that no scan covers yet. */
+/* Queues at->walk.path if it is a directory that no scan covers yet. */
 static void targets_queue(struct targets *at)
 {
     struct msy_rows *rows = &at->folder->rows;
-    struct msy_row row = targets_below(at->path);
-    const size_t size = strlen(at->path) + 1;
-    at->names[0] = '\0';
-    memcpy(at->names + 1, at->path, size);
-    if (!msy_rows_next(rows, &row) || memmem(at->queue.data, at->queue.len, at->names, size + 1)) {
+    struct msy_row row = targets_below(at->walk.path);
+    const size_t size = strlen(at->walk.path) + 1;
+    at->wanted[0] = '\0';
+    memcpy(at->wanted + 1, at->walk.path, size);
+    if (!msy_rows_next(rows, &row) || memmem(at->queue.data, at->queue.len, at->wanted, size + 1)) {
         return;
     }
     if (at->queue.len + size > TARGETS_QUEUE_BYTES_MAX) {
         (void)msy_fail(&at->folder->reason, MESHSYNC_E_LIMIT,
                        "the links lead to too many directories: get fewer paths at a time");
     } else {
-        (void)msy_rows_check(rows, msy_buf_append(&at->queue, at->path, size), NULL);
+        (void)msy_rows_check(rows, msy_buf_append(&at->queue, at->walk.path, size), NULL);
     }
 }
 
@@ -120,9 +101,9 @@ static void targets_run(struct targets *at, const char *pattern)
     if (!targets_resolve(at, msy_bytes(pattern, plain))) {
         return;
     }
-    const size_t len = strlen(at->path);
-    memcpy(at->prefix, at->path, len + 1);
-    memcpy(at->pattern, at->path, len);
+    const size_t len = strlen(at->walk.path);
+    memcpy(at->prefix, at->walk.path, len + 1);
+    memcpy(at->pattern, at->walk.path, len);
     memcpy(at->pattern + len, pattern + plain, strlen(pattern + plain) + 1);
     targets_scan(at, pattern[plain] != '\0' ? at->pattern : NULL);
     for (size_t next = 1; next < at->queue.len; next += strlen(at->prefix) + 1) {

@@ -3,9 +3,8 @@
 #ifndef MSY_FOLDER_TARGETS_H
 #define MSY_FOLDER_TARGETS_H
 
+#include "base/link_walk.h"
 #include "folder/common.h"
-
-enum { MSY_TARGETS_LINKS_MAX = 40 }; /* In one path, as in Linux. */
 
 /* Requests the absent files to which the installed links in or below a pattern lead, and returns
  * their number. These may be links too, so repeat the call once they are installed. */

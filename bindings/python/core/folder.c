@@ -2,9 +2,12 @@
 /* Wraps the functions of folder.h. Paths and patterns are passed as bytes. */
 #include "core.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include <meshsync/folder.h>
+
+#include "base/link_walk.h"
 
 static PyObject *folder_done(meshsync_status status, const meshsync_error *error)
 {
@@ -196,7 +199,51 @@ static PyObject *folder_file_key(PyObject *module, PyObject *args)
                : Py_NewRef(Py_None);
 }
 
+static enum msy_walk_step folder_look(void *look, struct msy_link_walk *walk)
+{
+    const char *next = walk->rest + (walk->rest[0] == '/' ? 1 : 0);
+    const size_t len = strcspn(next, "/");
+    const int needs_directory = next != walk->rest && len <= 2 && strspn(next, ".") == len;
+    PyObject *found = PyObject_CallFunction(look, "yi", walk->path, needs_directory);
+    enum msy_walk_step step = found == Py_True ? MSY_WALK_ENTER : MSY_WALK_STOP;
+    if (found != NULL && PyBytes_Check(found)) {
+        const size_t size = (size_t)PyBytes_Size(found);
+        walk->target_len = size < sizeof walk->target ? size : 0;
+        memcpy(walk->target, PyBytes_AsString(found), walk->target_len);
+        step = MSY_WALK_FOLLOW;
+    }
+    Py_XDECREF(found);
+    return step;
+}
+
+/* walk_links(path, look) -> (last place, links followed, errno). look(path, needs_directory)
+ * returns the target of a link, or else whether to go on. */
+static PyObject *folder_walk_links(PyObject *module, PyObject *args)
+{
+    static const int errors[] = {[MSY_WALK_STOPPED] = ENOENT,
+                                 [MSY_WALK_NO_PATH] = ENAMETOOLONG,
+                                 [MSY_WALK_OUTSIDE] = EXDEV,
+                                 [MSY_WALK_LOOP] = ELOOP};
+    const char *path = NULL;
+    Py_ssize_t len = 0;
+    PyObject *look = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "y#O", &path, &len, &look)) {
+        return NULL;
+    }
+    struct msy_link_walk *walk = PyMem_Malloc(sizeof *walk);
+    if (walk == NULL) {
+        return PyErr_NoMemory();
+    }
+    const int error = errors[msy_walk_links(walk, path, (size_t)len, folder_look, look)];
+    PyObject *result =
+        PyErr_Occurred() ? NULL : Py_BuildValue("yIi", walk->path, walk->links, error);
+    PyMem_Free(walk);
+    return result;
+}
+
 static PyMethodDef folder_methods[] = {
+    {"walk_links", folder_walk_links, METH_VARARGS, NULL},
     {"folder_add", folder_add, METH_VARARGS, NULL},
     {"folder_remove", folder_remove, METH_VARARGS, NULL},
     {"folder_sync", folder_sync, METH_VARARGS, NULL},

@@ -10,6 +10,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
+from . import _core
 from ._errors import FileNotFound, Limit
 from ._file_paths import File, Selection, relative
 
@@ -64,26 +65,22 @@ class Links:
 
     def resolve(self, path: str) -> Target:
         """Follow all links in a path. A path without links is not checked for existence."""
-        rest, at, file, count = path.split("/")[::-1], "", None, 0
-        while rest:
-            name = rest.pop()
-            if name in ("", ".", ".."):
-                if not self._is_directory(at):
-                    return Target(f"{at}/", error=errno.ENOENT)
-                if name == ".." and not at:
-                    return Target(at, error=errno.EXDEV)
-                at, file = posixpath.dirname(at) if name == ".." else at, None
-                continue
-            child = f"{at}/{name}" if at else name
-            file = None if self._directories.get(child) else self.find(child)
-            if file is None or file.kind != "link":
-                at = child
-            elif (count := count + 1) > _LINKS_MAX:
-                return Target(child, error=errno.ELOOP)
-            elif self.text(file).startswith("/"):
-                return Target(child, error=errno.EXDEV)
-            else:
-                rest += self.text(file).split("/")[::-1]
+        seen: dict[str, File | None] = {}
+
+        def look(name: bytes, needs_directory: int) -> bytes | bool:
+            child = name.decode(errors="surrogateescape")
+            found = seen[child] = None if self._directories.get(child) else self.find(child)
+            if found is not None and found.kind == "link":
+                return self.text(found).encode(errors="surrogateescape")
+            return not needs_directory or self._is_directory(child)
+
+        end, count, error = _core.walk_links(path.encode(errors="surrogateescape"), look)
+        at = end.decode(errors="surrogateescape").rstrip("/")
+        if error == errno.ENAMETOOLONG:
+            return Target(path, error=errno.ENOENT if count else 0)
+        if error:
+            return Target(f"{at}/" if error == errno.ENOENT else at, error=error)
+        file = seen.get(at)
         if file is not None and file.kind == "file":
             return Target(at, file)
         return Target(at, error=errno.ENOENT if count and not self._is_directory(at) else 0)

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/link_walk.h"
 #include "commit.h"
 
 enum {
-    LINKS_MAX = 40, /* In one path, as in Linux. */
     LINKS_PATH_BYTES = MESHSYNC_FILE_PATH_BYTES_MAX,
     LINKS_INLINE_BYTES_MAX = 128, /* A reference holds a target of up to this size itself. */
     LINKS_KEY_HEAD_BYTES = 440    /* The part of a long path that its key starts with. */
@@ -18,15 +18,12 @@ enum {
 struct links_walk {
     struct reading *reading;
     const char *collection, *pin;
-    uint64_t flags;      /* For reading the target of a link. */
-    uint32_t count;      /* Of the links that were followed. */
+    uint64_t flags; /* For reading the target of a link. */
+    meshsync_status status;
     const char *problem; /* Why the last resolution returned MESHSYNC_E_NOT_FOUND. */
-    bool is_file;        /* Otherwise `path` is empty or ends with a slash. */
+    bool is_file;        /* Otherwise at.path is empty or ends with a slash. */
     meshsync_entry entry;
-    size_t len;
-    char path[LINKS_PATH_BYTES + 1];
-    char *rest; /* The names still to resolve. They are at the end of `names`. */
-    char names[(LINKS_MAX + 1) * LINKS_PATH_BYTES];
+    struct msy_link_walk at;
 };
 
 static meshsync_content_description links_describe(const meshsync_value *value)
@@ -52,7 +49,7 @@ static bool links_starts_with(meshsync_bytes path, meshsync_bytes prefix)
 
 static meshsync_bytes links_path(const struct links_walk *walk)
 {
-    return (meshsync_bytes){(const uint8_t *)walk->path, walk->len};
+    return (meshsync_bytes){(const uint8_t *)walk->at.path, walk->at.len};
 }
 
 typedef meshsync_status (*links_visit_fn)(void *user, meshsync_bytes path,
@@ -91,14 +88,8 @@ static meshsync_status links_scan(const struct links_walk *walk, meshsync_bytes 
     return status;
 }
 
-static meshsync_status links_outside(struct links_walk *walk)
-{
-    walk->problem = "leads outside the collection";
-    return MESHSYNC_E_NOT_FOUND;
-}
-
-/* Puts the target of the link in walk->entry before the remaining names. */
-static meshsync_status links_expand(struct links_walk *walk)
+/* Reads the target of the link in walk->entry. An impossible one counts as empty. */
+static meshsync_status links_read_target(struct links_walk *walk)
 {
     struct reading *reading = walk->reading;
     const meshsync_value *value = &walk->entry.value;
@@ -106,13 +97,9 @@ static meshsync_status links_expand(struct links_walk *walk)
     meshsync_content_options options = {.size = sizeof options, .flags = walk->flags};
     meshsync_content *content = NULL;
     meshsync_status status = MESHSYNC_OK;
-    size_t got = 0;
-    if (++walk->count > LINKS_MAX) {
-        walk->problem = "leads through a loop or more than 40 links";
-        return MESHSYNC_E_NOT_FOUND;
-    }
+    walk->at.target_len = 0;
     if (size == 0 || size >= LINKS_PATH_BYTES) {
-        return links_outside(walk);
+        return MESHSYNC_OK;
     }
     if (size > LINKS_INLINE_BYTES_MAX) {
         (void)read_timeout(reading->ctx, 30000, &options.stall_ms); /* The command checks it. */
@@ -124,80 +111,65 @@ static meshsync_status links_expand(struct links_walk *walk)
     if (status == MESHSYNC_OK) {
         status = meshsync_content_open(reading->space, value, &options, &content, &reading->error);
     }
-    walk->rest -= size;
     if (status == MESHSYNC_OK) {
-        status = meshsync_content_read(content, 0, walk->rest, (size_t)size, &got, &reading->error);
+        status = meshsync_content_read(content, 0, walk->at.target, (size_t)size,
+                                       &walk->at.target_len, &reading->error);
     }
     meshsync_content_close(content);
-    return status == MESHSYNC_OK && (walk->rest[0] == '/' || memchr(walk->rest, 0, got) != NULL)
-               ? links_outside(walk)
-               : status;
+    return status;
 }
 
-/* Goes from the current directory to one of its entries. */
-static meshsync_status links_enter(struct links_walk *walk, const char *name, size_t len)
+static enum msy_walk_step links_look(void *user, struct msy_link_walk *at)
 {
+    struct links_walk *walk = user;
     uint8_t bytes[MESHSYNC_FILE_KEY_BYTES_MAX];
     meshsync_bytes key = {bytes, 0};
     const meshsync_path path = {&key, 1};
-    if (walk->len + len >= LINKS_PATH_BYTES) {
-        return MESHSYNC_E_NOT_FOUND;
-    }
-    memcpy(walk->path + walk->len, name, len);
-    walk->path[walk->len + len] = '\0';
-    if (meshsync_file_key(walk->path, bytes, &key.len, NULL) != MESHSYNC_OK) {
-        return MESHSYNC_E_NOT_FOUND;
+    walk->status = MESHSYNC_E_NOT_FOUND;
+    if (meshsync_file_key(at->path, bytes, &key.len, NULL) != MESHSYNC_OK) {
+        return MSY_WALK_STOP;
     }
     meshsync_snapshot_release(walk->reading->snapshot);
     meshsync_status status = meshsync_get(walk->reading->snapshot, walk->collection, &path,
                                           &walk->entry, &walk->reading->error);
     if (status == MESHSYNC_OK && links_is_link(&walk->entry)) {
-        return links_expand(walk);
+        walk->status = links_read_target(walk);
+        return walk->status == MESHSYNC_OK ? MSY_WALK_FOLLOW : MSY_WALK_STOP;
     }
-    walk->len += len;
     walk->is_file = status == MESHSYNC_OK &&
                     links_describe(&walk->entry.value).kind != MESHSYNC_CONTENT_DIRECTORY;
     if (walk->is_file) {
-        return walk->rest[0] == '\0' ? status : MESHSYNC_E_NOT_FOUND;
+        walk->status = at->rest[0] == '\0' ? status : MESHSYNC_E_NOT_FOUND;
+        return MSY_WALK_STOP;
     }
-    walk->path[walk->len++] = '/';
-    status =
-        status == MESHSYNC_E_NOT_FOUND ? links_scan(walk, links_path(walk), NULL, NULL) : status;
-    return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        at->path[at->len] = '/';
+        status =
+            links_scan(walk, (meshsync_bytes){(const uint8_t *)at->path, at->len + 1}, NULL, NULL);
+    }
+    walk->status = status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+    return status == MESHSYNC_OK ? MSY_WALK_ENTER : MSY_WALK_STOP;
 }
 
 /* Ends the validity of everything that was borrowed from the snapshot. */
 static meshsync_status links_resolve(struct links_walk *walk, meshsync_bytes path)
 {
     uint8_t key[MESHSYNC_FILE_KEY_BYTES_MAX];
+    char text[LINKS_PATH_BYTES] = "";
     size_t len = 0;
-    walk->count = 0;
-    walk->len = 0;
+    walk->at.len = 0;
     walk->is_file = false;
-    walk->problem = "leads to a missing file";
-    if (path.len == 0 || path.len >= LINKS_PATH_BYTES || memchr(path.data, 0, path.len) != NULL) {
-        return MESHSYNC_E_NOT_FOUND;
+    walk->status = MESHSYNC_E_NOT_FOUND;
+    if (path.len > 0 && path.len < sizeof text) {
+        memcpy(text, path.data, path.len);
     }
-    walk->rest = walk->names + sizeof walk->names - path.len - 1;
-    memcpy(walk->rest, path.data, path.len);
-    walk->rest[path.len] = '\0';
-    meshsync_status status = meshsync_file_key(walk->rest, key, &len, NULL);
-    status = status == MESHSYNC_OK ? status : MESHSYNC_E_NOT_FOUND;
-    while (status == MESHSYNC_OK && walk->rest[0] != '\0') {
-        const char *name = walk->rest;
-        len = strcspn(name, "/");
-        walk->rest += len > 0 ? len : 1;
-        if (len == 2 && memcmp(name, "..", 2) == 0) {
-            if (walk->len == 0) {
-                return links_outside(walk);
-            }
-            const char *slash = memrchr(walk->path, '/', walk->len - 1);
-            walk->len = slash != NULL ? (size_t)(slash - walk->path) + 1 : 0;
-        } else if (len > 1 || (len == 1 && name[0] != '.')) {
-            status = links_enter(walk, name, len);
-        }
-    }
-    return status;
+    const enum msy_walk_end end = meshsync_file_key(text, key, &len, NULL) == MESHSYNC_OK
+                                      ? msy_walk_links(&walk->at, text, path.len, links_look, walk)
+                                      : MSY_WALK_NO_PATH;
+    walk->problem = end == MSY_WALK_OUTSIDE ? "leads outside the collection"
+                    : end == MSY_WALK_LOOP  ? "leads through a loop or more than 40 links"
+                                            : "leads to a missing file";
+    return end == MSY_WALK_DONE || end == MSY_WALK_STOPPED ? walk->status : MESHSYNC_E_NOT_FOUND;
 }
 
 static struct links_walk *links_new(struct reading *reading, const char *collection,
@@ -249,11 +221,11 @@ void links_warn_of_erasure(struct cli_context *ctx, const char *collection, cons
     if (walk != NULL &&
         meshsync_snapshot_open(ctx->space, &reading.snapshot, NULL) == MESHSYNC_OK) {
         walk->flags = MESHSYNC_CONTENT_LOCAL; /* An erasure never waits. */
-        if (links_resolve(walk, meshsync_bytes_of(key)) == MESHSYNC_OK && walk->count > 0) {
+        if (links_resolve(walk, meshsync_bytes_of(key)) == MESHSYNC_OK && walk->at.links > 0) {
             cli_warn(
                 ctx,
                 "'%s' leads through a symbolic link to '%.*s', which is erased only if you name it",
-                key, (int)walk->len, walk->path);
+                key, (int)walk->at.len, walk->at.path);
         }
     }
     meshsync_snapshot_close(reading.snapshot);
@@ -294,13 +266,13 @@ static meshsync_status links_take(struct links_search *search, meshsync_bytes pa
 {
     struct links_walk *walk = search->walk;
     const meshsync_status status = links_resolve(walk, path);
-    walk->path[walk->len] = '\0';
-    if (status != MESHSYNC_OK || json_object_get(search->taken, walk->path) != NULL ||
+    walk->at.path[walk->at.len] = '\0';
+    if (status != MESHSYNC_OK || json_object_get(search->taken, walk->at.path) != NULL ||
         (json_array_size(search->prefixes) > 0 &&
          links_starts_with(links_path(walk), links_prefix(search, 0)))) {
         return status;
     }
-    if (json_object_set_new_nocheck(search->taken, walk->path, json_true()) != 0) {
+    if (json_object_set_new_nocheck(search->taken, walk->at.path, json_true()) != 0) {
         return MESHSYNC_E_NO_MEMORY;
     }
     return walk->is_file ? links_add(search, &walk->entry) : links_queue(search, links_path(walk));
@@ -329,14 +301,15 @@ static meshsync_status links_take_prefix(struct links_search *search, meshsync_b
     const meshsync_bytes directory = {prefix.data, (size_t)(slash - prefix.data)};
     const size_t tail = prefix.len - directory.len - 1;
     const meshsync_status status = links_resolve(walk, directory);
-    if (status == MESHSYNC_OK && !walk->is_file && walk->len + tail < LINKS_PATH_BYTES) {
-        walk->path[walk->len] = '\0';
-        if (walk->count > 0 && search->selection->targets != NULL &&
-            json_object_set_new_nocheck(search->selection->targets, walk->path, json_true()) != 0) {
+    if (status == MESHSYNC_OK && !walk->is_file && walk->at.len + tail < LINKS_PATH_BYTES) {
+        walk->at.path[walk->at.len] = '\0';
+        if (walk->at.links > 0 && search->selection->targets != NULL &&
+            json_object_set_new_nocheck(search->selection->targets, walk->at.path, json_true()) !=
+                0) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        memcpy(walk->path + walk->len, slash + 1, tail);
-        walk->len += tail;
+        memcpy(walk->at.path + walk->at.len, slash + 1, tail);
+        walk->at.len += tail;
         prefix = links_path(walk);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? links_queue(search, prefix)
