@@ -223,13 +223,13 @@ typedef struct meshsync_budget {
 
 /**
  * Create a budget or change its limit. This never lowers what it has spent. A node that was
- * restored from a backup first waits up to 10 seconds per space to catch up, and then continues
- * from the totals that it had published.
+ * restored from a backup first waits up to 10 seconds per space to hear from every member and the
+ * relay, and then continues from the totals that it had published.
  *
  * @param[in] spent  NULL, or an epsilon that is known to have been spent. It replaces that wait.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_REFUSED  The node was restored, and has not caught up or finds no total.
+ * @retval MESHSYNC_E_REFUSED  The node was restored, and has not heard from all or finds no total.
  * @threads Any. Blocks on the disk.
  * @since 0.3
  */

@@ -5,6 +5,7 @@
 #include "access/membership.h"
 #include "access/relay_record.h"
 #include "secure/crypto.h"
+#include "secure/succession.h"
 
 static bool gap_has_heard(const struct msy_history_gap *gap, const uint8_t *device)
 {
@@ -15,19 +16,23 @@ static bool gap_has_heard(const struct msy_history_gap *gap, const uint8_t *devi
     return found;
 }
 
-/* Returns OK if there is a member that this node has not heard from, and E_END if not. */
-static meshsync_status gap_find_member(const struct msy_gap_space *space,
-                                       const struct msy_history_gap *gap)
+static meshsync_status gap_self(const struct msy_gap_space *space, uint8_t self[32])
 {
-    uint8_t device[32] = {0};
-    uint8_t self[sizeof device] = {0};
     meshsync_bytes owner = {NULL, 0};
-    meshsync_status status =
+    const meshsync_status status =
         msy_store_get(space->txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY), &owner);
-    if (status == MESHSYNC_OK && owner.len == sizeof self) {
-        memcpy(self, owner.data, sizeof self);
+    if (status == MESHSYNC_OK && owner.len == 32) {
+        memcpy(self, owner.data, owner.len);
     }
-    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Advances `device` to the next member that has not reported, or returns E_END. */
+static meshsync_status gap_find_member(const struct msy_gap_space *space,
+                                       const struct msy_history_gap *gap, uint8_t device[32])
+{
+    uint8_t self[32] = {0};
+    meshsync_status status = gap_self(space, self);
     while (status == MESHSYNC_OK &&
            (status = msy_access_next(space->txn, space->number, device)) == MESHSYNC_OK) {
         struct msy_access access = {.member = false};
@@ -59,6 +64,81 @@ static meshsync_status gap_find_relay(const struct msy_gap_space *space)
     return status == MESHSYNC_OK && place.address[0] == '\0' ? MESHSYNC_E_END : status;
 }
 
+/* Replaces a key with the first one of its device. */
+static meshsync_status gap_first_key(const struct msy_gap_space *space, uint8_t key[32])
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < MSY_SUCCESSION_LINKS_MAX; i++) {
+        status = msy_access_previous(space->txn, space->number, key);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Lists the first keys of this device and of those that have written since the gap opened. A change
+ * follows all that its author had, so it serves as a report that crosses hubs and relays. */
+static meshsync_status gap_list_writers(const struct msy_gap_space *space, uint64_t since_ms,
+                                        struct msy_buf *keys)
+{
+    struct msy_vector vector;
+    uint8_t key[32] = {0};
+    msy_vector_init(&vector, space->perms->alloc);
+    meshsync_status status = gap_self(space, key);
+    status = status == MESHSYNC_OK ? gap_first_key(space, key) : status;
+    status = status == MESHSYNC_OK ? msy_buf_append(keys, key, sizeof key) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_history_vector(space->txn, space->number, &vector);
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < vector.count; i++) {
+        const struct msy_tip *tip = &vector.tips[i];
+        uint64_t lsn = 0, at_ms = 0;
+        status = msy_history_find(space->txn, space->number, &tip->actor, tip->seq, NULL, &lsn);
+        if (status == MESHSYNC_OK) {
+            status = msy_access_author(space->txn, space->number, lsn, key, &at_ms);
+        }
+        if (status == MESHSYNC_OK && at_ms > since_ms) {
+            status = gap_first_key(space, key);
+            status = status == MESHSYNC_OK ? msy_buf_append(keys, key, sizeof key) : status;
+        } else if (status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_NOT_FOUND ||
+                   status == MESHSYNC_E_STORE_CORRUPT) {
+            status = MESHSYNC_OK; /* Such a change is no report. */
+        }
+    }
+    msy_vector_fini(&vector);
+    return status;
+}
+
+meshsync_status msy_gap_find_unheard(const struct msy_gap_space *space,
+                                     const struct msy_history_gap *gap, meshsync_catch_up *state)
+{
+    static const char member[] = "device ", relay[] = "the relay";
+    struct msy_buf keys;
+    uint8_t device[32] = {0};
+    uint8_t first[sizeof device];
+    if (!msy_gap_is_loss(gap)) {
+        return MESHSYNC_OK;
+    }
+    msy_buf_init(&keys, space->perms->alloc, UINT32_MAX); /* Smaller than the version vector. */
+    meshsync_status status = gap_list_writers(space, msy_get_be64(gap->since_ms), &keys);
+    for (bool wrote = true; status == MESHSYNC_OK && wrote;) {
+        status = gap_find_member(space, gap, device);
+        memcpy(first, device, sizeof first);
+        status = status == MESHSYNC_OK ? gap_first_key(space, first) : status;
+        wrote = false;
+        for (size_t at = 0; at < keys.len && !wrote; at += sizeof first) {
+            wrote = memcmp(keys.data + at, first, sizeof first) == 0;
+        }
+    }
+    msy_buf_fini(&keys);
+    if (status != MESHSYNC_E_END) {
+        memcpy(state->unheard, member, sizeof member);
+        msy_hex_encode(state->unheard + strlen(member), device, MSY_GAP_DEVICE_BYTES);
+    } else if ((gap->flags & MSY_GAP_MAILBOX_READ) == 0 &&
+               (status = gap_find_relay(space)) != MESHSYNC_E_END) {
+        memcpy(state->unheard, relay, sizeof relay);
+    }
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
 /* Closes the gap if no source is left that could have more. Damaged records leave it open. */
 static meshsync_status gap_settle(const struct msy_gap_space *space, struct msy_history_gap *gap,
                                   uint8_t route)
@@ -67,7 +147,8 @@ static meshsync_status gap_settle(const struct msy_gap_space *space, struct msy_
         (gap->flags & MSY_GAP_BEHIND) != 0) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = gap_find_member(space, gap);
+    uint8_t device[32] = {0};
+    meshsync_status status = gap_find_member(space, gap, device);
     if (status == MESHSYNC_E_END && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0) {
         status = gap_find_relay(space);
     }
@@ -136,10 +217,14 @@ static void gap_count(struct msy_history_gap *gap, const struct msy_gap_report *
     const bool needs_no_date =
         gap->cause == MESHSYNC_GAP_JOINED || (relayed && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0);
     gap->flags |= MSY_GAP_HAS_DATA;
-    if (report->source == MSY_SOURCE_COMPLETE ||
-        (report->source == MSY_SOURCE_UNDATED && needs_no_date)) {
+    if (msy_gap_is_open(gap) && (report->source == MSY_SOURCE_COMPLETE ||
+                                 (report->source == MSY_SOURCE_UNDATED && needs_no_date))) {
         gap->route = report->route;
-    } else if (report->source == MSY_SOURCE_INCOMPLETE && !relayed &&
+    }
+    if (relayed) {
+        gap->flags |= MSY_GAP_MAILBOX_READ;
+    } else if (report->source != MSY_SOURCE_UNDATED && report->route != MESHSYNC_ROUTE_ASSUMED &&
+               (msy_gap_is_open(gap) || msy_gap_is_loss(gap)) &&
                gap->heard_count < MSY_GAP_HEARD_MAX && !gap_has_heard(gap, report->device)) {
         memcpy(gap->heard[gap->heard_count++], report->device, sizeof report->device);
         gap->flags &= (uint8_t)~MSY_GAP_BEHIND;
@@ -161,11 +246,13 @@ meshsync_status msy_gap_apply(const struct msy_gap_space *space,
         }
         return status;
     }
-    if (status != MESHSYNC_OK || !msy_gap_is_open(gap) || space->row->detached) {
+    if (status != MESHSYNC_OK || !(msy_gap_is_open(gap) || msy_gap_is_loss(gap)) ||
+        space->row->detached) {
         return status;
     }
     const struct msy_history_gap before = *gap;
-    if (report->route == MESHSYNC_ROUTE_RELAY && report->source == MSY_SOURCE_INCOMPLETE) {
+    if (msy_gap_is_open(gap) && report->route == MESHSYNC_ROUTE_RELAY &&
+        report->source == MSY_SOURCE_INCOMPLETE) {
         gap->flags |= MSY_GAP_MAILBOX_LOST;
     }
     status = msy_access_genesis(space->txn, space->number, &genesis);

@@ -15,6 +15,9 @@ struct msy_gap_space {
 
 /* Like msy_gap_read(), but also accounts for the current members. */
 meshsync_status msy_gap_get(const struct msy_gap_space *space, struct msy_history_gap *gap);
+/* Sets state->unheard. */
+meshsync_status msy_gap_find_unheard(const struct msy_gap_space *space,
+                                     const struct msy_history_gap *gap, meshsync_catch_up *state);
 /* Opens a gap. `keeps_data` is false if the space's copy is new, or is being erased. */
 meshsync_status msy_gap_open(const struct msy_gap_space *space, meshsync_gap cause,
                              uint64_t unix_ms, bool keeps_data);

@@ -13,6 +13,7 @@ meshsync_status meshsync_space_catch_up_get(meshsync_space *space, meshsync_catc
         return msy_fail(error, MESHSYNC_E_INVALID, "state is NULL");
     }
     status = status == MESHSYNC_OK ? msy_catch_up_get(space, &full, error) : status;
+    status = status == MESHSYNC_OK ? msy_catch_up_find_unheard(space, &full, error) : status;
     return status == MESHSYNC_OK ? msy_check_write_sized(state, &full, sizeof full, "state", error)
                                  : status;
 }

@@ -16,7 +16,8 @@ enum {
 enum msy_gap_flag {
     MSY_GAP_HAS_DATA = 1,
     MSY_GAP_MAILBOX_LOST = 2, /* The mailbox was empty, so this node may have filled it itself. */
-    MSY_GAP_BEHIND = 4        /* Changes were lost, so the known members may not be all. */
+    MSY_GAP_BEHIND = 4,       /* Changes were lost, so the known members may not be all. */
+    MSY_GAP_MAILBOX_READ = 8
 };
 
 /* The stored bytes. The row ends after the used part of `heard`. */
@@ -26,7 +27,7 @@ struct msy_history_gap {
     uint8_t flags;
     uint8_t heard_count;
     uint8_t since_ms[8];
-    uint8_t heard[MSY_GAP_HEARD_MAX][MSY_GAP_DEVICE_BYTES]; /* Sources with a gap of their own. */
+    uint8_t heard[MSY_GAP_HEARD_MAX][MSY_GAP_DEVICE_BYTES]; /* Members that have reported. */
 };
 
 enum msy_gap_source {
@@ -47,6 +48,12 @@ struct msy_gap_report {
 static inline bool msy_gap_is_open(const struct msy_history_gap *gap)
 {
     return gap->cause != MESHSYNC_GAP_NONE && gap->route == MESHSYNC_ROUTE_NONE;
+}
+
+/* Whether the node may have lost changes of its own, which any member could hold. */
+static inline bool msy_gap_is_loss(const struct msy_history_gap *gap)
+{
+    return gap->cause > MESHSYNC_GAP_JOINED;
 }
 
 /* A missing row is no gap, and a malformed one is an open gap. */

@@ -9,10 +9,15 @@
 #include "node/private_files.h"
 #include "node/share_client.h"
 
-/* Gets the space's gap. With a report, also finds out whether that would change it. */
-static meshsync_status catch_up_read(meshsync_space *space, const struct msy_gap_report *report,
-                                     struct msy_history_gap *gap, bool *changes,
-                                     struct msy_unproven *unproven, meshsync_error *error)
+struct catch_up_query {
+    const struct msy_gap_report *report; /* If given, `changes` says whether it changes the gap. */
+    meshsync_catch_up *state;            /* If given, it receives `unheard`. */
+    bool changes, was_open;
+};
+
+static meshsync_status catch_up_read(meshsync_space *space, struct catch_up_query *query,
+                                     struct msy_history_gap *gap, struct msy_unproven *unproven,
+                                     meshsync_error *error)
 {
     struct msy_spaces *spaces = &space->node->spaces;
     struct msy_space_row_descriptor row;
@@ -23,10 +28,16 @@ static meshsync_status catch_up_read(meshsync_space *space, const struct msy_gap
     }
     at.number = msy_space_in(at.txn, space->number);
     status = msy_space_descriptor(at.txn, at.number, &row);
+    status = status == MESHSYNC_OK ? msy_gap_read(at.txn, space->id, gap) : status;
     if (status == MESHSYNC_OK) {
+        query->was_open = msy_gap_is_open(gap);
         (void)pthread_mutex_lock(&spaces->perms_lock);
         spaces->perms_cache.alloc = &space->node->alloc;
-        status = report != NULL ? msy_gap_apply(&at, report, gap, changes) : msy_gap_get(&at, gap);
+        status = query->report != NULL ? msy_gap_apply(&at, query->report, gap, &query->changes)
+                                       : msy_gap_get(&at, gap);
+        if (status == MESHSYNC_OK && query->state != NULL) {
+            status = msy_gap_find_unheard(&at, gap, query->state);
+        }
         (void)pthread_mutex_unlock(&spaces->perms_lock);
     }
     status = status == MESHSYNC_OK ? msy_unproven_read(at.txn, space->id, unproven) : status;
@@ -45,7 +56,8 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
     struct msy_history_gap gap = {.cause = MESHSYNC_GAP_NONE};
     struct msy_unproven unproven = {0};
     *state = (meshsync_catch_up){.size = sizeof *state, .heard = atomic_load(&space->heard)};
-    const meshsync_status status = catch_up_read(space, NULL, &gap, NULL, &unproven, error);
+    const meshsync_status status =
+        catch_up_read(space, &(struct catch_up_query){.report = NULL}, &gap, &unproven, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -75,6 +87,14 @@ meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_catch_up_find_unheard(meshsync_space *space, meshsync_catch_up *state,
+                                          meshsync_error *error)
+{
+    struct msy_history_gap gap;
+    struct msy_unproven unproven;
+    return catch_up_read(space, &(struct catch_up_query){.state = state}, &gap, &unproven, error);
+}
+
 static meshsync_status catch_up_store(meshsync_space *space, meshsync_bytes report,
                                       meshsync_error *error)
 {
@@ -99,11 +119,16 @@ meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_
 {
     struct msy_history_gap gap;
     struct msy_unproven unproven = {0};
-    bool changes = false;
-    meshsync_status status = catch_up_read(space, report, &gap, &changes, &unproven, error);
+    struct catch_up_query query = {.report = report};
+    meshsync_status status = catch_up_read(space, &query, &gap, &unproven, error);
     if (status == MESHSYNC_OK &&
-        (changes || (unproven.first != 0 && report->route != MESHSYNC_ROUTE_RELAY))) {
+        (query.changes || (unproven.first != 0 && report->route != MESHSYNC_ROUTE_RELAY))) {
         status = catch_up_store(space, msy_bytes(report, sizeof *report), error);
+        /* A node with a full disk must still send, and loses only the note that it has heard. */
+        if (!query.was_open && unproven.first == 0 && report->source != MSY_SOURCE_AHEAD &&
+            (status == MESHSYNC_E_DISK_FULL || status == MESHSYNC_E_STORE_FULL)) {
+            status = MESHSYNC_OK;
+        }
     }
     if (status == MESHSYNC_OK && report->source != MSY_SOURCE_AHEAD) {
         msy_spaces_synced(space->node, space->number);

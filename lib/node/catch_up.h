@@ -7,6 +7,9 @@
 
 meshsync_status msy_catch_up_get(meshsync_space *space, meshsync_catch_up *state,
                                  meshsync_error *error);
+/* Adds `unheard`, which takes a search of the version vector. */
+meshsync_status msy_catch_up_find_unheard(meshsync_space *space, meshsync_catch_up *state,
+                                          meshsync_error *error);
 /* Blocks until the report is stored. It writes nothing if the report changes nothing. */
 meshsync_status msy_catch_up_report(meshsync_space *space, const struct msy_gap_report *report,
                                     meshsync_error *error);

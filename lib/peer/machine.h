@@ -39,6 +39,7 @@ enum msy_channel_dir { MSY_DIR_ANY = 0, MSY_DIR_IN = 1, MSY_DIR_OUT = 2, MSY_DIR
 
 struct msy_channel {
     enum msy_channel_state state;
+    bool reported; /* The replica knows that this peer was synced after a loss. */
     bool told_incomplete, peer_incomplete; /* The last INCOMPLETE that was sent, and received. */
     uint32_t space;
     uint32_t ours;   /* Channel number in our messages, if has_ours is set. */
@@ -191,6 +192,7 @@ struct msy_mesh_space {
     bool joining;
     bool labelled;   /* True if the space requires a label. */
     bool newcomer;   /* True if this node joined the space and has not yet caught up. */
+    bool had_loss;   /* See msy_gap_is_loss(). */
     bool incomplete; /* True while the history has an open gap (sync/catch_up.h). */
     bool seen;       /* True if the last reload of the space list found this space. */
     uint8_t id[MESHSYNC_SPACE_ID_BYTES];

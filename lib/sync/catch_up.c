@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends and receives INCOMPLETE, and reports synced peers to the replica while a gap is open. */
+/* Sends and receives INCOMPLETE, and reports synced peers to the replica after a gap. */
 #include "sync/catch_up.h"
 
 #include "sync/compare_vector_advertise.h"
@@ -32,6 +32,7 @@ meshsync_status msy_catch_up_load(struct msy_mesh *mesh, struct msy_store_txn *t
         space->unproven_lsn = unproven.space == space->number ? unproven.first : 0;
         msy_fetch_repair_unproven(mesh, space);
         status = msy_gap_read(txn, space->id, &gap);
+        space->had_loss = msy_gap_is_loss(&gap);
     }
     if (status != MESHSYNC_OK || space->incomplete == msy_gap_is_open(&gap)) {
         return status;
@@ -71,15 +72,18 @@ meshsync_status msy_catch_up_on_incomplete(struct msy_mesh *mesh, struct msy_mes
 }
 
 void msy_catch_up_synced(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                         const struct msy_mesh_link *link, const struct msy_channel *channel)
+                         const struct msy_mesh_link *link, struct msy_channel *channel)
 {
     struct msy_gap_report report = {.route = MESHSYNC_ROUTE_PEER,
                                     .source = channel->peer_incomplete ? MSY_SOURCE_INCOMPLETE
                                                                        : MSY_SOURCE_COMPLETE};
     msy_fetch_repair_unproven(mesh, space);
-    uint8_t *bytes = space->incomplete ? msy_effect_alloc(mesh, sizeof report) : NULL;
+    const bool due =
+        space->incomplete || (space->had_loss && !channel->reported && space->unproven_lsn == 0);
+    uint8_t *bytes = due ? msy_effect_alloc(mesh, sizeof report) : NULL;
     struct msy_mesh_effect *effect = bytes != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {
+        channel->reported = !space->incomplete;
         memcpy(report.device, link->device, sizeof report.device);
         memcpy(bytes, &report, sizeof report);
         effect->load = MSY_MESH_LOAD_CAUGHT_UP;

@@ -16,6 +16,6 @@ meshsync_status msy_catch_up_on_incomplete(struct msy_mesh *mesh, struct msy_mes
                                            meshsync_bytes content);
 /* Call when nothing is left to fetch from the peer. */
 void msy_catch_up_synced(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                         const struct msy_mesh_link *link, const struct msy_channel *channel);
+                         const struct msy_mesh_link *link, struct msy_channel *channel);
 
 #endif

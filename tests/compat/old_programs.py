@@ -86,9 +86,12 @@ REWORDED = {
         ('    "Folder.release":',
          '    "Folder.approve": lambda w: dict(pattern="*", publish=False), "Folder.release":'),
         ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],
-    # A restored node took a missing ledger entry as proof that nothing was spent.
+    # A restored node took a missing ledger entry as proof that nothing was spent, and one member's
+    # total as the latest.
     ("0.3", "bindings/python/tests/test_federated.py"): [
-        ('set_budget("other", **NOISE)', 'set_budget("other", **NOISE, spent=0)')],
+        ('set_budget("other", **NOISE)', 'set_budget("other", **NOISE, spent=0)'),
+        ('assert sites.nodes[2].set_budget("people", **NOISE) ==',
+         'sites.send(1, 2); assert sites.nodes[2].set_budget("people", **NOISE) ==')],
     ("0.3", "bindings/python/tests/test_times.py"): [
         (' "1 h",', ""), (' "1h ", ".5h", "1.h",', "")],
     ("0.3", "bindings/python/tests/test_messages.py"): [

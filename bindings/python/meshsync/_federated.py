@@ -356,7 +356,7 @@ class BudgetMixin(_core.Node):
                    spent: float | None = None) -> Budget:
         """Create a privacy budget or change its limit. This never lowers what it has spent.
 
-        A node that was restored from a backup must have caught up and find a published total,
+        A restored node must have heard from every member and find a published total,
         unless `spent` gives the epsilon that the budget is known to have used.
         """
         known = () if spent is None else (_real("spent", spent),)

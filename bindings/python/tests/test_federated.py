@@ -336,6 +336,7 @@ def test_a_restored_node_continues_from_the_published_total(sites):
         sites.nodes[2].set_budget("people", **NOISE)
     sites.reopen(0, network=True, listen="127.0.0.1:0", lan=False)
     sites.reopen(2, network=True, peers=sites.nodes[0].addresses, lan=False)
+    sites.send(1, 2)
     assert sites.nodes[2].set_budget("people", **NOISE) == sites[0].ledger()[0]
     assert spend(sites, ids[2]) and not spend(sites, ids[3])
 
@@ -356,12 +357,42 @@ def test_a_restored_budget_counts_a_space_that_the_backup_lacks(sites, published
     sites.sync()
     sites.restore(2)
     sites.sync()
+    sites.send(1, 2)
     if published:
         assert sites.nodes[2].set_budget("people", **NOISE) == before
     else:
         assert sites[0].ledger() == []
         with pytest.raises(ms.Refused, match="current total"):
             sites.nodes[2].set_budget("people", **NOISE)
+
+
+@pytest.mark.parametrize("route", ["bundle", "session", "forwarded write"])
+def test_a_restored_budget_waits_for_every_member(sites, route):
+    ids = open_tasks(sites, 4)
+    assert spend(sites, ids[0])
+    sites.sync()
+    sites.nodes[2].backup(sites.folder / "backup")
+    assert spend(sites, ids[1]) and spend(sites, ids[2])
+    before = sites.nodes[2].budget("people")
+    sites.send(2, 0)
+    sites.restore(2)
+    sites.send(1, 2)
+    sites.reopen(2)
+    with pytest.raises(ms.Refused, match=f"device {sites.ids[0][:16]}.*state what"):
+        sites.nodes[2].set_budget("people", **NOISE)
+    assert not spend(sites, ids[3])
+    if route == "bundle":
+        sites.send(0, 2)
+    elif route == "session":
+        sites.reopen(0, network=True, listen="127.0.0.1:0", lan=False)
+        sites.reopen(2, network=True, peers=sites.nodes[0].addresses, lan=False)
+        sites[2].wait(sites[0].version, timeout=60)
+    else:
+        sites[0].name_device("awake")
+        sites.send(0, 1)
+        sites.send(1, 2)
+    assert sites.nodes[2].set_budget("people", **NOISE) == before
+    assert not spend(sites, ids[3])
 
 
 def test_a_restored_budget_rises_with_a_later_total(sites, caplog):
@@ -373,7 +404,7 @@ def test_a_restored_budget_rises_with_a_later_total(sites, caplog):
     sites.send(2, 0)
     sites.restore(2)
     sites.send(1, 2)
-    sites.nodes[2].set_budget("people", **NOISE)
+    sites.nodes[2].set_budget("people", **NOISE, spent=0)
     assert spend(sites, ids[2])
     before = sites.nodes[2].budget("people").spent
     sites.sync()
@@ -426,6 +457,7 @@ def test_a_backup_from_before_a_rotation_counts_later_charges(sites, caplog):
     sites.sync()
     sites.restore(2)
     sites.sync()
+    sites.send(1, 2)
     assert sites.nodes[2].set_budget("people", **NOISE).spent == spent
     assert f"resumes from the published epsilon {spent:.4g}" in caplog.text
 
@@ -446,6 +478,7 @@ def test_a_restored_budget_trusts_only_a_current_total(sites, event):
     sites.restore(2)
     {"leave": sites[2].leave, "assume": sites[2].assume_caught_up}.get(event, sites.sync)()
     if event == "undo":
+        sites.send(1, 2)
         assert sites.nodes[2].set_budget("people", **NOISE) == before
     else:
         with pytest.raises(ms.Refused, match="current total"):
@@ -474,6 +507,7 @@ def test_a_repair_does_not_hide_a_restore(sites, had_synced):
     with pytest.raises(ms.Refused, match="not in sync"):
         sites.nodes[2].set_budget("people", **NOISE)
     sites.reopen(2, **online)
+    sites.send(1, 2)
     assert sites.nodes[2].set_budget("people", **NOISE) == sites[0].ledger()[0]
 
 

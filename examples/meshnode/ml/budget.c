@@ -12,7 +12,7 @@
 const char budget_details[] =
     "A budget limits what all tasks together reveal about each person in one of\n"
     "this device's data sets. Setting it again keeps what it has spent. After a\n"
-    "restore, it needs a published total and a node that has caught up, or --spent.\n";
+    "restore, it needs a published total and news from every member, or --spent.\n";
 
 bool cmd_budget_reads(const struct cli_context *ctx)
 {

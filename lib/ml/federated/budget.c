@@ -349,22 +349,25 @@ meshsync_status msy_fed_put_charged(const struct msy_fed_view *view,
     return budget_update(&at, budget_charge_locked, view->error);
 }
 
-/* Waits for a space to catch up. Sets *informed if it has done so with another member's help. */
+/* Waits until no member of a space can hold a later total. Sets *informed if the space has caught
+ * up with another member's help. */
 static meshsync_status budget_await(struct budget *at, meshsync_space *space, bool *informed)
 {
     meshsync_catch_up state = {.size = sizeof state};
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t waited_ms = 0;
          (status = meshsync_space_catch_up_get(space, &state, &at->error)) == MESHSYNC_OK &&
-         state.caught_up == 0;
+         (state.caught_up == 0 || state.unheard[0] != '\0');
          waited_ms += BUDGET_POLL_MS) {
         if (waited_ms >= BUDGET_SYNC_MS ||
             meshsync_wait(space, NULL, 1, 0, NULL) == MESHSYNC_E_UNREACHABLE) {
             return msy_fail(
                 &at->error, MESHSYNC_E_REFUSED,
                 "this node was restored from a backup, and space \"%s\" is not in sync with "
-                "another member; sync and try again, or state what the budget has spent",
-                meshsync_space_name(space));
+                "%s, which may hold the current total; sync with it, or state what the budget has "
+                "spent",
+                meshsync_space_name(space),
+                state.unheard[0] != '\0' ? state.unheard : "another member");
         }
         (void)poll(NULL, 0, BUDGET_POLL_MS);
     }

@@ -62,14 +62,20 @@ class Budgets(Feature):
     def after(self, step: str, device: Device) -> None:
         if step == "restore" and device in self.totals:
             self.restored.add(device)
+        if step in ("restore", "stale sync") and device in self.restored:
             if device.cli(SET_BUDGET, check=False).code == 0:
                 self.check(device)
 
     def settle(self, device: Device) -> None:
-        """A restored node that has caught up finds its total in the ledger."""
+        """A restored node finds its total in the ledger, unless a member may hold a later one."""
         if device in self.restored:
             self.restored.remove(device)
-            self.world.eventually(lambda: device.cli(SET_BUDGET))
+            device.stop()  # A running node would wait for the missing members.
+            reply = device.cli(SET_BUDGET, check=False)
+            if reply.code != 0:
+                expect(f"the cause in {reply.text}", "not in sync with" in reply.text, True)
+                device.cli(f"{SET_BUDGET} --spent 0")
+            self.world.start(device)
 
     def check(self, device: Device) -> None:
         if device in self.totals:
