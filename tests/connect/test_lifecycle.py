@@ -117,6 +117,20 @@ def relay_outage(checks, place):
            lambda: "intermittent" in (b.connector("in").get("error") or ""), a, b)
 
 
+def isolated_standby(checks, place):
+    """The standby loses its direct link and the relay at once."""
+    a, b, outside = offline(place, "isolated")
+    relay = add_relay(place, a, b)
+    source = outside.section("source", "in", [a, b])
+    link = Link(a.configure(source))
+    b.configure(source).start(listen=[], peers=[link.address])
+    expect_roles(checks, a, b)
+    b.must("wait", "s", "--peers", "1")
+    relay.kill()
+    link.cut()
+    expect_no_takeover(checks, b, outside, "connected to the relay", 15)
+
+
 def intermittent_link(checks, place):
     a, b = nodes = mesh(place, "seldom", 2)
     outside = Outside(place, "seldom")
@@ -395,6 +409,52 @@ def repeats_after_stale_member(checks, place):
     checks.equal(a.values("sums")["n"], 1222, "the source continues")
 
 
+def repeats_without_history(checks, place, event):
+    """The lost commits end amid the messages that the restored source finds."""
+    b, a, holder = mesh(place, f"repeats-{event}", 3)
+    outside = Outside(place, f"repeats-{event}")
+    for sender, receiver in ((a, b), (holder, b), (b, a)):
+        carry(place, sender, receiver)
+    count(checks, b.configure(outside.section("source", "in")).start(), outside, 1)
+    b.must("backup", b.folder + ".backup")
+    if event == "rotate":
+        b.stop()
+        b.must("key", "rotate")
+        b.start()
+    for key, delta in (("m", 5), ("n", 10), ("n", 100)):
+        count(checks, b, outside, delta, key=key)
+    b.stop()
+    if event == "undo":
+        b.must("undo", "s", b.must("history", "s", "sums", "n", "--limit", "1").one()["version"])
+    elif event == "compact":
+        b.must("put", "s", "c", "k", "v")
+        b.must("erase", "s", "c", "k")
+        b.must("space", "compact", "s")
+    b.must("bundle", "create", "s", b.folder + ".lost")
+    restore(b)
+    carry(place, a, b)
+    outside.send(op="incr", collection="sums", key="n", delta=1000)
+    count(checks, b.start(), outside)
+    b.must("bundle", "apply", b.folder + ".lost")
+    expect_alarms(checks, b, "lost commits up to position 4", 1)
+    b.stop()
+    count(checks, b.start(), outside, 1)
+    checks.equal(b.values("sums"), {"n": 1012 if event == "undo" else 1112, "m": 5}, event)
+    checks.that("check its counters" not in Path(b.log).read_text(), "no doubt remains")
+
+
+def compacted_repeats(checks, place):
+    repeats_without_history(checks, place, "compact")
+
+
+def undone_repeats(checks, place):
+    repeats_without_history(checks, place, "undo")
+
+
+def rotated_repeats(checks, place):
+    repeats_without_history(checks, place, "rotate")
+
+
 def count_in_copy(checks, place, name, upstream, alarm):
     """Puts a copy back, after which the upstream system has the lines that `upstream` returns."""
     a, b, outside = offline(place, name)
@@ -416,7 +476,12 @@ def count_in_copy(checks, place, name, upstream, alarm):
     for line in lines[outside.count:]:
         outside.send(**json.loads(line))
     count(checks, b, outside, 100)
-    return b.values("sums")["n"]
+    total = b.values("sums")["n"]
+    if "resync" in alarm:
+        b.must("del", "s", "sums", "n")
+        b.must("connector", "resync", "in")
+        expect(checks, "the remedy counts again", lambda: b.values("sums") == {"n": 110}, b)
+    return total
 
 
 def repeats_in_copy(checks, place):
@@ -427,7 +492,7 @@ def repeats_in_copy(checks, place):
 
 def no_repeats_after_trimming(checks, place):
     checks.equal(count_in_copy(checks, place, "trimmed", lambda x: [x[0]] * 3 + [x[2]],
-                               "check its counters"), 121, "nothing is subtracted")
+                               "connector resync"), 121, "nothing is subtracted")
 
 
 def new_source_after_restore(checks, place):
@@ -450,7 +515,8 @@ def test(checks):
             failover_through_relay, no_failover_through_bundles, restore_through_relay,
             empty_mailbox, lost_commits_return, backup_before_rotation, copy_put_back, repair,
             intermittent_link, listening_founder, late_under_another_key,
-            late_after_a_second_rotation,
+            late_after_a_second_rotation, isolated_standby,
+            compacted_repeats, undone_repeats, rotated_repeats,
             erased_position, metered_owner, relay_outage, erased_and_repaired,
             deleted_and_repaired, dropped_and_repaired, repeats_after_stale_member,
             repeats_in_copy, no_repeats_after_trimming, new_source_after_restore], place)

@@ -162,7 +162,6 @@ def add_newcomer(world: World, role: str, inviter: Device) -> None:
 def undo(world: World) -> None:
     device = world.pick(lambda device: device.writes)
     world.begin("undo", device)
-    world.undoers.add(device)
     for feature in world.features:
         feature.undo(device)
 

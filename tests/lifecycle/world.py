@@ -31,7 +31,6 @@ class World:
         self.group: list[Device] = []  # The devices of the latest sync.
         self.recovery_key = ""
         self.has_snapshots = False  # Whether any device may lack history.
-        self.undoers: set[Device] = set()
         self.unchecked: list[tuple[Feature, str, Device]] = []
         self.covered: set[tuple[str, str]] = set()
 
@@ -138,21 +137,17 @@ class World:
         self.shell.until(lambda: self.route.flush(group))
 
     def _meet_stale_member(self, device: Device) -> Device | None:
-        """Lets a restored device catch up with the member that has least of what it has lost. A
-        source cannot correct increments that have been compacted or undone."""
+        """Lets a restored device catch up with the member that has least of what it has lost."""
         members = [other for other in self.devices if not other.recovering
                    and not other.old_id and self.is_current(other, "access")
                    and device.lost - other.knows - self.route.stored]
-        if (not members or device.inviter or device.process or self.has_snapshots
-                or device in self.undoers):
+        if not members or device.inviter or device.process:
             return None
         member = max(members, key=lambda other: len(device.lost - other.knows))
         self.say(f"{device} first meets the stale {member}")
         Bundles(self).send(member, device)
-        device.start()
         for feature in self.features:
             feature.after("stale sync", device)
-        device.stop()
         return member
 
     def _complete(self, group: set[Device]) -> list[Device]:

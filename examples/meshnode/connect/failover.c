@@ -40,6 +40,7 @@ struct standby {
         uint64_t probe_unix_ms;   /* When the last probe was written. */
         uint64_t silent_ms;       /* When an owner that has not answered counts as dead. */
         bool answered;            /* A write of the owner has come through the relay. */
+        bool confirming;          /* A second probe tests this node's own link. */
     } relayed;
     meshsync_cursor scanned; /* No data lies between the last receipt and this cursor. */
 };
@@ -285,19 +286,30 @@ static bool standby_relayed_is_live(struct standby *standby, const struct failov
         standby->relayed.serial = serial;
         standby->relayed.seen_ms = own->looked_ms;
         standby->relayed.silent_ms = 0;
+        standby->relayed.confirming = false;
     }
     if (own->view.value.metered) {
         return true;
     }
     if (!own->route.relay_works) {
         standby->relayed.silent_ms = own->looked_ms + FAILOVER_REDIAL_MS + FAILOVER_PROBE_MS;
-        return !owner->listed || standby->relayed.answered; /* Otherwise membership decides. */
+        standby->relayed.confirming = false;
+        return standby->relayed.answered || !standby_trusts_membership(own, owner);
     }
-    if ((standby->probed != serial || own->route.exchanged_ms < standby->relayed.probe_unix_ms) &&
-        standby->relayed.silent_ms < own->looked_ms + FAILOVER_PROBE_MS) {
+    const bool stored =
+        standby->probed == serial && own->route.exchanged_ms >= standby->relayed.probe_unix_ms;
+    if (standby->relayed.confirming) {
+        return !stored;
+    }
+    if (!stored && standby->relayed.silent_ms < own->looked_ms + FAILOVER_PROBE_MS) {
         standby->relayed.silent_ms = own->looked_ms + FAILOVER_PROBE_MS;
     }
-    return own->looked_ms < standby->relayed.silent_ms;
+    /* A link that drops packets still looks connected, and may be withholding the answer. */
+    if (own->looked_ms >= standby->relayed.silent_ms) {
+        standby->relayed.confirming = true;
+        standby->probed = 0;
+    }
+    return true;
 }
 
 static bool standby_send_receipt(struct standby *standby)
@@ -501,6 +513,8 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
         value->position = NULL;
         value->applied = 0;
         value->rewound = false;
+        record_note_resumed(own);
+        value->count.resumed.id = RECORD_MARK_UNKNOWN;
         *dirty = true;
         return record_copy_drop(own) && (!rewinds || standby_mark_or_rewind(own));
     }
@@ -523,6 +537,7 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
                               "an earlier position may have been removed; if this source is new or "
                               "may start from the beginning, run 'meshnode connector resync'");
     }
+    record_note_resumed(own);
     return !rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own);
 }
 

@@ -24,6 +24,7 @@ struct failover_node {
 struct failover_route {
     uint64_t due_ms; /* Of the next update. */
     bool has_relay, relay_works;
+    uint8_t relay[MESHSYNC_NODE_ID_BYTES];
     bool metered;          /* This node reaches the relay only in sync rounds. */
     uint64_t exchanged_ms; /* Unix time of the last complete exchange with the relay. */
     bool none;             /* Only bundles or occasional sync rounds carry changes. */

@@ -76,6 +76,7 @@ static bool failover_find_route(struct failover *own)
     route->metered = route->has_relay &&
                      meshsync_node_stats(connector->node, &stats) == MESHSYNC_OK &&
                      stats.metered != MESHSYNC_METERED_NOT;
+    memcpy(route->relay, relay.relay, sizeof route->relay);
     route->exchanged_ms = relay.synced_ms;
     route->none = connector->settings->nodes.count > 1 &&
                   (!route->has_relay || relay.state == MESHSYNC_SPACE_RELAY_PAUSED) &&
@@ -186,6 +187,12 @@ const struct failover_node *standby_relayed_owner(const struct failover *own)
     return rank < CONNECTOR_NODES_MAX && own->nodes[rank].relayed ? &own->nodes[rank] : NULL;
 }
 
+bool standby_trusts_membership(const struct failover *own, const struct failover_node *owner)
+{
+    return owner->listed && (own->route.metered || failover_has_peer(own, NULL) ||
+                             memcmp(own->route.relay, owner->id, sizeof owner->id) == 0);
+}
+
 /* A metered first node may be running the connector, with its record still unsent. */
 static bool standby_awaits_first(const struct failover *own)
 {
@@ -265,7 +272,7 @@ const char *standby_problem(struct failover *own)
         return "no failover, as the owner is metered and its silence proves nothing; if it is "
                "dead, remove it from 'nodes'";
     }
-    return own->route.relay_works || owner->listed
+    return own->route.relay_works || standby_trusts_membership(own, owner)
                ? delay
                : "no failover until this node is connected to the relay";
 }

@@ -18,6 +18,9 @@ bool member_is_live(const meshsync_member_info *member);
 
 /* Returns the owner if only the relay can show whether it is alive. */
 const struct failover_node *standby_relayed_owner(const struct failover *own);
+/* Whether the owner's death in the mesh counts although the relay cannot confirm it. It does not
+ * if this node reaches nobody, because its own link is then the likelier cause. */
+bool standby_trusts_membership(const struct failover *own, const struct failover_node *owner);
 /* Updates `met`, which survives restarts. */
 bool standby_note_contact(struct failover *own);
 /* Without a route, silence says nothing about a listed owner, or about the first node. */

@@ -11,7 +11,8 @@
 #include "connect/record_late.h"
 #include "connect/record_repeats.h"
 
-enum { RECORD_SILENCE_MS = 60000 }; /* A standby that works writes 12 receipts in this time. */
+enum { RECORD_SILENCE_MS = 60000 };    /* A standby that works writes 12 receipts in this time. */
+enum { RECORD_UNBATCHED_MAX = 20000 }; /* Commits after a loss. Bounds the cost of their flushes. */
 /* Behind a relay, a standby writes after each commit and each silence. */
 enum { RECORD_RELAYED_SILENCE_MS = FAILOVER_PROBE_MS * 5 / 2 };
 
@@ -326,6 +327,15 @@ bool record_is_rewound(const struct record *record)
 bool record_has_standbys(const struct record *record)
 {
     return record->failover.connector->settings->nodes.count > 1;
+}
+
+bool record_needs_each_position(const struct record *record, bool counts)
+{
+    const struct failover *own = &record->failover;
+    const struct record_count *count = &own->view.value.count;
+    return own->connector->catch_up.unheard[0] != '\0' &&
+           (counts || count->id != 0 || record->staged.count.id != 0) &&
+           own->view.value.serial < count->resumed.serial + RECORD_UNBATCHED_MAX;
 }
 
 meshsync_status record_put(struct record *record, meshsync_txn *txn,

@@ -48,6 +48,9 @@ struct record_progress record_progress(const struct record *record);
 bool record_is_rewound(const struct record *record);
 /* Whether another node may replay this source's operations, which rules out increments. */
 bool record_has_standbys(const struct record *record);
+/* Whether lost commits may yet arrive, and end at any position. A correction needs a commit at that
+ * position, so transactions are not batched once the source has, or `counts`, increments. */
+bool record_needs_each_position(const struct record *record, bool counts);
 /* Adds the conditional write of the record, as the last operation before the commit. The previous
  * commit must have been reported to record_committed(). If the commit fails with
  * MESHSYNC_E_CONFLICT, return from source_run(): the next attempt finds out what happened. A

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "connect/record_repeats.h"
+
 enum { LATE_CHECK_MS = 5000 }; /* Least time between two searches of the members. */
 
 struct late_search {
@@ -16,6 +18,18 @@ struct late_search {
     bool running;
     bool resync;
 };
+
+static bool late_correct(struct failover *own, const char *key)
+{
+    struct record_view late = {.hlc = 0};
+    meshsync_status status = record_read(own->connector, key, true, &late, &own->error);
+    status = status == MESHSYNC_OK ? record_cancel_late(own, &late) : status;
+    if (status == MESHSYNC_OK) {
+        status = record_read(own->connector, own->key, true, &own->view, &own->error);
+    }
+    record_view_fini(&late);
+    return status == MESHSYNC_E_END || (failover_check(own, status) && !own->view.overlap);
+}
 
 static bool late_examine(struct late_search *search, const char *id)
 {
@@ -33,9 +47,12 @@ static bool late_examine(struct late_search *search, const char *id)
         if (strcmp(connector->settings->driver, "postgres") == 0) {
             search->resync = true;
         } else if (own->view.value.serial == 0 && other.overlap) {
-            record_report_overlap(connector, &other, false);
-        } else {
-            record_report_late(connector, &own->view.value, &other.value);
+            record_report_overlap(connector, &other.value, &other.other, false);
+        } else if (own->view.value.count.id == 0 ||
+                   other.value.written_ms >= own->view.value.count.resumed.gap_ms) {
+            record_report_overlap(connector, &own->view.value, &other.value, false);
+        } else { /* A correction must not race with commits, so the next attempt makes it. */
+            good = !search->running && late_correct(own, key);
         }
     }
     record_view_fini(&other);

@@ -27,7 +27,9 @@ struct repeats_branch {
 
 struct repeats {
     struct failover *own;
+    const struct record_value *late; /* The last lost record. */
     struct repeats_branch kept, lost;
+    uint64_t resumed_id; /* The next value of record_resumed.id. */
     json_t *sums;   /* "KEY COLLECTION" to encoded path to sum. Keys and paths are hexadecimal. */
     bool uncertain; /* A delete or an undo may have removed some of the increments already. */
 };
@@ -52,10 +54,23 @@ struct record_count record_count_next(struct record_count last, uint64_t mark)
 {
     uint8_t id[REPEATS_ID_BYTES];
     if (mark == 0) {
-        return (struct record_count){.id = last.id, .cancelled = last.cancelled};
+        return (struct record_count){
+            .id = last.id, .cancelled = last.cancelled, .resumed = last.resumed};
     }
     randombytes_buf(id, sizeof id);
-    return (struct record_count){repeats_number(id), last.cancelled, last.id, mark};
+    return (struct record_count){repeats_number(id), last.cancelled, last.id, mark, last.resumed};
+}
+
+void record_note_resumed(struct failover *own)
+{
+    const meshsync_catch_up *state = &own->connector->catch_up;
+    struct record_value *value = &own->view.value;
+    if (state->cause > MESHSYNC_GAP_JOINED && value->count.resumed.gap_ms != state->since_ms) {
+        value->count.resumed = (struct record_resumed){
+            state->since_ms, value->count.id,
+            value->count.id != 0 && value->written_ms < state->since_ms ? value->written_ms : 0,
+            value->serial};
+    }
 }
 
 static meshsync_status repeats_no_memory(struct repeats *at)
@@ -110,11 +125,13 @@ static meshsync_status repeats_find_fork(struct repeats *at)
         own->connector->space, RECORD_COLLECTION, &(meshsync_path){&key, 1}, &history, &own->error);
     while (status == MESHSYNC_OK && at->kept.next != at->lost.next && !repeats_continue(at)) {
         meshsync_history_change change = {.size = sizeof change};
-        struct record_count count = {.id = 0};
+        struct record_value value = {.serial = 0};
         status = meshsync_history_next(history, &change, &own->error);
         if (status == MESHSYNC_OK) {
-            status = record_change_count(own->connector, &change, &count, &own->error);
+            status = record_change_value(own->connector, &change, &value, &own->error);
         }
+        const struct record_count count = value.count;
+        record_value_fini(&value);
         status = status == MESHSYNC_OK ? repeats_extend(at, &at->kept, &count, change.lsn) : status;
         status = status == MESHSYNC_OK ? repeats_extend(at, &at->lost, &count, change.lsn) : status;
     }
@@ -122,6 +139,54 @@ static meshsync_status repeats_find_fork(struct repeats *at)
     repeats_trim(&at->kept);
     repeats_trim(&at->lost);
     return status;
+}
+
+static bool repeats_same_position(const struct record_value *a, const struct record_value *b)
+{
+    return a->position != NULL && b->position != NULL && a->applied == b->applied &&
+           strcmp(a->position, b->position) == 0;
+}
+
+/* Lists as `lost` this node's own commits from where it resumed up to the lost position. They have
+ * the same increments, and need no history of the lost ones. Returns E_END if there are none. */
+static meshsync_status repeats_find_own(struct repeats *at)
+{
+    struct failover *own = at->own;
+    const struct record_resumed *resumed = &own->view.value.count.resumed;
+    const meshsync_bytes key = meshsync_bytes_of(own->key);
+    meshsync_history *history = NULL;
+    bool found = false;
+    if (resumed->id == RECORD_MARK_UNKNOWN || at->late->written_ms >= resumed->gap_ms ||
+        at->late->written_ms < resumed->written_ms) {
+        return MESHSYNC_E_END; /* These commits went missing on another occasion. */
+    }
+    meshsync_status status = meshsync_history_open(
+        own->connector->space, RECORD_COLLECTION, &(meshsync_path){&key, 1}, &history, &own->error);
+    for (uint64_t next = own->view.value.count.id; status == MESHSYNC_OK && next != resumed->id;) {
+        meshsync_history_change change = {.size = sizeof change};
+        struct record_value value = {.serial = 0};
+        status = meshsync_history_next(history, &change, &own->error);
+        if (status == MESHSYNC_OK) {
+            status = record_change_value(own->connector, &change, &value, &own->error);
+        }
+        if (status == MESHSYNC_OK && next != 0 && value.count.id == next) {
+            if (!found && repeats_same_position(&value, at->late)) {
+                found = true;
+                at->resumed_id = next;
+            }
+            at->lost.next = next;
+            if (found && value.count.mark != RECORD_MARK_CORRECTION) {
+                status = value.count.mark == RECORD_MARK_UNKNOWN
+                             ? MESHSYNC_E_END
+                             : repeats_extend(at, &at->lost, &value.count, change.lsn);
+            }
+            next = value.count.mark != 0 ? value.count.parent : next;
+        }
+        record_value_fini(&value);
+    }
+    meshsync_history_close(history);
+    at->lost.next = own->view.value.count.cancelled; /* An earlier part makes resets uncertain. */
+    return status == MESHSYNC_OK && !found ? MESHSYNC_E_END : status;
 }
 
 /* An upstream system that has discarded the lost messages has not sent them twice. */
@@ -187,6 +252,7 @@ static meshsync_status repeats_sum(struct repeats *at)
     meshsync_event event = {.size = sizeof event};
     size_t left = at->lost.count;
     uint64_t lsn = 0;
+    const uint64_t gap_ms = own->view.value.count.resumed.gap_ms;
     meshsync_status status =
         meshsync_feed_open(own->connector->space, &options, &feed, &own->error);
     while (status == MESHSYNC_OK &&
@@ -197,7 +263,10 @@ static meshsync_status repeats_sum(struct repeats *at)
         const bool deletes = event.type == MESHSYNC_EVENT_DELETE ||
                              event.type == MESHSYNC_EVENT_CLEAR ||
                              event.type == MESHSYNC_EVENT_RESET;
-        if (lsn != 0 && event.collection != NULL &&
+        /* An undo or a delete from before the loss has removed only one of the two copies. */
+        const bool earlier =
+            event.lsn != lsn && at->late->written_ms < gap_ms && event.hlc >> 16 < gap_ms;
+        if (lsn != 0 && event.collection != NULL && !earlier &&
             (deletes || (event.type == MESHSYNC_EVENT_ADD && event.lsn == lsn))) {
             status = repeats_note(at, &event, event.lsn == lsn);
         }
@@ -239,7 +308,8 @@ static meshsync_status repeats_subtract(struct repeats *at)
     memcpy(value.owner, own->self, sizeof value.owner);
     value.serial = record_serial_next(value.serial);
     value.count = record_count_next(value.count, RECORD_MARK_CORRECTION);
-    value.count.cancelled = own->view.other.count.id;
+    value.count.cancelled = at->late->count.id;
+    value.count.resumed.id = at->resumed_id;
     meshsync_status status = meshsync_txn_begin(own->connector->space, &txn, &own->error);
     status = status == MESHSYNC_OK ? meshsync_txn_explain(txn, &lineage, &own->error) : status;
     for (void *key = json_object_iter(at->sums); key != NULL;
@@ -262,10 +332,57 @@ static meshsync_status repeats_subtract(struct repeats *at)
     return meshsync_txn_commit(txn, NULL, NULL, &own->error);
 }
 
-meshsync_status record_cancel_repeats(struct failover *own)
+/* Turns the errors that another attempt would meet too into E_END. */
+static meshsync_status repeats_finish(struct repeats *at, meshsync_status status)
+{
+    free(at->kept.commits);
+    free(at->lost.commits);
+    json_decref(at->sums);
+    return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_LIMIT ||
+                   status == MESHSYNC_E_TYPE || status == MESHSYNC_E_NOT_FOUND ||
+                   status == MESHSYNC_E_REFUSED
+               ? MESHSYNC_E_END
+               : status;
+}
+
+/* Makes an exact correction from this node's own commits, or returns E_END. */
+static meshsync_status repeats_cancel_own(struct failover *own, const struct record_value *late)
+{
+    struct repeats at = {.own = own, .late = late, .sums = json_object()};
+    meshsync_status status = repeats_find_own(&at);
+    status = status == MESHSYNC_OK ? repeats_sum(&at) : status;
+    if (status == MESHSYNC_OK) {
+        status = at.uncertain ? MESHSYNC_E_END : repeats_subtract(&at);
+    }
+    return repeats_finish(&at, status);
+}
+
+/* Whether a lost record adds no increments to those that this node knows. */
+static bool repeats_are_known(const struct record_count *kept, const struct record_count *lost)
+{
+    return lost->id != 0 && (lost->id == kept->cancelled || lost->id == kept->resumed.id);
+}
+
+meshsync_status record_cancel_late(struct failover *own, const struct record_view *late)
+{
+    const bool known =
+        !late->overlap && repeats_are_known(&own->view.value.count, &late->value.count);
+    const meshsync_status status =
+        known || late->overlap ? MESHSYNC_E_END : repeats_cancel_own(own, &late->value);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
+        record_report_overlap(own->connector, &own->view.value, &late->value,
+                              known || status == MESHSYNC_OK);
+    }
+    return status;
+}
+
+/* Makes the correction from the history of the lost commits. */
+static meshsync_status repeats_cancel_lost(struct failover *own)
 {
     struct record_view *view = &own->view;
     struct repeats at = {.own = own,
+                         .late = &view->other,
+                         .resumed_id = RECORD_MARK_UNKNOWN,
                          .kept.next = view->value.count.id,
                          .lost.next = view->other.count.id,
                          .sums = json_object()};
@@ -289,15 +406,25 @@ meshsync_status record_cancel_repeats(struct failover *own)
         }
         status = MESHSYNC_E_END;
     }
-    if (status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_TYPE ||
-        status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_REFUSED) {
-        status = MESHSYNC_E_END; /* Another attempt would fail too. */
-    }
+    status = repeats_finish(&at, status);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
-        record_report_overlap(own->connector, view, exact);
+        exact = exact || (linked && repeats_are_known(&view->value.count, &view->other.count));
+        record_report_overlap(own->connector, &view->value, &view->other, exact);
     }
-    free(at.kept.commits);
-    free(at.lost.commits);
-    json_decref(at.sums);
+    return status;
+}
+
+meshsync_status record_cancel_repeats(struct failover *own)
+{
+    const struct record_view *view = &own->view;
+    const meshsync_status status = view->others == 1 && !own->connector->resync
+                                       ? repeats_cancel_own(own, &view->other)
+                                       : MESHSYNC_E_END;
+    if (status == MESHSYNC_E_END) {
+        return repeats_cancel_lost(own);
+    }
+    if (status == MESHSYNC_OK) {
+        record_report_overlap(own->connector, &view->value, &view->other, true);
+    }
     return status;
 }

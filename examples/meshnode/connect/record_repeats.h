@@ -15,5 +15,9 @@ struct record_count record_count_next(struct record_count last, uint64_t mark);
 /* Resolves and reports the overlap of a source with itself. Returns E_END if nothing was
  * subtracted, in which case the caller must still write the view's value. */
 meshsync_status record_cancel_repeats(struct failover *own);
+/* The same for lost commits whose record is under another key of this device. */
+meshsync_status record_cancel_late(struct failover *own, const struct record_view *late);
+/* Notes in the view's value where the source goes on after a loss of history. */
+void record_note_resumed(struct failover *own);
 
 #endif

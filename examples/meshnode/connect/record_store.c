@@ -129,12 +129,16 @@ static meshsync_status value_take_position(char *text, struct record_value *valu
 
 static struct record_count value_take_count(const json_t *json)
 {
-    uint64_t numbers[4];
-    for (size_t i = 0; i < 4; i++) {
+    uint64_t numbers[8];
+    for (size_t i = 0; i < 8; i++) {
         const json_int_t number = json_integer_value(json_array_get(json, i));
         numbers[i] = number > 0 ? (uint64_t)number : 0;
     }
-    return (struct record_count){numbers[0], numbers[1], numbers[2], numbers[3]};
+    return (struct record_count){numbers[0],
+                                 numbers[1],
+                                 numbers[2],
+                                 numbers[3],
+                                 {numbers[4], numbers[5], numbers[6], numbers[7]}};
 }
 
 static meshsync_status value_take_members(const char *text, size_t len, struct record_value *value)
@@ -200,12 +204,18 @@ static char *value_format(const struct record_value *value)
     char *cursors = value->cursors != NULL ? json_dumps(value->cursors, JSON_COMPACT) : NULL;
     char applied[48] = "";
     char unreached[48] = "";
-    char counted[112] = "";
-    if (value->count.id != 0) {
+    char resumed[88] = "";
+    char counted[112 + sizeof resumed] = "";
+    const struct record_count *count = &value->count;
+    if (count->resumed.gap_ms != 0) {
+        (void)snprintf(resumed, sizeof resumed, ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64,
+                       count->resumed.gap_ms, count->resumed.id, count->resumed.written_ms,
+                       count->resumed.serial);
+    }
+    if (count->id != 0) {
         (void)snprintf(counted, sizeof counted,
-                       ",\"counted\":[%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "]",
-                       value->count.id, value->count.cancelled, value->count.parent,
-                       value->count.mark);
+                       ",\"counted\":[%" PRIu64 ",%" PRIu64 ",%" PRIu64 ",%" PRIu64 "%s]",
+                       count->id, count->cancelled, count->parent, count->mark, resumed);
     }
     char patience[48] = "";
     if (value->patience_ms != 0) {
@@ -264,27 +274,34 @@ static void value_abridge(const struct record_value *value, char *text, size_t s
     text[msy_utf8_prefix(text, strlen(text))] = '\0';
 }
 
-void record_report_late(const struct connector *connector, const struct record_value *own,
-                        const struct record_value *late)
+static void store_alarm(const struct connector *connector, const char *text)
 {
-    record_report_overlap(connector, &(struct record_view){.value = *own, .other = *late}, false);
+    if (meshsync_node_alarm(connector->node, text, NULL) != MESHSYNC_OK) {
+        connector_log(connector, MESHSYNC_LOG_WARN, "%s", text);
+    }
 }
 
-void record_report_overlap(const struct connector *connector, const struct record_view *view,
-                           bool exact)
+void record_report_overlap(const struct connector *connector, const struct record_value *kept,
+                           const struct record_value *lost, bool exact)
 {
     char position[33];
     char other[sizeof position];
     char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
-    value_abridge(&view->value, position, sizeof position);
-    value_abridge(&view->other, other, sizeof other);
+    value_abridge(kept, position, sizeof position);
+    value_abridge(lost, other, sizeof other);
     (void)snprintf(text, sizeof text,
                    "%.64s: lost commits up to position %s have arrived, so their messages are read "
                    "twice; %s; continuing at %s",
                    connector->settings->label, other,
                    exact ? "increments count once" : "check its counters", position);
-    if (meshsync_node_alarm(connector->node, text, NULL) != MESHSYNC_OK) {
-        connector_log(connector, MESHSYNC_LOG_WARN, "%s", text);
+    store_alarm(connector, text);
+    if (!exact && kept->count.id != 0) {
+        (void)snprintf(
+            text, sizeof text,
+            "%.64s: correct its counters with 'meshnode incr'; or, if the upstream system is idle "
+            "and has all messages, delete them and run 'meshnode connector resync'",
+            connector->settings->label);
+        store_alarm(connector, text);
     }
 }
 
@@ -343,6 +360,7 @@ static meshsync_status view_recover(meshsync_history *history, const char *key,
         if (value.serial > view->value.serial) {
             record_value_fini(&view->value);
             view->value = value;
+            view->value.written_ms = change.hlc >> 16;
             view->hlc = change.hlc;
             view->altered = true;
         } else {
@@ -376,6 +394,11 @@ static meshsync_status view_fill(const struct connector *connector, const char *
         }
         if (value.serial != 0) {
             view->hlc = sibling.hlc;
+            value.written_ms = sibling.hlc >> 16;
+            if (view->first_lsn == 0 || sibling.lsn < view->first_lsn) {
+                view->first_lsn = sibling.lsn;
+            }
+            view->last_lsn = sibling.lsn > view->last_lsn ? sibling.lsn : view->last_lsn;
             view_merge(connector, view, &value);
         } else {
             view->altered = true;
@@ -385,20 +408,58 @@ static meshsync_status view_fill(const struct connector *connector, const char *
     return status;
 }
 
+/* An undo of lost commits also replaces their sibling. If the source's last change in the log is no
+ * sibling, but an earlier one still is, the two overlap. */
+static meshsync_status view_find_undone(const struct connector *connector,
+                                        meshsync_history *history, struct record_view *view,
+                                        meshsync_error *error)
+{
+    struct record_value lost = {.serial = 0}, kept = {.serial = 0};
+    meshsync_history_change change = {.size = sizeof change, .lsn = UINT64_MAX};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && kept.serial == 0 && change.lsn > view->first_lsn &&
+           (status = meshsync_history_next(history, &change, error)) == MESHSYNC_OK) {
+        const bool sibling = change.lsn == view->first_lsn || change.lsn == view->last_lsn;
+        if (sibling || lost.serial == 0) {
+            status = record_change_value(connector, &change, sibling ? &kept : &lost, error);
+        }
+    }
+    if (status == MESHSYNC_OK && kept.serial != 0 && lost.count.id != 0 &&
+        strcmp(kept.owner, lost.owner) == 0) {
+        record_value_fini(&view->value);
+        view->others = 0;
+        view_merge(connector, view, &lost);
+        view_merge(connector, view, &kept);
+    } else {
+        record_value_fini(&lost);
+        record_value_fini(&kept);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status record_read(const struct connector *connector, const char *key, bool recover,
                             struct record_view *view, meshsync_error *error)
 {
     const meshsync_bytes part = meshsync_bytes_of(key);
     const meshsync_path path = {&part, 1};
-    meshsync_history *history = NULL;
+    meshsync_history *history = NULL, *second = NULL;
     record_view_fini(view);
     /* The history is opened first, so that it has no write that is newer than the siblings. */
     meshsync_status status =
         recover ? meshsync_history_open(connector->space, RECORD_COLLECTION, &path, &history, error)
                 : MESHSYNC_OK;
+    if (history != NULL && connector->settings->role == CONNECTOR_SOURCE &&
+        connector->settings->nodes.count <= 1) {
+        status = meshsync_history_open(connector->space, RECORD_COLLECTION, &path, &second, error);
+    }
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         status = view_fill(connector, key, view, error);
     }
+    if (status == MESHSYNC_OK && second != NULL && view->first_lsn != 0 && view->others <= 1 &&
+        !view->rivals) {
+        status = view_find_undone(connector, second, view, error);
+    }
+    meshsync_history_close(second);
     if (status == MESHSYNC_OK && history != NULL && !view->overlap) {
         status = view_recover(history, key, view, error);
     }
@@ -471,20 +532,19 @@ meshsync_status record_write(const struct connector *connector, const char *key,
     return status;
 }
 
-meshsync_status record_change_count(const struct connector *connector,
+meshsync_status record_change_value(const struct connector *connector,
                                     const meshsync_history_change *change,
-                                    struct record_count *count, meshsync_error *error)
+                                    struct record_value *value, meshsync_error *error)
 {
-    struct record_value value = {.serial = 0};
+    *value = (struct record_value){.serial = 0};
     meshsync_status status = MESHSYNC_OK;
     if (change->excluded == 0 && change->ops_count > 0 && change->lineage != NULL &&
         change->lineage->job != NULL &&
         strcmp(change->lineage->job, connector->settings->label) == 0) {
         status =
-            value_parse(&change->ops[change->ops_count - 1].value, change->device, &value, error);
+            value_parse(&change->ops[change->ops_count - 1].value, change->device, value, error);
     }
-    *count = value.count;
-    record_value_fini(&value);
+    value->written_ms = change->hlc >> 16;
     return status;
 }
 

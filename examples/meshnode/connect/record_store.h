@@ -9,12 +9,21 @@ enum { RECORD_KEY_BYTES = 128, RECORD_ID_BYTES = 2 * MESHSYNC_NODE_ID_BYTES + 1 
 
 enum { RECORD_PATIENCE_MS_MAX = 48 * 3600 * 1000 }; /* Suffices for a daily sync. */
 
+/* Where a source went on after the node's last loss of history. */
+struct record_resumed {
+    uint64_t gap_ms; /* Identifies that loss, or is 0. */
+    uint64_t id;     /* Later commits may repeat lost ones. RECORD_MARK_UNKNOWN after a doubt. */
+    uint64_t written_ms; /* When the record that the source found had been written. */
+    uint64_t serial;     /* Of that record. */
+};
+
 /* Links the commits of a source that have increments (connect/record_repeats.h). */
 struct record_count {
     uint64_t id;        /* Of the latest such commit, or 0. */
     uint64_t cancelled; /* The id of the latest commit whose increments were subtracted, or 0. */
     uint64_t parent;    /* With `mark`, the previous id. */
     uint64_t mark;      /* Identifies this commit's first increment. 0 if it has none. */
+    struct record_resumed resumed;
 };
 
 struct record_value {
@@ -25,6 +34,7 @@ struct record_value {
     uint64_t patience_ms; /* How much longer than usual the owner may be silent. */
     char *position;
     uint64_t applied;
+    uint64_t written_ms; /* Not part of the text. */
     bool partial;
     struct record_count count;
     bool rewound;       /* See record_is_rewound(). */
@@ -36,7 +46,8 @@ struct record_value {
 struct record_view {
     struct record_value value; /* The value that counts. */
     uint64_t hlc;
-    bool overlap;  /* Several owners wrote concurrently. */
+    uint64_t first_lsn, last_lsn; /* Of the valid siblings. */
+    bool overlap;                 /* Several owners wrote concurrently. */
     bool rivals;   /* They are different devices, not one before and after a restore. */
     bool excluded; /* A recent write has lost its authorization, together with its data. */
     bool altered;  /* The key does not hold exactly what its owners wrote last. */
@@ -69,11 +80,8 @@ void record_view_fini(struct record_view *view);
 uint64_t record_serial_next(uint64_t serial);
 
 /* Raises the alarm that a source has read the messages of lost commits again. */
-void record_report_overlap(const struct connector *connector, const struct record_view *view,
-                           bool exact);
-/* The same for a record under another key of this device. */
-void record_report_late(const struct connector *connector, const struct record_value *own,
-                        const struct record_value *late);
+void record_report_overlap(const struct connector *connector, const struct record_value *kept,
+                           const struct record_value *lost, bool exact);
 
 /* Replaces *view. With `recover`, the key's history overrides an undo, a delete or damage. */
 meshsync_status record_read(const struct connector *connector, const char *key, bool recover,
@@ -86,10 +94,10 @@ meshsync_status record_write(const struct connector *connector, const char *key,
                              const struct record_value *value, const struct record_view *view,
                              meshsync_error *error);
 
-/* Gets the link in a change of a record's history. It is zero for a foreign write. */
-meshsync_status record_change_count(const struct connector *connector,
+/* Gets the value in a change of a record's history. It is empty for a foreign write. */
+meshsync_status record_change_value(const struct connector *connector,
                                     const meshsync_history_change *change,
-                                    struct record_count *count, meshsync_error *error);
+                                    struct record_value *value, meshsync_error *error);
 /* Returns the serial that a PUT wrote, or 0 if its writer is not the owner that it names. */
 uint64_t record_event_serial(const meshsync_event *event);
 /* Whether the history shows that change `lsn` of the key does not come from a source. */

@@ -334,6 +334,7 @@ static size_t batch_end(const struct source *source, size_t limit, bool *whole)
     const uint64_t commits_max = source->connector->settings->batch;
     uint64_t commits = 0;
     size_t boundary = 0;
+    bool counts = false;
     size_t at = source->submitted;
     const bool in_parts = source->snapshot != NULL || at >= source->complete ||
                           source_item_at(source, at)->applied > 1;
@@ -344,9 +345,13 @@ static size_t batch_end(const struct source *source, size_t limit, bool *whole)
             break;
         }
         at += item->next;
+        counts = counts || item->line.kind == SOURCE_INCR;
         if (item->line.kind == SOURCE_COMMIT) {
             boundary = at;
             commits++;
+            if (record_needs_each_position(source->record, counts)) {
+                break;
+            }
         }
     }
     *whole = commits > 0;

@@ -58,7 +58,8 @@ class Source(Feature):
         if (self.counts.get(device, 0) > 1 and device not in self.undone
                 and self.model.about(self.name, device.name)[-1].synced):
             history = device.cli(f"history lab counts {device} --limit 1", check=False).rows
-            if not (history and self.try_undo(device, history[0]["version"])):
+            is_message = history and "counted twice" not in str(history)  # Or a correction.
+            if not (is_message and self.try_undo(device, history[0]["version"])):
                 device.cli(f"incr lab counts {device} -1")
             self.undone.add(device)
             self.count(device, -1)
@@ -66,10 +67,12 @@ class Source(Feature):
     def after(self, step: str, device: Device) -> None:
         """The source reads the lost messages again, so it will have to correct its count."""
         if step == "stale sync" and device in self.positions:
+            device.start()
             self.shell.until(lambda: expect(
                 f"the source on {device} has read everything", self.positions[device] in [
                     record["position"] for record in device.scan("meshsync.connectors").values()
                     if record["owner"] == device.id], True))
+            device.stop()
 
     def settle(self, device: Device) -> None:
         def is_running() -> None:
