@@ -3,8 +3,11 @@
  * entry has only a checksum and the start of an id, so it needs no collection or erasure. */
 #include "files/series.h"
 
+#include "files/common.h"
+
 enum {
     SERIES_CONTENT_BYTES_MIN = 16 << 10, /* A delta of less is not worth its round trips. */
+    SERIES_HEX_DIGITS_MIN = 4,           /* As in a UUID. */
     SERIES_BUCKETS = 4096,
     SERIES_ID_BYTES = 4,
     SERIES_ENTRY_BYTES = 4 + SERIES_ID_BYTES,
@@ -23,26 +26,49 @@ enum series_kind {
 };
 _Static_assert((int)SERIES_KINDS == (int)MSY_TRANSFER_GUESSES, "each kind gives one base");
 
-static bool series_is_digit(uint8_t byte)
+static size_t series_span(meshsync_bytes path, size_t at, const char *set)
 {
-    return byte >= '0' && byte <= '9';
+    size_t end = at;
+    while (end < path.len && path.data[end] != 0 && strchr(set, path.data[end]) != NULL) {
+        end++;
+    }
+    return end - at;
 }
 
-/* What a number in a path counts. */
-enum series_number { SERIES_STEP = 1, SERIES_SHARD = 2, SERIES_OTHER = 4 };
+static bool series_is_letter(meshsync_bytes path, size_t at)
+{
+    return at < path.len && (path.data[at] | 0x20) >= 'a' && (path.data[at] | 0x20) <= 'z';
+}
+
+size_t msy_series_number_len(meshsync_bytes path, size_t at)
+{
+    const bool is_metric = at > 0 && path.data[at - 1] == '=';
+    size_t len = series_span(path, at, is_metric ? "0123456789.e+-" : "0123456789");
+    while (len > 0 && strchr(".e+-", path.data[at + len - 1]) != NULL) {
+        len--;
+    }
+    const size_t word =
+        at > 0 && series_is_letter(path, at - 1) ? 0 : series_span(path, at, "0123456789abcdef");
+    return word > len && word >= SERIES_HEX_DIGITS_MIN && !series_is_letter(path, at + word) &&
+                   series_span(path, at, "abcdef") < word
+               ? word
+               : len;
+}
 
 /* Judges the number from `at` to `end` by the word before it, with at most one byte between. */
-static enum series_number series_classify(meshsync_bytes path, size_t at, size_t end)
+static enum msy_series_number series_classify(meshsync_bytes path, size_t at, size_t end)
 {
     static const struct {
         const char *text;
-        enum series_number number;
-    } words[] = {{"checkpoint", SERIES_STEP}, {"ckpt", SERIES_STEP},      {"epoch", SERIES_STEP},
-                 {"iter", SERIES_STEP},       {"iteration", SERIES_STEP}, {"round", SERIES_STEP},
-                 {"step", SERIES_STEP},       {"rank", SERIES_SHARD},     {"shard", SERIES_SHARD},
-                 {"-of", SERIES_SHARD},       {"/_", SERIES_SHARD} /* As in __3_0.distcp. */};
+        enum msy_series_number number;
+    } words[] = {{"checkpoint", MSY_SERIES_STEP}, {"ckpt", MSY_SERIES_STEP},
+                 {"epoch", MSY_SERIES_STEP},      {"iter", MSY_SERIES_STEP},
+                 {"iteration", MSY_SERIES_STEP},  {"round", MSY_SERIES_STEP},
+                 {"step", MSY_SERIES_STEP},       {"rank", MSY_SERIES_SHARD},
+                 {"shard", MSY_SERIES_SHARD},     {"-of", MSY_SERIES_SHARD},
+                 {"/_", MSY_SERIES_SHARD} /* As in __3_0.distcp. */};
     if (path.len - end >= 4 && memcmp(path.data + end, "-of-", 4) == 0) {
-        return SERIES_SHARD;
+        return MSY_SERIES_SHARD;
     }
     at -= at > 0 && strchr("-_=./ ", path.data[at - 1]) != NULL;
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
@@ -51,23 +77,36 @@ static enum series_number series_classify(meshsync_bytes path, size_t at, size_t
             return words[i].number;
         }
     }
-    return SERIES_OTHER;
+    return MSY_SERIES_OTHER;
 }
 
 /* Leaves out the numbers of the given kinds. Returns 0 if there is none. */
 static uint32_t series_without(uint32_t crc, meshsync_bytes path, uint32_t numbers)
 {
     size_t first = 0;
-    for (size_t at = 0, end = 0; at < path.len; at = ++end) {
-        while (end < path.len && series_is_digit(path.data[end])) {
-            end++;
-        }
+    for (size_t at = 0, end = 0; at<path.len; at = end> at ? end : at + 1) {
+        end = at + msy_series_number_len(path, at);
         if (end > at && (series_classify(path, at, end) & numbers) != 0) {
             crc = msy_crc32c(crc, path.data + first, at - first);
             first = end;
         }
     }
     return first > 0 ? msy_crc32c(crc, path.data + first, path.len - first) : 0;
+}
+
+bool msy_series_has(const char *path, enum msy_series_number numbers)
+{
+    return series_without(1, msy_bytes(path, strlen(path)), numbers) != 0;
+}
+
+uint32_t msy_series_id(meshsync_bytes path, size_t from, size_t to)
+{
+    const uint32_t head = msy_crc32c(1, path.data, from);
+    /* The inversion keeps "data" out of the series of "data1". */
+    const uint32_t crc =
+        series_without(~head, msy_bytes(path.data + from, to - from), MSY_SERIES_ANY);
+    return crc != 0 ? msy_crc32c(crc, path.data + to, path.len - to)
+                    : msy_crc32c(head, path.data + from, path.len - from);
 }
 
 /* Returns the checksum that names a series, or 0 if the content has none of this kind. */
@@ -79,13 +118,13 @@ static uint32_t series_of(const struct msy_cstore_place *place, uint64_t size, u
     size_t extension = path.len;
     uint8_t encoded[8];
     if (kind == SERIES_STEPS) {
-        const uint32_t series = series_without(crc, path, SERIES_STEP);
-        return series == 0 && series_without(crc, path, SERIES_SHARD) != 0
-                   ? series_without(crc, path, SERIES_OTHER)
+        const uint32_t series = series_without(crc, path, MSY_SERIES_STEP);
+        return series == 0 && series_without(crc, path, MSY_SERIES_SHARD) != 0
+                   ? series_without(crc, path, MSY_SERIES_OTHER)
                    : series;
     }
     if (kind == SERIES_NUMBERS) {
-        return series_without(crc, path, SERIES_STEP | SERIES_SHARD | SERIES_OTHER);
+        return series_without(crc, path, MSY_SERIES_ANY);
     }
     if (size <= MSY_CSTORE_PACKED_BYTES_MAX) {
         return 0; /* Small files are many, and seldom related. */

@@ -1,11 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds bases for a content under a new name, such as the previous checkpoint of a training job
- * (docs/internals/content-worker.md). These functions need no turn. They report no errors, because
- * a missing or wrong base only costs bandwidth. */
+/* Defines a series: the names that differ only in numbers, such as the checkpoints of a training
+ * job. Also finds bases for a content under a new name (docs/internals/content-worker.md). That
+ * needs no turn and reports no errors, because a missing or wrong base only costs bandwidth. */
 #ifndef MSY_FILES_SERIES_H
 #define MSY_FILES_SERIES_H
 
-#include "files/common.h"
+#include "content_store/content_store.h"
+#include "transfer/transfer.h"
+
+/* What a number in a path counts. */
+enum msy_series_number {
+    MSY_SERIES_STEP = 1,
+    MSY_SERIES_SHARD = 2,
+    MSY_SERIES_OTHER = 4,
+    MSY_SERIES_ANY = 7
+};
+/* Returns the length of the number that begins at an offset, or 0. A number is a run of digits, a
+ * hexadecimal word, or a metric as in "loss=-1.5e-05". */
+size_t msy_series_number_len(meshsync_bytes path, size_t at);
+bool msy_series_has(const char *path, enum msy_series_number numbers);
+/* Identifies the paths that differ only in the numbers between two offsets. */
+uint32_t msy_series_id(meshsync_bytes path, size_t from, size_t to);
 
 /* Makes a content the latest of its series, if it is complete. A NULL place selects any use. */
 void msy_series_note(struct msy_cstore *store, struct msy_alloc *alloc,

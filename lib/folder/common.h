@@ -140,6 +140,13 @@ struct msy_folder {
     uint64_t old_splits;  /* The content store's count when files were last given up. */
     uint64_t old_shed_ms; /* The earliest time to do that again. */
 
+    /* What folder/sequence.h has found out in this step. */
+    struct msy_folder_unfinished {
+        uint64_t listed, series;
+        bool waits;    /* The result for `series`. */
+        char path[80]; /* The start of a successor that local deletions wait for, or "". */
+    } unfinished;
+
     /* What folder/order.h goes by. */
     struct msy_folder_arrival {
         uint32_t series;

@@ -183,7 +183,7 @@ static uint64_t guard_weight(const struct guard_series *series)
 static struct guard_series *guard_add(struct msy_folder *folder, const char *entry)
 {
     struct msy_folder_guard *guard = folder->guard;
-    const uint64_t id = msy_series_id(entry, strlen(entry));
+    const uint64_t id = msy_entry_series(entry, strlen(entry));
     struct guard_series *series = guard_find(guard, id);
     uint8_t key[8];
     if (series == NULL && guard->count == GUARD_SERIES_MAX) {
@@ -491,7 +491,7 @@ static bool guard_holds_file(struct guard_round *round, const struct guard_file 
 {
     struct msy_folder_guard *guard = round->guard;
     struct guard_series *series =
-        guard_find(guard, msy_series_id(file->entry, strlen(file->entry)));
+        guard_find(guard, msy_entry_series(file->entry, strlen(file->entry)));
     const enum guard_verdict verdict = series != NULL ? series->verdict : GUARD_LOSS;
     const char *path = file->record.path;
     const bool holds = round->holds || verdict == GUARD_HOLD || guard_is_in_scope(guard, path);
@@ -645,7 +645,7 @@ void msy_folder_guard_credit(struct msy_folder *folder, const struct msy_folder_
     }
     for (size_t len = 0; put->path[len] != 0;) {
         len += 1 + strcspn(put->path + len + 1, "/");
-        struct guard_series *series = guard_find(guard, msy_series_id(put->path, len));
+        struct guard_series *series = guard_find(guard, msy_entry_series(put->path, len));
         if (series != NULL) {
             credit.files &= !series->has_rotated || series->lost_bytes > 0;
             guard_offset(&series->lost_bytes, &unused_bytes);
@@ -664,7 +664,7 @@ void msy_folder_guard_credit(struct msy_folder *folder, const struct msy_folder_
 static bool guard_is_member(struct msy_folder *folder, const struct guard_series *series,
                             const char *path, size_t len)
 {
-    if (strlen(path) <= len || msy_series_id(path, len) != series->id) {
+    if (strlen(path) <= len || msy_entry_series(path, len) != series->id) {
         return false;
     }
     len += strcspn(path + len, "/");

@@ -2,6 +2,7 @@
 /* Chooses the files that outlast their deletion, and watches whether peers still read them. */
 #include "folder/linger.h"
 
+#include "files/series.h"
 #include "folder/order.h"
 
 enum {
@@ -64,7 +65,7 @@ static void linger_link(struct msy_folder *folder, struct linger_file *file, boo
 static bool linger_is_numbered(const struct msy_folder_action *action)
 {
     return action->type == MSY_DO_PUT && action->is_done && !action->has_previous &&
-           strpbrk(action->path, "0123456789") != NULL && strlen(action->path) < LINGER_PATH_BYTES;
+           msy_series_has(action->path, MSY_SERIES_ANY) && strlen(action->path) < LINGER_PATH_BYTES;
 }
 
 /* A checkpoint may come in several batches. A file of a series that it has belongs to the next. */

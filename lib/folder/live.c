@@ -44,9 +44,11 @@ static bool live_has_ending(const char *path, const char *endings)
     return false;
 }
 
-bool msy_live_is_checkpoint(const char *path)
+bool msy_live_is_growing_name(const char *path)
 {
-    return live_has_ending(path, LIVE_CHECKPOINTS);
+    const char *name = msy_file_name(path);
+    return live_has_ending(name, LIVE_LOGS LIVE_TEXTS "db.sqlite.sqlite3.") ||
+           strstr(name, ".log.") != NULL || strstr(name, "tfevents") != NULL;
 }
 
 static bool live_is_event_file(const struct msy_observation *seen)

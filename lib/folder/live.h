@@ -14,7 +14,7 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
 bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *copy);
 /* True if that call may have work to do. */
 bool msy_live_must_secure(const struct msy_folder *folder, const struct msy_folder_copy *copy);
-/* True if the file's ending is that of a checkpoint, so it is neither a log nor a database. */
-bool msy_live_is_checkpoint(const char *path);
+/* True for the name of a log, a rotated log or a database. */
+bool msy_live_is_growing_name(const char *path);
 
 #endif

@@ -6,13 +6,19 @@
 #include <stdio.h>
 
 #include "base/dynamic_array.h"
+#include "files/series.h"
 #include "folder/live.h"
 #include "folder/past.h"
 #include "folder/pointer.h"
+#include "folder/successor.h"
 
 enum {
     ORDER_BLOCKED_MAX = 8192, /* Incomplete transactions in memory. All later ones wait too. */
     ORDER_CHANGING_PUTS = 3,  /* A file with this many versions in a row keeps changing. */
+    ORDER_CHECKPOINT_BYTES_MIN = 16 << 10, /* A smaller file that keeps changing is a status. */
+    ORDER_SAMPLES = 8,        /* Awaited files with which deleted directories are compared, */
+    ORDER_SAMPLED_MAX = 1024, /* out of this many. */
+    ORDER_FRAGMENT_SHARE = 8, /* A fragment lacks a file of this many times its size. */
     ORDER_HISTORY_CHANGES = 16
 };
 
@@ -43,6 +49,10 @@ struct order_poll {
     uint64_t oldest, newest; /* Of those with `has_winner`. */
     uint64_t spare_bytes;
     struct msy_pointer_targets targets;
+    struct order_sample {
+        uint64_t size;
+        char path[256];
+    } * samples; /* NULL, or ORDER_SAMPLES of them. */
     bool has_deletions, has_opened, is_outdated;
 };
 
@@ -83,38 +93,35 @@ static void order_put(struct msy_folder *folder, meshsync_bytes key, struct orde
 
 /* The bytes of a log or a database may be gone whenever a peer asks for them. So may those of an
  * overwritten checkpoint, but its first version to arrive is worth the wait. */
-static bool order_keeps_changing(struct msy_folder *folder, meshsync_bytes key)
+static bool order_keeps_changing(struct msy_folder *folder, const struct msy_folder_entry *entry)
 {
-    struct msy_folder_record record;
-    if (msy_past_read(folder, key, ORDER_CHANGING_PUTS).puts < ORDER_CHANGING_PUTS) {
-        return false;
-    }
-    msy_folder_record_get(&folder->rows, key, &record);
-    return record.copies_count > 0 || !msy_live_is_checkpoint(msy_rows_text(&folder->rows, key));
+    const struct msy_folder_record *record = &entry->record;
+    const uint64_t size = entry->facts.versions_count > 0
+                              ? entry->facts.versions[0].content.root.size
+                              : record->subject.size;
+    return msy_past_read(folder, record->key, ORDER_CHANGING_PUTS).puts >= ORDER_CHANGING_PUTS &&
+           (record->copies_count > 0 || size < ORDER_CHECKPOINT_BYTES_MIN ||
+            msy_live_is_growing_name(record->path));
 }
 
 uint32_t msy_order_series(const char *path, bool keeps_name)
 {
-    const char *name = msy_file_name(path);
-    uint32_t hash = 0;
-    for (const char *at = path; *at != 0; at++) {
-        hash =
-            *at < '0' || *at > '9' || (keeps_name && at >= name) ? msy_crc32c(hash, at, 1) : hash;
-    }
-    return hash;
+    return msy_series_id(msy_key_name(path), 0,
+                         keeps_name ? (size_t)(msy_file_name(path) - path) : strlen(path));
 }
 
 /* Notes that a file was deleted or replaced before it could be installed. */
-static void order_skip(struct msy_folder *folder, const struct msy_folder_record *record,
+static void order_skip(struct msy_folder *folder, const struct msy_folder_entry *entry,
                        uint64_t hlc)
 {
+    const struct msy_folder_record *record = &entry->record;
     const uint32_t series =
         msy_order_series(record->path, msy_folder_deleted_parent(folder, record->path)[0] != 0);
     const struct msy_folder_arrival *last = &folder->arrivals[series % MSY_FOLDER_SERIES];
     uint8_t key[16];
     msy_put_be64(key, hlc);
     msy_put_be64(key + 8, last->series == series ? last->hlc : 0);
-    if (!order_keeps_changing(folder, record->key)) {
+    if (!order_keeps_changing(folder, entry)) {
         msy_rows_put(&folder->rows, MSY_ROW_SKIPPED, msy_bytes(key, sizeof key), msy_key_name(""));
     }
 }
@@ -129,7 +136,7 @@ void msy_order_note(struct msy_folder *folder, const struct msy_folder_entry *en
     struct order_gate before = {.hlc = 0};
     const bool existed = folder->has_gates && order_get(folder, record->key, &before);
     if (existed && before.state == ORDER_PUT && before.hlc != gate.hlc) {
-        order_skip(folder, record, before.hlc);
+        order_skip(folder, entry, before.hlc);
     }
     if (needs_work && (is_live ? msy_folder_is_wanted(folder, entry) : record->copies_count > 0) &&
         strcmp(record->path, MSY_FOLDER_IGNORE_FILE) != 0) {
@@ -209,7 +216,7 @@ static void order_survey_key(struct order_poll *poll, meshsync_bytes key,
     const struct msy_folder_facts *facts = &poll->entry->facts;
     const bool is_awaited = order_read(poll, key);
     if (order_is_outdated(poll, gate)) {
-        poll->is_outdated |= !order_keeps_changing(folder, key);
+        poll->is_outdated |= !order_keeps_changing(folder, poll->entry);
         order_block(poll, (struct order_blocked){.hlc = gate->hlc});
         order_block(poll,
                     (struct order_blocked){.hlc = facts->versions_count > 0 ? facts->versions[0].hlc
@@ -222,7 +229,7 @@ static void order_survey_key(struct order_poll *poll, meshsync_bytes key,
         if (version->data != NULL || msy_folder_fetch(folder, root)) {
             continue;
         }
-        const bool is_firm = !order_keeps_changing(folder, key);
+        const bool is_firm = !order_keeps_changing(folder, poll->entry);
         order_block(poll, (struct order_blocked){version->hlc, is_firm, is_firm && i == 0});
         if (is_firm && i == 0 && version->hlc < poll->oldest) {
             poll->oldest = version->hlc;
@@ -258,7 +265,7 @@ static bool order_is_blocked(struct order_poll *poll, int32_t index)
            (found.hlc != 0 &&
             !msy_pointer_is_likely(entry->record.path,
                                    entry->facts.versions[index].content.root.size) &&
-            order_keeps_changing(poll->folder, entry->record.key));
+            order_keeps_changing(poll->folder, entry));
 }
 
 static void order_open_put(struct order_poll *poll, meshsync_bytes key, struct order_gate gate)
@@ -345,16 +352,72 @@ static bool order_deletion_waits(struct order_poll *poll, meshsync_bytes key,
            (at < poll->count ? poll->blocked[at].hlc <= gate.horizon : at == ORDER_BLOCKED_MAX);
 }
 
-/* True if any deletion in a deleted directory waits. */
+/* Picks large awaited files of different series. */
+static void order_take_samples(struct order_poll *poll)
+{
+    const struct msy_folder_entry *entry = poll->entry;
+    uint32_t count = 0;
+    poll->samples = msy_new(poll->folder->alloc, ORDER_SAMPLES * sizeof *poll->samples);
+    if (poll->samples == NULL) {
+        (void)msy_rows_check(&poll->folder->rows, MESHSYNC_E_NO_MEMORY, NULL);
+        return;
+    }
+    for (struct msy_row row = {.kind = MSY_ROW_GATE};
+         count < ORDER_SAMPLED_MAX && msy_folder_next(poll->folder, &row);) {
+        const bool is_put = order_decode(poll->folder, row.value).state == ORDER_PUT;
+        count += is_put;
+        if (is_put && order_read(poll, row.key)) {
+            const char *path = entry->record.path;
+            const uint64_t size = entry->facts.versions[0].content.root.size;
+            struct order_sample *sample =
+                &poll->samples[msy_order_series(path, false) % ORDER_SAMPLES];
+            if (size > sample->size && strlen(path) < sizeof sample->path &&
+                strchr(path, '/') != NULL) {
+                sample->size = size;
+                memcpy(sample->path, path, strlen(path) + 1);
+            }
+        }
+    }
+}
+
+/* True if only the small files of a deleted directory are here: it never got a far larger file,
+ * whose namesake is awaited in a directory beside it. */
+static bool order_is_fragment(struct order_poll *poll, meshsync_bytes prefix, uint64_t bytes)
+{
+    struct msy_rows *rows = &poll->folder->rows;
+    const char *directory = msy_rows_text(rows, msy_bytes(prefix.data, prefix.len - 1));
+    const size_t len = (size_t)(msy_file_name(directory) - directory);
+    for (size_t i = 0; i < ORDER_SAMPLES && poll->samples != NULL; i++) {
+        const struct order_sample *sample = &poll->samples[i];
+        const char *rest =
+            strncmp(sample->path, directory, len) == 0 ? strchr(sample->path + len, '/') : NULL;
+        struct msy_folder_record record;
+        if (rest != NULL && bytes < sample->size / ORDER_FRAGMENT_SHARE &&
+            msy_folder_record_at(rows, msy_rows_join(rows, directory, rest + 1), &record) == NULL &&
+            (msy_entry_is_temporary(directory) ||
+             msy_past_read(poll->folder, record.key, ORDER_HISTORY_CHANGES).put_hlc != 0)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if any deletion in a deleted directory waits, and the directory is worth keeping. */
 static bool order_directory_waits(struct order_poll *poll, meshsync_bytes prefix)
 {
+    uint64_t bytes = 0;
     bool waits = false;
+    bool is_target = false;
     for (struct msy_row row = {.kind = MSY_ROW_GATE, .prefix = prefix};
          msy_folder_next(poll->folder, &row);) {
         const struct order_gate gate = order_decode(poll->folder, row.value);
+        struct msy_folder_record record;
+        msy_folder_record_get(&poll->folder->rows, row.key, &record);
+        bytes += record.copies_count > 0 ? record.copies[0].content.root.size : 0;
+        is_target |= msy_pointer_is_target(&poll->targets, row.key);
         waits |= gate.state == ORDER_DELETE && order_deletion_waits(poll, row.key, gate);
     }
-    return waits;
+    return waits && (is_target || !order_is_fragment(poll, prefix, bytes));
 }
 
 static void order_open_deletions(struct order_poll *poll)
@@ -366,6 +429,7 @@ static void order_open_deletions(struct order_poll *poll)
     bool has_opened = false;
     if (poll->newest != 0) {
         msy_pointer_find_targets(folder, &poll->targets);
+        order_take_samples(poll);
     }
     for (struct msy_row row = {.kind = MSY_ROW_GATE}; msy_folder_next(folder, &row);) {
         const struct order_gate gate = order_decode(folder, row.value);
@@ -417,6 +481,7 @@ void msy_order_poll(struct msy_folder *folder, struct msy_folder_entry *entry)
     folder->has_new_contents |= poll.is_outdated;
     folder->has_gates = msy_rows_any(&folder->rows, MSY_ROW_GATE);
     folder->has_opened |= !folder->has_gates;
+    msy_free(folder->alloc, poll.samples, ORDER_SAMPLES * sizeof *poll.samples);
     msy_free(folder->alloc, poll.blocked, poll.cap * sizeof *poll.blocked);
 }
 

@@ -447,6 +447,11 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
     const struct msy_folder_totals *totals = &folder->progress.totals;
     if (totals->pending > 0) {
         msy_order_explain(folder);
+    } else if (folder->unfinished.path[0] != 0 && !folder->has_queued && !folder->lacks_ignore) {
+        folder->state = is_settling ? folder->state : MESHSYNC_FOLDER_IDLE;
+        (void)msy_fail(&folder->reason, is_settling ? MESHSYNC_E_TIMEOUT : MESHSYNC_OK,
+                       "deletions wait for %s, which is still being written: finish or delete it",
+                       folder->unfinished.path);
     } else if (is_settling) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT, "files are still being written");
     } else if (folder->lacks_ignore && !folder->has_queued && totals->held == 0 &&
@@ -492,6 +497,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     msy_folder_poll_handovers(folder);
     msy_stale_read_gaps(folder);
     msy_linger_step(folder);
+    folder->unfinished = (struct msy_folder_unfinished){.waits = false};
     msy_batch_init(&batch, folder);
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
     /* If an old copy has arrived meanwhile, the next step starts again. */

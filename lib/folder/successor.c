@@ -4,57 +4,68 @@
 
 #include <stdio.h>
 
+#include "files/series.h"
+#include "folder/database.h"
 #include "folder/live.h"
 #include "fs/fs.h"
-#include "secure/crypto.h"
 
 enum {
     SUCCESSOR_LISTED_MAX = 4096,   /* Keeps a deletion in a huge directory cheap. */
     SUCCESSOR_DEPTH_MAX = 8,       /* Each level needs a descriptor. */
     SUCCESSOR_WRITING_MS = 600000, /* An unfinished entry that is older was abandoned. */
+    SUCCESSOR_PAUSE_MS = 10000,    /* Between two files of one checkpoint. */
+    SUCCESSOR_FINAL_SHARE = 4,     /* A final model lacks the state of the optimizer. */
+    SUCCESSOR_SAMPLE_FILES = 128,  /* Enough to estimate the size of a checkpoint. */
     SUCCESSOR_CHECKOUT_MS = 10000, /* From a deletion by Git to its update of HEAD. */
     SUCCESSOR_GIT_COMPRESSION = 8, /* A repository holds at most this many times its size. */
     SUCCESSOR_PATH_BYTES = 1024,   /* Longer paths would not fit on the stack. */
     SUCCESSOR_SHAPE_BYTES = MSY_FILE_NAME_BYTES + 1
 };
 
-/* Returns the length of a metric such as -1.5e-05, or 0. */
-static size_t successor_metric(const char *text)
-{
-    size_t len = strspn(text, "0123456789.e+-");
-    while (len > 0 && strchr(".e+-", text[len - 1]) != NULL) {
-        len--;
-    }
-    return len;
-}
-
-/* Replaces each decimal or hexadecimal number of a name with a slash, which no name contains. */
+/* Replaces each number of a name with a slash, which no name contains. */
 static void successor_shape(const char *name, char shape[SUCCESSOR_SHAPE_BYTES])
 {
+    const meshsync_bytes bytes = msy_key_name(name);
     size_t len = 0;
-    while (*name != 0 && *name != '/' && len < SUCCESSOR_SHAPE_BYTES - 1) {
-        const size_t run = strspn(name, "0123456789abcdef");
-        const size_t metric = len > 0 && shape[len - 1] == '=' ? successor_metric(name) : 0;
-        if (metric > 0 || strspn(name, "abcdef") < run) {
-            shape[len++] = '/';
-            name += metric > run ? metric : run;
-        } else {
-            shape[len++] = *name++;
-        }
+    for (size_t at = 0; at < bytes.len && len < SUCCESSOR_SHAPE_BYTES - 1;) {
+        const size_t number = msy_series_number_len(bytes, at);
+        shape[len++] = *(number > 0 ? "/" : name + at);
+        at += number > 0 ? number : 1;
     }
     shape[len] = 0;
 }
 
-uint64_t msy_series_id(const char *path, size_t len)
+uint64_t msy_entry_series(const char *path, size_t len)
 {
-    uint8_t key[16] = {0};
-    char shape[SUCCESSOR_SHAPE_BYTES];
+    const size_t end = len + strcspn(path + len, "/");
     while (len > 0 && path[len - 1] != '/') {
         len--;
     }
-    successor_shape(path + len, shape);
-    msy_put_be64(key, msy_hash_short(key, msy_bytes(path, len)));
-    return msy_hash_short(key, msy_key_name(shape));
+    return msy_series_id(msy_bytes(path, end), len, end);
+}
+
+bool msy_entry_is_temporary(const char *path)
+{
+    const char *name = msy_file_name(path);
+    return strstr(name, "tmp") != NULL || strstr(name, ".part") != NULL;
+}
+
+/* True for a log or a database, by its name or its first bytes. Any other file may be a checkpoint. */
+static bool successor_grows(struct msy_folder *folder, const char *path,
+                            const struct msy_disk_stamp *stamp)
+{
+    struct msy_folder_copy file = {.local = path, .stamp = *stamp};
+    char head[512];
+    size_t len = 0;
+    if (msy_live_is_growing_name(path) || msy_database_recognize(folder, &file) ||
+        msy_database_of_journal(folder, path) != NULL) {
+        return true;
+    }
+    bool is_text = msy_disk_read(&folder->disk, path, head, sizeof head, &len) == 0;
+    for (size_t i = 0; i < len; i++) {
+        is_text &= (uint8_t)head[i] >= '\a';
+    }
+    return is_text && memchr(head, '\n', len) != NULL;
 }
 
 static const char *successor_next(struct msy_successor_search *search, DIR *listing)
@@ -69,9 +80,22 @@ static const char *successor_next(struct msy_successor_search *search, DIR *list
 
 struct successor_tree {
     uint64_t enough_bytes; /* Ends the walk. */
-    uint64_t bytes, newest_ms;
+    uint64_t bytes, skipped_bytes, newest_ms;
     bool has_old, has_open;
+    const char *like; /* If set, only files whose names this deleted directory had count. */
+    size_t top_len;   /* Where those names begin. */
+    bool is_awaited;  /* Logs do not count, and `has_open` means that a commit is still to come. */
+    bool needs_commit;
 };
+
+static bool successor_is_coming(struct msy_folder *folder, const char *path, bool needs_commit)
+{
+    struct msy_folder_record record;
+    const bool is_new = msy_folder_record_at(&folder->rows, path, &record) == NULL;
+    return record.wait == MSY_WAIT_OPEN || msy_disk_is_open(&folder->disk, path, false) ||
+           (needs_commit && is_new && record.note == 0 &&
+            !msy_folder_is_ignored(folder, path, false));
+}
 
 /* Returns true for a directory. */
 static bool successor_add(struct msy_folder *folder, const char *path, struct successor_tree *tree)
@@ -83,13 +107,24 @@ static bool successor_add(struct msy_folder *folder, const char *path, struct su
     if (!S_ISREG(stamp.mode)) {
         return S_ISDIR(stamp.mode);
     }
+    struct msy_folder_record record;
+    if ((tree->like != NULL &&
+         msy_folder_record_at(&folder->rows,
+                              msy_rows_join(&folder->rows, tree->like, path + tree->top_len),
+                              &record) == NULL) ||
+        (tree->is_awaited && successor_grows(folder, path, &stamp))) {
+        tree->skipped_bytes += stamp.size;
+        return false;
+    }
     const uint64_t changed_ms = (uint64_t)(stamp.ctime_ns / 1000000);
     tree->newest_ms = changed_ms > tree->newest_ms ? changed_ms : tree->newest_ms;
     tree->has_old |= changed_ms + SUCCESSOR_WRITING_MS < msy_clock_unix_ms();
     tree->bytes += stamp.size;
     tree->has_open =
-        tree->has_open || (!tree->has_old && (msy_folder_is_ignored(folder, path, false) ||
-                                              msy_disk_is_open(&folder->disk, path, false)));
+        tree->has_open ||
+        (tree->is_awaited ? successor_is_coming(folder, path, tree->needs_commit)
+                          : !tree->has_old && (msy_folder_is_ignored(folder, path, false) ||
+                                               msy_disk_is_open(&folder->disk, path, false)));
     return false;
 }
 
@@ -133,6 +168,15 @@ static bool successor_is_same(const char *shape, const char *other)
     return is_same;
 }
 
+/* True if `other` is the shape of a temporary name for an entry of the series. */
+static bool successor_is_draft(const char *shape, const char *other, bool has_rotated)
+{
+    char stem[SUCCESSOR_SHAPE_BYTES];
+    (void)snprintf(stem, sizeof stem, "%.*s", (int)strcspn(shape, "/-_=."), shape);
+    return has_rotated || strstr(other, shape) != NULL ||
+           (stem[0] != 0 && strstr(other, stem) != NULL);
+}
+
 /* Returns true if `path` is a successor, and adds its size to *bytes. `name` is the component that
  * must resemble `shape`. */
 static bool successor_check(struct msy_successor_search *search, const char *shape,
@@ -143,14 +187,11 @@ static bool successor_check(struct msy_successor_search *search, const char *sha
     struct successor_tree tree = {.enough_bytes = removed->bytes};
     struct msy_disk_stamp stamp;
     char other[SUCCESSOR_SHAPE_BYTES];
-    char stem[SUCCESSOR_SHAPE_BYTES];
     successor_shape(name, other);
-    (void)snprintf(stem, sizeof stem, "%.*s", (int)strcspn(shape, "/-_=."), shape);
     const bool is_ignored = msy_folder_is_ignored(folder, path, search->is_directory);
-    const bool is_temporary = strstr(name, "tmp") != NULL || strstr(name, ".part") != NULL;
-    const bool is_similar =
-        strstr(other, shape) != NULL ||
-        (is_temporary && (search->has_rotated || (stem[0] != 0 && strstr(other, stem) != NULL)));
+    const bool is_temporary = msy_entry_is_temporary(name);
+    const bool is_similar = is_temporary ? successor_is_draft(shape, other, search->has_rotated)
+                                         : strstr(other, shape) != NULL;
     if (!is_similar || msy_disk_stat(&folder->disk, path, &stamp) != 0 ||
         (search->is_directory ? !S_ISDIR(stamp.mode) : !S_ISREG(stamp.mode))) {
         return false;
@@ -159,15 +200,47 @@ static bool successor_check(struct msy_successor_search *search, const char *sha
     const bool is_same = successor_is_same(shape, other);
     const bool is_new = tree.newest_ms >= removed->after_ms;
     /* A new log starts small, but a small checkpoint is a save that has failed. */
-    const bool may_be_small = !search->is_directory && !msy_live_is_checkpoint(path);
     if (is_same && is_new &&
-        (may_be_small || tree.bytes >= removed->bytes / removed->entries / 2)) {
+        (tree.bytes >= removed->bytes / removed->entries / 2 ||
+         (!search->is_directory &&
+          (strcmp(shape, other) != 0 || successor_grows(folder, path, &stamp))))) {
         *bytes += tree.bytes;
         return true;
     }
     /* Without a number, "data" would take "data_cache" for its successor. */
     return (is_temporary || strchr(shape, '/') != NULL) && !tree.has_old &&
            (is_ignored ? is_new : tree.has_open);
+}
+
+/* Measures `path` if it may end the series of `entry`, as "final" does after "checkpoint-9". It must
+ * have the ending of a deleted file, or file names of a deleted directory. */
+static bool successor_measure_final(struct msy_successor_search *search, const char *entry,
+                                    const char *path, struct successor_tree *tree)
+{
+    const char *own = msy_file_name(entry);
+    const char *name = msy_file_name(path);
+    const char *endings[] = {strrchr(own, '.'), strrchr(name, '.')};
+    const bool says_so = strstr(name, "final") != NULL;
+    struct msy_disk_stamp stamp;
+    if (!msy_series_has(own, says_so || search->has_rotated ? MSY_SERIES_ANY : MSY_SERIES_STEP) ||
+        msy_series_has(name, MSY_SERIES_ANY) ||
+        (!search->is_directory &&
+         (endings[0] != NULL && endings[1] != NULL ? strcmp(endings[0], endings[1]) != 0
+                                                   : !says_so)) ||
+        msy_disk_stat(&search->folder->disk, path, &stamp) != 0 ||
+        msy_folder_is_ignored(search->folder, path, S_ISDIR(stamp.mode))) {
+        return false;
+    }
+    tree->like =
+        search->is_directory && !(says_so && msy_series_has(own, MSY_SERIES_STEP)) ? entry : NULL;
+    tree->top_len = S_ISDIR(stamp.mode) ? strlen(path) + 1 : (size_t)(name - path);
+    /* A data set beside the checkpoints must not use up the search. */
+    struct msy_successor_search part = {.folder = search->folder, .budget = SUCCESSOR_SAMPLE_FILES};
+    msy_folder_due(&part.budget, search->budget);
+    search->budget -= part.budget;
+    successor_measure(&part, path, tree);
+    search->budget += part.budget;
+    return true;
 }
 
 /* Searches the siblings of `entry`, or the entries called `child` in them. */
@@ -182,6 +255,7 @@ static uint64_t successor_count(struct msy_successor_search *search, const char 
     DIR *listing = NULL;
     uint64_t count = 0;
     uint64_t bytes = 0;
+    bool has_final = false;
     successor_shape(own, shape);
     if (msy_disk_list(&folder->disk, msy_folder_parent(folder, entry), &listing) != 0) {
         return 0;
@@ -193,8 +267,14 @@ static uint64_t successor_count(struct msy_successor_search *search, const char 
                                  child[0] != 0 ? "/" : "", child);
         count += (size_t)len < sizeof path && strcmp(name, own) != 0 &&
                  successor_check(search, shape, name, path, removed, &bytes);
+        struct successor_tree tree = {.enough_bytes = removed->bytes};
+        has_final |= count == 0 && (size_t)len < sizeof path && child[0] == 0 &&
+                     successor_measure_final(search, entry, path, &tree) &&
+                     tree.newest_ms >= removed->after_ms &&
+                     tree.bytes > removed->bytes / removed->entries / SUCCESSOR_FINAL_SHARE;
     }
     (void)closedir(listing);
+    count += count == 0 && has_final;
     /* A job that keeps N checkpoints has N + 1 for a moment, and all may have been synced. */
     return count + search->has_rotated + removed->transient >= removed->entries ||
                    bytes > removed->bytes
@@ -226,6 +306,13 @@ static bool successor_has_taken_name(struct msy_successor_search *search, const 
     return false;
 }
 
+/* Some jobs delete step-1/model.pt, and leave the directory. */
+static bool successor_is_in_numbered(struct msy_successor_search *search, const char *entry)
+{
+    return !search->is_directory && !msy_series_has(msy_file_name(entry), MSY_SERIES_ANY) &&
+           msy_series_has(msy_file_name(msy_folder_parent(search->folder, entry)), MSY_SERIES_ANY);
+}
+
 uint64_t msy_successors_find(struct msy_successor_search *search, const char *entry,
                              const struct msy_removed *removed)
 {
@@ -234,12 +321,109 @@ uint64_t msy_successors_find(struct msy_successor_search *search, const char *en
     }
     const char *parent = msy_folder_parent(search->folder, entry);
     const uint64_t count = successor_count(search, entry, "", removed);
-    /* Some jobs delete step-1/model.pt, and leave the directory. */
-    return count == 0 && !search->is_directory &&
-                   strpbrk(msy_file_name(entry), "0123456789") == NULL &&
-                   strpbrk(msy_file_name(parent), "0123456789") != NULL
+    return count == 0 && successor_is_in_numbered(search, entry)
                ? successor_count(search, parent, msy_file_name(entry), removed)
                : count;
+}
+
+/* ---- Successors that are still being written ---- */
+
+struct successor_wait {
+    uint64_t bytes; /* Of the deleted entry. */
+    const char *unfinished;
+    bool needs_commit, has_finished;
+};
+
+static uint64_t successor_recorded_bytes(struct msy_successor_search *search, const char *entry)
+{
+    struct msy_rows *rows = &search->folder->rows;
+    struct msy_row row = {.kind = MSY_ROW_RECORD,
+                          .prefix = msy_key_name(msy_rows_join(rows, entry, ""))};
+    struct msy_folder_record record;
+    const struct msy_folder_copy *copy = msy_folder_record_at(rows, entry, &record);
+    uint64_t bytes = copy != NULL ? copy->content.root.size : 0;
+    for (uint32_t i = 0; i < SUCCESSOR_SAMPLE_FILES && search->is_directory &&
+                         row.prefix.len < MSY_FILE_KEY_PREFIX_BYTES && msy_rows_next(rows, &row);
+         i++) {
+        msy_folder_record_get(rows, row.key, &record);
+        bytes += record.copies_count > 0 ? record.copies[0].content.root.size : 0;
+    }
+    return bytes;
+}
+
+/* Looks at `path`, which is the sibling `name` of the entry, or lies in that sibling. */
+static void successor_await(struct msy_successor_search *search, const char *entry,
+                            const char *name, const char *path, struct successor_wait *wait)
+{
+    struct msy_folder *folder = search->folder;
+    const char *own = msy_file_name(entry);
+    struct successor_tree tree = {
+        .enough_bytes = UINT64_MAX, .is_awaited = true, .needs_commit = wait->needs_commit};
+    char shape[SUCCESSOR_SHAPE_BYTES];
+    char other[SUCCESSOR_SHAPE_BYTES];
+    successor_shape(own, shape);
+    successor_shape(name, other);
+    const bool is_same = strcmp(shape, other) == 0;
+    const bool is_draft = !is_same && msy_entry_is_temporary(name) &&
+                          successor_is_draft(shape, other, msy_series_has(own, MSY_SERIES_STEP));
+    if (is_draft || (is_same && !msy_folder_is_ignored(folder, path, search->is_directory))) {
+        successor_measure(search, path, &tree);
+    } else if (!successor_measure_final(search, entry, path, &tree)) {
+        return;
+    }
+    const uint64_t bytes = tree.bytes + tree.skipped_bytes;
+    const bool is_demanded = wait->needs_commit
+                                 ? folder->is_hurried && folder->capture.began_ms == 0
+                                 : tree.newest_ms <= folder->hurried_ms;
+    /* No file is open between two files of a directory, or just before a rename. */
+    const bool may_go_on =
+        !is_demanded &&
+        (is_draft || (is_same && search->is_directory && bytes < wait->bytes - wait->bytes / 8));
+    if ((tree.has_open || may_go_on) &&
+        msy_clock_unix_ms() <
+            tree.newest_ms + (tree.has_open ? SUCCESSOR_WRITING_MS : SUCCESSOR_PAUSE_MS)) {
+        wait->unfinished = msy_rows_text(&folder->rows, msy_key_name(path));
+    } else {
+        wait->has_finished |=
+            is_same && bytes >= wait->bytes / 2 && !msy_series_has(own, MSY_SERIES_SHARD);
+    }
+}
+
+static void successor_await_siblings(struct msy_successor_search *search, const char *entry,
+                                     const char *child, struct successor_wait *wait)
+{
+    const char *own = msy_file_name(entry);
+    char path[SUCCESSOR_PATH_BYTES];
+    DIR *listing = NULL;
+    if (msy_disk_list(&search->folder->disk, msy_folder_parent(search->folder, entry), &listing) !=
+        0) {
+        return;
+    }
+    for (const char *name;
+         !wait->has_finished && (name = successor_next(search, listing)) != NULL;) {
+        if ((size_t)snprintf(path, sizeof path, "%.*s%s%s%s", (int)(own - entry), entry, name,
+                             child[0] != 0 ? "/" : "", child) < sizeof path &&
+            msy_file_path_is_safe(path)) {
+            successor_await(search, entry, name, path, wait);
+        }
+    }
+    (void)closedir(listing);
+}
+
+const char *msy_successor_unfinished(struct msy_successor_search *search, const char *entry,
+                                     bool needs_commit)
+{
+    if (search->budget == 0 || msy_entry_is_temporary(entry)) {
+        return NULL;
+    }
+    struct successor_wait wait = {.bytes = successor_recorded_bytes(search, entry),
+                                  .needs_commit = needs_commit};
+    successor_await_siblings(search, entry, "", &wait);
+    if (wait.unfinished == NULL && successor_is_in_numbered(search, entry)) {
+        successor_await_siblings(search, msy_folder_parent(search->folder, entry),
+                                 msy_file_name(entry), &wait);
+    }
+    return wait.has_finished ? NULL : wait.unfinished;
 }
 
 /* ---- Git ---- */

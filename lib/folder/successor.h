@@ -22,10 +22,16 @@ struct msy_successor_search {
 
 /* Identifies the series of the first `len` bytes of a path: the entries of one directory whose
  * names differ only in numbers. */
-uint64_t msy_series_id(const char *path, size_t len);
+uint64_t msy_entry_series(const char *path, size_t len);
 /* Returns the number of successors, or 0 if they are too few. `entry` is one of the removed. */
 uint64_t msy_successors_find(struct msy_successor_search *search, const char *entry,
                              const struct msy_removed *removed);
+/* Returns the successor of a deleted entry if it is still being written and the series has no
+ * finished entry, or else NULL. With `needs_commit`, only committed files are finished. */
+const char *msy_successor_unfinished(struct msy_successor_search *search, const char *entry,
+                                     bool needs_commit);
+/* True for a name under which programs write an entry before they rename it. */
+bool msy_entry_is_temporary(const char *path);
 /* True if the entry was an object or a reference of a Git repository that still exists. */
 bool msy_git_has_pruned(struct msy_folder *folder, const char *entry);
 /* True if the last change of the entry's directory was a checkout. */

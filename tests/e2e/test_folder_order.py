@@ -5,6 +5,7 @@
 import os
 import shutil
 import time
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
@@ -66,12 +67,17 @@ class Machine:
         bundle.unlink()
 
 
-def stalled(place, name):
-    """Returns two stopped machines. The second has checkpoint 0, and only knows of 2 and 3."""
+def stopped(place, name):
     first = Machine(place, name + "1")
     second = Machine(place, name + "2", first)
     first.node.stop()
     second.node.stop()
+    return first, second
+
+
+def stalled(place, name):
+    """Returns two stopped machines. The second has checkpoint 0, and only knows of 2 and 3."""
+    first, second = stopped(place, name)
     first.save(0)
     write(first.data / "secret", 500)
     first.carry(second, "--content")
@@ -156,8 +162,8 @@ def slow_link(checks, place):
 def overwritten_and_unwatched(checks, place):
     first, second = stalled(place, "over")
     first.carry(second, "--content")
-    for size in (300, 400, 500):
-        write(first.data / "last.pt", size)
+    for size in (30_000, 30_001, 30_002):
+        write(first.data / "pytorch_model.bin", size)
         first("folder", "sync", "lab")
     first.drop(2)
     first.carry(second)
@@ -174,8 +180,58 @@ def overwritten_and_unwatched(checks, place):
     checks.that("ckpt-4" not in second.names(), "a directory that a scan finds stays whole")
 
 
+def deleted_first(checks, place):
+    first, second = stopped(place, "early")
+    saves = {"a/c-1/model": "a/c-2/model", "b/1.bin": "b/2.bin", "c/last": "c/last.tmp",
+             "d/step-9/model": "d/final/model", "e/1.bin": "e/2.bin"}
+    others = {"f/1.log": "f/2.log", "g/run-1/output": "g/run-2/output", "h/1.bin": "h/3.bin"}
+    pairs = {**saves, **others}
+
+    def kept():
+        return [old for old in pairs if (second.data / old).exists()]
+
+    for old in (*pairs, "h/2.bin"):
+        write(first.data / old, 2000)
+    first.carry(second, "--content")
+    with ExitStack() as files:
+        for old, new in pairs.items():
+            write(first.data / new, b"a line\n" if "output" in new else 2000)
+            files.enter_context((first.data / new).open("ab"))
+            (first.data / old).unlink()
+            if old.count("/") == 2:
+                (first.data / old).parent.rmdir()
+        first.carry(second)
+        checks.equal(kept(), list(saves), "only a last checkpoint waits for its open successor")
+        first("erase", "lab", "data", "e/1.bin")
+        first.carry(second)
+        checks.equal(kept(), list(saves)[:-1], "an erasure does not wait, and ends no other wait")
+        first.node.start()
+        checks.that(
+            support.until(lambda: "wait for d/final" in first("folder", "status", "lab").out,
+                          SECONDS), "the status names the successor")
+        (first.data / "c/last.tmp").rename(first.data / "c/last")
+    first.carry(second)
+    checks.equal(kept(), list(saves)[:-1], "the peer then waits for the bytes")
+    first.carry(second, "--content")
+    checks.equal(kept(), ["c/last"], "the successors end the wait")
+
+
+def fragments(checks, place):
+    first, second = stopped(place, "parts")
+    first.save(0)
+    first.carry(second, "--content")
+    for step in (1, 2, 3):
+        for name, size in (("state/rng", 16), ("weights.bin", 50_000)):
+            write(first.data / f"ckpt-{step}" / name, size)
+            first("folder", "sync", "lab")
+        first.drop(step - 1)
+        first.carry(second)
+    checks.equal(second.names(), ["ckpt-0", "ckpt-3", "latest"], "skipped directories go")
+    checks.equal(second.files("ckpt-0"), FILES, "the complete one stays")
+
+
 def test(checks):
-    for case in (waiting, resuming, overwritten_and_unwatched, slow_link):
+    for case in (waiting, resuming, overwritten_and_unwatched, deleted_first, fragments, slow_link):
         with support.Place("folder-order") as place:
             case(checks, place)
 

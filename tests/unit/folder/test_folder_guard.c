@@ -155,10 +155,14 @@ static void test_what_counts_as_a_successor(void **state)
                  {"step-1/model", "step-1", "step-2/open", 0},
                  {"step-1.pt", "step-1.pt", ".step-2.pt.tmp", 0},
                  {"step-1/model", "step-1", "step-2.tmp/model", 0},
-                 {"step-1/model", "step-1/model", "step-2/model", 0},
+                 {"step-1/open", "step-1/open", "step-2/open", 0},
+                 {"step-1/model", "step-1/model", "step-2/model", 1},
+                 {"model-1.bin", "model-1.bin", "model-2.bin", 1},
+                 {"step-1/model", "step-1", "final/model", 1},
+                 {"3fa9c1.log", "3fa9c1.log", "b07e.log", 0},
                  {"last.pt", "last.pt", "last.pt.tmp", 0},
                  {"job.log.1", "job.log.1", "job.log.2.gz", 0},
-                 {"loss=0.53.x", "loss=0.53.x", "loss=-1e-05.x", 0},
+                 {"loss=0.53.log", "loss=0.53.log", "loss=-1e-05.log", 0},
                  {"step-1.pt", "step-1.pt", "step-2.pt", 1},
                  {"data.old", "data.old", "data", 1},
                  {"run-1/model", "run-1", "run-2/config", 1},
@@ -177,6 +181,45 @@ static void test_what_counts_as_a_successor(void **state)
         assert_true(!stays_open || close(fd) == 0);
         (void)hosts_end(state);
     }
+}
+
+static void test_the_end_of_a_series(void **state)
+{
+    static const struct {
+        const char *file, *removed, *other;
+        uint64_t held;
+    } cases[] = {{"checkpoint-9/model", "checkpoint-9", "final/weights", 0},
+                 {"checkpoint-9/model", "checkpoint-9", "export/model", 0},
+                 {"checkpoint-9/model", "checkpoint-9", "model", 0},
+                 {"model_9.pth", "model_9.pth", "model_final.pth", 0},
+                 {"checkpoint-9/model", "checkpoint-9", "data/images", 1},
+                 {"cifar10/all", "cifar10", "final/model", 1},
+                 {"data-1.bin", "data-1.bin", "model.bin", 1}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin();
+        save(cases[i].file, LARGE);
+        assert_int_equal(held(), 0);
+        save(cases[i].other, LARGE / 3);
+        if (held_after_removing(cases[i].removed) != cases[i].held) {
+            fail_msg("%s beside %s", cases[i].removed, cases[i].other);
+        }
+        (void)hosts_end(state);
+    }
+}
+
+static void test_an_abandoned_successor(void **state)
+{
+    (void)state;
+    begin();
+    save("open-1", 1000);
+    assert_int_equal(held(), 0);
+    const int fd = begin_file("open-2", 1000);
+    assert_int_equal(held_after_removing("open-1"), 0);
+    assert_non_null(strstr(host_info(A).reason, "deletions wait for open-2"));
+    shim.minutes_ahead = 11;
+    assert_int_equal(held(), 0);
+    assert_string_equal(host_info(A).reason, "");
+    assert_int_equal(close(fd), 0);
 }
 
 static void test_a_checkpoint_that_was_set_aside(void **state)
@@ -218,6 +261,8 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_a_late_rotation_hides_no_mistake, hosts_end),
         cmocka_unit_test_teardown(test_what_counts_as_a_successor, hosts_end),
         cmocka_unit_test_teardown(test_a_checkpoint_that_was_set_aside, hosts_end),
+        cmocka_unit_test_teardown(test_the_end_of_a_series, hosts_end),
+        cmocka_unit_test_teardown(test_an_abandoned_successor, hosts_end),
         cmocka_unit_test_teardown(test_renames_old_losses_and_no_guard, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
