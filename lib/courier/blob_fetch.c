@@ -6,6 +6,7 @@
 #include "courier/blob_find.h"
 #include "files/base_chunks.h"
 #include "files/collect_erasure.h"
+#include "files/fetch_queue.h"
 #include "files/leases.h"
 #include "files/places.h"
 #include "files/series.h"
@@ -101,6 +102,12 @@ static bool fetch_is_known(const struct msy_files_space *own, const struct msy_c
     return info->is_used || (info->is_held && !msy_leases_is_erased(own->leases, &info->root));
 }
 
+static enum msy_ignore_outlook fetch_outlook(struct msy_files_space *own,
+                                             const struct msy_content_root *root)
+{
+    return msy_ignore_gate_judge(msy_fetch_queue_gate(own), own, root);
+}
+
 /* Decides whether a job goes on, and finds its base. Needs the turn. */
 static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blob_job *job,
                                    struct msy_content_root *base)
@@ -119,6 +126,7 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blo
     const uint64_t room =
         (info.flags & MSY_CSTORE_PASSING) != 0 ? totals.spare_bytes : totals.free_bytes;
     if (!job->is_asked && (hint.root.size - info.present_bytes > room ||
+                           fetch_outlook(own, &hint.root) == MSY_IGNORE_LIKELY ||
                            (!blobs->courier->order.hurry && fetch_has_peer(own, &hint.root)))) {
         return MESHSYNC_E_BUSY;
     }
@@ -218,14 +226,35 @@ static meshsync_status fetch_walk(struct msy_blobs *blobs, uint32_t job,
     return status;
 }
 
+/* True if the batch has an ignore file or a base that the job should see first. Needs the turn. */
+static bool fetch_must_wait(struct msy_blobs *blobs, uint32_t index, bool has_base)
+{
+    struct msy_blob_job *job = &blobs->jobs[index];
+    const struct msy_content_root *root = &job->want.root;
+    const uint32_t family = msy_series_family(blobs->own->store, root);
+    /* Small files share a batch once they have any base, which saves round trips. */
+    const bool needs_base = family != 0 && (!has_base || root->size > MSY_CSTORE_PACKED_BYTES_MAX);
+    for (uint32_t i = 0; i < index && !job->is_asked && blobs->count > 0; i++) {
+        if ((needs_base && blobs->jobs[i].family == family) ||
+            (i == 0 && blobs->jobs[0].is_asked &&
+             fetch_outlook(blobs->own, root) == MSY_IGNORE_UNKNOWN)) {
+            return true;
+        }
+    }
+    job->family = family;
+    return false;
+}
+
 static meshsync_status fetch_gather(struct msy_blobs *blobs, uint32_t job)
 {
     struct msy_content_root earlier = {.size = 0};
     struct msy_cstore_tree tree, base;
     meshsync_status status = msy_blobs_take_turn(blobs);
     status = status == MESHSYNC_OK ? fetch_check(blobs, &blobs->jobs[job], &earlier) : status;
+    blobs->jobs[job].family = 0;
+    const bool goes_on = status == MESHSYNC_OK && !fetch_must_wait(blobs, job, earlier.size > 0);
     msy_files_end_turn(blobs->own->files);
-    if (status == MESHSYNC_OK) {
+    if (goes_on) {
         msy_cstore_tree_init(&tree, blobs->own->store, &blobs->jobs[job].want.root);
         msy_cstore_tree_init(&base, blobs->own->store, &earlier);
         status = fetch_walk(blobs, job, &tree.cursor, &base.cursor);
@@ -309,6 +338,9 @@ meshsync_status msy_blobs_fetch(struct msy_blobs *blobs)
     meshsync_status status = msy_blobs_take_turn(blobs);
     if (status == MESHSYNC_OK) {
         status = fetch_take_queued(blobs);
+        if (blobs->jobs_count > 0) {
+            msy_ignore_gate_update(msy_fetch_queue_gate(blobs->own), blobs->own);
+        }
         fetch_take_wants(blobs);
     }
     msy_files_end_turn(blobs->own->files);

@@ -24,6 +24,7 @@ struct msy_blob_item {
 };
 /* A part of a content that is being fetched. */
 struct msy_blob_job {
+    uint32_t family; /* From msy_series_family(), if the job has part in this batch. */
     struct msy_relayed_want want;
     bool is_asked; /* It does not come from the fetch queue. */
     meshsync_status failed;

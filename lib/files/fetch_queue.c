@@ -12,6 +12,7 @@
 
 enum {
     QUEUE_PREFETCHING = 256, /* Prefetches in flight: enough to hide a round trip. */
+    QUEUE_GATE_POLL_MS = 100,
     QUEUE_RETRY_FIRST_MS = 100,
     QUEUE_RETRY_LAST_MS = 60000,
     QUEUE_FREED_BYTES = 16 << 20, /* Freeing this much at once causes a new pass. */
@@ -21,6 +22,8 @@ enum {
 struct msy_fetch_queue {
     uint64_t positions[MSY_CSTORE_PRIORITIES][2];
     uint64_t seen_changes;
+    struct msy_ignore_gate gate;
+    uint32_t gate_state; /* In which this pass has left something out, or 0. */
     bool is_drained, has_fetched, has_warned;
     /* While the queue exceeds the free space, a pass over it starts only what fits. Otherwise
      * partial contents would fill the disk, and none would complete. */
@@ -47,6 +50,7 @@ meshsync_status msy_fetch_queue_open(struct msy_files_space *own)
         return MESHSYNC_E_NO_MEMORY;
     }
     own->queue = queue;
+    msy_ignore_gate_init(&queue->gate, own->alloc);
     queue->retry_ms = QUEUE_RETRY_FIRST_MS;
     msy_buf_init(&queue->prefetches, own->alloc, (size_t)MSY_PREFETCH_COUNT_MAX * MSY_ROOT_BYTES);
     msy_buf_init(&queue->prefetching, own->alloc,
@@ -57,6 +61,7 @@ meshsync_status msy_fetch_queue_open(struct msy_files_space *own)
 void msy_fetch_queue_close(struct msy_files_space *own)
 {
     if (own->queue != NULL) {
+        msy_ignore_gate_fini(&own->queue->gate);
         msy_buf_fini(&own->queue->prefetches);
         msy_buf_fini(&own->queue->prefetching);
         msy_free(own->alloc, own->queue, sizeof *own->queue);
@@ -222,11 +227,34 @@ meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own)
                : MESHSYNC_OK;
 }
 
+struct msy_ignore_gate *msy_fetch_queue_gate(struct msy_files_space *own)
+{
+    return &own->queue->gate;
+}
+
+static void queue_update_gate(struct msy_files_space *own, const struct msy_cstore_totals *totals)
+{
+    struct msy_fetch_queue *queue = own->queue;
+    if (queue->gate_state != 0 ||
+        (totals->queued_count > 0 &&
+         (!queue->is_drained || queue->seen_changes != totals->queue_changes))) {
+        msy_ignore_gate_update(&queue->gate, own);
+    }
+    if (queue->gate_state != 0 && queue->gate_state != queue->gate.state) {
+        queue->gate_state = 0;
+        msy_fetch_queue_rewind(own);
+    }
+}
+
 static bool queue_admits(struct msy_files_space *own, const struct msy_content_root *root)
 {
     struct msy_fetch_queue *queue = own->queue;
     struct msy_transfer_progress progress;
     struct msy_cstore_info info;
+    if (msy_ignore_gate_judge(&queue->gate, own, root) != MSY_IGNORE_UNLIKELY) {
+        queue->gate_state = queue->gate.state;
+        return false;
+    }
     if (!queue->is_tight || msy_cstore_info(own->store, root, &info) != MESHSYNC_OK) {
         return true;
     }
@@ -318,6 +346,7 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
         return status;
     }
     queue_retry(own, &totals);
+    queue_update_gate(own, &totals);
     if (queue->is_tight != (totals.queued_bytes > totals.free_bytes)) {
         msy_fetch_queue_rewind(own);
         queue->is_tight = totals.queued_bytes > totals.free_bytes;
@@ -336,6 +365,9 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
             queue->is_drained = queue->is_drained && status == MESHSYNC_E_END;
             status = msy_files_ended(status);
         }
+    }
+    if (queue->gate_state != 0 && own->files->peers_count > 0) {
+        *due_ms = msy_files_min(*due_ms, own->files->now_ms + QUEUE_GATE_POLL_MS);
     }
     if (queue->retry_at_ms != 0) {
         *due_ms = msy_files_min(

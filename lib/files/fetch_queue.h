@@ -4,7 +4,7 @@
 #ifndef MSY_FILES_FETCH_QUEUE_H
 #define MSY_FILES_FETCH_QUEUE_H
 
-#include "files/common.h"
+#include "files/ignore_gate.h"
 
 meshsync_status msy_fetch_queue_open(struct msy_files_space *own);
 void msy_fetch_queue_close(struct msy_files_space *own);
@@ -14,6 +14,8 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
 void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_content_root *root,
                               meshsync_status status);
 void msy_fetch_queue_rewind(struct msy_files_space *own);
+/* For a relay, which reads the same queue. */
+struct msy_ignore_gate *msy_fetch_queue_gate(struct msy_files_space *own);
 /* Returns the error with which storing fetched bytes keeps failing, or OK. */
 meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own);
 /* Appends valid encoded roots to the prefetches, or drops those that wait if there are none. */

@@ -5,6 +5,27 @@
 
 #include "files/ignore.h"
 
+meshsync_status msy_ignored_append(struct msy_buf *ignored, meshsync_bytes collection,
+                                   const struct msy_buf *patterns)
+{
+    if (patterns->len == 0) {
+        return MESHSYNC_OK;
+    }
+    const size_t start = msy_buf_begin(ignored);
+    (void)msy_buf_append_varint(ignored, collection.len);
+    (void)msy_buf_append(ignored, collection.data, collection.len);
+    (void)msy_buf_append_varint(ignored, patterns->len);
+    (void)msy_buf_append(ignored, patterns->data, patterns->len);
+    return msy_buf_end(ignored, start);
+}
+
+bool msy_ignored_next(struct msy_cursor *in, meshsync_bytes *collection, meshsync_bytes *patterns)
+{
+    uint64_t len = 0;
+    return msy_cursor_varint(in, &len) && msy_cursor_bytes(in, len, collection) &&
+           msy_cursor_varint(in, &len) && msy_cursor_bytes(in, len, patterns);
+}
+
 meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignored)
 {
     const meshsync_bytes prefix = msy_key_name(MSY_IGNORED_ROWS);
@@ -15,12 +36,8 @@ meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignor
     msy_buf_init(&patterns, ignored->alloc, MSY_IGNORE_SETS_BYTES_MAX);
     while (status == MESHSYNC_OK &&
            (status = msy_cstore_row_next(store, prefix, &key, &patterns)) == MESHSYNC_OK) {
-        const size_t start = msy_buf_begin(ignored);
-        (void)msy_buf_append_varint(ignored, key.len - prefix.len);
-        (void)msy_buf_append(ignored, key.data + prefix.len, key.len - prefix.len);
-        (void)msy_buf_append_varint(ignored, patterns.len);
-        (void)msy_buf_append(ignored, patterns.data, patterns.len);
-        status = msy_buf_end(ignored, start);
+        status = msy_ignored_append(ignored, msy_bytes(key.data + prefix.len, key.len - prefix.len),
+                                    &patterns);
     }
     msy_buf_fini(&key);
     msy_buf_fini(&patterns);
@@ -49,10 +66,8 @@ meshsync_bytes msy_ignored_find(meshsync_bytes ignored, meshsync_bytes collectio
     struct msy_cursor in;
     meshsync_bytes name;
     meshsync_bytes patterns;
-    uint64_t len = 0;
     msy_cursor_init(&in, ignored);
-    while (msy_cursor_varint(&in, &len) && msy_cursor_bytes(&in, len, &name) &&
-           msy_cursor_varint(&in, &len) && msy_cursor_bytes(&in, len, &patterns)) {
+    while (msy_ignored_next(&in, &name, &patterns)) {
         if (msy_bytes_equal(name, collection)) {
             return patterns;
         }

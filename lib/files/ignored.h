@@ -14,6 +14,10 @@ meshsync_status msy_ignored_read(struct msy_cstore *store, struct msy_buf *ignor
 meshsync_status msy_ignored_load(struct msy_files_space *own);
 /* Records that a content is ignored. Until then, peers may expect this node to fetch them all. */
 meshsync_status msy_ignored_note(struct msy_files_space *own);
+/* Appends the entry of a collection, unless `patterns` is empty. */
+meshsync_status msy_ignored_append(struct msy_buf *ignored, meshsync_bytes collection,
+                                   const struct msy_buf *patterns);
+bool msy_ignored_next(struct msy_cursor *in, meshsync_bytes *collection, meshsync_bytes *patterns);
 /* Returns the patterns of one collection. */
 meshsync_bytes msy_ignored_find(meshsync_bytes ignored, meshsync_bytes collection);
 /* `key` is not encoded as a path. */

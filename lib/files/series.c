@@ -8,6 +8,7 @@
 enum {
     SERIES_CONTENT_BYTES_MIN = 16 << 10, /* A delta of less is not worth its round trips. */
     SERIES_HEX_DIGITS_MIN = 4,           /* As in a UUID. */
+    SERIES_FAMILY_BYTES_MIN = 64 << 10,  /* Nor is a delta of less worth waiting for its base. */
     SERIES_BUCKETS = 4096,
     SERIES_ID_BYTES = 4,
     SERIES_ENTRY_BYTES = 4 + SERIES_ID_BYTES,
@@ -246,4 +247,34 @@ void msy_series_guess(struct msy_cstore *store, struct msy_alloc *alloc,
         }
     }
     msy_buf_fini(&bucket);
+}
+
+/* A metric, as in "epoch=3-loss=0.25", changes with every step. */
+static bool series_has_fraction(meshsync_bytes path)
+{
+    bool has = false;
+    for (size_t at = 1; at + 1 < path.len && !has; at++) {
+        has = path.data[at] == '.' && series_span(path, at - 1, "0123456789") > 0 &&
+              series_span(path, at + 1, "0123456789") > 0 &&
+              memchr(path.data + at, '/', path.len - at) == NULL;
+    }
+    return has;
+}
+
+uint32_t msy_series_family(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    if (root->size <= SERIES_FAMILY_BYTES_MIN) {
+        return 0;
+    }
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    if (msy_cstore_use_next(store, root, &use) != MESHSYNC_OK) {
+        return 0;
+    }
+    const struct msy_cstore_place *place = &use.place;
+    const uint32_t crc = msy_crc32c(1, place->collection.data, place->collection.len);
+    uint32_t family =
+        series_has_fraction(place->path) ? 0 : series_of(place, root->size, SERIES_STEPS);
+    family =
+        family != 0 ? family : series_without(crc, place->path, MSY_SERIES_STEP | MSY_SERIES_OTHER);
+    return family != 0 ? family : series_of(place, root->size, SERIES_NAME);
 }

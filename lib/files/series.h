@@ -27,5 +27,7 @@ void msy_series_note(struct msy_cstore *store, struct msy_alloc *alloc,
                      const struct msy_content_root *root, const struct msy_cstore_place *place);
 void msy_series_guess(struct msy_cstore *store, struct msy_alloc *alloc,
                       const struct msy_content_root *root, struct msy_transfer_guess *guess);
+/* Returns a number that the content shares with its likely bases, complete or not, or else 0. */
+uint32_t msy_series_family(struct msy_cstore *store, const struct msy_content_root *root);
 
 #endif

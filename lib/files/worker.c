@@ -107,6 +107,12 @@ static void worker_guess(void *user, uint32_t space, const struct msy_content_ro
     }
 }
 
+static uint32_t worker_family(void *user, uint32_t space, const struct msy_content_root *root)
+{
+    const struct msy_files_space *own = worker_space(user, space);
+    return own != NULL ? msy_series_family(own->store, root) : 0;
+}
+
 static void worker_retry(void *user, uint32_t space)
 {
     ((struct msy_files *)user)->must_repeat = true;
@@ -150,6 +156,7 @@ static meshsync_status worker_prepare(struct msy_files *files)
                                      .readable = worker_readable,
                                      .finished = worker_finished,
                                      .guess = worker_guess,
+                                     .family = worker_family,
                                      .retry = worker_retry,
                                      .damaged = worker_damaged,
                                      .is_member = worker_is_member,

@@ -208,8 +208,10 @@ void msy_folder_poll_pending(struct msy_folder *folder, struct msy_folder_entry 
     msy_order_poll(folder, entry);
     for (struct msy_row row = {.kind = MSY_ROW_PENDING}; msy_folder_next(folder, &row);) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
+        /* A file may have become ignored while it was pending. */
         if (entry->record.is_retried
-                ? msy_folder_fetch(folder, &entry->record.subject)
+                ? !msy_folder_is_ignored(folder, entry->record.path, false) &&
+                      msy_folder_fetch(folder, &entry->record.subject)
                 : folder->has_opened && strcmp(entry->record.detail, MSY_POINTER_WAIT_TEXT) == 0) {
             msy_folder_enqueue(folder, MSY_ROW_CHANGED, &entry->record, 0);
         }

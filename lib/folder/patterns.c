@@ -385,14 +385,19 @@ void msy_patterns_announce(struct msy_folder *folder)
 {
     struct patterns_search search = {.folder = folder};
     const char *text = "";
+    meshsync_bytes stored = msy_key_name("");
     if (msy_disk_attach(&folder->disk, folder->directory) == 0) {
         /* The first step reports a failure, and reads links and conflict copies too. */
         (void)msy_patterns_read(folder, MSY_FOLDER_IGNORE_FILE, &text);
+        (void)msy_patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &stored);
     }
     msy_disk_detach(&folder->disk);
     if (msy_folder_ok(folder)) {
         msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
         patterns_add(&search, text, (const char *)folder->local_ignore.data);
+        for (const char *texts[2]; patterns_next(&stored, texts);) {
+            patterns_add(&search, texts[0], (const char *)folder->local_ignore.data);
+        }
         (void)patterns_compile(folder, msy_buf_bytes(&search.sets), &folder->ignore);
         patterns_share(folder);
         msy_buf_fini(&search.sets);

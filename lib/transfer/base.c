@@ -27,6 +27,7 @@ bool msy_xfer_base_is_promising(const struct xfer_fetch *fetch)
 
 void msy_xfer_base_has_helped(struct xfer_fetch *fetch)
 {
+    fetch->was_helped = true;
     if (fetch->guess_misses != NULL) {
         *fetch->guess_misses = 0;
     }

@@ -87,8 +87,9 @@ static void fetch_activate(struct xfer_fetch *fetch)
     }
 }
 
-static bool fetch_may_admit(const struct xfer_space *space, unsigned lane)
+static bool fetch_may_admit(const struct xfer_fetch *next, unsigned lane)
 {
+    const struct xfer_space *space = next->space;
     const struct xfer_queue *active = &space->active[lane];
     uint64_t bytes = 0;
     if (active->count < FETCH_ACTIVE_MIN) {
@@ -98,7 +99,7 @@ static bool fetch_may_admit(const struct xfer_space *space, unsigned lane)
         return false;
     }
     if (lane % 2 == 0) {
-        return !msy_xfer_search_should_wait(msy_xfer_first(&space->queued[lane]));
+        return !msy_xfer_search_should_wait(next);
     }
     if (lane / 2 == MSY_TRANSFER_WAITED) {
         return true;
@@ -186,6 +187,7 @@ static void fetch_advance(struct xfer_fetch *fetch)
     if (fetch->error != MESHSYNC_OK) {
         return;
     }
+    msy_xfer_family_review(fetch);
     if (fetch->is_complete) {
         XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
             msy_xfer_want_end(fetch, want, MSY_HAVE_ALL);
@@ -363,6 +365,29 @@ static void fetch_tick(struct xfer_space *space)
     space->tick_us = fetch_active_count(space) > 0 ? now_us + FETCH_TICK_US : UINT64_MAX;
 }
 
+/* Deferred fetches are older than the queued ones, so they go first. */
+static void fetch_admit(struct xfer_space *space, unsigned lane)
+{
+    if (space->has_free_turn[lane]) {
+        space->has_free_turn[lane] = false;
+        struct xfer_fetch *first = msy_xfer_first(&space->queued[lane]);
+        XFER_EACH (xfer_fetch, fetch, &space->deferred[lane], in_state) {
+            msy_xfer_unlink(&fetch->in_state);
+            msy_xfer_insert(&space->queued[lane], first != NULL ? &first->in_state : NULL,
+                            &fetch->in_state, fetch);
+        }
+    }
+    for (struct xfer_fetch *fetch;
+         (fetch = msy_xfer_first(&space->queued[lane])) != NULL && fetch_may_admit(fetch, lane);) {
+        if (msy_xfer_family_admit(fetch, lane)) {
+            fetch_activate(fetch);
+            fetch_review_changed(space);
+        } else {
+            msy_xfer_append(&space->deferred[lane], &fetch->in_state, fetch);
+        }
+    }
+}
+
 void msy_xfer_fetches_step(struct xfer_space *space)
 {
     struct msy_transfer *transfer = space->transfer;
@@ -376,10 +401,7 @@ void msy_xfer_fetches_step(struct xfer_space *space)
     fetch_retry_due(space);
     fetch_review_changed(space);
     for (unsigned lane = 0; lane < XFER_LANES; lane++) {
-        while (space->queued[lane].count > 0 && fetch_may_admit(space, lane)) {
-            fetch_activate(msy_xfer_first(&space->queued[lane]));
-            fetch_review_changed(space);
-        }
+        fetch_admit(space, lane);
     }
     fetch_recall_evicted(space);
     transfer->due_us = xfer_min(

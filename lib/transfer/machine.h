@@ -25,7 +25,8 @@
 #include "transfer/transfer.h"
 
 enum {
-    XFER_LANES = 8, /* Each priority has a lane for small contents, then one for large ones. */
+    XFER_LANES = 8,      /* Each priority has a lane for small contents, then one for large ones. */
+    XFER_FAMILIES = 256, /* The fetches of further families do not take turns. */
     XFER_BUCKETS = 4096,
     XFER_VISITS = 2048, /* Remembered queries of other devices: the batches of eight askers. */
     XFER_AMPLE_BYTES = 128 << 20, /* A node with less memory gets a part of each limit. */
@@ -96,6 +97,14 @@ struct xfer_trees {
     uint64_t reindex_bytes; /* The stored_bytes from which the index may move. */
 };
 
+/* Fetches that are likely bases of each other. It is unused while it has no members. */
+struct xfer_family {
+    uint32_t id, lane, members;
+    uint32_t running, turns; /* Members that have a turn, and turns that have ended. */
+    bool has_complete;
+    bool is_unrelated; /* The latest successor gained nothing from its base. */
+};
+
 struct xfer_fetch {
     struct xfer_link in_space, in_state, in_changed;
     struct xfer_fetch *next_in_bucket;
@@ -109,7 +118,9 @@ struct xfer_fetch {
     struct xfer_spans claimed; /* Requested, or below a requested list node. */
     struct xfer_spans rare;    /* Missing, never requested, and at no partial source. */
     struct xfer_trees *trees;
-    int64_t shift, fine_shift; /* Of the latest chunk and fine block found in the base. */
+    struct xfer_family *family;
+    uint64_t turn_us, turn_bytes; /* When stored_bytes last grew during its turn, and to what. */
+    int64_t shift, fine_shift;    /* Of the latest chunk and fine block found in the base. */
     uint64_t stored_bytes, received_bytes, tried_us;
     uint32_t lists_open, fine_misses, attempts;
     meshsync_status error;
@@ -117,6 +128,8 @@ struct xfer_fetch {
     enum msy_transfer_reason reason;
     uint8_t *guess_misses; /* The counter of the series, if the base is a guess. */
     bool has_base, has_sender, is_held, is_complete;
+    bool has_turn, was_helped;
+    bool is_successor; /* A member of its family was complete when its turn began. */
     bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
     bool is_chunked;   /* Otherwise one request fetches everything, without lists. */
     bool is_delegated; /* Its only source is a rival, which gets it from the complete peer. */
@@ -250,6 +263,9 @@ struct xfer_space {
     uint32_t number;
     struct xfer_queue peers, queries, fetches, changed;
     struct xfer_queue queued[XFER_LANES], active[XFER_LANES], stalled, syncing;
+    struct xfer_queue deferred[XFER_LANES]; /* QUEUED fetches that wait for a turn. */
+    struct xfer_family families[XFER_FAMILIES];
+    bool has_free_turn[XFER_LANES];
     struct msy_transfer_summary summary;
     struct xfer_rate store_rate;
     uint64_t stored_bytes, received_bytes, sent_bytes;
@@ -437,6 +453,14 @@ meshsync_status msy_xfer_edges_append(const struct xfer_spans *spans, const uint
                                       struct msy_buf *list);
 /* As msy_xfer_base_refine(), for the edge list of request->awaited. */
 bool msy_xfer_base_trim(struct xfer_request *request, meshsync_bytes list);
+
+/* family.c: waiting for a base that is being fetched. */
+
+/* Returns false if a QUEUED fetch must wait for its turn. Otherwise the caller activates it. */
+bool msy_xfer_family_admit(struct xfer_fetch *fetch, unsigned lane);
+/* Notes the progress of an ACTIVE fetch. */
+void msy_xfer_family_review(struct xfer_fetch *fetch);
+void msy_xfer_family_leave(struct xfer_fetch *fetch);
 
 /* plan.c: what to request from a peer. */
 

@@ -485,6 +485,9 @@ void msy_xfer_fetch_enter(struct xfer_fetch *fetch, enum xfer_state state)
     if (fetch->state == XFER_ACTIVE) {
         fetch_deactivate(fetch);
     }
+    if (state == XFER_IDLE || state == XFER_STALLED || (state == XFER_QUEUED && fetch->has_turn)) {
+        msy_xfer_family_leave(fetch);
+    }
     *count += state != XFER_IDLE;
     *count -= fetch->state != XFER_IDLE;
     fetch->state = state;

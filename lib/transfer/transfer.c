@@ -541,7 +541,8 @@ static void transfer_describe_space(const struct xfer_space *space,
             progress->reason = fetch->reason;
             is_proceeding = fetch->reason == MSY_TRANSFER_PROCEEDING;
         }
-        progress->fetches += space->queued[lane].count + space->active[lane].count;
+        progress->fetches +=
+            space->queued[lane].count + space->deferred[lane].count + space->active[lane].count;
     }
     progress->reason = is_proceeding ? MSY_TRANSFER_PROCEEDING : progress->reason;
     XFER_EACH (xfer_peer, peer, &space->peers, in_space) {

@@ -141,6 +141,8 @@ struct msy_transfer_port {
     /* `guess` starts zeroed. */
     void (*guess)(void *user, uint32_t space, const struct msy_content_root *root,
                   struct msy_transfer_guess *guess);
+    /* Contents with the same number, unless it is 0, are likely bases of each other. */
+    uint32_t (*family)(void *user, uint32_t space, const struct msy_content_root *root);
     /* A hub may name a holder of whose revocation it has not heard. */
     bool (*is_member)(void *user, uint32_t space, const uint8_t *device);
     uint8_t device[32]; /* Of this node. */

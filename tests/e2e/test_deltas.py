@@ -112,6 +112,35 @@ def rotation(checks: support.Checks, pair: Pair, here: Path, there: Path) -> Non
                     and (step == 0 or cost < len(data) / 20), f"rotation {step}", cost)
 
 
+def together(checks: support.Checks, pair: Pair) -> None:
+    """Each step edits the one before it, so only the direct predecessor is a good base."""
+    for name, shards, size in (("ckpt-{}/part-{}", 2, 2 * MIB), ("{}.lora", 1, 300_000),
+                               ("epoch={0}-acc=0.{0}", 1, 2 * MIB)):
+        pair.b.stop()
+        files = [bytearray(noise((name, shard), size + 1)) for shard in range(shards)]
+        for step in range(3):
+            for shard, data in enumerate(files):
+                data[step * size // 4:step * size // 4 + size // 10] = os.urandom(size // 10)
+                version = pair.put(name.format(step, shard), bytes(data))
+        pair.b.start(peers=[pair.a.address()])
+        do(pair.b, "wait", "s", "--version", version, "--content")
+        cost = pair.received() / shards / size
+        checks.that(1 < cost < 1.28, f"{name} is fetched in turns", cost)
+
+
+def lost_base(checks: support.Checks, pair: Pair, here: Path, there: Path) -> None:
+    pair.b.stop()
+    pair.a.stop()
+    for step in (1, 2):
+        (here / f"lost-{step}").write_bytes(edited(noise("lost"), b"%4d" % step))
+        do(pair.a, "folder", "sync", "s")
+    do(pair.a, "folder", "add", "s", here, "--collection", "run", "--ignore", "lost-1")
+    (here / "lost-1").unlink()  # Its key stays, without any copy.
+    pair.a.start()
+    pair.b.start(peers=[pair.a.address()])
+    checks.that(support.until((there / "lost-2").exists, 60), "a lost base is not awaited")
+
+
 def unrelated(checks: support.Checks, pair: Pair) -> None:
     extra = [pair.send(f"shard-{i}.tar", noise(i, 8 * MIB)) - 8 * MIB for i in range(12)]
     checks.that(max(extra) < 0.02 * 8 * MIB and min(extra[-2:]) < extra[1] / 2,
@@ -125,6 +154,8 @@ def test(checks: support.Checks) -> None:
         events(checks, pair, place.path("bundle"))
         rotation(checks, pair, Path(place.path("here")), Path(place.path("there")))
         unrelated(checks, pair)
+        together(checks, pair)
+        lost_base(checks, pair, Path(place.path("here")), Path(place.path("there")))
 
 
 if __name__ == "__main__":

@@ -201,7 +201,7 @@ def removed(lab: Lab) -> None:
     expect(lab, "added again without the patterns", held=SECRETS)
 
 
-def downloads(lab: Lab, route: str) -> None:
+def downloads(lab: Lab, route: str, rules: str = "") -> None:
     def has_arrived(name: str) -> bool:
         if route == "direct":
             lab.settle()
@@ -220,6 +220,11 @@ def downloads(lab: Lab, route: str) -> None:
     for name in ("1.ckpt", "2.ckpt"):
         (lab.here / name).write_text(hashlib.shake_128(name.encode()).hexdigest(100_000))
     do(lab.a, "tag", "s", "v1")
+    if rules:
+        (lab.here / rules).write_text(RULES + "*.ckpt\n")
+        if rules != ".meshignore":
+            (lab.here / ".meshignore").symlink_to(rules)
+        do(lab.a, "folder", "sync", "s")
     if route == "direct":
         lab.a.start()
     elif route == "relay":
@@ -231,16 +236,21 @@ def downloads(lab: Lab, route: str) -> None:
         do(lab.a, "relay", "add", "s", mailbox)
     lab.join()
     do(lab.a, "access", "grant", "s", do(lab.b, "id").out.strip(), "member")
-    lab.add("--ignore", "*.ckpt")
-    assert support.until(lambda: has_arrived("same"), 60)
+    lab.add(*(() if rules else ("--ignore", "*.ckpt")))
+    assert support.until(lambda: has_arrived(rules or "same"), 60)
     if route == "direct":
         do(lab.b, "wait", "s", "--content")
     stored = do(lab.b, "--json", "content", "info", "s").one()["stored_bytes"]
     lab.equal(stored < 50_000, True, f"ignored files are not among the {stored} stored bytes")
     if route == "direct":
+        received = do(lab.b, "--json", "content", "info", "s").one()["received_bytes"]
+        lab.equal(received < 50_000, True, f"nor among the {received} received bytes")
+        if rules == ".meshignore":
+            wait = ("wait", "s", "--content", "--peers", "1", "--timeout", "1")
+            assert support.until(lambda: "does not ignore them" in lab.a.run(*wait).err, 60)
         lab.equal(do(lab.b, "get", "s", "f", "2.ckpt").out == (lab.here / "2.ckpt").read_text(),
                   True, "a read fetches the file")
-    lab.add("--reset")
+    lab.add("--reset", *(("--ignore", "!1.ckpt") if rules else ()))
     assert support.until(lambda: has_arrived("1.ckpt"), 60)
 
 
@@ -248,6 +258,8 @@ CASES: list[tuple[Callable[..., None], tuple[str, ...]]] = [
     *((peer, (act,)) for act in ("negates", "renames", "erases")),
     *((case, ()) for case in (holds, once_synced, lost_node, conflict, link, as_saved, kept_state,
                               options, resolved_here, vanished, replaced, removed)),
+    *((downloads, case) for case in (("direct", ".meshignore"), ("direct", ".gitignore"),
+                                     ("relay", ".meshignore"))),
     *((downloads, (route,)) for route in ("direct", "relay", "bundle"))]
 
 

@@ -43,6 +43,12 @@ def edits(scene, checks):
     checks.that(get(scene, b, "big") == second, "and arrives")
     late = admit(scene, a, "late")
     checks.that(get(scene, late, "big", "--at", "v1") == first, "a newcomer gets tagged files")
+    weights = os.urandom(MB)
+    for step in range(3):
+        last = put(scene, a, f"step-{step}", weights + bytes([step]))
+    sync(a)
+    checks.that(sync(b)["in_bytes"] < 1.6 * MB and get(scene, b, "step-2") == last,
+                "near-copies that arrive together use each other")
 
 
 def garbage(scene, checks):

@@ -130,6 +130,16 @@ static void test_patterns_agree_with_git(void **state)
     api_remove(root);
 }
 
+/* Git 2.56 agrees, and so does the manual of Git 2.39. */
+static void test_stars_after_text_are_ordinary(void **state)
+{
+    const meshsync_bytes pattern = msy_key_name("d**/***/**");
+    (void)state;
+    assert_true(msy_glob_match(pattern, msy_key_name("data/a")));
+    assert_false(msy_glob_match(pattern, msy_key_name("data")));
+    assert_false(msy_glob_match(msy_key_name("d**/b"), msy_key_name("d/a/b")));
+}
+
 /* A matcher that backtracks into every star would never finish these. */
 static void test_many_stars(void **state)
 {
@@ -193,6 +203,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_patterns_agree_with_git),
         cmocka_unit_test(test_many_stars),
+        cmocka_unit_test(test_stars_after_text_are_ordinary),
         cmocka_unit_test(test_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
