@@ -50,7 +50,7 @@ bool msy_entry_is_temporary(const char *path)
     return strstr(name, "tmp") != NULL || strstr(name, ".part") != NULL;
 }
 
-/* True for a log or a database, by its name or its first bytes. Any other file may be a checkpoint. */
+/* True for a log or a database, by its name or its first bytes. Others may be checkpoints. */
 static bool successor_grows(struct msy_folder *folder, const char *path,
                             const struct msy_disk_stamp *stamp)
 {
@@ -212,7 +212,7 @@ static bool successor_check(struct msy_successor_search *search, const char *sha
            (is_ignored ? is_new : tree.has_open);
 }
 
-/* Measures `path` if it may end the series of `entry`, as "final" does after "checkpoint-9". It must
+/* Measures `path` if it may end the series of `entry`, as "final" does after "step-9". It must
  * have the ending of a deleted file, or file names of a deleted directory. */
 static bool successor_measure_final(struct msy_successor_search *search, const char *entry,
                                     const char *path, struct successor_tree *tree)
