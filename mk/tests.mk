@@ -91,6 +91,7 @@ TESTS := \
     tests/sim/test_refusals.c \
     tests/sim/test_residency.c \
     tests/sim/test_relays.c \
+    tests/sim/test_rights_preview.c \
     tests/sim/test_repair.c \
     tests/sim/test_revocation.c \
     tests/sim/test_revocation_races.c \

@@ -551,7 +551,15 @@ meshsync_status msy_records_merge(struct msy_records *list, const struct msy_rec
         }
     }
     if (list->records_count > stored) {
+        uint32_t kept = 1; /* A second copy of a decision would never count as superseded. */
         qsort(list->records, list->records_count, sizeof *list->records, records_sort);
+        for (uint32_t i = 1; i < list->records_count; i++) {
+            const struct msy_records_entry record = list->records[i];
+            if (records_sort(&list->records[kept - 1], &record) != 0) {
+                list->records[kept++] = record;
+            }
+        }
+        list->records_count = kept;
     }
     return status;
 }

@@ -83,14 +83,8 @@ meshsync_status msy_replica_doubt_alone(struct msy_replica *replica,
 meshsync_status msy_replica_note_redacted(struct msy_replica *replica,
                                           struct msy_space_state *space)
 {
-    struct msy_history_gap gap;
     struct msy_unproven range;
-    meshsync_status status = msy_gap_read(replica->txn, space->row.id, &gap);
-    /* A node that never had a gap has checked the sender's right to delete. */
-    if (status != MESHSYNC_OK || gap.cause == MESHSYNC_GAP_NONE) {
-        return status;
-    }
-    status = msy_unproven_read(replica->txn, space->row.id, &range);
+    meshsync_status status = msy_unproven_read(replica->txn, space->row.id, &range);
     if (range.first == 0) {
         range = (struct msy_unproven){.space = space->number, .first = replica->lsn_last};
         msy_replica_space_changed(replica, space);

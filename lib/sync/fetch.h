@@ -50,7 +50,7 @@ struct msy_fetch_channel {
     uint64_t unproven_ms;
     bool dropped;   /* True if we dropped redacted changes of the running stream. */
     bool exhausted; /* True if nothing was left to fetch at some time since the last gap began. */
-    struct msy_buf evidence; /* The access records that followed dropped changes. */
+    struct msy_buf evidence; /* Access records that may let the peer redact. */
     struct msy_buf held;     /* Certificate ids from the peer's last SNAPSHOT. */
     uint32_t image_serial;   /* Serial number of our last request for rows; never decreases. */
     uint32_t image_fails;    /* Number of downloads that failed with this peer. */

@@ -214,7 +214,9 @@ static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link
     channel->fetch->progress_ms = mesh->now_ms;
     const bool drops = list->is_new && list->trimmed && !intake_trusts(mesh, link, channel, space);
     channel->fetch->dropped = channel->fetch->dropped || drops;
-    if (channel->fetch->dropped) {
+    /* A member record has no dependencies, so it can precede the first redacted change. */
+    const bool doubts = channel->fetch->gap.count > 0 || !msy_channel_is(channel, MSY_DIR_OUT);
+    if (channel->fetch->dropped || (doubts && !space->newcomer && mesh->ports.may_delete != NULL)) {
         const meshsync_status status =
             mesh->ports.preview_collect(&channel->fetch->evidence, bytes);
         if (status != MESHSYNC_OK) {

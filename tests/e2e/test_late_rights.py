@@ -20,6 +20,12 @@ def carry(scene: Scene, *nodes: Node) -> None:
         os.unlink(path)
 
 
+def visit(node: Node, peer: Node) -> None:
+    assert peer.start()
+    do(node, "sync", "--peer", peer.address(), "--timeout", SECONDS, seconds=SECONDS)
+    peer.stop()
+
+
 def rotated(_scene: Scene, a: Node, _reader: Node) -> Node:
     for _ in range(2):
         do(a, "key", "rotate", "--anyway")
@@ -70,8 +76,9 @@ def case(event: Callable[[Scene, Node, Node], Node], route: str) -> Callable[[Sc
         elif route == "bundle":
             carry(scene, sender, offline)
         else:
-            assert sender.start()
-            do(offline, "sync", "--peer", sender.address(), "--timeout", SECONDS, seconds=SECONDS)
+            visit(offline, sender)
+            checks.that("erased" in offline.run("history", "s", "c", "k").out,
+                        f"{run.__name__}: the changes arrive, and no snapshot replaces them")
         checks.equal(value(offline, "kept"), "v", f"{run.__name__}: later changes arrive")
         do(offline, "space", "caught-up", "s")
     run.__name__ = f"{event.__name__}_{route}"
