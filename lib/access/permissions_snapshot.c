@@ -462,8 +462,7 @@ static meshsync_status perms_build(struct msy_perms *perms, struct msy_store_txn
     return status;
 }
 
-static meshsync_status perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                                 struct msy_sig_cache *verified, const struct msy_perms *earlier,
+static meshsync_status perms_new(struct msy_alloc *alloc, struct msy_records_source from,
                                  const struct msy_records *unapplied, struct msy_perms **out)
 {
     struct msy_space_row_descriptor row;
@@ -475,14 +474,10 @@ static meshsync_status perms_new(struct msy_alloc *alloc, struct msy_store_txn *
     }
     perms->alloc = alloc;
     msy_records_init(&perms->source, alloc);
-    meshsync_status status = msy_access_row(txn, space, &row);
-    struct msy_records_source from = {.txn = txn,
-                                      .space = space,
-                                      .id = row.id,
-                                      .verified = verified,
-                                      .earlier = earlier != NULL ? &earlier->source : NULL};
+    meshsync_status status = msy_access_row(from.txn, from.space, &row);
+    from.id = row.id;
     if (status == MESHSYNC_OK) {
-        status = msy_access_terms(txn, space, &terms);
+        status = msy_access_terms(from.txn, from.space, &terms);
     }
     if (status == MESHSYNC_OK) {
         from.label = terms.version >= 2 ? terms.terms.label : row.label;
@@ -492,7 +487,7 @@ static meshsync_status perms_new(struct msy_alloc *alloc, struct msy_store_txn *
         status = msy_records_merge(&perms->source, unapplied);
     }
     if (status == MESHSYNC_OK) {
-        status = perms_build(perms, txn, space, row.founder, &terms);
+        status = perms_build(perms, from.txn, from.space, row.founder, &terms);
     }
     msy_wipe(&row, sizeof row);
     if (status != MESHSYNC_OK) {
@@ -507,14 +502,19 @@ meshsync_status msy_perms_new(struct msy_alloc *alloc, struct msy_store_txn *txn
                               struct msy_sig_cache *verified, const struct msy_perms *earlier,
                               struct msy_perms **out)
 {
-    return perms_new(alloc, txn, space, verified, earlier, NULL, out);
+    const struct msy_records_source from = {.txn = txn,
+                                            .space = space,
+                                            .verified = verified,
+                                            .earlier = earlier != NULL ? &earlier->source : NULL};
+    return perms_new(alloc, from, NULL, out);
 }
 
 meshsync_status msy_perms_extend(const struct msy_perms *stored, struct msy_store_txn *txn,
                                  uint32_t space, const struct msy_records *unapplied,
                                  struct msy_perms **out)
 {
-    return perms_new(stored->alloc, txn, space, NULL, stored, unapplied, out);
+    const struct msy_records_source from = {.txn = txn, .space = space, .earlier = &stored->source};
+    return perms_new(stored->alloc, from, unapplied, out);
 }
 
 void msy_perms_free(struct msy_perms *perms)

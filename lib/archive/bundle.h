@@ -53,8 +53,9 @@ meshsync_status msy_bundle_put_excerpt(struct msy_bundle *bundle,
  * many excerpts share a commit. The caller must end with msy_bundle_submit(). */
 meshsync_status msy_bundle_apply_excerpt(struct msy_bundle *bundle, const meshsync_space *space,
                                          bool trusted, struct msy_work **batch);
-/* Passes the changes of an excerpt to msy_preview_collect(). */
-meshsync_status msy_bundle_collect_evidence(struct msy_bundle *bundle, struct msy_buf *evidence);
+/* Sets *may if the stored access records and those in the excerpt let its sender redact. */
+meshsync_status msy_bundle_may_redact(struct msy_bundle *bundle, const meshsync_space *space,
+                                      const uint8_t sender[32], bool *may);
 /* Submits the changes in *work, if any, to the writer thread, and counts them in bundle->info. */
 meshsync_status msy_bundle_submit(struct msy_bundle *bundle, const meshsync_space *space,
                                   struct msy_work **work);

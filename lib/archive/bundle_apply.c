@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks a bundle file, and applies its signed snapshots and changes to a space. */
-#include "access/rights_preview.h"
 #include "archive/bundle_catch_up.h"
 #include "archive/bundle_file.h"
 #include "archive/bundle_install.h"
@@ -425,7 +424,7 @@ meshsync_status msy_bundle_apply_excerpt(struct msy_bundle *bundle, const meshsy
     return status == MESHSYNC_OK ? bundle_apply_all(bundle, space) : status;
 }
 
-meshsync_status msy_bundle_collect_evidence(struct msy_bundle *bundle, struct msy_buf *evidence)
+static meshsync_status bundle_collect_evidence(struct msy_bundle *bundle, struct msy_buf *evidence)
 {
     meshsync_bytes content = {NULL, 0}, list;
     uint32_t channel = 0, flags = 0;
@@ -440,6 +439,27 @@ meshsync_status msy_bundle_collect_evidence(struct msy_bundle *bundle, struct ms
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_bundle_may_redact(struct msy_bundle *bundle, const meshsync_space *space,
+                                      const uint8_t sender[32], bool *may)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_perms_cache perms;
+    struct msy_buf evidence;
+    *may = false;
+    msy_perms_cache_init(&perms, bundle->alloc, NULL);
+    msy_buf_init(&evidence, bundle->alloc, UINT32_MAX);
+    meshsync_status status = bundle_collect_evidence(bundle, &evidence);
+    status = status == MESHSYNC_OK ? msy_node_begin_read(space->node, &txn, bundle->error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_preview_may_delete(&perms, txn, msy_space_in(txn, space->number),
+                                        msy_buf_bytes(&evidence), sender, may);
+        msy_node_end_read(txn);
+    }
+    msy_buf_fini(&evidence);
+    msy_perms_cache_fini(&perms);
+    return status;
 }
 
 meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,

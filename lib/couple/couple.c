@@ -5,7 +5,6 @@
 
 #include <string.h>
 
-#include "access/rights_preview.h"
 #include "log/log.h"
 #include "state/state.h"
 

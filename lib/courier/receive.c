@@ -2,7 +2,6 @@
 /* Reads the mailbox a page at a time. The changes of a page share one commit. */
 #include "courier/receive.h"
 
-#include "access/rights_preview.h"
 #include "archive/bundle_envelope.h"
 #include "courier/admission.h"
 #include "courier/receipt.h"
@@ -125,28 +124,14 @@ static meshsync_status reader_trusts(struct reader *reader, bool *trusts)
 /* Applies the parcel again, with its redactions, if it brings its sender's right to redact. */
 static meshsync_status reader_reconsider(struct reader *reader)
 {
-    struct msy_courier *courier = reader->courier;
-    const struct msy_ledger_log *log = &courier->view.log;
+    const meshsync_space *space = reader->courier->view.space;
     struct msy_parcel *parcel = &reader->parcel;
-    struct msy_perms_cache perms;
-    struct msy_buf evidence;
     bool trusts = false;
-    msy_perms_cache_init(&perms, &courier->node->alloc, NULL);
-    msy_buf_init(&evidence, &courier->node->alloc, UINT32_MAX);
     meshsync_status status = reader_commit(reader);
-    status =
-        status == MESHSYNC_OK ? msy_bundle_collect_evidence(&parcel->bundle, &evidence) : status;
-    status = status == MESHSYNC_OK ? msy_courier_look(courier, reader->error) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_preview_may_delete(&perms, log->txn, log->space, msy_buf_bytes(&evidence),
-                                        parcel->reading.sender, &trusts);
+        status = msy_bundle_may_redact(&parcel->bundle, space, parcel->reading.sender, &trusts);
     }
-    msy_relay_view_close(&courier->view);
-    msy_buf_fini(&evidence);
-    msy_perms_cache_fini(&perms);
-    return trusts ? msy_bundle_apply_excerpt(&parcel->bundle, courier->view.space, true,
-                                             &reader->batch)
-                  : status;
+    return trusts ? msy_bundle_apply_excerpt(&parcel->bundle, space, true, &reader->batch) : status;
 }
 
 static meshsync_status reader_open(struct reader *reader, struct msy_receipt *receipt)

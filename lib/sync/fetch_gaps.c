@@ -40,6 +40,39 @@ static void gap_ask_others(struct msy_mesh *mesh, struct msy_mesh_space *space)
     msy_mesh_fail(mesh, status);
 }
 
+bool msy_gap_has_evidence(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          const struct msy_channel *channel)
+{
+    const struct msy_mesh_ports *ports = &mesh->ports;
+    struct msy_store_txn *txn = NULL;
+    bool may = false;
+    const bool checked = msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
+                         ports->preview_may_delete(ports->user, txn, channel->space,
+                                                   msy_buf_bytes(&channel->fetch->evidence),
+                                                   link->device, &may) == MESHSYNC_OK;
+    msy_store_abort(txn);
+    return checked && may;
+}
+
+bool msy_gap_end_dropping(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          struct msy_channel *channel, const struct msy_mesh_space *space)
+{
+    struct msy_fetch_channel *fetch = channel->fetch;
+    const bool refuses = fetch->dropped && !msy_gap_has_evidence(mesh, link, channel);
+    if (refuses && fetch->gap.count == 0) {
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, space->number,
+                     "link %u: the peer has erased changes missing in space %u, and is not known "
+                     "here as a device that may delete: sync with such a device, or have the "
+                     "space compacted",
+                     link->number, space->first);
+    }
+    if (refuses || !fetch->dropped) {
+        msy_buf_fini(&fetch->evidence);
+    }
+    fetch->dropped = false;
+    return refuses;
+}
+
 void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           struct msy_channel *channel, bool gap, const struct msy_tip *undelivered)
 {

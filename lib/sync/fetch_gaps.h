@@ -17,5 +17,12 @@ uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space
  * peer is sending changes, or the peer may be about to see our vector. */
 uint64_t msy_gap_wait_ms(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                          const struct msy_channel *channel);
+/* True if the access records that the peer has streamed give it the delete permission. */
+bool msy_gap_has_evidence(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          const struct msy_channel *channel);
+/* Call at the end of a stream. Returns true if redacted changes were dropped, and the next stream's
+ * would be too, because the rest of this one has not proven the peer's right to redact. */
+bool msy_gap_end_dropping(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          struct msy_channel *channel, const struct msy_mesh_space *space);
 
 #endif

@@ -18,7 +18,6 @@
 #include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
-#include "sync/fetch_receive.h"
 #include "sync/fetch_state.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
@@ -685,7 +684,7 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
 {
     struct msy_tip undelivered = {.seq = 0};
     const bool dropped = channel->fetch->dropped;
-    gap = msy_fetch_end_dropping(mesh, link, channel, space) || gap;
+    gap = msy_gap_end_dropping(mesh, link, channel, space) || gap;
     for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link != link->number) {

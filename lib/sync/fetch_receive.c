@@ -14,6 +14,7 @@
 #include "sync/compare_forwarded_tips.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
+#include "sync/fetch_gaps.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
@@ -159,21 +160,6 @@ static bool intake_is_behind(struct msy_mesh *mesh, const struct msy_mesh_space 
     return is_behind;
 }
 
-/* True if the access records that the peer has streamed give it the delete permission. */
-static bool intake_has_evidence(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                                const struct msy_channel *channel)
-{
-    const struct msy_mesh_ports *ports = &mesh->ports;
-    struct msy_store_txn *txn = NULL;
-    bool may = false;
-    const bool checked = msy_store_begin(mesh->store, MSY_TXN_READ, &txn) == MESHSYNC_OK &&
-                         ports->preview_may_delete(ports->user, txn, channel->space,
-                                                   msy_buf_bytes(&channel->fetch->evidence),
-                                                   link->device, &may) == MESHSYNC_OK;
-    msy_store_abort(txn);
-    return checked && may;
-}
-
 /* Returns true if we accept redacted changes from the peer. It must have the delete permission,
  * unless this node is catching up: the peer's rights may then depend on these very changes, and the
  * replica demands a proof instead. A refusal is no protocol violation, because either side may have
@@ -184,26 +170,8 @@ static bool intake_trusts(struct msy_mesh *mesh, const struct msy_mesh_link *lin
     const struct msy_fetch_channel *fetch = channel->fetch;
     return space->newcomer || msy_space_trusts(mesh, NULL, space, link->device) ||
            (channel->refuses != MESHSYNC_REFUSAL_REMOVED && intake_is_behind(mesh, space)) ||
-           (!fetch->dropped && fetch->evidence.len > 0 && intake_has_evidence(mesh, link, channel));
-}
-
-bool msy_fetch_end_dropping(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                            struct msy_channel *channel, const struct msy_mesh_space *space)
-{
-    struct msy_fetch_channel *fetch = channel->fetch;
-    const bool refuses = fetch->dropped && !intake_has_evidence(mesh, link, channel);
-    if (refuses && fetch->gap.count == 0) {
-        msy_mesh_log(mesh, MSY_LOG_WARN, link, space->number,
-                     "link %u: the peer has erased changes missing in space %u, and is not known "
-                     "here as a device that may delete: sync with such a device, or have the "
-                     "space compacted",
-                     link->number, space->first);
-    }
-    if (refuses || !fetch->dropped) {
-        msy_buf_fini(&fetch->evidence);
-    }
-    fetch->dropped = false;
-    return refuses;
+           (!fetch->dropped && fetch->evidence.len > 0 &&
+            msy_gap_has_evidence(mesh, link, channel));
 }
 
 static meshsync_status intake_stream(struct msy_mesh *mesh, struct msy_mesh_link *link,

@@ -12,9 +12,5 @@
 meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      meshsync_bytes content);
 void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *event);
-/* Call at the end of a stream. Returns true if redacted changes were dropped, and the next stream's
- * would be too, because the rest of this one has not proven the peer's right to redact. */
-bool msy_fetch_end_dropping(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                            struct msy_channel *channel, const struct msy_mesh_space *space);
 
 #endif
