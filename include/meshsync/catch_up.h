@@ -47,9 +47,9 @@ typedef struct meshsync_catch_up {
     int32_t reserved;  /**< Always 0. */
     uint64_t since_ms; /**< The Unix time at which the gap began, or 0. */
     char message[256]; /**< The cause and the remedy, or "" if the node has caught up. */
-    /** After a restore, repair or rejoin, a source that may still hold lost changes: "the relay",
-     * or "device " and the start of an id. It is "" once the node has heard from all of them. */
-    char unheard[24];
+    char unheard[24];  /**< After a restore, repair or rejoin, a source that may still hold lost
+                            changes: "the relay", or "device " and the start of an id. It is ""
+                            once the node has heard from all of them. */
 } meshsync_catch_up;
 
 /**

@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that the source "in" continues on three nodes of release 0.4:
+"""Tests that the source "in" continues on four nodes of release 0.4:
 
 - "counted" was restored, and has read two increments again. Its bundle has the lost commits.
 - "rekeyed" is the same, with the lost commits under another key, which `other-keys` lacks.
+- "resumed" also has them under another key, and its record says where it resumed.
 - "standby" has `met` the owner, whose record has a `patience_ms` of an hour."""
 
 import tarfile
@@ -34,8 +35,11 @@ def late_commits(checks: Checks, place: Place, name: str, alarm: str) -> Node:
 
 def test(checks: Checks) -> None:
     with Place("kept-records") as place:
-        with tarfile.open(f"{ROOT}/tests/vectors/store-connectors-2.tar.gz") as archive:
-            archive.extractall(place.folder)
+        for number in (2, 3):
+            with tarfile.open(f"{ROOT}/tests/vectors/store-connectors-{number}.tar.gz") as archive:
+                archive.extractall(place.folder)
+        resumed = late_commits(checks, place, "resumed", "increments count once")
+        checks.equal(resumed.values("sums"), {"n": 111}, "the node subtracts its own repeats")
         counted = late_commits(checks, place, "counted", "increments count once")
         checks.equal(counted.values("sums"), {"n": 111}, "the repeated increments are subtracted")
         late_commits(checks, place, "rekeyed", "lost commits up to position 2 ")
