@@ -35,6 +35,11 @@ class Budgets(Feature):
                 and self.world.is_current(device, "access"))
 
     def act(self, device: Device) -> None:
+        """All first writers begin together, so that most events meet a budget."""
+        for spender in [device] if self.totals else filter(self.can_act, self.world.devices):
+            self.spend(spender)
+
+    def spend(self, device: Device) -> None:
         if device not in self.totals:
             device.cli(f"{SET_BUDGET} --spent 0")
         totals = self.totals.setdefault(device, [])
