@@ -485,7 +485,12 @@ static meshsync_status pin_some(struct msy_tag_job *job, struct msy_tag_task *ta
     } else if (status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_PROTOCOL ||
                status == MESHSYNC_E_NOT_FOUND ||
                (status == MESHSYNC_E_STORE_CORRUPT && space->hidden)) {
-        status = pin_want(job, space->number, &entry);
+        /* No peer serves a dormant tag. Its reinstatement causes another review. */
+        const bool is_dormant =
+            status != MESHSYNC_E_NOT_FOUND && task->tag.dormant && !space->hidden;
+        entry.state = MSY_PIN_RELEASING;
+        space->tags.has_work = space->tags.has_work || is_dormant;
+        status = is_dormant ? MESHSYNC_OK : pin_want(job, space->number, &entry);
     } else {
         return status;
     }

@@ -39,6 +39,38 @@ def fresh(checks, place):
             checks.that(found[0] is not None and found[0] == found[1], "both are equal", found)
 
 
+def revoked_tag(checks, place):
+    """No member serves the tag of a revoked device, so a wait must not depend on it."""
+    a, b, c = map(place.node, ("founder", "revoked", "lagging"))
+
+    def run(node, *words, **options):
+        result = node.run(*words, **options)
+        checks.equal(result.code, 0, " ".join(words))
+        return result.out
+
+    def send(sender, receiver, name):
+        run(sender, "bundle", "create", "s", place.path(name))
+        run(receiver, "bundle", "apply", place.path(name))
+
+    run(a, "space", "create", "s")
+    run(a, "collection", "s", "r", "--type", "register")
+    for name, node in (("b", b), ("c", c)):
+        run(node, "space", "join", "-", data=run(a, "space", "invite", "s"))
+        send(a, node, "to-" + name)
+        run(node, "put", "s", "r", name, "1")
+        send(node, a, "from-" + name)
+    run(a, "put", "s", "r", "k", "tagged")
+    send(a, b, "current")
+    run(b, "tag", "s", "late")
+    run(a, "put", "s", "r", "k", "overwritten")
+    run(a, "access", "revoke", "s", run(b, "id").split()[0])
+    run(a, "space", "compact", "s")
+    send(a, c, "snapshot")
+    checks.that(c.start(), "the node runs")
+    send(b, c, "excluded")
+    run(c, "wait", "s", "--timeout", "20")
+
+
 def kept(checks, place):
     with tarfile.open(KEPT) as archive:
         ticket, bundle = (archive.extractfile(name).read() for name in ("ticket", "bundle"))
@@ -55,6 +87,7 @@ def kept(checks, place):
 def test(checks):
     with Place("bundle-snapshots") as place:
         fresh(checks, place)
+        revoked_tag(checks, place)
         kept(checks, place)
 
 
