@@ -13,6 +13,7 @@
 #include "folder/install.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
+#include "folder/serial.h"
 #include "folder/step.h"
 #include "fs/fs.h"
 #include "node/catch_up.h"
@@ -548,6 +549,8 @@ static int registry_mark(struct msy_folder *folder, size_t existing)
     folder->progress.awaits_peer =
         result == 0 && msy_disk_read(disk, MSY_FOLDER_MARKER, found, sizeof found, &len) == 0 &&
         memcmp(found, marker, (size_t)(strrchr(marker, ' ') - marker)) == 0;
+    /* A later serial then shows that this node is a copy from before its first pass. */
+    folder->progress.next_slot = result == 0 ? msy_serial_read(folder) : 0;
     result = result == 0 ? msy_disk_write(disk, REGISTRY_GITIGNORE, "*\n") : result;
     result = result == 0 ? msy_disk_write(disk, MSY_FOLDER_MARKER, marker) : result;
     msy_disk_detach(disk);

@@ -104,9 +104,9 @@ bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap
      * deleted by peers. */
     const bool is_old_copy = serial < progress->serial;
     const bool is_old_node =
-        progress->store_id != 0 &&
-        (progress->store_id != store_id || (gap_ms != 0 && gap_ms != progress->gap_ms) ||
-         (progress->serial != 0 && serial > progress->next_slot));
+        serial > progress->next_slot ||
+        (progress->store_id != 0 &&
+         (progress->store_id != store_id || (gap_ms != 0 && gap_ms != progress->gap_ms)));
     if (!folder->is_recovered) {
         folder->has_new_mtimes |= serial != 0 && serial_date(folder, serial) == 0;
     }

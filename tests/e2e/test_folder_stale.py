@@ -196,6 +196,23 @@ def copied_node(lab: Lab, with_directory: bool) -> None:
     lab.expect_no_trace()
 
 
+def copied_before_first_pass(lab: Lab) -> None:
+    lab.a.start()
+    lab.join()
+    do(lab.b, "sync", "--peer", lab.a.address())
+    lab.add()
+    copy(lab.b.folder, lab.backup)
+    write(lab.here / "interim", "1")
+    lab.settle()
+    lab.b.stop()
+    (lab.here / "interim").unlink()
+    lab.move_on(False)
+    copy(lab.backup, lab.b.folder)
+    lab.b.run("folder", "sync", "s")
+    lab.settle()
+    lab.equal(tree(lab.here), CURRENT, "nothing returns")
+
+
 def newcomer(lab: Lab) -> None:
     lab.a.start()
     for name in ("extra", "more"):
@@ -395,7 +412,8 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
                                    renamed_while_asleep) for flag in (False, True)),
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
-                              outdated_peer, renamed_while_open, dropped, name_used_again)),
+                              outdated_peer, renamed_while_open, dropped, name_used_again,
+                              copied_before_first_pass)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
