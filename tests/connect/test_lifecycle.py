@@ -455,6 +455,38 @@ def rotated_repeats(checks, place):
     repeats_without_history(checks, place, "rotate")
 
 
+def repeat_lost_messages(checks, place, name, while_lost=lambda node: None):
+    """Returns a restored source that has counted to 1111, of which 110 are in a lost bundle too."""
+    b, a, holder = mesh(place, name, 3)
+    outside = Outside(place, name)
+    for sender, receiver in ((a, b), (holder, b), (b, a)):
+        carry(place, sender, receiver)
+    count(checks, b.configure(outside.section("source", "in")).start(), outside, 1)
+    b.must("backup", b.folder + ".backup")
+    count(checks, b, outside, 10, 100)
+    b.stop()
+    while_lost(b)
+    b.must("bundle", "create", "s", b.folder + ".lost")
+    restore(b)
+    carry(place, a, b)
+    count(checks, b.start(), outside, 1000)
+    return b, outside
+
+
+def undone_correction(checks, place):
+    """The undo brings back both records, but no lost commit has arrived again."""
+    b, outside = repeat_lost_messages(checks, place, "uncorrected")
+    b.must("bundle", "apply", b.folder + ".lost")
+    expect_alarms(checks, b, "increments count once", 1)
+    b.stop()
+    Path(b.log).write_text("")
+    b.must("undo", "s", b.must("history", "s", "sums", "n", "--limit", "1").one()["version"])
+    count(checks, b.start(), outside, 1)
+    checks.equal((b.values("sums"), outside.read("starts")[-1]), ({"n": 1222}, 4),
+                 "the undo holds, and the position stays")
+    checks.that("lost commits" not in Path(b.log).read_text(), "the overlap stays resolved")
+
+
 def count_in_copy(checks, place, name, upstream, alarm):
     """Puts a copy back, after which the upstream system has the lines that `upstream` returns."""
     a, b, outside = offline(place, name)
@@ -516,7 +548,7 @@ def test(checks):
             empty_mailbox, lost_commits_return, backup_before_rotation, copy_put_back, repair,
             intermittent_link, listening_founder, late_under_another_key,
             late_after_a_second_rotation, isolated_standby,
-            compacted_repeats, undone_repeats, rotated_repeats,
+            compacted_repeats, undone_repeats, rotated_repeats, undone_correction,
             erased_position, metered_owner, relay_outage, erased_and_repaired,
             deleted_and_repaired, dropped_and_repaired, repeats_after_stale_member,
             repeats_in_copy, no_repeats_after_trimming, new_source_after_restore], place)

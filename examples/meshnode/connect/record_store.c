@@ -325,6 +325,21 @@ static void view_merge(const struct connector *connector, struct record_view *vi
     view->value.serial = highest;
 }
 
+/* Takes ownership of a further sibling from one change. Only an undo writes several, so they are
+ * no new overlap. The later one serves if the history has nothing better. */
+static void view_merge_undone(struct record_view *view, struct record_value *value)
+{
+    const uint64_t gap_ms = view->value.count.resumed.gap_ms;
+    view->altered = true;
+    if (value->count.resumed.gap_ms != gap_ms ? value->count.resumed.gap_ms > gap_ms
+                                              : value->serial > view->value.serial) {
+        record_value_fini(&view->value);
+        view->value = *value;
+    } else {
+        record_value_fini(value);
+    }
+}
+
 /* Like value_parse(), and also ignores other nodes' writes to the key of a single node. */
 static meshsync_status view_parse(const char *key, const meshsync_value *stored,
                                   const uint8_t *device, struct record_value *value,
@@ -392,7 +407,11 @@ static meshsync_status view_fill(const struct connector *connector, const char *
         if (status == MESHSYNC_OK) {
             status = view_parse(key, &sibling.value, sibling.device, &value, error);
         }
-        if (value.serial != 0) {
+        if (value.serial != 0 && !view->overlap && sibling.hlc == view->hlc &&
+            sibling.lsn == view->last_lsn && strcmp(value.owner, view->value.owner) == 0) {
+            value.written_ms = view->value.written_ms;
+            view_merge_undone(view, &value);
+        } else if (value.serial != 0) {
             view->hlc = sibling.hlc;
             value.written_ms = sibling.hlc >> 16;
             if (view->first_lsn == 0 || sibling.lsn < view->first_lsn) {

@@ -57,12 +57,14 @@ class Source(Feature):
         """The position stays, so the undone message must not return."""
         if (self.counts.get(device, 0) > 1 and device not in self.undone
                 and self.model.about(self.name, device.name)[-1].synced):
-            history = device.cli(f"history lab counts {device} --limit 1", check=False).rows
-            is_message = history and "counted twice" not in str(history)  # Or a correction.
-            if not (is_message and self.try_undo(device, history[0]["version"])):
-                device.cli(f"incr lab counts {device} -1")
+            changes = device.cli(f"history lab counts {device}", check=False).rows
+            history = [change for change in changes if "job" in change]
+            # The source's latest change is a message, or the correction of repeated ones.
+            amount = sum(op["delta"] for op in history[0]["ops"]) if history else 1
+            if not (history and self.try_undo(device, history[0]["version"])):
+                device.cli(f"incr lab counts {device} {-amount}")
             self.undone.add(device)
-            self.count(device, -1)
+            self.count(device, -amount)
 
     def after(self, step: str, device: Device) -> None:
         """The source reads the lost messages again, so it will have to correct its count."""
