@@ -27,10 +27,10 @@ enum {
 #define LIVE_LOGS ".log.jsonl.ndjson.out.err.wandb."
 #define LIVE_TEXTS ".csv.tsv.txt."
 #define LIVE_MARKERS ".lock.lck.pid."
-#define LIVE_CHECKPOINTS ".pt.pth.ckpt.distcp.safetensors.gguf.onnx.keras."
+#define LIVE_CHECKPOINTS ".pt.pth.ckpt.distcp.safetensors.gguf.onnx.keras.bin."
 #define LIVE_INDIVISIBLE                                                                           \
     LIVE_CHECKPOINTS "h5.hdf5.npy.npz.pkl.pickle.joblib.parquet"                                   \
-                     ".bin.msgpack.pb.yaml.yml.toml.xml.svg.ipynb"                                 \
+                     ".msgpack.pb.yaml.yml.toml.xml.svg.ipynb"                                     \
                      ".zip.tmp.part.partial.incomplete.crdownload."
 
 static bool live_has_ending(const char *path, const char *endings)
@@ -77,7 +77,7 @@ static bool live_is_open(struct msy_folder *folder, const struct msy_observation
     const bool is_active = seen->is_database || live_is_recent(stamp);
     /* A writer may stall for long. Asking about every old file would slow the first scan. */
     const bool is_suspect = is_active || seen->open_ms != 0 || folder->capture.began_ms != 0 ||
-                            live_has_ending(seen->found.local, LIVE_INDIVISIBLE);
+                            live_has_ending(seen->found.local, LIVE_CHECKPOINTS);
     return is_suspect &&
            (seen->is_database || seen->known == NULL ||
             !msy_disk_same(&seen->known->stamp, stamp)) &&
@@ -159,8 +159,7 @@ static bool live_has_lines(struct msy_folder *folder, const struct msy_observati
     return is_text && has_lines;
 }
 
-/* True if a prefix of the file is known to be usable. Any other file may be half a checkpoint, and
- * is not committed while it has a writer. */
+/* True if a prefix of the file is known to be usable. Any other may be half a checkpoint. */
 static bool live_is_divisible(struct msy_folder *folder, const struct msy_observation *seen)
 {
     const char *name = msy_file_name(seen->found.local);
@@ -379,8 +378,11 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
         *result = live_observe_for_tag(folder, seen);
         return true;
     }
-    const bool is_idle = is_open && !seen->is_database && !live_is_recent(&seen->found.stamp) &&
-                         live_is_divisible(folder, seen);
+    /* Other files, such as recordings and memory maps, may stay open for ever. */
+    const bool must_close =
+        is_open && !seen->is_database && live_has_ending(seen->found.local, LIVE_CHECKPOINTS);
+    const bool is_idle =
+        is_open && !seen->is_database && !must_close && !live_is_recent(&seen->found.stamp);
     if (is_idle || (!is_open && !live_is_busy(folder, seen))) {
         if (!seen->is_database || (!msy_disk_is_racy(&seen->found.stamp, msy_clock_unix_ms()) &&
                                    !msy_database_has_journal(folder, seen->found.local))) {
@@ -391,8 +393,8 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
     }
     const uint64_t waited_ms = seen->open_ms != 0 ? msy_clock_unix_ms() - seen->open_ms : 0;
     const uint64_t interval_ms = live_interval_ms(folder, seen);
-    const bool is_due = (int64_t)waited_ms >= (int64_t)interval_ms && folder->may_write &&
-                        (!is_open || seen->is_database || live_is_divisible(folder, seen));
+    const bool is_due =
+        (int64_t)waited_ms >= (int64_t)interval_ms && folder->may_write && !must_close;
     *result = is_due ? live_copy(folder, seen, now_ms + LIVE_RETRY_MS) : MSY_SEEN_OPEN;
     /* A retry examines all problems, so their number delays it. */
     msy_folder_due(&folder->retry_ms, msy_clock_mono_ms() + folder->progress.totals.problems +

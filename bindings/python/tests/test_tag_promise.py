@@ -124,10 +124,11 @@ def test_an_unusable_prefix_is_named_and_not_committed(lab, data):
             stack.enter_context(open(data / name, "wb", 0)).write(half)
         warning = tag(lab, "v1")
         assert all(f"data/{name} (" in warning for name in halves) and "run.lock" not in warning
-        for name in halves:
-            os.utime(data / name, (1000, 1000))  # The writers have stalled.
-        committed(lab, data)
         assert list(lab.files("data")) == ["run.lock"]
+        for name in halves:
+            os.utime(data / name, (1000, 1000))  # The writers have been idle for long.
+        committed(lab, data)
+        assert set(halves) - set(lab.files("data")) == {"model.bin"}
     assert not tag(lab, "v2")
     assert tagged(lab, "v2") == {**halves, "run.lock": b""}
 
