@@ -47,7 +47,7 @@ static const char import_details[] =
     "           --key, the rows may also be in an array inside an object\n"
     "    csv    a table with a header line\n"
     "A table with columns, or --infer-types, gives typed rows; --key may then list\n"
-    "several columns, as in --key site,day.\n"
+    "several columns, as in --key site,day. Unchanged typed rows are not written.\n"
     "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
     "Ambiguous input is rejected, and the error names the option that resolves it.\n"
     "A large import takes several transactions; after an error, the rows that were\n"
@@ -365,8 +365,8 @@ static const struct cli_command commands[] = {
                  CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL, CLI_OPT_SKIP_LINES, CLI_OPT_COMMENT,
                  CLI_OPT_QUOTE, CLI_OPT_SHORT_ROWS, CLI_OPT_LIST, CLI_OPT_REPLACE,
                  CLI_OPT_INFER_TYPES, CLI_OPT_UPDATE, CLI_OPT_DUPLICATES, CLI_OPT_SKIP_MISSING_KEYS,
-                 CLI_OPT_ADD_COLUMNS, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER, CLI_OPT_SPREADSHEET,
-                 CLI_OPT_VERBOSE),
+                 CLI_OPT_ADD_COLUMNS, CLI_OPT_REWRITE, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER,
+                 CLI_OPT_SPREADSHEET, CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Print a collection in a format that 'import' can read", NULL,
      CLI_OPTIONS(CLI_OPT_FORMAT_OUT, CLI_OPT_SPREADSHEET, CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL,

@@ -119,6 +119,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                             "for a repeated key: error (default), first or last", 0},
     [CLI_OPT_SKIP_MISSING_KEYS] = {"skip-missing-keys", NULL, "skip the rows that have no key", 0},
     [CLI_OPT_ADD_COLUMNS] = {"add-columns", NULL, "add the file's new columns to the table", 0},
+    [CLI_OPT_REWRITE] = {"rewrite", NULL, "also write the rows that equal the stored ones", 0},
     [CLI_OPT_MISSING] = {"missing", "TEXT", "read TEXT as a missing value", 0},
     [CLI_OPT_DATE_ORDER] = {"date-order", "ORDER", "dmy or mdy, for dates such as 01/02/2024", 0},
     [CLI_OPT_COLLECTION] = {"collection", "C", "only this collection", 0},

@@ -158,12 +158,15 @@ typedef struct meshsync_load_options {
                                           report then predicts `rows` and `skipped`. */
     int32_t ack;                     /**< As in meshsync_commit_options, for the last commit. */
     uint64_t mass;                   /**< 1 to override the delete guard. */
+    uint32_t rewrite;                /**< 1 to also write the rows that equal the stored ones. */
+    uint32_t keep_nan;               /**< 1 if the input gives NaN as a missing value, as pandas
+                                          does. Such a value then equals a stored NaN. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */
 typedef struct meshsync_load_report {
     size_t size;                     /**< Set this to the sizeof of the struct. */
-    uint64_t rows;                   /**< Number of rows written. */
+    uint64_t rows;                   /**< Number of rows loaded, including the unchanged ones. */
     uint64_t skipped;                /**< Number of rows skipped for a missing or repeated key. */
     uint64_t commits;                /**< Number of transactions committed. */
     meshsync_token version;          /**< The version after the last commit. */
@@ -173,11 +176,16 @@ typedef struct meshsync_load_report {
                                           a number. A typed key keeps such parts apart. */
     uint8_t replaced_values;         /**< 1 if a row replaced a plain value, such as a number. */
     uint8_t reserved[5];             /**< Always 0. */
+    uint64_t unchanged;              /**< Number of loaded rows that needed no write. */
 } meshsync_load_report;
 
 /**
  * Write the rows of an Arrow stream to a table. A table without columns takes those of the input.
- * New columns are recorded together with the first rows, so a load that writes no row records none.
+ * New columns are recorded together with the first rows, so a load without rows records none.
+ *
+ * A row that equals this node's stored row is not written, so concurrent edits to it survive. Rows
+ * with an expiry time, a conflict or a quarantined value are always written. A load that changes no
+ * row still commits its lineage.
  *
  * A new column gets the type in its field's "meshsync.type" metadata, or else the type that matches
  * its Arrow type. Times without a zone are in UTC. Outside lists, nanoseconds give "time" or

@@ -12,6 +12,7 @@
 #include "log/log.h"
 #include "state/erasure_list.h"
 #include "state/state.h"
+#include "state/undo_note.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
@@ -263,33 +264,70 @@ static meshsync_status keylog_read(struct msy_keylog *keylog, struct msy_store_t
                : status;
 }
 
+/* Adds a name to the change's collections. keylog_names() has reserved the memory. */
+static void keylog_add_name(struct msy_keylog *keylog, meshsync_bytes name)
+{
+    char *copy = (char *)keylog->copy.data + keylog->names_count * sizeof keylog->collection;
+    memcpy(copy, name.data, name.len);
+    copy[name.len] = '\0';
+    keylog->names[keylog->names_count++] = copy;
+}
+
+/* Adds the tables of the change's load records, which stand for rows that needed no write. */
+static meshsync_status keylog_loaded_names(struct msy_keylog *keylog, meshsync_bytes bytes)
+{
+    struct msy_change *change = keylog->pathlog.parsed;
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_error error;
+    const meshsync_status status = msy_change_parse(change, bytes, &error);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
+    }
+    for (uint32_t i = 0; i < change->ops_count; i++) {
+        meshsync_bytes rest = change->ops[i].path;
+        meshsync_bytes name;
+        bool adds = rest.len > 0 && change->collections[change->ops[i].collection].len == 0 &&
+                    msy_control_is(rest, "load") && msy_path_next(&rest, scratch, &name) &&
+                    msy_path_next(&rest, scratch, &name) && name.len > 0 &&
+                    name.len <= MESHSYNC_NAME_BYTES_MAX && msy_utf8_valid(name) &&
+                    keylog->names_count < MSY_CHANGE_COLLECTIONS_MAX;
+        for (uint32_t k = 0; adds && k < keylog->names_count; k++) {
+            adds = !msy_bytes_equal(name, msy_key_name(keylog->names[k]));
+        }
+        if (adds) {
+            keylog_add_name(keylog, name);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
 /* Copies the names of the collections that a change wrote, except the control collection. */
-static meshsync_status keylog_names(struct msy_keylog *keylog, meshsync_bytes body)
+static meshsync_status keylog_names(struct msy_keylog *keylog, meshsync_bytes change,
+                                    meshsync_bytes body)
 {
     struct msy_cursor cursor;
+    meshsync_bytes name;
     uint32_t count = 0;
     if (!msy_change_collections(body, &cursor, &count)) {
         return MESHSYNC_E_STORE_CORRUPT;
     }
+    const bool load = msy_note_find(keylog->pathlog.parsed->header.meta, MSY_LOAD_NOTE, &name);
+    const uint32_t most = load ? MSY_CHANGE_COLLECTIONS_MAX : count;
     keylog->names_count = 0;
-    if (!msy_array_grow(keylog->alloc, (void *)&keylog->names, &keylog->names_cap, count,
+    if (!msy_array_grow(keylog->alloc, (void *)&keylog->names, &keylog->names_cap, most,
                         sizeof *keylog->names) ||
-        msy_buf_reserve(&keylog->copy, count * sizeof keylog->collection) != MESHSYNC_OK) {
+        msy_buf_reserve(&keylog->copy, most * sizeof keylog->collection) != MESHSYNC_OK) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < count; i++) {
-        char *copy = (char *)keylog->copy.data + i * sizeof keylog->collection;
-        meshsync_bytes name;
         if (!msy_mp_str(&cursor, &name) || name.len > MESHSYNC_NAME_BYTES_MAX) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
         if (name.len > 0) {
-            memcpy(copy, name.data, name.len);
-            copy[name.len] = '\0';
-            keylog->names[keylog->names_count++] = copy;
+            keylog_add_name(keylog, name);
         }
     }
-    return MESHSYNC_OK;
+    return load && keylog->names_count < count ? keylog_loaded_names(keylog, change) : MESHSYNC_OK;
 }
 
 static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_txn *txn,
@@ -309,7 +347,7 @@ static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_t
     memcpy(tip.hash, found->hash, sizeof tip.hash);
     meshsync_status status = keylog_read(keylog, txn, header, &tip, &epoch);
     if (status == MESHSYNC_OK && keylog->collection[0] == '\0') {
-        status = keylog_names(keylog, body);
+        status = keylog_names(keylog, found->bytes, body);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;

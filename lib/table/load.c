@@ -74,7 +74,8 @@ static meshsync_status load_report_failure(const struct msy_load *load, meshsync
     char written[96] = "; nothing was written";
     const bool explained = load->error.status == status && status != MESHSYNC_E_NO_MEMORY;
     const char *cause = explained ? load->error.message : meshsync_strerror(status);
-    const unsigned long long rows = load->options.check_only != 0 ? 0 : load->report.rows;
+    const unsigned long long rows =
+        load->options.check_only != 0 ? 0 : load->report.rows - load->report.unchanged;
     if (rows > 0) {
         (void)snprintf(written, sizeof written, "; %llu %s written: %s%s", rows,
                        rows == 1 ? "row was" : "rows were",
@@ -420,7 +421,7 @@ static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place
         (struct msy_load_row){.key = key,
                               .key_len = (uint16_t)load->key.len,
                               .row = row,
-                              .batch = (load->batches_count - 1) & 0x7FFFu};
+                              .batch = (load->batches_count - 1) & 0x3FFFu};
     return MESHSYNC_OK;
 }
 
@@ -596,7 +597,8 @@ static meshsync_status load_options(const meshsync_load_options *given,
     if ((uint32_t)options->mode > MESHSYNC_ROW_UPDATE ||
         (uint32_t)options->duplicates > MESHSYNC_DUPLICATES_LAST ||
         (uint32_t)(options->skip_missing_keys | options->add_columns | options->check_only) > 1 ||
-        options->mass > 1 || options->ack < MESHSYNC_ACK_QUEUED) {
+        (options->mass | options->rewrite | options->keep_nan) > 1 ||
+        options->ack < MESHSYNC_ACK_QUEUED) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: mode, duplicates, ack or a flag is outside its range");
     }

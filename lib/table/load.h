@@ -31,8 +31,9 @@ struct msy_load_row {
     const uint8_t *key;
     uint32_t row; /* Number within the group. */
     uint16_t key_len;
-    unsigned batch : 15;
-    unsigned rewrites : 1; /* 1 if an earlier group wrote this key. */
+    unsigned batch : 14;
+    unsigned unchanged : 1; /* 1 if the row needed no write. */
+    unsigned rewrites : 1;  /* 1 if an earlier group wrote this key. */
 };
 
 static inline meshsync_bytes msy_load_key(const struct msy_load_row *row)

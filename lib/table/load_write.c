@@ -5,6 +5,7 @@
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/load.h"
+#include "table/records_write.h"
 
 /* A transaction is committed when it reaches either size. Smaller ones need more disk syncs, and
  * the writer's data for larger ones does not fit in the processor's cache. */
@@ -151,7 +152,7 @@ static void write_prefetch(const struct msy_load *load, uint32_t first)
 static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 {
     struct msy_load *load = run->load;
-    const struct msy_load_row *row = &load->rows[run->next];
+    struct msy_load_row *row = &load->rows[run->next];
     const struct msy_load_place at = load_place(load, row);
     /* The handle knows only the input's columns, so replacing keeps the others. Without any, it
      * knows all the table's columns instead. */
@@ -166,12 +167,14 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
         write_prefetch(load, run->next);
     }
     msy_arrow_reader_reset(&load->reader);
+    run->typed.unchanged = false;
     for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
         status = msy_load_cell(load, at, i);
     }
     status = status == MESHSYNC_OK
                  ? msy_table_put(run->table, txn, &write, &run->typed, &load->error)
                  : status;
+    row->unchanged = run->typed.unchanged;
     run->next += status == MESHSYNC_OK ? 1 : 0;
     if (status == MESHSYNC_OK && run->table->untyped != NULL) {
         status = msy_table_record_untyped(run->table, msy_load_txn(txn, NULL), &load->error);
@@ -183,9 +186,29 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
 /* Adds the rows from run->done up to `to` to the report. */
 static void write_count(struct write_run *run, uint32_t to)
 {
+    meshsync_load_report *report = &run->load->report;
     for (; run->done < to; run->done++) {
-        run->load->report.rows += run->load->rows[run->done].rewrites ? 0 : 1;
+        const struct msy_load_row *row = &run->load->rows[run->done];
+        if (!row->rewrites) {
+            report->rows += 1;
+            report->unchanged += row->unchanged;
+        } else if (!row->unchanged && report->unchanged > 0) {
+            report->unchanged -= 1; /* An earlier group may have counted the key. */
+        }
     }
+}
+
+/* A group always ends with a commit, which carries the lineage, gives the load a version and awaits
+ * the acknowledgements. If no row from `first` on was written, the commit holds a load record. */
+static meshsync_status write_record(struct write_run *run, meshsync_txn *txn, uint32_t first)
+{
+    struct msy_load *load = run->load;
+    while (first < run->next && load->rows[first].unchanged) {
+        first++;
+    }
+    return first == load->rows_count && first > 0
+               ? msy_records_add_load(msy_load_txn(txn, NULL), run->table->name, &load->error)
+               : MESHSYNC_OK;
 }
 
 static void write_committed(struct write_run *run, const meshsync_token *version)
@@ -214,6 +237,7 @@ static meshsync_status write_fill(struct write_run *run, meshsync_txn *txn)
            request->bytes.len < WRITE_TXN_BYTES) {
         status = write_row(run, txn);
     }
+    status = status == MESHSYNC_OK ? write_record(run, txn, first) : status;
     msy_table_put_pause(txn);
     /* A row that did not fit starts the next transaction. */
     return status == MESHSYNC_E_LIMIT && run->next > first ? MESHSYNC_OK : status;
@@ -306,6 +330,7 @@ static meshsync_status write_in_transaction(struct write_run *run)
     while (status == MESHSYNC_OK && run->next < load->rows_count) {
         status = write_row(run, txn);
     }
+    status = status == MESHSYNC_OK ? write_record(run, txn, 0) : status;
     msy_table_put_pause(txn);
     object->ttl_ms = ttl_ms;
     object->due_ms = due_ms;
@@ -315,9 +340,11 @@ static meshsync_status write_in_transaction(struct write_run *run)
 
 meshsync_status msy_load_write(struct msy_load *load, bool last)
 {
-    struct write_run run = {
-        .load = load,
-        .typed = {.columns = {load->columns, load->columns_count}, .cells = load->cells}};
+    struct write_run run = {.load = load,
+                            .typed = {.columns = {load->columns, load->columns_count},
+                                      .cells = load->cells,
+                                      .rewrite = load->options.rewrite != 0,
+                                      .keep_nan = load->options.keep_nan != 0}};
     struct write_repeat repeat = {.first = 0};
     if (load->rows_count == 0) {
         return MESHSYNC_OK;

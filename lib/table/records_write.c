@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Adds drop records, and layout records that belong to no row, to a transaction. */
+/* Adds drop records, load records, and layout records that belong to no row, to a transaction. */
 #include "table/records_write.h"
 
+#include "base/path_encoding.h"
 #include "table/txn_rows.h"
 
 /* Writes `array`, which was encoded with the status `encoded`, and empties it. */
@@ -41,6 +42,23 @@ meshsync_status msy_records_add_drop(meshsync_txn *txn, const char *table,
         status = records_add(txn, msy_schema_path(path, msy_key_name(table)), &array,
                              msy_schema_write(schema, &array), error);
     }
+    msy_buf_fini(&array);
+    return status;
+}
+
+meshsync_status msy_records_add_load(meshsync_txn *txn, const char *table, meshsync_error *error)
+{
+    static const uint8_t record[] = {0x91, 1}; /* An array that holds only its version. */
+    meshsync_node *node = txn->space->node;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    struct msy_buf array;
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("load")); /* All parts fit. */
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(table));
+    (void)msy_path_append(path, &len, sizeof path, msy_bytes(node->id, MESHSYNC_NODE_ID_BYTES));
+    msy_buf_init(&array, &node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    const meshsync_status status = records_add(
+        txn, msy_bytes(path, len), &array, msy_buf_append(&array, record, sizeof record), error);
     msy_buf_fini(&array);
     return status;
 }

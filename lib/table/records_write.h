@@ -28,5 +28,7 @@ meshsync_status msy_records_add_column(meshsync_txn *txn, const struct msy_catal
 meshsync_status msy_records_add_types(const struct msy_catalog *catalog, meshsync_txn *txn,
                                       const meshsync_cell *cells, size_t count,
                                       meshsync_error *error);
+/* Adds this device's record of a load that changed no row, so that the commit is not empty. */
+meshsync_status msy_records_add_load(meshsync_txn *txn, const char *table, meshsync_error *error);
 
 #endif

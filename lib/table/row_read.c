@@ -71,7 +71,7 @@ meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
     reader->count = catalog->slots_count;
     reader->layout = NULL;
     reader->is_row = true;
-    reader->indexed = reader->from_fields = reader->expires = false;
+    reader->indexed = reader->from_fields = reader->expires = reader->conflicts = false;
     return MESHSYNC_OK;
 }
 
@@ -373,6 +373,56 @@ static meshsync_status read_old(struct msy_row_reader *reader, struct msy_table_
                                  : msy_row_fail(reader, NULL, status, NULL, error);
 }
 
+/* Returns how many leading columns have the same position for all nodes that recorded a layout. */
+static uint32_t read_agreed_columns(const struct msy_catalog *catalog)
+{
+    uint32_t agreed = catalog->recorded_count;
+    for (uint32_t i = 0; i < catalog->layouts.count; i++) {
+        const struct msy_cached_layout *cached = catalog->layouts.items[i];
+        const struct msy_layout *layout = cached->layout;
+        uint64_t next = cached->listed == catalog->builds ? cached->rank : MSY_RANK_UNLISTED;
+        for (uint32_t k = 0; k < layout->columns_count && next < agreed; k++) {
+            const uint32_t at =
+                msy_name_index_find(&catalog->index, msy_key_name(layout->columns[k].name));
+            agreed = at > next ? (uint32_t)next : agreed;
+            next += at == next;
+        }
+    }
+    return agreed;
+}
+
+/* Reads a ROW value in a table that has only layouts. Its first item is a version. */
+static meshsync_status read_by_position(struct msy_row_reader *reader, const meshsync_value *value,
+                                        meshsync_error *error)
+{
+    const struct msy_catalog *catalog = reader->catalog;
+    struct msy_cells cells;
+    meshsync_error inner;
+    meshsync_status status = msy_cells_from_array(value->bytes, &reader->arena, &cells, &inner);
+    if (status != MESHSYNC_OK) {
+        return msy_row_fail(reader, NULL, status, inner.message, error);
+    }
+    if (cells.count > (size_t)read_agreed_columns(catalog) + 1) {
+        return msy_row_fail(
+            reader, NULL, MESHSYNC_E_TYPE,
+            cells.count - 1 > catalog->recorded_count
+                ? "the row has more cells than the table has columns: write it again"
+                : "the row has no column names, and nodes have ordered the columns "
+                  "differently: write it again with names",
+            error);
+    }
+    for (uint32_t i = 0; i + 1 < cells.count && status == MESHSYNC_OK; i++) {
+        const struct msy_field *slot = &catalog->slots[i];
+        meshsync_cell *cell = &reader->cells[i];
+        *cell = cells.items[i + 1];
+        status = msy_old_cell(cell, &catalog->columns[slot->first].type, &reader->arena, &inner);
+        cell->name = slot->name;
+        status = status == MESHSYNC_OK ? read_as_declared(reader, i, error)
+                                       : read_misfit(reader, cell, status, inner.message, error);
+    }
+    return status;
+}
+
 static bool read_is_old(const struct msy_catalog *catalog, const meshsync_value *value)
 {
     if (value->type == MESHSYNC_VALUE_ROW) {
@@ -396,6 +446,9 @@ meshsync_status msy_row_from_value(struct msy_row_reader *reader, struct msy_tab
     }
     if (read_is_old(reader->catalog, value)) {
         return read_old(reader, at, value, lsn == UINT64_MAX ? 0 : lsn, error);
+    }
+    if (value->type == MESHSYNC_VALUE_ROW && reader->catalog->recorded_count > 0) {
+        return read_by_position(reader, value, error);
     }
     reader->is_row = false;
     return MESHSYNC_OK;
@@ -477,6 +530,7 @@ static meshsync_status read_field_entry(struct msy_row_reader *reader, const str
     }
     reader->from_fields = true;
     reader->expires = reader->expires || view->expiry_ms != 0;
+    reader->conflicts = reader->conflicts || entry->siblings_count > 1;
     /* The result of a merge function lasts only until the next entry, and an uncommitted value
      * until the next write. */
     if (entry->value.bytes.len > 0 && (entry->siblings_count > 1 || view->over != NULL)) {

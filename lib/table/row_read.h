@@ -25,7 +25,8 @@ struct msy_row_reader {
         *checked; /* May already hold the row that is being read, or NULL. */
     bool is_row;
     bool from_fields;
-    bool expires; /* True if a field has an expiry time. */
+    bool expires;   /* True if a field has an expiry time. */
+    bool conflicts; /* True if a field has siblings. */
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t path_len; /* The encoded key. */
     struct msy_scanner

@@ -253,6 +253,7 @@ struct write_result {
     const struct msy_layout *layout;
     meshsync_cell *cells;
     uint8_t *roles;
+    bool unchanged; /* True if a load skips the row. */
 };
 
 bool msy_row_has_columns(const struct msy_layout *layout, const meshsync_column *columns,
@@ -360,7 +361,7 @@ static meshsync_status value_merge(const struct msy_row_write *write, struct wri
         held -= msy_cell_is_null(&stored->cells[i]) ? 0 : 1;
     }
     const bool fits = held == 0 && write->count == layout->columns_count;
-    *result = (struct write_result){layout, cells, fits ? write->roles : roles};
+    *result = (struct write_result){layout, cells, fits ? write->roles : roles, false};
     return fits ? MESHSYNC_OK : value_merge_layout(table, result, error);
 }
 
@@ -369,10 +370,22 @@ static meshsync_status value_combine(const struct msy_row_write *write, struct w
 {
     struct msy_row_reader *stored = &write->table->stored;
     const struct msy_table_view at = {&write->rows->view, write->txn};
+    const bool plain = value_is_plain(write, base);
+    const bool compares = write->typed != NULL && base->exists && !base->pending;
+    if (plain && !compares) {
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_row_begin(stored, write->key, error);
     if (status == MESHSYNC_OK && base->exists) {
         status = base->pending ? msy_row_from_value(stored, at, &base->entry.value, 0, error)
                                : msy_row_from_entry(stored, at, &base->entry, error);
+        if (status == MESHSYNC_OK && compares) {
+            status = msy_row_is_unchanged(write, at.view, &base->entry, &result->unchanged, error);
+            write->typed->unchanged = result->unchanged;
+        }
+        if (plain || result->unchanged) {
+            return status == MESHSYNC_E_TYPE ? MESHSYNC_OK : status;
+        }
         status = write_check_stored(write, status, error);
     }
     return status == MESHSYNC_OK ? value_merge(write, result, error) : status;
@@ -407,7 +420,7 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
 {
     meshsync_table *table = write->table;
     struct write_base base = {.exists = false};
-    struct write_result result = {write->layout, write->cells, write->roles};
+    struct write_result result = {write->layout, write->cells, write->roles, false};
     struct msy_intent intent = {.type = MSY_INTENT_PUT,
                                 .condition = (enum meshsync_condition_kind)write->condition.kind,
                                 .collection = msy_key_name(table->name),
@@ -419,8 +432,11 @@ meshsync_status msy_row_write_value(const struct msy_row_write *write, meshsync_
     if (status == MESHSYNC_OK && !base.exists) {
         status = write_check_key(write, error);
     }
-    if (status == MESHSYNC_OK && !value_is_plain(write, &base)) {
+    if (status == MESHSYNC_OK) {
         status = value_combine(write, &base, &result, error);
+    }
+    if (status == MESHSYNC_OK && result.unchanged) { /* The load may still add columns. */
+        return msy_row_write_record(table, write->txn, table->known, error);
     }
     if (status == MESHSYNC_OK) {
         status = write_check_rules(write, result.cells, result.layout->columns_count, false, error);
@@ -556,23 +572,23 @@ static meshsync_status fields_collect(struct fields_batch *batch, bool exists,
     const bool was_value = exists && !stored->from_fields;
     const bool forced = write->condition.kind != MESHSYNC_IF_ANY;
     /* If any cell expires, all cells are written, so that the whole row expires at once. */
-    const bool all = was_value || (!forced && (stored->expires || txn->due_ms != 0 ||
-                                               (txn->ttl_ms != MESHSYNC_TTL_NONE &&
-                                                (txn->ttl_ms | txn->policy_ttl_ms) != 0)));
+    const bool all = was_value || (!forced && (stored->expires || msy_row_write_expires(write)));
+    const bool rewrite = write->typed != NULL && write->typed->rewrite;
     bool empty = true;
     meshsync_status status =
         was_value ? fields_add(batch, MSY_INTENT_DELETE, NULL, error) : MESHSYNC_OK;
     for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
         const meshsync_cell *cell = &write->cells[i];
         uint32_t place = 0;
+        bool same = false;
         if (write->roles[i] == MSY_CELL_KEPT ||
-            (status = write_place(write, i, &place, error)) != MESHSYNC_OK) {
+            (status = write_place(write, i, &place, error)) != MESHSYNC_OK ||
+            (status = msy_field_is_unchanged(write, place, cell, &same, error)) != MESHSYNC_OK) {
             continue;
         }
         /* A cell that looks unchanged may conceal a quarantined value, which the write replaces. */
-        const bool changed =
-            forced || txn->snapshot.view.hid || !msy_cell_equal(&stored->cells[place], cell);
-        stored->cells[place] = *cell;
+        const bool changed = forced || txn->snapshot.view.hid || !same;
+        stored->cells[place] = changed ? *cell : stored->cells[place];
         if (changed && msy_cell_is_null(cell) && !was_value) {
             status = fields_add(batch, MSY_INTENT_DELETE, cell, error);
         } else if (changed && !all) {
@@ -591,7 +607,8 @@ static meshsync_status fields_collect(struct fields_batch *batch, bool exists,
         }
     }
     /* A row whose cells are all missing needs a marker in order to exist. */
-    return status == MESHSYNC_OK && empty && (!exists || batch->request.intents_count > 0)
+    return status == MESHSYNC_OK && empty &&
+                   (!exists || rewrite || batch->request.intents_count > 0)
                ? fields_add(batch, MSY_INTENT_TOUCH, NULL, error)
                : status;
 }
@@ -627,8 +644,12 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
     at.view->hid = false;
     status = msy_view_get(at.view, msy_key_name(table->name), write->path, &entry, NULL);
     const bool exists = status == MESHSYNC_OK;
+    bool same = false;
     if (exists) {
         status = msy_row_from_entry(&table->stored, at, &entry, error);
+        if (status == MESHSYNC_OK && write->typed != NULL) {
+            status = msy_row_is_unchanged(write, at.view, &entry, &same, error);
+        }
         status = write_check_stored(write, status, error);
     } else {
         status = status == MESHSYNC_E_NOT_FOUND
@@ -636,7 +657,10 @@ meshsync_status msy_row_write_fields(const struct msy_row_write *write, meshsync
                      : msy_row_fail(&table->stored, NULL, status, NULL, error);
     }
     msy_request_init(&batch.request, table->catalog.alloc);
-    status = status == MESHSYNC_OK ? fields_collect(&batch, exists, error) : status;
+    status = status == MESHSYNC_OK && !same ? fields_collect(&batch, exists, error) : status;
+    if (write->typed != NULL) {
+        write->typed->unchanged = batch.request.intents_count == 0;
+    }
     status = status == MESHSYNC_OK ? fields_commit(&batch, error) : status;
     msy_request_fini(&batch.request);
     return status;

@@ -13,7 +13,7 @@ struct msy_row_write {
     meshsync_bytes key;
     meshsync_bytes path; /* The encoded key. */
     meshsync_condition condition;
-    struct msy_typed_cells *typed; /* May be NULL. */
+    struct msy_typed_cells *typed; /* NULL unless the write belongs to a load. */
     /* The first layout->columns_count cells are in the layout's order. The others follow. */
     meshsync_cell *cells;
     uint8_t *roles; /* An enum msy_cell_role for each cell. */
@@ -40,5 +40,16 @@ meshsync_status msy_row_write_record(meshsync_table *table, meshsync_txn *txn,
 /* Repeats a write of msy_row_write_value() that is in `intent`, on top of the current row. */
 meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
                                     const struct msy_intent *intent, meshsync_error *error);
+
+/* Returns true if the values of the write get an expiry time. */
+bool msy_row_write_expires(const struct msy_row_write *write);
+/* Sets *same if a load can skip the row in table->stored, which was just read from `entry`. */
+meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const struct msy_view *view,
+                                     const meshsync_entry *entry, bool *same,
+                                     meshsync_error *error);
+/* Sets *same if any write to a table stored by column can skip the cell at `place` of that row. */
+meshsync_status msy_field_is_unchanged(const struct msy_row_write *write, uint32_t place,
+                                       const meshsync_cell *cell, bool *same,
+                                       meshsync_error *error);
 
 #endif

@@ -39,11 +39,13 @@ meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshs
  * of a row may then be missing, and cannot cause an error. NULL lifts the restriction. */
 void msy_table_select(meshsync_table *table, const struct msy_name_index *wanted);
 
-/* Describes rows whose cells are valid, and are either missing or have their column's type. */
+/* Describes a load's rows, whose cells are valid, and are missing or have their column's type. */
 struct msy_typed_cells {
     struct msy_columns columns;
     meshsync_cell *cells;            /* The cells of the row, one for each column. */
     uint8_t id[MSY_LAYOUT_ID_BYTES]; /* The last layout that was found to have these columns. */
+    bool rewrite, keep_nan;          /* As in meshsync_load_options. */
+    bool unchanged;                  /* Output: true if the last row needed no write. */
 };
 
 /*

@@ -8,6 +8,9 @@
 /* A list of vectors can be given as lists that are nested this deep. */
 enum { CELL_DEPTH_MAX = MESHSYNC_LISTS_MAX + MESHSYNC_VECTOR_DIMS_MAX };
 
+#define CELL_YEAR_1_US INT64_C(-62135596800000000)
+#define CELL_YEAR_10000_US INT64_C(253402300800000000)
+
 /* ---- Python to library ---- */
 
 void core_cells_release(struct core_cells *arena)
@@ -102,7 +105,7 @@ static int cell_from_list(PyObject *object, const meshsync_type *hint, struct co
     return failed;
 }
 
-/* Returns false if the int does not fit in 64 bits. `wanted` is the kind of the column. */
+/* Returns false if the int does not fit in 64 bits or a datetime. `wanted` is the column's kind. */
 static bool cell_from_int(PyObject *object, int wanted, meshsync_cell *cell)
 {
     int overflow = 0;
@@ -115,6 +118,10 @@ static bool cell_from_int(PyObject *object, int wanted, meshsync_cell *cell)
         return fits;
     }
     /* In Python, True equals 1. A number in a time column counts microseconds, as in 0.2. */
+    if (wanted == MESHSYNC_KIND_TIME &&
+        (cell->integer < CELL_YEAR_1_US || cell->integer >= CELL_YEAR_10000_US)) {
+        return false; /* The number probably has another unit. */
+    }
     const bool truth = PyBool_Check(object);
     const bool number = wanted > MESHSYNC_KIND_BOOL && wanted <= MESHSYNC_KIND_F8;
     if (truth ? !number : wanted == MESHSYNC_KIND_BOOL && (uint64_t)cell->integer <= 1) {

@@ -316,8 +316,8 @@ static void load_in_txn(struct load_call *call, PyObject *source)
     core_unlock_object(node, &txn->lock);
 }
 
-/* Appends (rows, skipped, id, version) to the list, and keeps any exception. The id is empty
- * if there is nothing to undo. */
+/* Appends (rows, skipped, id, version, unchanged) to the list, and keeps any exception. The id is
+ * empty if there is nothing to undo. */
 static void load_report(const meshsync_load_report *report, bool in_txn, PyObject *list)
 {
     PyObject *type = NULL, *value = NULL, *traceback = NULL;
@@ -326,9 +326,10 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
         meshsync_token_format(&report->version, version);
     }
     PyErr_Fetch(&type, &value, &traceback);
-    PyObject *item =
-        Py_BuildValue("KKss", (unsigned long long)report->rows, (unsigned long long)report->skipped,
-                      (in_txn ? report->rows : report->commits) > 0 ? report->id : "", version);
+    PyObject *item = Py_BuildValue("KKssK", (unsigned long long)report->rows,
+                                   (unsigned long long)report->skipped,
+                                   (in_txn ? report->rows : report->commits) > 0 ? report->id : "",
+                                   version, (unsigned long long)report->unchanged);
     if (item != NULL) {
         (void)PyList_Append(list, item);
         Py_DECREF(item);
@@ -338,8 +339,8 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
     }
 }
 
-/* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, check_only, ttl_ms),
- *      (why, job, run, inputs, notes), progress, reports, warnings)
+/* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
+ *      check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports, warnings)
  * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
  * is appended to `reports` even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)
@@ -354,11 +355,12 @@ static PyObject *load_run(PyObject *module, PyObject *args)
                                        .lineage = &call.lineage,
                                        .progress = load_progress,
                                        .user = &call};
-    if (!PyArg_ParseTuple(args, "O!OO(iipppK)(zzzOO)OO!O!", core.table, &call.table, &source, &key,
-                          &options->mode, &options->duplicates, &options->skip_missing_keys,
-                          &options->add_columns, &options->check_only, &ttl_ms, &call.lineage.why,
-                          &call.lineage.job, &call.lineage.run, &inputs, &notes, &call.progress,
-                          &PyList_Type, &reports, &PyList_Type, &call.warnings) ||
+    if (!PyArg_ParseTuple(args, "O!OO(iippIIpK)(zzzOO)OO!O!", core.table, &call.table, &source,
+                          &key, &options->mode, &options->duplicates, &options->skip_missing_keys,
+                          &options->add_columns, &options->rewrite, &options->keep_nan,
+                          &options->check_only, &ttl_ms, &call.lineage.why, &call.lineage.job,
+                          &call.lineage.run, &inputs, &notes, &call.progress, &PyList_Type,
+                          &reports, &PyList_Type, &call.warnings) ||
         core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
         return NULL;
     }

@@ -236,6 +236,9 @@ def _array(value: Any, hint: str) -> tuple[str | None, Any]:
 def _number(value: Any, hint: str) -> tuple[str | None, Any]:
     """Convert an int of more than 64 bits, a Decimal, a Fraction or another kind of number."""
     if isinstance(value, int):
+        if hint == "time":
+            raise OverflowError(f"{value!r} does not fit into time: a number counts microseconds "
+                                "since 1970, within the years 1 to 9999, so convert its unit")
         if hint.startswith("decimal"):
             return _decimal(Decimal(value))
         if hint[:1] == "f" and value.bit_length() < 1024 and float(value) == value:
@@ -293,9 +296,10 @@ def decode(kind: int, content: Any, scale: int = 0) -> Any:
     try:
         return _DECODERS[kind](content) if kind != KINDS["decimal"] else Decimal(
             f"{int.from_bytes(content, 'little', signed=True)}E-{scale}")
-    except OverflowError:
-        raise OverflowError("the value is outside the range of Python's datetime module: read it "
-                            "with table.columns() or table.to_arrow()") from None
+    except OverflowError:  # The datetime module has only the years 1 to 9999.
+        import numpy as np
+
+        return np.datetime64(content, "D" if kind == KINDS["date"] else "us")
 
 
 def _date(days: int) -> date:

@@ -96,17 +96,7 @@ class Columns:
         column = self._buffers(name)
         if name == "key" and not self._typed_key:  # As in keys(), even if they are not UTF-8.
             column = column._replace(kind="str")
-        try:
-            return _object_array(column.objects())
-        except OverflowError:
-            for row in range(self.rows):
-                try:
-                    column.objects([row])
-                except OverflowError as error:
-                    key = [self._buffers(part).objects([row])[0] for part in self.key_names]
-                    raise _cells.blame(error, self._table, key[0] if len(key) == 1 else tuple(key),
-                                       name) from None
-            raise
+        return _object_array(column.objects())
 
     def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
         """Return a column. Vectors give an array of shape (rows, *shape).

@@ -110,9 +110,9 @@ def diff(space: Space, before: str | None, after: str | None, table: str | None,
 def diff_next(space: Space, diff: object, tables: Callable[[str, int], Table],
               /) -> tuple[int, str, tuple[Any, Any], tuple[Any, Any]] | None: ...
 def load(table: Table, source: object, key: tuple[str, ...],
-         options: tuple[int, int, int, bool, bool, int],
+         options: tuple[int, int, int, bool, bool, bool, bool, int],
          lineage: tuple[str | None, str | None, str | None, tuple[str, ...], tuple[str, ...]],
-         progress: Callable[[int], object], reports: list[tuple[int, int, str, str]],
+         progress: Callable[[int], object], reports: list[tuple[int, int, str, str, int]],
          warnings: list[str],
          /) -> None: ...
 def offsets(values: list[Any], /) -> bytes: ...

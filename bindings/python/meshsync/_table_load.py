@@ -29,7 +29,7 @@ class LoadArgs(LineageArgs, FileOptions, total=False):
 
 
 class LoadResult(int):
-    """The number of rows that Table.load() wrote. Pass it to Space.undo() as `load`."""
+    """The number of rows that Table.load() loaded. Pass it to Space.undo() as `load`."""
 
     skipped: int
     """The number of rows that were skipped because their key was missing or repeated."""
@@ -37,10 +37,14 @@ class LoadResult(int):
     """Identifies the commits of the load on every node, or the transaction that contains it."""
     version: str
     """The version after the last commit, or "" if the load committed nothing."""
+    unchanged: int
+    """How many of the loaded rows equalled the stored ones, and needed no write."""
 
-    def __new__(cls, rows: int = 0, skipped: int = 0, id: str = "", version: str = "") -> Self:
+    def __new__(cls, rows: int = 0, skipped: int = 0, id: str = "", version: str = "",
+                unchanged: int = 0) -> Self:
         result = super().__new__(cls, rows)
         result.skipped, result.id, result.version = skipped, id, version
+        result.unchanged = unchanged
         return result
 
 
@@ -81,6 +85,13 @@ def _is_arrow_backed(frame: Any) -> bool:
     return bool(frame.ndim == 2 and len(frame.columns) and not frame.columns.has_duplicates and
                 all(isinstance(name, str) and hasattr(dtype, "pyarrow_dtype")
                     for name, dtype in frame.dtypes.items()))
+
+
+def _hides_nan(frame: Any) -> bool:
+    """Return whether the input comes from pandas, whose NaN is loaded as a missing value."""
+    if isinstance(frame, Mapping):
+        return any(hasattr(column, "iloc") for column in frame.values())
+    return hasattr(frame, "reset_index") and not _is_arrow_backed(frame)
 
 
 def _source(frame: Any, options: FileOptions, target: Target) -> Source:
@@ -140,9 +151,12 @@ class LoadMixin(_core.Table):
              mode: Literal["update", "replace"] = "update",
              duplicates: Literal["error", "first", "last"] = "error",
              missing_keys: Literal["error", "skip"] = "error", add_columns: bool = False,
-             progress: Progress = False, ttl: Span | None = None,
+             progress: Progress = False, ttl: Span | None = None, rewrite: bool = False,
              **options: Unpack[LoadArgs]) -> LoadResult:
-        """Write many rows exactly, and return how many were written.
+        """Store many rows exactly, and return their number.
+
+        A row that equals this node's stored row is not written, unless it has a TTL or a conflict.
+        Concurrent edits that other nodes make to such a row survive.
 
         A table without columns takes those of the input. Like update(), the call may use several
         transactions. If it fails, the exception's `load` attribute is the result so far. Pass
@@ -163,6 +177,7 @@ class LoadMixin(_core.Table):
             progress: True to show progress, or a function that receives the number of rows written
                 and the total.
             ttl: How long until the rows expire.
+            rewrite: Also write the rows that equal the stored ones.
             **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
                 Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
                 `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
@@ -176,7 +191,7 @@ class LoadMixin(_core.Table):
         rules = (choice("mode", mode, ("replace", "update")),
                  choice("duplicates", duplicates, ("error", "first", "last")),
                  choice("missing_keys", missing_keys, ("error", "skip")),
-                 flag("add_columns", add_columns))
+                 flag("add_columns", add_columns), flag("rewrite", rewrite), _hides_nan(frame))
         progress = progress if callable(progress) else flag("progress", progress)
         said: dict[str, Any] = dict(options)
         of_file = cast(FileOptions, {name: said.pop(name) for name in options
@@ -186,7 +201,7 @@ class LoadMixin(_core.Table):
         why, job, run, inputs, notes = txn._lineage
         lineage = (why, job, run, tuple(inputs),
                    tuple(text for pair in (notes or {}).items() for text in pair))
-        reports: list[tuple[int, int, str, str]] = []
+        reports: list[tuple[int, int, str, str, int]] = []
         try:
             with ExitStack() as cleanup:
                 target = self._target(key, cleanup)
@@ -206,8 +221,8 @@ class LoadMixin(_core.Table):
             if isinstance(error, Error):
                 _explain(error, frame)
             if not (isinstance(error, Error) and error.code) and reports and reports[0][3]:
-                error.add_note(f"{reports[0][0]} rows were written: to revert them, call "
-                               f"space.undo(load={reports[0][2]!r})")
+                error.add_note(f"{reports[0][0] - reports[0][4]} rows were written: to revert "
+                               f"them, call space.undo(load={reports[0][2]!r})")
             raise
         cast(Any, self)._columns_added()
         for warning in dict.fromkeys(target.warnings):

@@ -283,6 +283,9 @@ static int import_print_result(struct import *import)
             io_printf(&ctx->io, "; %s of them replaced earlier ones",
                       group_digits(import->replaced, replaced));
         }
+        if (import->unchanged > 0) {
+            io_printf(&ctx->io, "; %s unchanged", group_digits(import->unchanged, rows));
+        }
         if (import->skipped > 0) {
             io_printf(&ctx->io, "; %s skipped", group_digits(import->skipped, rows));
         }
@@ -301,6 +304,7 @@ static int import_print_result(struct import *import)
         json_put(line, "ms", json_of_u64(spent_ms)) &&
         json_put(line, "version", json_of_token(&import->token)) &&
         (import->rows == 0 || json_put(line, "load", json_string(import->load))) &&
+        (import->unchanged == 0 || json_put(line, "unchanged", json_of_u64(import->unchanged))) &&
         (import->skipped == 0 || json_put(line, "skipped", json_of_u64(import->skipped))) &&
         (import->replaced == 0 || json_put(line, "replaced", json_of_u64(import->replaced))) &&
         (import->notes.titles == 0 ||

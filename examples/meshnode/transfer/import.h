@@ -40,6 +40,7 @@ struct import {
     char unread[CSV_COLUMNS_BYTES]; /* Names of the ignored columns, for a message. */
     char load[MESHSYNC_LOAD_ID_BYTES]; /* The id for 'undo --load', or "". */
     uint64_t skipped;                  /* Number of rows skipped for a missing or repeated key. */
+    uint64_t unchanged;                /* Number of typed rows that needed no write. */
     uint64_t begin_ms, shown_ms;
 };
 

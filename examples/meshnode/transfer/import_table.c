@@ -101,6 +101,7 @@ static int typed_read_options(struct typed_import *typed)
                              : MESHSYNC_DUPLICATES_REFUSE,
         .skip_missing_keys = cli_given(args, CLI_OPT_SKIP_MISSING_KEYS),
         .add_columns = cli_given(args, CLI_OPT_ADD_COLUMNS),
+        .rewrite = cli_given(args, CLI_OPT_REWRITE),
         .ack = typed->import->ack.ack,
         .mass = cli_given(args, CLI_OPT_MASS)};
     return typed_read_key(typed);
@@ -230,6 +231,7 @@ static int typed_load(struct typed_import *typed, const char *format)
     import->rows = report.rows;
     import->txns = report.commits;
     import->skipped = report.skipped;
+    import->unchanged = report.unchanged;
     import->token = report.version;
     import->bytes = typed->load.bytes;
     import->notes = typed->load.notes;

@@ -1,0 +1,133 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A load writes only the rows that differ from the stored ones."""
+
+import io
+import math
+
+import pytest
+
+import meshsync as ms
+
+ROWS = [{"key": key, "label": "cat", "n": 1} for key in "abc"]
+
+
+@pytest.fixture(params=[False, True], ids=["by_row", "by_column"])
+def by_column(request):
+    return request.param
+
+
+@pytest.fixture
+def table(space, by_column):
+    table = space.table("t", {"label": str, "n": int}, by_column=by_column)
+    assert table.load(ROWS).unchanged == 0
+    return table
+
+
+@pytest.fixture
+def other(space, table, exchange, tmp_path):
+    with ms.open(tmp_path / "other", network=False) as node:
+        joined = node.join(space.invite())
+        exchange(space, joined)
+        yield joined
+
+
+def writes(table):
+    return [len(list(table.history(key))) for key in "abc"]
+
+
+def test_concurrent_edits_survive(space, table, other, exchange):
+    other.table("t").patch("b", {"label": "dog"})
+    del other.table("t")["c"]
+    result = table.load([{**ROWS[0], "label": "fox"}, *ROWS[1:]])
+    assert (result, result.unchanged, result.skipped) == (3, 2, 0)
+    exchange(space, other)
+    assert {key: row["label"] for key, row in table.items()} == {"a": "fox", "b": "dog"}
+    assert not list(space.conflicts())
+
+
+def test_a_load_resolves_a_conflict(space, table, other, exchange, by_column):
+    table.patch("a", {"label": "dog"})
+    other.table("t").patch("a", {"label": "fox"})
+    exchange(space, other)
+    assert list(space.conflicts())
+    other.table("t").patch("a", {"n": 2})
+    assert table.load(table.columns()).unchanged == 2
+    assert not list(space.conflicts())
+    exchange(space, other)
+    assert bool(list(space.conflicts())) != by_column
+
+
+def test_an_identical_load_records_its_lineage(space, table, other, exchange):
+    result = table.load(ROWS, job="nightly", inputs=["s3://monday"])
+    with space.txn(job="inside", inputs=["s3://tuesday"]):
+        assert table.load(ROWS).unchanged == 3
+    exchange(space, other)
+    assert {step.job for step in other.upstream("t")} == {"nightly", "inside"}
+    assert [step.table for step in other.downstream("s3://monday")] == ["t"]
+    other.wait(result.version, timeout=20)
+    space.undo(load=result)
+    assert len(table) == 3 and writes(table) == [1, 1, 1]
+
+
+def test_rewrites_and_expiring_rows_are_written(table):
+    assert table.load(ROWS, rewrite=True).unchanged == 0
+    large = [{**row, "label": "x" * 5000} for row in ROWS[:1]] + ROWS[1:]
+    assert [table.load(large, ttl=ttl).unchanged for ttl in (3600, 3600, None, None)] == [0, 0, 0, 3]
+    assert writes(table) == [5, 5, 5]
+
+
+def test_only_values_count(space, table):
+    assert table.load(io.StringIO("n;key;label\n1;b;cat\n"), format="csv",
+                      mode="replace").unchanged == 1
+    assert table.load([{"key": "a", "n": 2}, {"key": "a", "n": 1.0}],
+                      duplicates="last").unchanged == 1
+    assert table.load([{"key": "a", "new": None}], add_columns=True).unchanged == 1
+    assert "new" in dict(space.table("t").columns_kinds)
+    assert space.table("t", {"n": float}, widen=True).load(ROWS).unchanged == 3
+    assert table.load(ROWS).unchanged == 3
+    assert writes(table) == [1, 1, 1]
+    assert table.load([{"key": "a", "n": None}, {"key": "d", "n": None}]).unchanged == 0
+
+
+def test_a_transaction_compares_with_its_own_writes(space, table):
+    with space.txn():
+        del table["a"]
+        table.patch("b", {"n": 2})
+        assert table.load(ROWS).unchanged == 1
+    with space.txn():
+        table.clear()
+        table.load(ROWS)
+    assert list(table.values()) == [{"label": "cat", "n": 1}] * 3
+
+
+def test_a_quarantined_value_is_replaced(space, table):
+    table.patch("a", {"n": -1})
+    space.set_rules("t", {"properties": {"n": {"minimum": 0}}}, force=True)
+    assert table.load([{**ROWS[0], "n": None}, *ROWS[1:]]).unchanged == 2
+    assert not space.quarantine("t")
+
+
+def test_json_is_compared_by_value(space, by_column):
+    table = space.table("t", {"v": "json"}, by_column=by_column)
+    for stored, given, same in (
+            ({"a": "é", "b": [0.1, {}]}, '{"b": [1.0e-1, { }], "\\u0061": "\\u00e9"}', True),
+            ([1, 2], "[2,1]", False), ([1], "[1.0]", False), ([2**53], f"[{2**53 + 1}]", False),
+            ({"a": 1}, '{"b":1}', False), ({"a": None}, "{}", False), ([], "{}", False)):
+        table["k"] = {"v": stored}
+        text = io.StringIO(f'{{"key": "k", "v": {given}}}\n')
+        assert table.load(text, format="jsonl").unchanged == same, given
+
+
+def test_nan_differs_from_missing_except_in_pandas(space, by_column):
+    table = space.table("t", {"x": float}, by_column=by_column)
+    assert [table.load([{"key": "a", "x": x}]).unchanged
+            for x in (0.0, -0.0, math.nan, None, math.nan, -math.nan)] == [0, 0, 0, 0, 0, 1]
+    pytest.importorskip("pandas")
+    table["b"] = {"x": None}
+    assert table.load(table.to_pandas()).unchanged == 2 and math.isnan(table["a"]["x"])
+
+
+def test_objects_that_were_stored_without_a_schema(space):
+    space.table("t").update(a={"n": 1, "label": "cat"}, b={"n": 1}, c=7)
+    with pytest.warns(UserWarning, match="plain value"):
+        assert space.table("t", {"label": str, "n": int}).load(ROWS).unchanged == 1

@@ -1,0 +1,88 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides which rows and cells a load can leave out. Writing them would override the concurrent
+ * edits of other nodes. */
+#include <math.h>
+
+#include "base/path_encoding.h"
+#include "table/cell_convert.h"
+#include "table/cell_same.h"
+#include "table/row_write.h"
+
+bool msy_row_write_expires(const struct msy_row_write *write)
+{
+    const meshsync_txn *txn = write->txn;
+    return txn->due_ms != 0 ||
+           (txn->ttl_ms != MESHSYNC_TTL_NONE && (txn->ttl_ms | txn->policy_ttl_ms) != 0);
+}
+
+static meshsync_status unchanged_cell(const struct msy_row_write *write, uint32_t place,
+                                      const meshsync_cell *cell, bool *same)
+{
+    meshsync_table *table = write->table;
+    const struct msy_catalog *catalog = &table->catalog;
+    const struct msy_field *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
+    const meshsync_cell *stored = &table->stored.cells[place];
+    meshsync_cell wide;
+    if (write->typed->keep_nan && msy_cell_is_null(cell) && msy_type_is_scalar(&stored->type) &&
+        msy_kind_is_float(stored->type.kind) && isnan(stored->real)) {
+        *same = true;
+        return MESHSYNC_OK;
+    }
+    /* A program may still declare the type from before a widening. Any other difference of types
+     * is a clash, which the write ends. */
+    if (slot != NULL && slot->retyped && slot->types_count == 1) {
+        const meshsync_status status = msy_cell_convert_exact(
+            cell, &catalog->columns[slot->first].type, &table->write_arena, &wide, NULL);
+        if (status == MESHSYNC_E_NO_MEMORY) {
+            return status;
+        }
+        cell = status == MESHSYNC_OK && msy_type_equal(&wide.type, &stored->type) ? &wide : cell;
+    }
+    return msy_cell_same(stored, cell, &table->write_arena, same);
+}
+
+meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const struct msy_view *view,
+                                     const meshsync_entry *entry, bool *same, meshsync_error *error)
+{
+    struct msy_row_reader *stored = &write->table->stored;
+    meshsync_status status = MESHSYNC_OK;
+    *same = !write->typed->rewrite && stored->is_row && !view->hid && entry->siblings_count <= 1 &&
+            !stored->conflicts && !stored->expires && view->expiry_ms == 0 &&
+            !msy_row_write_expires(write);
+    for (uint32_t i = 0; i < write->count && *same && status == MESHSYNC_OK; i++) {
+        const meshsync_cell *cell = &write->cells[i];
+        uint32_t place = i;
+        if (i >= stored->count || strcmp(stored->cells[i].name, cell->name) != 0) {
+            status = msy_row_place(stored, msy_key_name(cell->name), false, &place);
+        }
+        *same = status == MESHSYNC_OK && place != MSY_NAME_ABSENT;
+        if (*same && write->roles[i] != MSY_CELL_KEPT) {
+            status = unchanged_cell(write, place, cell, same);
+        }
+    }
+    return status == MESHSYNC_OK ? status : msy_row_fail(stored, NULL, status, NULL, error);
+}
+
+meshsync_status msy_field_is_unchanged(const struct msy_row_write *write, uint32_t place,
+                                       const meshsync_cell *cell, bool *same, meshsync_error *error)
+{
+    const struct msy_row_reader *stored = &write->table->stored;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = write->path.len;
+    meshsync_entry entry;
+    if (write->typed == NULL || msy_cell_is_null(&stored->cells[place])) {
+        *same = msy_cell_equal(&stored->cells[place], cell);
+        return MESHSYNC_OK;
+    }
+    *same = false;
+    meshsync_status status =
+        write->typed->rewrite ? MESHSYNC_OK : unchanged_cell(write, place, cell, same);
+    memcpy(path, write->path.data, len);
+    if (status == MESHSYNC_OK && *same && stored->conflicts &&
+        msy_path_append(path, &len, sizeof path, msy_key_name(cell->name))) {
+        status = msy_view_get(&write->txn->snapshot.view, msy_key_name(write->table->name),
+                              msy_bytes(path, len), &entry, NULL);
+        *same = entry.siblings_count <= 1;
+    }
+    return status == MESHSYNC_OK ? status : msy_row_fail(stored, cell->name, status, NULL, error);
+}
