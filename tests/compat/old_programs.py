@@ -80,6 +80,7 @@ REWORDED = {
     ("0.3", "bindings/python/tests/test_signatures.py"): [
         # The test demands a value for every parameter, also for one that was added later.
         ("    guard=False),", "    guard=False, reset=False),"),
+        ("add_columns=False, ", "add_columns=False, rewrite=False, "),
         ('"Folder.sync": lambda w: WAIT,',
          '"Folder.sync": lambda w: dict(peers=0, **WAIT), '
          '"salvage": lambda w: dict(NO_SECRET, folder=w.closed_node()),'),
@@ -92,6 +93,9 @@ REWORDED = {
         ('set_budget("other", **NOISE)', 'set_budget("other", **NOISE, spent=0)'),
         ('assert sites.nodes[2].set_budget("people", **NOISE) ==',
          'sites.send(1, 2); assert sites.nodes[2].set_budget("people", **NOISE) ==')],
+    # A table accepted a date that it could not return.
+    ("0.3", "bindings/python/tests/test_rows.py"): [
+        ("""with pytest.raises(OverflowError, match="column day.*key 'far'"):""", "if True:")],
     ("0.3", "bindings/python/tests/test_times.py"): [
         (' "1 h",', ""), (' "1h ", ".5h", "1.h",', "")],
     ("0.3", "bindings/python/tests/test_messages.py"): [

@@ -280,6 +280,7 @@ COMMANDS = {
             "infer-types": Option(base=f"{CSV} --key id", data="id,n\nk1,1\n"),
             "update": typed_import("key,a\nk,2\n"),
             "add-columns": typed_import("key,c\nl,2\n"),
+            "rewrite": Option(shown_by="tests/e2e/test_import_tables.py"),
             "skip-missing-keys": typed_import("key,a\n,2\nl,3\n"),
             "duplicates": typed_import("key,a\nl,2\nl,3\n", "first", "last", "all"),
             "missing": typed_import("key,c,d\nl,?,-\n", "?", "-", extra="--add-columns"),

@@ -18,6 +18,9 @@ def typed_rows(checks, files):
 
     checks.equal(load(TABLE, "--key", "site,id", "--infer-types").one().get("rows"), 2, "rows")
     checks.equal(files.held(name), ROWS, "inferred types and a composite key")
+    for options, unchanged in (((), 2), (("--rewrite",), None)):
+        again = load(TABLE, "--key", "site,id", *options).one()
+        checks.equal((again["rows"], again.get("unchanged")), (2, unchanged), f"again: {options}")
     many = "key,x\n" + "".join(f"k{i},1\n" for i in range(3000))
     for text, options, words in (
             (many + "z,old\n", (), "line 3002, column 'x': the value 'old'"),

@@ -62,7 +62,7 @@ def test_an_identical_load_records_its_lineage(space, table, other, exchange):
     with space.txn(job="inside", inputs=["s3://tuesday"]):
         assert table.load(ROWS).unchanged == 3
     exchange(space, other)
-    assert {step.job for step in other.upstream("t")} == {"nightly", "inside"}
+    assert {step.job for step in other.upstream("t")} == {None, "nightly", "inside"}
     assert [step.table for step in other.downstream("s3://monday")] == ["t"]
     other.wait(result.version, timeout=20)
     space.undo(load=result)
@@ -72,7 +72,8 @@ def test_an_identical_load_records_its_lineage(space, table, other, exchange):
 def test_rewrites_and_expiring_rows_are_written(table):
     assert table.load(ROWS, rewrite=True).unchanged == 0
     large = [{**row, "label": "x" * 5000} for row in ROWS[:1]] + ROWS[1:]
-    assert [table.load(large, ttl=ttl).unchanged for ttl in (3600, 3600, None, None)] == [0, 0, 0, 3]
+    for ttl, unchanged in ((3600, 0), (3600, 0), (None, 0), (None, 3)):
+        assert table.load(large, ttl=ttl).unchanged == unchanged
     assert writes(table) == [5, 5, 5]
 
 

@@ -129,11 +129,10 @@ def test_plain_arrays_are_aligned(space):
     assert all(one.flags.aligned for one in (table["a"][0], table["a"][2]["b"], table["b"]))
 
 
-def test_a_value_that_python_lacks_is_named(space):
+def test_a_value_that_python_lacks_is_read_with_numpy(space):
     table = space.table("t", {"day": date})
     table.update(far=(np.datetime64("10000-01-01"),), near=(date.max,))
-    with pytest.raises(OverflowError, match="column day.*key 'far'"):
-        table["far"]
+    assert table["far"] == {"day": np.datetime64("10000-01-01")}
     assert table["near"] == {"day": date.max} and "far" in table
     assert table.columns()["day"][0] == np.datetime64("10000-01-01")
     table.patch("far", {"day": date.min})

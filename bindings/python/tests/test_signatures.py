@@ -312,7 +312,7 @@ CALLS = {
     "Table.update": lambda w: dict(other={"a": {"n": 1}}, more={"b": {"n": 2}}),
     "Table.load": lambda w: dict(frame=[{"id": "a", "n": 1}], key="id", progress=False, ttl=HOUR,
                                  mode="update", duplicates="error", missing_keys="error",
-                                 add_columns=False, options=REASON),
+                                 add_columns=False, rewrite=False, options=REASON),
     "Table.gather": lambda w: dict(keys=["k"], out=rows(1), names=["n", "s"]),
     "Counters.add": lambda w: dict(key="k", number=2),
     "Sets.get": lambda w: dict(key="k", default=None),
