@@ -6,6 +6,9 @@
  *
  * A profile is not anonymous: it contains extremes, frequent strings and rare numbers.
  *
+ * A profile that was made from rows also keeps a bounded sample of their values for
+ * meshsync_profile_drift(), and knows their key columns. meshsync_profile_pack() omits both.
+ *
  * NULL: a function that returns a status returns MESHSYNC_E_INVALID for any NULL pointer other than
  * `options` and `error`, unless it says otherwise.
  *
@@ -32,6 +35,8 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_PROFILE_BINS_MAX 24
 /** Size of a label or a frequent string of a profile, including the terminating zero. */
 #define MESHSYNC_PROFILE_TEXT_BYTES_MAX 80
+/** Maximum number of elements in an embedding that a profile compares. */
+#define MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX 16384
 /** The usual threshold for meshsync_profile_drift(). */
 #define MESHSYNC_DRIFT_THRESHOLD 0.1
 
@@ -63,6 +68,9 @@ typedef struct meshsync_profile_options {
     uint64_t missing_ok;             /**< 1 if the collection may lack some of `columns`. */
     meshsync_interrupt_fn interrupt; /**< Can cancel meshsync_profile_take(), or NULL. */
     void *user;                      /**< Passed to `interrupt`. */
+    const char *const *embeddings;   /**< Columns of vectors to compare, in addition to `columns`.
+                                          The names are copied. Since 0.4. */
+    size_t embeddings_count;         /**< Number of embeddings. Since 0.4. */
 } meshsync_profile_options;
 
 /**
@@ -228,19 +236,20 @@ meshsync_profile_quantile(const meshsync_profile *profile, const char *column, d
 typedef struct meshsync_drift {
     const char *name;      /**< The column. */
     const char *verdict;   /**< With `drifted`: "drift" (the distribution), "nulls", "type",
-                                "missing" or "added". Otherwise "stable", "too_few_rows" or
-                                "not_compared". */
+                                "missing" or "added". Otherwise "stable", "too_few_rows",
+                                "undecided" (a profile is too coarse), "not_compared" or "key". */
     const char *note;      /**< The verdict for display, or "" if it is "stable". */
     const char *types[2];  /**< The names of the types, or NULL where the column is absent. */
     uint64_t drifted;      /**< 1 if the column has drifted. */
     uint64_t counts[2];    /**< The numbers of compared values. */
     double null_shares[2]; /**< The shares of rows without a value, or NaN without rows. */
-    double distance;       /**< Total variation for strings, otherwise Kolmogorov-Smirnov. NaN if
-                                no values were compared. */
+    double distance;       /**< Total variation for categories, the normalized energy distance for
+                                embeddings, and otherwise Kolmogorov-Smirnov. NaN if no values were compared. */
     double margin;         /**< The distance that sampling alone can explain, or NaN. */
     double psi;            /**< The population stability index over the bins, or NaN. */
     size_t bins_count;     /**< Number of bins. */
     meshsync_profile_bin bins[MESHSYNC_PROFILE_BINS_MAX]; /**< Both distributions, for display. */
+    uint64_t judged; /**< 1 if the column has drifted or is stable. Since 0.4. */
 } meshsync_drift;
 
 /** Receives a column, which is valid during the call. Any result but 0 cancels the report. */
@@ -249,13 +258,16 @@ typedef int32_t (*meshsync_drift_fn)(void *user, const meshsync_drift *column);
 /**
  * Compare two profiles, and report every column of either. A difference is drift if it exceeds both
  * its margin and the threshold. For independent rows from one distribution, under 1% of the reports
- * show any drift.
+ * show any drift. A class whose share has clearly more than doubled or halved is drift too.
+ *
+ * A gate should pass only if no column has `drifted` and at least one was `judged`.
  *
  * @param[in] threshold  From 0 to 1, usually MESHSYNC_DRIFT_THRESHOLD.
  * @param[in] user       Passed to @p report. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    The threshold is out of range.
+ * @retval MESHSYNC_E_INVALID    The threshold is out of range, or a side lacks an embedding.
+ * @retval MESHSYNC_E_TYPE       An embedding holds no vectors.
  * @retval MESHSYNC_E_CANCELLED  The callback cancelled the report.
  * @threads Any. Does not block.
  * @since 0.3

@@ -76,6 +76,27 @@ static meshsync_profile *from_values(const uint8_t *data, size_t size)
     return profile;
 }
 
+/* Offers the input, and ever shorter parts of it, as a numeral and as a vector. */
+static void check_text(const uint8_t *data, size_t size)
+{
+    const char *const name = "v";
+    const meshsync_profile_options options = {
+        .size = sizeof options, .embeddings = &name, .embeddings_count = 1};
+    meshsync_profile *profile = NULL;
+    must(meshsync_profile_new(&options, &profile, NULL) == MESHSYNC_OK);
+    for (size_t len = size; len > 0; len /= 2) {
+        const meshsync_cell cells[] = {
+            {.name = "x", .type.kind = MESHSYNC_KIND_STR, .bytes = {data, len}},
+            {.name = name, .type.kind = MESHSYNC_KIND_JSON, .bytes = {data, size}}};
+        const meshsync_status added = meshsync_profile_add_row(profile, cells, 2, NULL);
+        must(added == MESHSYNC_OK || added == MESHSYNC_E_INVALID);
+    }
+    const meshsync_status status =
+        meshsync_profile_drift(profile, profile, 0, check_drift, profile, NULL);
+    must(status == MESHSYNC_OK || status == MESHSYNC_E_TYPE);
+    meshsync_profile_free(profile);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     meshsync_profile *built = from_values(data, size);
@@ -90,6 +111,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         must(read == NULL && error.message[0] != '\0');
     }
     check(built);
+    check_text(data, size);
     meshsync_profile_free(built);
     meshsync_profile_free(read);
     return 0;

@@ -50,16 +50,18 @@ static PyObject *profile_create(const meshsync_profile_options *options,
     return profile_wrap(status, profile, &error);
 }
 
-/* profile_new(columns[, snapshot, table]) -> capsule */
+/* profile_new(names[, embeddings, snapshot, table]) -> capsule. The last `embeddings` names are
+ * embeddings, and the others select columns. */
 static PyObject *profile_new(PyObject *module, PyObject *args)
 {
     meshsync_profile_options options = {.size = sizeof options, .interrupt = core_signal_poll};
     struct core_snapshot *snapshot = NULL;
     const char *table = NULL;
     PyObject *columns = NULL;
+    unsigned int embeddings = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!|O!s", &PyTuple_Type, &columns, core.snapshot, &snapshot,
-                          &table)) {
+    if (!PyArg_ParseTuple(args, "O!|IO!s", &PyTuple_Type, &columns, &embeddings, core.snapshot,
+                          &snapshot, &table)) {
         return NULL;
     }
     const char **names = PyMem_Calloc((size_t)PyTuple_Size(columns) + 1, sizeof *names);
@@ -71,6 +73,9 @@ static PyObject *profile_new(PyObject *module, PyObject *args)
     for (Py_ssize_t i = 0; good && i < PyTuple_Size(columns); i++) {
         good = PyArg_Parse(PyTuple_GetItem(columns, i), "s", &names[options.columns_count++]);
     }
+    options.embeddings_count = embeddings <= options.columns_count ? embeddings : 0;
+    options.columns_count -= options.embeddings_count;
+    options.embeddings = names + options.columns_count;
     PyObject *capsule = good ? profile_create(&options, snapshot, table) : NULL;
     PyMem_Free((void *)names);
     return capsule;
@@ -250,8 +255,11 @@ static PyObject *profile_drift(PyObject *module, PyObject *args)
         return NULL;
     }
     PyObject *list = PyList_New(0);
-    if (list != NULL && meshsync_profile_drift(before, after, threshold, profile_collect, &list,
-                                               &error) == MESHSYNC_E_INVALID) {
+    /* A failed callback has cleared the list and raised its own exception. */
+    if (list != NULL &&
+        meshsync_profile_drift(before, after, threshold, profile_collect, &list, &error) !=
+            MESHSYNC_OK &&
+        list != NULL) {
         Py_DECREF(list);
         return core_raise(error.status, &error);
     }

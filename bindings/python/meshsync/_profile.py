@@ -35,10 +35,14 @@ def _selection(columns: str | Iterable[str] | None) -> tuple[str, ...]:
     return names
 
 
-def _require(names: Iterable[str], *profiles: Profile) -> None:
+def _embeddings(embeddings: str | Iterable[str] | None) -> tuple[str, ...]:
+    return () if embeddings is None else texts("embeddings", embeddings)
+
+
+def _require(names: Iterable[str], *profiles: Profile, argument: str = "columns") -> None:
     for name in names:
         if not any(name in profile for profile in profiles):
-            raise NotFound(f"columns includes {name!r}, but there is no such column")
+            raise NotFound(f"{argument} includes {name!r}, but there is no such column")
 
 
 def _share(name: str, value: Any) -> float:
@@ -147,7 +151,8 @@ class Profile(Mapping[str, ColumnProfile]):
     """Immutable statistics of a set of rows, by column name.
 
     `bytes(profile)` encodes it, and `Profile(data)` decodes it. A profile is not anonymous: it
-    contains extremes, frequent strings and rare numbers.
+    contains extremes, frequent strings and rare numbers. A profile that was made from rows also
+    keeps a bounded sample of their values for drift(), which its bytes omit.
     """
 
     rows: int
@@ -180,20 +185,24 @@ class Profile(Mapping[str, ColumnProfile]):
         return cls._merged(profiles, ())
 
     @classmethod
-    def from_rows(cls, rows: Any, *, columns: str | Iterable[str] | None = None) -> Profile:
+    def from_rows(cls, rows: Any, *, columns: str | Iterable[str] | None = None,
+                  embeddings: str | Iterable[str] | None = None) -> Profile:
         """Profile rows without storing them.
 
         Args:
             rows: An iterable of dicts, a dict of columns, a pandas or Polars DataFrame, or an
                 Arrow table.
             columns: The only columns to include.
+            embeddings: Columns of vectors for drift() to compare.
         """
-        names = _selection(columns)
-        handle = _core.profile_new(())
+        names, vectors = _selection(columns), _embeddings(embeddings)
+        names += vectors if names else ()
+        handle = _core.profile_new(vectors, len(vectors))
         for number, cells in enumerate(_cells(rows)):
             _add(handle, number,
                  tuple((cell for cell in cells if cell[0] in names) if names else cells))
         if (profile := cls._of(handle)).rows:
+            _require(vectors, profile, argument="embeddings")
             _require(names, profile)
         return profile
 
@@ -303,11 +312,15 @@ class ColumnDrift(NamedTuple):
     name: str
     drifted: bool
     verdict: str
-    """One of drift, nulls, type, missing and added; or stable, too_few_rows and not_compared."""
+    """One of drift, nulls, type, missing and added; or stable, too_few_rows, undecided,
+    not_compared and key.
+    """
     note: str
     """The verdict for display."""
     distance: float
-    """Total variation for strings, otherwise Kolmogorov-Smirnov. NaN if no values were compared."""
+    """Total variation for categories, the normalized energy distance for embeddings, and otherwise
+    Kolmogorov-Smirnov. NaN if no values were compared.
+    """
     margin: float
     """The distance that sampling alone can explain."""
     psi: float
@@ -320,15 +333,22 @@ class ColumnDrift(NamedTuple):
 
 
 class DriftReport(Mapping[str, ColumnDrift]):
-    """The result of drift(), by column name. It is true if any column has drifted."""
+    """The result of drift(), by column name. It is true unless it has `passed`."""
 
     drifted: list[str]
     """The names of the columns that have drifted."""
+    unjudged: list[str]
+    """The names of the columns, other than keys, that may or may not have drifted."""
+    passed: bool
+    """Whether no column has drifted and at least one is known to be stable."""
     rows: tuple[int, int]
 
     def __init__(self, columns: Iterable[ColumnDrift], rows: tuple[int, int]) -> None:
         self._columns = {column.name: column for column in columns}
         self.drifted = [name for name, column in self.items() if column.drifted]
+        self.unjudged = [name for name, column in self.items()
+                         if not column.drifted and column.verdict not in ("stable", "key")]
+        self.passed = not self.drifted and any(one.verdict == "stable" for one in self.values())
         self.rows = rows
 
     def __getitem__(self, name: str) -> ColumnDrift:
@@ -341,7 +361,10 @@ class DriftReport(Mapping[str, ColumnDrift]):
         return len(self._columns)
 
     def __bool__(self) -> bool:
-        return bool(self.drifted)
+        return not self.passed
+
+    def _warning(self) -> str:
+        return "" if self.passed or self.drifted else "; no column could be judged"
 
     @staticmethod
     def _table(columns: Iterable[ColumnDrift]) -> list[tuple[str, ...]]:
@@ -352,13 +375,13 @@ class DriftReport(Mapping[str, ColumnDrift]):
 
     def __repr__(self) -> str:
         return _charts.text_table(self._table(self.values()),
-                                  f"{self.rows[0]:,} and {self.rows[1]:,} rows")
+                                  f"{self.rows[0]:,} and {self.rows[1]:,} rows{self._warning()}")
 
     def _repr_html_(self) -> str:
         columns = sorted(self.values(), key=lambda one: not one.drifted)
         legend = _charts.legend(f"before ({self.rows[0]:,} rows)", f"after ({self.rows[1]:,} rows)")
         charts = [_charts.bars(one.bins, one.counts) for one in columns]
-        return _charts.html_table(self._table(columns), [legend, *charts])
+        return _charts.html_table(self._table(columns), [legend + self._warning(), *charts])
 
 
 def drift(before: Profile, after: Profile, *, threshold: float = 0.1,
@@ -382,18 +405,28 @@ def drift(before: Profile, after: Profile, *, threshold: float = 0.1,
 class SnapshotProfileMixin(SnapshotBase):
     """Adds profile() to Snapshot."""
 
-    def profile(self, table: str, *, columns: str | Iterable[str] | None = None) -> Profile:
-        """Return the statistics of a table's columns, or only of `columns`."""
-        return Profile._of(_core.profile_new(_selection(columns), self, text("table", table)))
+    def profile(self, table: str, *, columns: str | Iterable[str] | None = None,
+                embeddings: str | Iterable[str] | None = None) -> Profile:
+        """Return the statistics of a table's columns, or only of `columns`.
+
+        `embeddings` names columns of vectors for drift() to compare.
+        """
+        vectors = _embeddings(embeddings)
+        return Profile._of(_core.profile_new(_selection(columns) + vectors, len(vectors), self,
+                                             text("table", table)))
 
 
 class ProfileMixin(SpaceBase):
     """Adds profile() to Space."""
 
-    def profile(self, table: str, *, columns: str | Iterable[str] | None = None) -> Profile:
-        """Return the statistics of a table's committed rows, for all columns or for `columns`."""
+    def profile(self, table: str, *, columns: str | Iterable[str] | None = None,
+                embeddings: str | Iterable[str] | None = None) -> Profile:
+        """Return the statistics of a table's committed rows, for all columns or for `columns`.
+
+        `embeddings` names columns of vectors for drift() to compare.
+        """
         snapshot = SnapshotProfileMixin(self)
         try:
-            return snapshot.profile(table, columns=columns)
+            return snapshot.profile(table, columns=columns, embeddings=embeddings)
         finally:
             snapshot.close()

@@ -82,3 +82,26 @@ def test_the_margin_is_scipys_critical_value(size):
     margin = ms.drift(of(values), of(values))["x"].margin
     assert margin == pytest.approx(stats.kstwobign.isf(0.005) * np.sqrt(2 / size))
     assert stats.ks_2samp(values, values + int(margin * size) + 1, method="exact").pvalue < 0.005
+
+
+@pytest.mark.parametrize("shape", [*SHAPES, "near one"])
+def test_stable_means_within_the_threshold(shape):
+    rng = np.random.default_rng(3)
+    draw = SHAPES.get(shape, lambda rng, n: 1 / (1 + np.exp(-rng.normal(20, 12, n))))
+    a, b = draw(rng, 4000), np.maximum(draw(rng, 4000), draw(rng, 4000))
+    true = stats.ks_2samp(a, b, method="asymp").statistic
+    assert ms.drift(of(a), of(b), threshold=true - 1e-9)["x"].verdict in ("drift", "undecided")
+    for convert in (float, str):
+        sides = (ms.Profile.from_rows({"x": list(map(convert, x.tolist()))}) for x in (a, b))
+        assert ms.drift(*sides)["x"].distance == pytest.approx(true)
+
+
+@pytest.mark.parametrize(("shift", "scale", "verdict"),
+                         [(0, 1, "stable"), (0.4, 1, "drift"), (0, 2, "drift")])
+def test_the_energy_distance(shift, scale, verdict):
+    rng = np.random.default_rng(4)
+    a, b = rng.normal(size=(200, 16)), rng.normal(shift, scale, (150, 16))
+    found = ms.drift(*(ms.Profile.from_rows({"x": x}, embeddings="x") for x in (a, b)))["x"]
+    within = spatial.distance.pdist(a).mean() + spatial.distance.pdist(b).mean()
+    true = 1 - within / (2 * spatial.distance.cdist(a, b).mean())
+    assert (found.distance**2, found.verdict) == (pytest.approx(max(0, true)), verdict)

@@ -141,7 +141,8 @@ def test_quarantined_rows_are_omitted(space):
 def test_verdicts(after, verdict, drifted):
     sides = of(range(2000)), ms.Profile.from_rows(after)
     report = ms.drift(*sides, columns="x")
-    assert (list(report), report["x"].verdict, bool(report)) == (["x"], verdict, drifted)
+    assert (list(report), report["x"].verdict, bool(report.drifted)) == (["x"], verdict, drifted)
+    assert report.passed == (not report) == (verdict == "stable")
     assert ms.drift(*reversed(sides))["x"].verdict == verdict.replace("missing", "added")
 
 

@@ -21,8 +21,9 @@ const char profile_details[] =
     SOURCE_DETAILS "With COLLECTION, the first argument is the name of a space.\n"
                    "A profile is not anonymous: it contains extremes and some of the values.\n";
 const char drift_details[] = SOURCE_DETAILS
-    "The exit code is 1 if a column has drifted. \"too few rows\" means that only a\n"
-    "distance above the margin can be detected: use more rows, or raise --threshold.\n";
+    "The exit code is 1 if a column has drifted, or if no column could be judged.\n"
+    "\"too few rows\" means that only a distance above the margin can be detected: use\n"
+    "more rows, or raise --threshold. If a profile is too coarse, compare the rows.\n";
 
 struct source {
     char *memory;      /* Owned, or NULL. */
@@ -33,13 +34,19 @@ struct source {
     bool is_prefix;
 };
 
+struct column_list {
+    char *memory; /* Owned, or NULL. */
+    const char *names[MESHSYNC_PROFILE_COLUMNS_MAX];
+    size_t count;
+};
+
 struct profiling {
     struct cli_context *ctx;
     struct source sources[2]; /* For 'profile', the second is the target of --publish. */
     meshsync_profile *profiles[2];
     meshsync_profile_options options;
-    char *names; /* The storage of `columns`; owned. */
-    const char *columns[MESHSYNC_PROFILE_COLUMNS_MAX];
+    struct column_list columns;
+    struct column_list embeddings;
     meshsync_error error;
 };
 
@@ -84,26 +91,40 @@ static int source_parse(struct cli_context *ctx, const char *text, struct source
     return CLI_EXIT_DONE;
 }
 
-static int profiling_init(struct profiling *run, struct cli_context *ctx)
+static int column_list_parse(struct cli_context *ctx, const char *option, const char *text,
+                             struct column_list *list)
 {
-    const char *list = cli_text(&ctx->args, CLI_OPT_ONLY_COLUMNS);
-    *run = (struct profiling){.ctx = ctx};
-    run->options = (meshsync_profile_options){.size = sizeof run->options,
-                                              .columns = run->columns,
-                                              .missing_ok = 1,
-                                              .interrupt = io_interrupted,
-                                              .user = &ctx->io};
-    if (list != NULL && (run->names = strdup(list)) == NULL) {
+    if (text != NULL && (list->memory = strdup(text)) == NULL) {
         return no_memory(ctx);
     }
-    char *rest = run->names;
-    for (char stop = ','; list != NULL && stop == ',';) {
-        if (run->options.columns_count == MESHSYNC_PROFILE_COLUMNS_MAX) {
-            return cli_usage(ctx, "--columns takes at most %d names", MESHSYNC_PROFILE_COLUMNS_MAX);
+    char *rest = list->memory;
+    for (char stop = ','; text != NULL && stop == ',';) {
+        if (list->count == MESHSYNC_PROFILE_COLUMNS_MAX) {
+            return cli_usage(ctx, "%s takes at most %d names", option,
+                             MESHSYNC_PROFILE_COLUMNS_MAX);
         }
-        run->columns[run->options.columns_count++] = split_name(&rest, ",", &stop);
+        list->names[list->count++] = split_name(&rest, ",", &stop);
     }
     return CLI_EXIT_DONE;
+}
+
+static int profiling_init(struct profiling *run, struct cli_context *ctx, const char *embeddings)
+{
+    *run = (struct profiling){.ctx = ctx};
+    int code = column_list_parse(ctx, "--columns", cli_text(&ctx->args, CLI_OPT_ONLY_COLUMNS),
+                                 &run->columns);
+    if (code == CLI_EXIT_DONE) {
+        code = column_list_parse(ctx, "--embeddings", embeddings, &run->embeddings);
+    }
+    run->options = (meshsync_profile_options){.size = sizeof run->options,
+                                              .columns = run->columns.names,
+                                              .columns_count = run->columns.count,
+                                              .missing_ok = 1,
+                                              .interrupt = io_interrupted,
+                                              .user = &ctx->io,
+                                              .embeddings = run->embeddings.names,
+                                              .embeddings_count = run->embeddings.count};
+    return code;
 }
 
 static void profiling_fini(struct profiling *run)
@@ -112,7 +133,8 @@ static void profiling_fini(struct profiling *run)
         meshsync_profile_free(run->profiles[i]);
         free(run->sources[i].memory);
     }
-    free(run->names);
+    free(run->columns.memory);
+    free(run->embeddings.memory);
 }
 
 static int profiling_check(struct profiling *run, meshsync_status status)
@@ -211,11 +233,13 @@ static int profiling_read_all(struct profiling *run, size_t count)
     for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
         code = profiling_read(run, &run->sources[i], &run->profiles[i]);
     }
-    for (size_t i = 0; i < run->options.columns_count && code == CLI_EXIT_DONE; i++) {
-        const char *name = run->columns[i];
+    const size_t selected = run->columns.count;
+    for (size_t i = 0; i < selected + run->embeddings.count && code == CLI_EXIT_DONE; i++) {
+        const char *name =
+            i < selected ? run->columns.names[i] : run->embeddings.names[i - selected];
         if (!profile_has(run->profiles[0], name) && !profile_has(run->profiles[1], name)) {
-            code =
-                cli_usage(run->ctx, "there is no column \"%s\"; omit --columns to see all", name);
+            code = cli_usage(run->ctx, "there is no column \"%s\"; omit %s to see all", name,
+                             i < selected ? "--columns" : "--embeddings");
         }
     }
     return code;
@@ -315,7 +339,7 @@ static int profile_arguments(struct profiling *run, int argc, char **argv)
 int cmd_profile(struct cli_context *ctx, int argc, char **argv)
 {
     struct profiling run;
-    int code = profiling_init(&run, ctx);
+    int code = profiling_init(&run, ctx, NULL);
     code = code == CLI_EXIT_DONE ? profile_arguments(&run, argc, argv) : code;
     code = code == CLI_EXIT_DONE ? profiling_read_all(&run, 1) : code;
     code = code == CLI_EXIT_DONE && run.sources[1].key != NULL ? profiling_publish(&run) : code;
@@ -338,7 +362,7 @@ int cmd_drift(struct cli_context *ctx, int argc, char **argv)
     if (text != NULL && (end == text || *end != '\0' || !(threshold >= 0 && threshold <= 1))) {
         return cli_usage(ctx, "--threshold takes a number from 0 to 1, not \"%s\"", text);
     }
-    int code = profiling_init(&run, ctx);
+    int code = profiling_init(&run, ctx, cli_text(&ctx->args, CLI_OPT_EMBEDDINGS));
     for (int i = 0; i < argc && code == CLI_EXIT_DONE; i++) {
         code = source_parse(ctx, argv[i], &run.sources[i]);
     }

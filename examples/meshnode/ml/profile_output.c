@@ -139,6 +139,8 @@ struct report {
     json_t *rows;
     bool json;
     bool drifted;
+    bool judged;
+    uint64_t unjudged;
 };
 
 static json_t *drift_json(const meshsync_drift *column)
@@ -172,6 +174,8 @@ static int32_t drift_collect(void *user, const meshsync_drift *column)
 {
     struct report *report = user;
     report->drifted = report->drifted || column->drifted != 0;
+    report->judged = report->judged || column->judged != 0;
+    report->unjudged += column->judged == 0 && strcmp(column->verdict, "key") != 0;
     return json_array_append_new(report->rows, (report->json ? drift_json : drift_row)(column));
 }
 
@@ -183,19 +187,27 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
     char digits[2][32];
     report.rows =
         ctx->json ? json_array() : json_pack("[[ssss]]", "column", "distance", "margin", "nulls");
-    if (meshsync_profile_drift(before, after, threshold, drift_collect, &report, NULL) !=
-        MESHSYNC_OK) {
+    meshsync_error error = {0};
+    const meshsync_status status =
+        meshsync_profile_drift(before, after, threshold, drift_collect, &report, &error);
+    if (status != MESHSYNC_OK) {
         json_decref(report.rows);
-        return no_memory(ctx);
+        return status == MESHSYNC_E_CANCELLED ? no_memory(ctx) : cli_error(ctx, status, &error);
     }
+    const bool incomplete = cli_given(&ctx->args, CLI_OPT_JUDGE_ALL) && report.unjudged > 0;
+    const bool passed = report.judged && !report.drifted && !incomplete;
     if (!ctx->json) {
         output_table(ctx, report.rows);
-        io_printf(&ctx->io, "%s and %s rows\n", group_digits(rows[0], digits[0]),
-                  group_digits(rows[1], digits[1]));
-    } else if (!json_line(ctx, json_pack("{sb sf so so}", "drifted", (int)report.drifted,
-                                         "threshold", threshold, "rows", output_counts(rows),
-                                         "columns", report.rows))) {
+        io_printf(&ctx->io, "%s and %s rows%s\n", group_digits(rows[0], digits[0]),
+                  group_digits(rows[1], digits[1]),
+                  !report.judged ? "; no column could be judged"
+                  : incomplete   ? "; not every column could be judged"
+                                 : "");
+    } else if (!json_line(ctx, json_pack("{sb sb so sf so so}", "drifted", (int)report.drifted,
+                                         "passed", (int)passed, "unjudged",
+                                         json_of_u64(report.unjudged), "threshold", threshold,
+                                         "rows", output_counts(rows), "columns", report.rows))) {
         return no_memory(ctx);
     }
-    return report.drifted ? CLI_EXIT_NEGATIVE : CLI_EXIT_DONE;
+    return passed ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
 }

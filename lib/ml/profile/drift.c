@@ -1,23 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Compares two profiles. Margins come from Hoeffding-type bounds, which hold for any distribution,
- * and the tests of a report share its false alarm rate equally (the Bonferroni correction). */
-#include "ml/profile/display.h"
+/* Gives each column of two profiles a verdict. The tests of a report share its false alarm rate
+ * equally (the Bonferroni correction). */
 #include "ml/profile/profile.h"
 
 #define DRIFT_FALSE_ALARM_RATE 0.01
 
 struct drift {
     const meshsync_profile *profiles[2];
-    double threshold;
-    double tests;
+    struct msy_tolerance tolerance;
 };
 
 /* A column in both profiles. */
 struct drift_pair {
     const struct msy_profile_column *columns[2]; /* NULL where it is absent. */
     uint64_t values[2];
-    int32_t type; /* The commonest type that both sides have. */
-    bool mixed;   /* Several types occur. */
+    int32_t type;      /* The commonest type that both sides have. */
+    bool mixed;        /* Several types occur. */
+    bool ragged;       /* The embeddings differ in length. */
+    uint64_t unfit[2]; /* Values of `type` that count as nulls, such as "NA" among numerals. */
+    struct msy_distance distance;
 };
 
 /* `index` counts the first profile's columns and then the second's. Returns false for a repeat. */
@@ -51,24 +52,32 @@ static bool drift_comparable(int32_t type)
     return type != MESHSYNC_PROFILE_NULL && type != MESHSYNC_PROFILE_OTHER;
 }
 
-/* `categories` adds the expected total variation between two samples. It is 0 for other tests. */
-static double drift_margin(const struct drift *drift, const uint64_t sizes[2], uint32_t categories)
+/* A feature can equal the key by chance, so the other side must not contradict. */
+static bool drift_is_key(const struct drift *drift, const struct drift_pair *pair)
 {
-    const double weight = 1 / (double)sizes[0] + 1 / (double)sizes[1];
-    return sqrt(weight * log(2 * drift->tests / DRIFT_FALSE_ALARM_RATE) / 2) +
-           sqrt(weight * categories) / 2;
-}
-
-static double drift_gap(const uint64_t counts[2], const uint64_t sizes[2])
-{
-    return fabs((double)counts[0] / (double)sizes[0] - (double)counts[1] / (double)sizes[1]);
+    bool repeats[2];
+    for (size_t side = 0; side < 2; side++) {
+        const meshsync_profile *profile = drift->profiles[side];
+        const struct msy_profile_column *column = pair->columns[side];
+        repeats[side] = column != NULL && profile->rows > 0 && column->key_cells == profile->rows;
+        if (column != NULL &&
+            msy_profile_names_have(&drift->profiles[1 - side]->keys, column->name)) {
+            return true;
+        }
+        if (repeats[side] && !profile->declared &&
+            (!drift->profiles[1 - side]->keyed || pair->columns[1 - side] == NULL)) {
+            return true;
+        }
+    }
+    return repeats[0] && repeats[1];
 }
 
 static bool drift_share_changed(const struct drift *drift, const uint64_t counts[2],
                                 const uint64_t sizes[2])
 {
     return sizes[0] > 0 && sizes[1] > 0 &&
-           drift_gap(counts, sizes) > fmax(drift->threshold, drift_margin(drift, sizes, 0));
+           msy_distance_gap(counts, sizes) >
+               fmax(drift->tolerance.threshold, msy_distance_margin(&drift->tolerance, sizes));
 }
 
 /* An empty bin counts as half a value of the larger side, which keeps the logarithm finite. */
@@ -84,37 +93,124 @@ static double drift_psi(const meshsync_drift *result)
     return psi;
 }
 
-static void drift_measure(const struct drift *drift, const struct drift_pair *pair,
-                          meshsync_drift *result)
+static void drift_show(const struct msy_sides *sides, meshsync_drift *result)
 {
+    result->counts[0] = sides->summaries[0]->count;
+    result->counts[1] = sides->summaries[1]->count;
+    result->bins_count = msy_display_bins(sides, result->bins);
+    result->psi = drift_psi(result);
+}
+
+/* Measures the values of one type, and describes them in `result` unless that is NULL. Returns
+ * false if out of memory. */
+static bool drift_measure_type(const struct drift *drift, const struct drift_pair *pair,
+                               int32_t type, struct msy_distance *distance, meshsync_drift *result)
+{
+    const struct msy_tolerance *tolerance = &drift->tolerance;
+    const struct msy_summary *a = pair->columns[0]->summaries[type];
+    const struct msy_summary *b = pair->columns[1]->summaries[type];
+    const struct msy_summary *parsed[2] = {msy_summary_parsed(a), msy_summary_parsed(b)};
+    const bool numerals =
+        parsed[0] != NULL && parsed[1] != NULL && parsed[0]->type == parsed[1]->type;
     struct msy_sides sides;
-    uint32_t at[2] = {0, 0};
-    uint64_t cumulative[2] = {0, 0};
-    uint64_t counts[2];
-    uint64_t key;
-    uint32_t categories = 0;
-    msy_sides_init(&sides, pair->columns[0]->summaries[pair->type],
-                   pair->columns[1]->summaries[pair->type]);
-    result->distance = 0;
-    while (msy_sides_next(&sides, at, &key, counts)) {
-        if (pair->type == MESHSYNC_PROFILE_STRING) {
-            result->distance = fmin(1, result->distance + drift_gap(counts, result->counts) / 2);
-            categories++;
+    msy_sides_init(&sides, numerals ? parsed[0] : a, numerals ? parsed[1] : b);
+    if (!msy_distance_measure(&sides, tolerance, distance)) {
+        return false;
+    }
+    /* Whole numbers may be codes, which others from the same range can replace. */
+    if (numerals && parsed[0]->type == MESHSYNC_PROFILE_NUMBER &&
+        ((parsed[0]->flags | parsed[1]->flags) & MSY_SUMMARY_FRACTIONS) == 0 &&
+        !msy_distance_exceeds(distance, tolerance)) {
+        struct msy_distance codes;
+        msy_sides_init(&sides, a, b);
+        if (!msy_distance_measure(&sides, tolerance, &codes)) {
+            return false;
+        }
+        if (msy_distance_exceeds(&codes, tolerance)) {
+            *distance = codes;
         } else {
-            cumulative[0] += counts[0];
-            cumulative[1] += counts[1];
-            result->distance = fmax(result->distance, drift_gap(cumulative, result->counts));
+            msy_sides_init(&sides, parsed[0], parsed[1]);
         }
     }
-    result->margin = drift_margin(drift, result->counts, categories);
-    result->bins_count = msy_display_bins(&sides, result->bins);
-    result->psi = drift_psi(result);
+    if (result != NULL) {
+        drift_show(&sides, result);
+    }
+    return true;
+}
+
+/* The other types of a mixed column count by their shares. Returns false if out of memory. */
+static bool drift_measure(const struct drift *drift, struct drift_pair *pair,
+                          meshsync_drift *result)
+{
+    double same = 0; /* The share of the values that is known not to differ. */
+    if (!drift_measure_type(drift, pair, pair->type, &pair->distance, result)) {
+        return false;
+    }
+    const struct msy_distance commonest = pair->distance;
+    for (int32_t type = 0; pair->mixed && type < MESHSYNC_PROFILE_OTHER; type++) {
+        const double share =
+            fmin((double)msy_profile_count(pair->columns[0], type) / (double)pair->values[0],
+                 (double)msy_profile_count(pair->columns[1], type) / (double)pair->values[1]);
+        struct msy_distance part = commonest;
+        if (share > 0 && type != pair->type &&
+            !drift_measure_type(drift, pair, type, &part, NULL)) {
+            return false;
+        }
+        same += share * (1 - part.high);
+        part.low *= share;
+        part.margin *= share;
+        if (part.low > pair->distance.low && msy_distance_exceeds(&part, &drift->tolerance)) {
+            pair->distance = part;
+        }
+    }
+    pair->distance.high = fmax(pair->distance.high, pair->mixed ? 1 - same : 0);
+    for (size_t side = 0; side < 2; side++) {
+        pair->unfit[side] =
+            msy_profile_count(pair->columns[side], pair->type) - result->counts[side];
+    }
+    return true;
+}
+
+static meshsync_status drift_embeddings(const struct drift *drift, struct drift_pair *pair,
+                                        meshsync_drift *result, meshsync_error *error)
+{
+    const struct msy_embedding *sides[2] = {&pair->columns[0]->embedding,
+                                            &pair->columns[1]->embedding};
+    const struct msy_sample *a = &sides[0]->sample;
+    const struct msy_sample *b = &sides[1]->sample;
+    pair->ragged = sides[0]->ragged || sides[1]->ragged ||
+                   (a->seen > 0 && b->seen > 0 && a->width != b->width);
+    if (pair->ragged) {
+        return MESHSYNC_OK;
+    }
+    for (size_t side = 0; side < 2; side++) {
+        result->counts[side] = sides[side]->sample.seen;
+        pair->unfit[side] = sides[side]->unfit;
+        if (result->counts[side] + pair->unfit[side] != pair->values[side]) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "a profile lacks the vectors of \"%s\", as every stored profile does; "
+                            "profile the rows of both sides, with this column among the embeddings",
+                            result->name);
+        }
+    }
+    if (a->seen + b->seen == 0) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "\"%s\" holds no vectors of up to %d finite numbers; "
+                        "remove it from the embeddings",
+                        result->name, MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX);
+    }
+    pair->distance.margin = 1;
+    return a->count < 2 || b->count < 2 ||
+                   msy_embedding_measure(a, b, &drift->tolerance, &pair->distance)
+               ? MESHSYNC_OK
+               : msy_ml_no_memory(error);
 }
 
 static void drift_conclude(meshsync_drift *result, bool drifted, const char *verdict,
                            const char *note)
 {
     result->drifted = drifted;
+    result->judged = drifted || strcmp(verdict, "stable") == 0;
     result->verdict = verdict;
     result->note = note;
 }
@@ -123,7 +219,11 @@ static void drift_decide(const struct drift *drift, const struct drift_pair *pai
                          meshsync_drift *result)
 {
     const uint64_t rows[2] = {drift->profiles[0]->rows, drift->profiles[1]->rows};
-    const bool nulls = drift_share_changed(drift, pair->values, rows);
+    const uint64_t fit[2] = {pair->values[0] - pair->unfit[0], pair->values[1] - pair->unfit[1]};
+    const uint64_t typed[2] = {result->counts[0] + pair->unfit[0],
+                               result->counts[1] + pair->unfit[1]};
+    const double threshold = drift->tolerance.threshold;
+    const bool nulls = drift_share_changed(drift, fit, rows);
     /* A field that only some rows have can be absent from a sample by chance. */
     for (size_t side = 0; side < 2; side++) {
         const struct msy_profile_column *column = pair->columns[side];
@@ -135,48 +235,83 @@ static void drift_decide(const struct drift *drift, const struct drift_pair *pai
         }
     }
     if ((pair->values[0] > 0 && pair->values[1] > 0 && pair->type == MESHSYNC_PROFILE_NULL) ||
-        drift_share_changed(drift, result->counts, pair->values)) {
+        drift_share_changed(drift, typed, pair->values)) {
         drift_conclude(result, true, "type", "DRIFT: type changed");
-    } else if (result->distance > fmax(result->margin, drift->threshold)) {
+    } else if (pair->ragged) {
+        drift_conclude(result, true, "type", "DRIFT: vectors differ in length");
+    } else if (msy_distance_exceeds(&pair->distance, &drift->tolerance)) {
         drift_conclude(result, true, "drift", "DRIFT");
     } else if (nulls) {
         drift_conclude(result, true, "nulls", "DRIFT: null share");
-    } else if (rows[0] == 0 || rows[1] == 0 ||
-               (drift->threshold > 0 && result->margin > drift->threshold) || result->margin >= 1) {
+    } else if (pair->distance.class_changed) {
+        drift_conclude(result, true, "drift", "DRIFT: share of a class");
+    } else if (rows[0] == 0 || rows[1] == 0 || (threshold > 0 && result->margin > threshold) ||
+               result->margin >= 1) {
         drift_conclude(result, false, "too_few_rows", "too few rows");
-    } else if (!drift_comparable(pair->type)) {
+    } else if (isnan(result->distance)) {
         drift_conclude(result, false, "not_compared", "only nulls compared");
+    } else if (pair->distance.high > fmax(threshold, result->margin)) {
+        drift_conclude(result, false, "undecided", "profile too coarse to tell");
     } else {
         drift_conclude(result, false, "stable", "");
     }
 }
 
-static void drift_column(const struct drift *drift, const struct drift_pair *pair,
-                         meshsync_drift *result)
+static meshsync_status drift_column(const struct drift *drift, struct drift_pair *pair,
+                                    meshsync_drift *result, meshsync_error *error)
 {
-    *result = (meshsync_drift){.distance = (double)NAN, .margin = (double)NAN, .psi = (double)NAN};
+    const bool is_key = drift_is_key(drift, pair);
+    meshsync_status status = MESHSYNC_OK;
+    *result = (meshsync_drift){.psi = (double)NAN};
+    pair->distance = (struct msy_distance){.low = (double)NAN, .margin = (double)NAN};
     for (size_t side = 0; side < 2; side++) {
         const struct msy_profile_column *column = pair->columns[side];
-        const uint64_t rows = drift->profiles[side]->rows;
         if (column != NULL) {
             result->name = column->name;
             result->types[side] = meshsync_profile_type_name(msy_profile_commonest_type(column));
         }
         result->counts[side] = msy_profile_count(column, pair->type);
-        result->null_shares[side] =
-            rows == 0 ? (double)NAN : (double)(rows - pair->values[side]) / (double)rows;
     }
-    if (pair->columns[0] != NULL && pair->columns[1] != NULL && drift_comparable(pair->type)) {
-        drift_measure(drift, pair, result);
+    if (!is_key && pair->columns[0] != NULL && pair->columns[1] != NULL &&
+        pair->type != MESHSYNC_PROFILE_NULL) {
+        if (pair->columns[0]->embedding.wanted || pair->columns[1]->embedding.wanted) {
+            status = drift_embeddings(drift, pair, result, error);
+        } else if (drift_comparable(pair->type) && !drift_measure(drift, pair, result)) {
+            status = msy_ml_no_memory(error);
+        }
     }
-    drift_decide(drift, pair, result);
+    for (size_t side = 0; side < 2; side++) {
+        const uint64_t rows = drift->profiles[side]->rows;
+        const uint64_t nulls = is_key ? 0 : rows - pair->values[side] + pair->unfit[side];
+        result->null_shares[side] = rows == 0 ? (double)NAN : (double)nulls / (double)rows;
+    }
+    result->distance = pair->distance.low;
+    result->margin = pair->distance.margin;
+    if (is_key) {
+        drift_conclude(result, false, "key", "key, not compared");
+    } else {
+        drift_decide(drift, pair, result);
+    }
+    return status;
+}
+
+static int drift_count_tests(const struct drift_pair *pair)
+{
+    const struct msy_profile_column *column = pair->columns[0];
+    if (column == NULL) {
+        return 1 + pair->mixed;
+    }
+    return 1 + pair->mixed + (drift_comparable(pair->type) || column->embedding.wanted) +
+           (pair->type == MESHSYNC_PROFILE_STRING &&
+            msy_summary_parsed(column->summaries[pair->type]) != NULL);
 }
 
 meshsync_status meshsync_profile_drift(const meshsync_profile *before,
                                        const meshsync_profile *after, double threshold,
                                        meshsync_drift_fn report, void *user, meshsync_error *error)
 {
-    struct drift drift = {{before, after}, threshold, 0};
+    struct drift drift = {{before, after}, {threshold, 0}};
+    double tests = 0;
     struct drift_pair pair;
     meshsync_drift result;
     if (before == NULL || after == NULL || report == NULL) {
@@ -189,14 +324,18 @@ meshsync_status meshsync_profile_drift(const meshsync_profile *before,
     const size_t count = before->columns_count + after->columns_count;
     for (size_t i = 0; i < count; i++) {
         if (drift_pair(&drift, i, &pair)) {
-            drift.tests += 1 + drift_comparable(pair.type) + pair.mixed;
+            tests += drift_count_tests(&pair);
         }
     }
+    drift.tolerance.rate = DRIFT_FALSE_ALARM_RATE / fmax(tests, 1);
     for (size_t i = 0; i < count; i++) {
         if (!drift_pair(&drift, i, &pair)) {
             continue;
         }
-        drift_column(&drift, &pair, &result);
+        const meshsync_status status = drift_column(&drift, &pair, &result, error);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
         if (report(user, &result) != 0) {
             return msy_fail(error, MESHSYNC_E_CANCELLED, "the drift report was cancelled");
         }

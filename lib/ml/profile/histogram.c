@@ -22,7 +22,7 @@ static void histogram_put(struct msy_histogram *histogram, uint64_t key, uint64_
     slot->count += count;
 }
 
-static uint32_t histogram_collect(const struct msy_histogram *histogram, struct msy_bucket *out)
+uint32_t msy_histogram_collect(const struct msy_histogram *histogram, struct msy_bucket *out)
 {
     uint32_t count = 0;
     for (uint32_t i = 0; i < histogram->slots_count; i++) {
@@ -56,7 +56,7 @@ bool msy_histogram_reserve(struct msy_histogram *histogram, uint32_t more)
 static void histogram_coarsen(struct msy_histogram *histogram, uint32_t bits)
 {
     struct msy_bucket old[MESHSYNC_PROFILE_BUCKETS_MAX + 1];
-    const uint32_t count = histogram_collect(histogram, old);
+    const uint32_t count = msy_histogram_collect(histogram, old);
     memset(histogram->slots, 0, histogram->slots_count * sizeof *histogram->slots);
     histogram->used = 0;
     histogram->shift += bits;
@@ -96,7 +96,7 @@ uint64_t msy_histogram_count(const struct msy_histogram *histogram, uint64_t key
     return histogram_find(histogram, key >> histogram->shift)->count;
 }
 
-static int histogram_compare(const void *left, const void *right)
+int msy_histogram_compare(const void *left, const void *right)
 {
     const struct msy_bucket *a = left;
     const struct msy_bucket *b = right;
@@ -107,8 +107,8 @@ void msy_histogram_sort(const struct msy_histogram *histogram, uint32_t shift,
                         struct msy_buckets *buckets)
 {
     struct msy_bucket *items = buckets->items;
-    const uint32_t count = histogram_collect(histogram, items);
-    qsort(items, count, sizeof *items, histogram_compare);
+    const uint32_t count = msy_histogram_collect(histogram, items);
+    qsort(items, count, sizeof *items, msy_histogram_compare);
     buckets->shift = shift > histogram->shift ? shift : histogram->shift;
     buckets->count = 0;
     for (uint32_t i = 0; i < count; i++) {

@@ -35,6 +35,10 @@ bool msy_histogram_add(struct msy_histogram *histogram, uint64_t key, uint64_t c
 void msy_histogram_merge(struct msy_histogram *histogram, const struct msy_histogram *other);
 /* Returns the count of the key's bucket. The histogram must not be empty. */
 uint64_t msy_histogram_count(const struct msy_histogram *histogram, uint64_t key);
+/* Copies the buckets in any order, and returns their number. */
+uint32_t msy_histogram_collect(const struct msy_histogram *histogram, struct msy_bucket *out);
+/* Orders buckets for qsort(). */
+int msy_histogram_compare(const void *left, const void *right);
 /* Uses the larger of `shift` and the histogram's own. */
 void msy_histogram_sort(const struct msy_histogram *histogram, uint32_t shift,
                         struct msy_buckets *buckets);

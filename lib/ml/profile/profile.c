@@ -5,6 +5,16 @@
 
 #include <stdlib.h>
 
+/* The columns share 32 MiB of sampled values, which leaves each enough for the usual threshold. */
+enum { PROFILE_SAMPLE_VALUES_MAX = 1 << 22, PROFILE_SAMPLE_SHARES_MIN = 16 };
+
+static size_t profile_sample_most(const meshsync_profile *profile)
+{
+    return profile->columns_count > PROFILE_SAMPLE_SHARES_MIN
+               ? PROFILE_SAMPLE_VALUES_MAX / profile->columns_count
+               : PROFILE_SAMPLE_VALUES_MAX / PROFILE_SAMPLE_SHARES_MIN;
+}
+
 meshsync_status msy_profile_null(const char *function, meshsync_error *error)
 {
     return msy_fail(error, MESHSYNC_E_INVALID, "%s() was given NULL for a required argument",
@@ -29,26 +39,58 @@ static int profile_compare_names(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-static meshsync_status profile_select(meshsync_profile *profile, const char *const *names,
+static void profile_names_clear(struct msy_profile_names *set)
+{
+    while (set->count > 0) {
+        free(set->items[--set->count]);
+    }
+    free(set->items);
+    set->items = NULL;
+}
+
+meshsync_status msy_profile_names_set(struct msy_profile_names *set, const char *const *names,
                                       size_t count, meshsync_error *error)
 {
-    if (count > MESHSYNC_PROFILE_COLUMNS_MAX) {
-        return profile_too_wide(error);
+    if (count == 0 || count > MESHSYNC_PROFILE_COLUMNS_MAX) {
+        return count == 0 ? MESHSYNC_OK : profile_too_wide(error);
     }
-    if ((profile->selected = calloc(count, sizeof *profile->selected)) == NULL) {
+    if ((set->items = calloc(count, sizeof *set->items)) == NULL) {
         return msy_ml_no_memory(error);
     }
-    profile->selected_count = count;
+    set->count = count;
     for (size_t i = 0; i < count; i++) {
-        if (names == NULL || names[i] == NULL) {
-            return msy_fail(error, MESHSYNC_E_INVALID, "options.columns lacks name %zu", i);
-        }
-        if ((profile->selected[i] = strdup(names[i])) == NULL) {
-            return msy_ml_no_memory(error);
+        const bool given = names != NULL && names[i] != NULL;
+        if (!given || (set->items[i] = strdup(names[i])) == NULL) {
+            profile_names_clear(set);
+            return given ? msy_ml_no_memory(error)
+                         : msy_fail(error, MESHSYNC_E_INVALID,
+                                    "options.embeddings or options.columns lacks name %zu", i);
         }
     }
-    qsort(profile->selected, count, sizeof *profile->selected, profile_compare_names);
+    qsort(set->items, count, sizeof *set->items, profile_compare_names);
     return MESHSYNC_OK;
+}
+
+bool msy_profile_names_have(const struct msy_profile_names *set, const char *name)
+{
+    return set->count > 0 &&
+           bsearch(&name, set->items, set->count, sizeof name, profile_compare_names) != NULL;
+}
+
+static meshsync_status profile_select(meshsync_profile *profile,
+                                      const meshsync_profile_options *options,
+                                      meshsync_error *error)
+{
+    const meshsync_status status =
+        msy_profile_names_set(&profile->selected, options->columns, options->columns_count, error);
+    if (status != MESHSYNC_OK || options->embeddings_count == 0) {
+        return status;
+    }
+    profile->vector = calloc(MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX, sizeof *profile->vector);
+    return profile->vector == NULL
+               ? msy_ml_no_memory(error)
+               : msy_profile_names_set(&profile->embeddings, options->embeddings,
+                                       options->embeddings_count, error);
 }
 
 meshsync_status meshsync_profile_new(const meshsync_profile_options *options,
@@ -69,8 +111,7 @@ meshsync_status meshsync_profile_new(const meshsync_profile_options *options,
     if (made == NULL) {
         return msy_ml_no_memory(error);
     }
-    if (given.columns_count > 0 &&
-        (status = profile_select(made, given.columns, given.columns_count, error)) != MESHSYNC_OK) {
+    if ((status = profile_select(made, &given, error)) != MESHSYNC_OK) {
         meshsync_profile_free(made);
         return status;
     }
@@ -85,6 +126,7 @@ static void profile_truncate(meshsync_profile *profile, size_t count)
         for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
             msy_summary_free(column->summaries[type]);
         }
+        msy_sample_clear(&column->embedding.sample);
         free(column->name);
     }
 }
@@ -95,10 +137,10 @@ void meshsync_profile_free(meshsync_profile *profile)
         return;
     }
     profile_truncate(profile, 0);
-    for (size_t i = 0; i < profile->selected_count; i++) {
-        free(profile->selected[i]);
-    }
-    free(profile->selected);
+    profile_names_clear(&profile->selected);
+    profile_names_clear(&profile->embeddings);
+    profile_names_clear(&profile->keys);
+    free(profile->vector);
     free(profile->columns);
     free(profile->places);
     free(profile);
@@ -121,8 +163,9 @@ struct msy_profile_column *msy_profile_find(const meshsync_profile *profile, con
 meshsync_status msy_profile_ensure(meshsync_profile *profile, const char *name, int32_t *index,
                                    meshsync_error *error)
 {
-    if (profile->selected_count > 0 && bsearch(&name, profile->selected, profile->selected_count,
-                                               sizeof name, profile_compare_names) == NULL) {
+    const bool embedding = msy_profile_names_have(&profile->embeddings, name);
+    if (profile->selected.count > 0 && !embedding &&
+        !msy_profile_names_have(&profile->selected, name)) {
         *index = -1;
         return MESHSYNC_OK;
     }
@@ -147,7 +190,8 @@ meshsync_status msy_profile_ensure(meshsync_profile *profile, const char *name, 
         return msy_ml_no_memory(error);
     }
     *index = (int32_t)profile->columns_count;
-    profile->columns[profile->columns_count++] = (struct msy_profile_column){.name = copy};
+    profile->columns[profile->columns_count++] =
+        (struct msy_profile_column){.name = copy, .embedding.wanted = embedding};
     return MESHSYNC_OK;
 }
 
@@ -219,13 +263,18 @@ meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *
         profile_truncate(profile, before);
         return status;
     }
+    const size_t most = profile_sample_most(profile);
     for (size_t i = 0; i < count; i++) {
         const struct msy_profile_place place = profile->places[i];
         if (place.column >= 0) {
             profile->columns[place.column].cells++;
         }
         if (place.type != MESHSYNC_PROFILE_NULL) {
-            msy_summary_add(profile->columns[place.column].summaries[place.type], &cells[i]);
+            struct msy_profile_column *column = &profile->columns[place.column];
+            msy_summary_add(column->summaries[place.type], &cells[i], most);
+            if (profile->vector != NULL && column->embedding.wanted) {
+                msy_embedding_add(&column->embedding, &cells[i], profile->vector);
+            }
         }
     }
     profile->rows++;
@@ -284,6 +333,10 @@ static meshsync_status profile_prepare_merge(meshsync_profile *profile,
             }
         }
     }
+    if (status == MESHSYNC_OK && profile->keys.count == 0 && profile->selected.count == 0) {
+        status = msy_profile_names_set(&profile->keys, (const char *const *)other->keys.items,
+                                       other->keys.count, error);
+    }
     return status;
 }
 
@@ -312,12 +365,17 @@ meshsync_status meshsync_profile_merge(meshsync_profile *profile, const meshsync
             continue;
         }
         column->cells += from->cells;
+        column->key_cells += profile->selected.count == 0 ? from->key_cells : 0;
+        msy_embedding_merge(&column->embedding, &from->embedding);
         for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
             if (msy_profile_count(from, type) > 0) {
-                msy_summary_merge(column->summaries[type], from->summaries[type]);
+                msy_summary_merge(column->summaries[type], from->summaries[type],
+                                  profile_sample_most(profile));
             }
         }
     }
+    profile->keyed = profile->keyed || other->keyed;
+    profile->declared = profile->declared || other->declared;
     profile->rows += other->rows;
     return MESHSYNC_OK;
 }

@@ -4,7 +4,7 @@
 #ifndef MSY_ML_PROFILE_PROFILE_H
 #define MSY_ML_PROFILE_PROFILE_H
 
-#include "ml/profile/summary.h"
+#include "ml/profile/embedding.h"
 
 /* Maximum number of rows in a profile, up to which counts are exact as doubles. */
 #define MSY_PROFILE_ROWS_MAX (UINT64_C(1) << 53)
@@ -16,6 +16,8 @@ struct msy_profile_column {
     uint64_t cells;  /* Number of rows that had the column, even if it was null. */
     uint64_t placed; /* The last placement that included the column. */
     struct msy_summary *summaries[MSY_PROFILE_TYPES]; /* Owned. Each may be NULL or empty. */
+    uint64_t key_cells; /* Equals the number of rows if every cell repeated its row's key. */
+    struct msy_embedding embedding;
 };
 
 /* Where a cell of the current row goes. */
@@ -24,17 +26,32 @@ struct msy_profile_place {
     int32_t type;
 };
 
+/* A sorted set of owned names. */
+struct msy_profile_names {
+    char **items;
+    size_t count;
+};
+
 struct meshsync_profile {
     uint64_t rows;
     struct msy_profile_column *columns;
     size_t columns_count;
     size_t columns_capacity;
-    char **selected; /* Sorted. */
-    size_t selected_count;
+    struct msy_profile_names selected;
+    struct msy_profile_names embeddings;
+    struct msy_profile_names keys; /* The columns of a typed key, which the profile omits. */
+    double *vector;                /* Owned. Scratch memory for embeddings. */
+    bool keyed;                    /* The rows had keys. */
+    bool declared;                 /* Their table had declared columns. */
     struct msy_profile_place *places;
     size_t places_capacity;
     uint64_t placements;
 };
+
+/* Copies names into an empty set, which stays empty on failure. */
+meshsync_status msy_profile_names_set(struct msy_profile_names *set, const char *const *names,
+                                      size_t count, meshsync_error *error);
+bool msy_profile_names_have(const struct msy_profile_names *set, const char *name);
 
 /* Returns NULL if there is no such column. The search starts at the index `hint`. */
 struct msy_profile_column *msy_profile_find(const meshsync_profile *profile, const char *name,

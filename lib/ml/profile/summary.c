@@ -5,6 +5,8 @@
 #include <sodium.h>
 #include <stdlib.h>
 
+#include "ml/profile/numeral.h"
+
 __extension__ typedef __int128 summary_i128;
 __extension__ typedef unsigned __int128 summary_u128;
 
@@ -55,37 +57,66 @@ bool msy_summary_reserve(struct msy_summary **summary, int32_t type, uint32_t mo
            msy_histogram_reserve(histogram, more);
 }
 
-void msy_summary_free(struct msy_summary *summary)
+static void summary_free_one(struct msy_summary *summary)
 {
     if (summary != NULL) {
         free(summary->histogram.slots);
         free(summary->frequent);
+        msy_sample_clear(&summary->sample);
         free(summary);
+    }
+}
+
+void msy_summary_free(struct msy_summary *summary)
+{
+    if (summary != NULL) {
+        summary_free_one(summary->parsed[0]);
+        summary_free_one(summary->parsed[1]);
+        summary_free_one(summary);
     }
 }
 
 /* ---- Updates ---- */
 
-/* The output function of SplitMix64. It maps 0 to 0. */
-static uint64_t summary_mix(uint64_t bits)
+/* Adds the keys of an exact histogram to the sample. */
+static void summary_sample_all(struct msy_summary *summary, const struct msy_histogram *histogram)
 {
-    bits = (bits ^ bits >> 30) * UINT64_C(0xbf58476d1ce4e5b9);
-    bits = (bits ^ bits >> 27) * UINT64_C(0x94d049bb133111eb);
-    return bits ^ bits >> 31;
+    for (uint32_t i = 0; i < histogram->slots_count; i++) {
+        const struct msy_bucket *slot = &histogram->slots[i];
+        if (slot->count > 0) {
+            msy_sample_add(&summary->sample, &slot->key, 1, slot->count, summary->sample_most);
+        }
+    }
+}
+
+/* Starts the sample if `more` new keys could make the histogram inexact. Returns true if the
+ * summary has a sample. */
+static inline bool summary_samples(struct msy_summary *summary, uint32_t more)
+{
+    if (summary->histogram.used + more > MESHSYNC_PROFILE_BUCKETS_MAX &&
+        summary->histogram.shift == 0 && summary->sample.seen == 0) {
+        summary_sample_all(summary, &summary->histogram);
+        return true;
+    }
+    return summary->sample.seen > 0;
+}
+
+/* Returns true if the key is certainly a repeat. */
+static inline bool summary_add_key(struct msy_summary *summary, uint64_t key)
+{
+    if (summary_samples(summary, 1)) {
+        msy_sample_add(&summary->sample, &key, 1, 1, summary->sample_most);
+    }
+    return msy_histogram_add(&summary->histogram, key, 1);
 }
 
 void msy_summary_observe(struct msy_summary *summary, uint64_t key)
 {
-    const uint64_t hash = summary_mix(key);
+    const uint64_t hash = msy_sample_mix(key);
     const uint8_t rank = (uint8_t)(__builtin_clzll(hash << 12 | 1u << 11) + 1);
     if (rank > summary->registers[hash >> 52]) {
         summary->registers[hash >> 52] = rank;
     }
-}
-
-static bool summary_less(struct msy_extreme a, struct msy_extreme b)
-{
-    return a.value <= b.value && (a.value < b.value || a.rest < b.rest);
 }
 
 /* Chan's parallel form of Welford's update. */
@@ -109,18 +140,18 @@ static void summary_add_number(struct msy_summary *summary, struct msy_extreme n
     const uint64_t key = msy_histogram_key(number.value);
     if (lost != 0) {
         summary->flags |= MSY_SUMMARY_ROUNDED;
-        lost = summary_mix(lost);
+        lost = msy_sample_mix(lost);
     }
     if (isfinite(number.value)) {
         summary_add_moments(summary, 1, number.value, 0);
     }
-    if (msy_histogram_add(&summary->histogram, key, 1) && msy_summary_is_exact(summary)) {
+    if (summary_add_key(summary, key) && msy_summary_is_exact(summary)) {
         return;
     }
-    if (summary_less(number, summary->min)) {
+    if (msy_summary_less(number, summary->min)) {
         summary->min = number;
     }
-    if (summary_less(summary->max, number)) {
+    if (msy_summary_less(summary->max, number)) {
         summary->max = number;
     }
     msy_summary_observe(summary, key ^ lost);
@@ -154,16 +185,17 @@ static void summary_add_string(struct msy_summary *summary, meshsync_bytes text)
     uint8_t bytes[crypto_shorthash_siphash24_BYTES];
     (void)crypto_shorthash_siphash24(bytes, text.len > 0 ? text.data : key, text.len, key);
     const uint64_t hash = msy_get_be64(bytes);
-    if (!msy_histogram_add(&summary->histogram, hash, 1)) {
+    if (!summary_add_key(summary, hash)) {
         msy_summary_observe(summary, hash);
     }
     msy_frequent_add(summary->frequent, hash, text, 1);
 }
 
-void msy_summary_add(struct msy_summary *summary, const meshsync_cell *cell)
+static void summary_add_one(struct msy_summary *summary, const meshsync_cell *cell, size_t most)
 {
     const int32_t kind = cell->type.kind;
     summary->count++;
+    summary->sample_most = most;
     if (summary->type == MESHSYNC_PROFILE_OTHER) {
         return;
     }
@@ -189,13 +221,44 @@ void msy_summary_add(struct msy_summary *summary, const meshsync_cell *cell)
     }
 }
 
-void msy_summary_merge(struct msy_summary *summary, const struct msy_summary *other)
+/* Without memory a string stays uncounted, which msy_summary_parsed() notices. */
+void msy_summary_add(struct msy_summary *summary, const meshsync_cell *cell, size_t most)
+{
+    meshsync_cell read;
+    summary_add_one(summary, cell, most);
+    if (summary->type != MESHSYNC_PROFILE_STRING) {
+        return;
+    }
+    if (!msy_numeral_read(cell->bytes, &read)) {
+        summary->words++;
+        return;
+    }
+    struct msy_summary **parsed = &summary->parsed[read.type.kind == MESHSYNC_KIND_TIME];
+    if (read.type.kind == MESHSYNC_KIND_NULL) {
+        summary->blanks++;
+    } else if (msy_summary_reserve(parsed, msy_summary_type(&read), 1)) {
+        summary_add_one(*parsed, &read, most);
+    }
+}
+
+static void summary_merge_one(struct msy_summary *summary, const struct msy_summary *other,
+                              size_t most)
 {
     const struct msy_frequent *frequent = other->frequent;
+    summary->sample_most = most;
+    if (!msy_summary_has_values(other)) {
+        msy_sample_clear(&summary->sample);
+    } else if (other->histogram.shift == 0) {
+        if (summary_samples(summary, other->histogram.used)) {
+            summary_sample_all(summary, &other->histogram);
+        }
+    } else if (summary_samples(summary, MESHSYNC_PROFILE_BUCKETS_MAX + 1)) {
+        msy_sample_merge(&summary->sample, &other->sample, most);
+    }
     summary->count += other->count;
     summary->flags |= other->flags;
-    summary->min = summary_less(other->min, summary->min) ? other->min : summary->min;
-    summary->max = summary_less(summary->max, other->max) ? other->max : summary->max;
+    summary->min = msy_summary_less(other->min, summary->min) ? other->min : summary->min;
+    summary->max = msy_summary_less(summary->max, other->max) ? other->max : summary->max;
     if (other->finite > 0) {
         summary_add_moments(summary, other->finite, other->mean, other->squares);
     }
@@ -211,7 +274,33 @@ void msy_summary_merge(struct msy_summary *summary, const struct msy_summary *ot
     }
 }
 
+void msy_summary_merge(struct msy_summary *summary, const struct msy_summary *other, size_t most)
+{
+    summary_merge_one(summary, other, most);
+    summary->blanks += other->blanks;
+    summary->words += other->words;
+    for (size_t i = 0; i < 2; i++) {
+        const struct msy_summary *from = other->parsed[i];
+        if (from != NULL &&
+            msy_summary_reserve(&summary->parsed[i], from->type, from->histogram.used)) {
+            summary_merge_one(summary->parsed[i], from, most);
+        }
+    }
+}
+
 /* ---- Estimates ---- */
+
+const struct msy_summary *msy_summary_parsed(const struct msy_summary *summary)
+{
+    const struct msy_summary *found = NULL;
+    uint64_t known = summary->blanks + summary->words;
+    for (size_t i = 0; i < 2; i++) {
+        const uint64_t count = summary->parsed[i] == NULL ? 0 : summary->parsed[i]->count;
+        found = 10 * count > 9 * (summary->count - summary->blanks) ? summary->parsed[i] : found;
+        known += count;
+    }
+    return known == summary->count ? found : NULL;
+}
 
 /* Uses Ertl's correction for empty registers, which needs no switch to linear counting. */
 uint64_t msy_summary_distinct(const struct msy_summary *summary)
@@ -243,8 +332,8 @@ uint64_t msy_summary_occurrences(const struct msy_summary *summary, uint64_t has
     return at < 0 ? 0 : summary->frequent->counts[at];
 }
 
-static meshsync_quantile summary_bounds(const struct msy_summary *summary,
-                                        const struct msy_buckets *buckets, uint32_t index)
+meshsync_quantile msy_summary_bounds(const struct msy_summary *summary,
+                                     const struct msy_buckets *buckets, uint32_t index)
 {
     const uint64_t first = buckets->items[index].key << buckets->shift;
     const uint64_t last = first | ((UINT64_C(1) << buckets->shift) - 1);
@@ -270,7 +359,7 @@ meshsync_quantile msy_summary_quantile(const struct msy_summary *summary,
     for (; rank > buckets->items[at].count; at++) {
         rank -= buckets->items[at].count;
     }
-    meshsync_quantile found = summary_bounds(summary, buckets, at);
+    meshsync_quantile found = msy_summary_bounds(summary, buckets, at);
     const double width = found.high - found.low;
     const double offset = width * (((double)rank - 0.5) / (double)buckets->items[at].count);
     found.value = found.low;
@@ -293,7 +382,7 @@ uint64_t msy_summary_below(const struct msy_summary *summary, const struct msy_b
     if (at == buckets->count || buckets->shift == 0) {
         return below;
     }
-    const meshsync_quantile bounds = summary_bounds(summary, buckets, at);
+    const meshsync_quantile bounds = msy_summary_bounds(summary, buckets, at);
     const double width = bounds.high - bounds.low + ((summary->flags & MSY_SUMMARY_FRACTIONS) == 0);
     const double part = edge <= bounds.low   ? 0
                         : edge > bounds.high ? 1

@@ -7,6 +7,7 @@
 
 #include "ml/profile/frequent.h"
 #include "ml/profile/histogram.h"
+#include "ml/profile/sample.h"
 
 /* HyperLogLog selects a register with 12 bits of a hash, and ranks the other 52. */
 enum { MSY_SUMMARY_REGISTERS = 4096, MSY_SUMMARY_TOP_RANK = 53 };
@@ -33,6 +34,12 @@ struct msy_summary {
     struct msy_extreme max;
     struct msy_histogram histogram;
     struct msy_frequent *frequent; /* Owned. Only strings have it. */
+    /* The members from here to `registers` are not packed. */
+    struct msy_sample sample; /* The keys, once the histogram is full. */
+    size_t sample_most;
+    struct msy_summary *parsed[2]; /* Owned, or NULL. The strings that are numbers, and times. */
+    uint64_t blanks;               /* Number of strings such as "" and "NA". */
+    uint64_t words;                /* Number of other strings. */
     uint8_t registers[MSY_SUMMARY_REGISTERS];
 };
 
@@ -46,14 +53,25 @@ static inline bool msy_summary_is_exact(const struct msy_summary *summary)
     return summary->histogram.shift == 0 && (summary->flags & MSY_SUMMARY_ROUNDED) == 0;
 }
 
+static inline bool msy_summary_has_values(const struct msy_summary *summary)
+{
+    return summary->histogram.shift == 0 || summary->sample.seen == summary->count;
+}
+
+static inline bool msy_summary_less(struct msy_extreme a, struct msy_extreme b)
+{
+    return a.value <= b.value && (a.value < b.value || a.rest < b.rest);
+}
+
 /* Returns the meshsync_profile_type of a cell. */
 int32_t msy_summary_type(const meshsync_cell *cell);
 /* Creates *summary if it is NULL, and makes room for `more` distinct values. Returns false if out
  * of memory. Adding and merging need that room, and then cannot fail. */
 bool msy_summary_reserve(struct msy_summary **summary, int32_t type, uint32_t more);
 void msy_summary_free(struct msy_summary *summary);
-void msy_summary_add(struct msy_summary *summary, const meshsync_cell *cell);
-void msy_summary_merge(struct msy_summary *summary, const struct msy_summary *other);
+/* `most` limits the size of the sample. */
+void msy_summary_add(struct msy_summary *summary, const meshsync_cell *cell, size_t most);
+void msy_summary_merge(struct msy_summary *summary, const struct msy_summary *other, size_t most);
 /* Records a histogram key in the HyperLogLog registers. */
 void msy_summary_observe(struct msy_summary *summary, uint64_t key);
 
@@ -61,6 +79,11 @@ void msy_summary_observe(struct msy_summary *summary, uint64_t key);
 uint64_t msy_summary_distinct(const struct msy_summary *summary);
 /* Returns the count of a string if it is known, and otherwise a lower bound. */
 uint64_t msy_summary_occurrences(const struct msy_summary *summary, uint64_t hash);
+/* Returns the numbers or times that nearly all strings spell, or NULL. */
+const struct msy_summary *msy_summary_parsed(const struct msy_summary *summary);
+/* Returns the range of the values in a bucket. */
+meshsync_quantile msy_summary_bounds(const struct msy_summary *summary,
+                                     const struct msy_buckets *buckets, uint32_t index);
 /* `buckets` is the summary's sorted histogram. Both functions interpolate within a bucket. */
 meshsync_quantile msy_summary_quantile(const struct msy_summary *summary,
                                        const struct msy_buckets *buckets, double share);

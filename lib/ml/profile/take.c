@@ -20,6 +20,7 @@ struct take {
     bool after_row;
     const char *key_names[MESHSYNC_KEY_COLUMNS_MAX]; /* NULL unless the key column is selected. */
     bool with_key;
+    bool may_repeat_key;  /* Some column has repeated the key in every row so far. */
     bool may_nest;        /* The collection holds maps, and has no declared columns. */
     meshsync_cell *cells; /* A row together with its key, or a map's fields. */
     size_t cells_capacity;
@@ -36,7 +37,7 @@ static meshsync_status take_columns(struct take *take, meshsync_error *error)
         int32_t at = 0;
         status = msy_profile_ensure(profile, info.columns[i].name, &at, error);
     }
-    for (size_t i = 0; status == MESHSYNC_OK && i < info.key_count && profile->selected_count > 0;
+    for (size_t i = 0; status == MESHSYNC_OK && i < info.key_count && profile->selected.count > 0;
          i++) {
         const size_t before = profile->columns_count;
         int32_t at = 0;
@@ -46,7 +47,37 @@ static meshsync_status take_columns(struct take *take, meshsync_error *error)
             take->with_key = true;
         }
     }
+    profile->keyed = true;
+    profile->declared = info.columns_count > 0;
+    take->may_repeat_key = profile->selected.count == 0;
+    if (status == MESHSYNC_OK && profile->selected.count == 0) {
+        const char *names[MESHSYNC_KEY_COLUMNS_MAX] = {NULL};
+        for (size_t i = 0; i < info.key_count; i++) {
+            names[i] = info.key[i].name;
+        }
+        status = msy_profile_names_set(&profile->keys, names, info.key_count, error);
+    }
     return status;
+}
+
+/* An import without types leaves the key among the fields. `cells` is the row just added. */
+static void take_note_key(struct take *take, meshsync_bytes key, const meshsync_cell *cells,
+                          size_t count)
+{
+    const meshsync_profile *profile = take->profile;
+    bool found = false;
+    for (size_t i = 0; take->may_repeat_key && i < count; i++) {
+        struct msy_profile_column *column = &profile->columns[profile->places[i].column];
+        char text[MESHSYNC_PATH_BYTES_MAX];
+        size_t len = sizeof text;
+        if (column->key_cells + 1 == profile->rows &&
+            meshsync_cell_text(&cells[i], text, &len, NULL) == MESHSYNC_OK && len == key.len &&
+            (len == 0 || memcmp(text, key.data, len) == 0)) {
+            column->key_cells++;
+            found = true;
+        }
+    }
+    take->may_repeat_key = found;
 }
 
 /* Lets the row reader decode a JSON or MessagePack value, which may be a number or a time. */
@@ -190,7 +221,7 @@ static bool take_is_profile(const meshsync_value *value)
 static meshsync_status take_row(struct take *take, meshsync_error *error)
 {
     meshsync_table_row row = {.size = sizeof row};
-    const meshsync_status status = meshsync_table_next(take->table, take->scan, &row, error);
+    meshsync_status status = meshsync_table_next(take->table, take->scan, &row, error);
     if (status == MESHSYNC_E_TYPE && take->may_nest) {
         return take_nested(take, row.key, error);
     }
@@ -212,7 +243,11 @@ static meshsync_status take_row(struct take *take, meshsync_error *error)
     const bool same_names = take->after_row && row.revision == take->revision;
     take->after_row = true;
     take->revision = row.revision;
-    return msy_profile_add(take->profile, row.cells, row.cells_count, same_names, error);
+    status = msy_profile_add(take->profile, row.cells, row.cells_count, same_names, error);
+    if (status == MESHSYNC_OK) {
+        take_note_key(take, row.key, row.cells, row.cells_count);
+    }
+    return status;
 }
 
 static meshsync_status take_counter(struct take *take, meshsync_error *error)
@@ -259,10 +294,12 @@ static meshsync_status take_all(struct take *take, meshsync_space *space, meshsy
     if (status != MESHSYNC_E_END) {
         return status;
     }
-    for (size_t i = 0; i < options->columns_count && options->missing_ok == 0; i++) {
-        if (msy_profile_find(take->profile, options->columns[i], i) == NULL) {
+    const size_t count = options->columns_count;
+    for (size_t i = 0; i < count + options->embeddings_count && options->missing_ok == 0; i++) {
+        const char *name = i < count ? options->columns[i] : options->embeddings[i - count];
+        if (msy_profile_find(take->profile, name, i) == NULL) {
             return msy_fail(error, MESHSYNC_E_NOT_FOUND, "%s has no column \"%s\"",
-                            take->collection, options->columns[i]);
+                            take->collection, name);
         }
     }
     return MESHSYNC_OK;

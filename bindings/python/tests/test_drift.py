@@ -1,0 +1,178 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A drift report calls a column stable only if it knows, and passes only if it judged a column."""
+
+import json
+import random
+import shutil
+import subprocess
+
+import pytest
+
+import meshsync as ms
+
+
+def of(values, **options):
+    return ms.Profile.from_rows({"x": list(values)}, **options)
+
+
+def stored(profile):
+    return ms.Profile(bytes(profile))
+
+
+def compare(before, after, **options):
+    return ms.drift(of(before), of(after), **options)["x"]
+
+
+def crowded(offset):
+    return [i if i % 2 else 0.5 + (i + offset) * 1e-12 for i in range(3000)]
+
+
+def test_values_decide_where_stored_profiles_cannot():
+    before, after = of(crowded(0)), of(crowded(3000))
+    assert ms.drift(before, after, columns="x")["x"].distance == 0.5
+    assert ms.drift(before, of(crowded(1))).passed
+    for coarse in (stored(before), ms.Profile.merge([before, stored(before), before])):
+        report = ms.drift(coarse, after)
+        assert (report["x"].verdict, report.unjudged, report.passed) == ("undecided", ["x"], False)
+    parts = [stored(of(crowded(0)[i::4])) for i in range(4)]  # Each is exact.
+    assert ms.drift(ms.Profile.merge(parts), after)["x"].distance == 0.5
+
+
+def test_more_values_than_the_sample_holds():
+    wide = ms.Profile.from_rows([dict.fromkeys(map(str, range(1000)))])
+    a, b, c = (ms.Profile.merge([wide, *[of(crowded(i))] * 5]) for i in (0, 1, 3000))
+    x = ms.drift(a, c, columns="x")["x"]
+    assert x.distance == pytest.approx(0.5, abs=0.03) and x.margin > 0.03
+    assert ms.drift(a, b, columns="x").passed
+
+
+@pytest.mark.parametrize("common", [0, 1])
+def test_stored_profiles_know_common_extremes(common):
+    profile = stored(of(i / 3000 if i % 2 else common for i in range(3000)))
+    assert ms.drift(profile, profile).passed
+
+
+def test_integers_that_round_to_one_double():
+    low, high = [2**62, 2**62 + 1] * 500, [2**62 + 2] * 1000
+    assert compare(low, high).distance == 1 and compare(high, high).verdict == "stable"
+    assert compare(low, [2**62 + 1] * 1000).verdict == "undecided"
+
+
+@pytest.mark.parametrize("classes", [("ok", "fraud"), (0, 1), (False, True), ("0", "1")])
+def test_rare_classes(classes):
+    def labels(rare):
+        return [classes[i < rare] for i in range(2000)]
+
+    assert [compare(labels(30), labels(rare)).verdict for rare in (0, 20, 50, 180)] == [
+        "drift", "stable", "stable", "drift"]
+    assert compare(labels(30), labels(180), threshold=0.5).verdict == "stable"
+
+
+def test_many_categories():
+    def tailed(prefix):
+        return [f"{prefix}{i}" if i < 100 else "common" for i in range(3000)]
+
+    assert compare(tailed("a"), tailed("b")).verdict == "stable"
+    assert compare(*([f"{p}{i // 2}" for i in range(3000)] for p in "ab")).verdict == "drift"
+    assert compare(*([f"{p}{i}" for i in range(3000)] for p in "ab")).verdict == "too_few_rows"
+
+
+@pytest.mark.parametrize("form", ["{}", " +{:06} ", ".{:04}", "-{}E-3", "{}.",
+                                  "2026-07-01T00:00:00.{:06}Z"])
+def test_numbers_as_text(form):
+    def column(start):
+        return [*(form.format(start + 2 * i) for i in range(1200)), "", "N/A", "1e", "error"]
+
+    assert compare(column(0), column(1)).verdict == "stable"
+    x = compare(column(0), column(600))
+    assert (x.verdict, x.distance, x.counts) == ("drift", pytest.approx(0.25), (1200, 1200))
+    assert compare(column(0), column(0) + [""] * 400).verdict == "nulls"
+
+
+def test_codes_and_spellings():
+    even, odd = ([str(i % 50 * 2 + k) for i in range(1000)] for k in (0, 1))
+    assert compare(even, odd).distance == pytest.approx(1)
+    assert compare(even, [f"{code}.0" for code in even]).verdict == "stable"
+
+
+def test_the_rarer_type_of_a_column_counts():
+    before, after = ([1, 2, word] * 1000 for word in "ab")
+    assert compare(before, after).drifted and compare(before, before).verdict == "stable"
+
+
+def test_f4_values_match_f8_values(space):
+    values = [i / 7 if i % 2 else 0.1 for i in range(2200)]
+    space.table("t", {"x": "f4"}).update({str(i): {"x": x} for i, x in enumerate(values)})
+    assert ms.drift(space.profile("t"), of(values))["x"].distance == 0
+
+
+def test_keys_are_not_features(space):
+    old, new = ([{"id": start + i, "x": 1} for i in range(50)] for start in (0, 50))
+    for name, rows in (("old", old), ("new", new)):
+        space.table(name).update({str(row["id"]): row for row in rows})
+    space.table("typed").load(old, key="id")
+    space.table("moved").update({str(i): row for i, row in enumerate(new)})
+    for name in ("old", "typed"):
+        for other in (space.profile("new"), ms.Profile.from_rows(new)):
+            report = ms.drift(space.profile(name), other, threshold=0.5)
+            assert report.passed and not report.unjudged and report["id"].verdict == "key"
+    assert ms.drift(space.profile("old"), space.profile("new"), columns="id").drifted
+    assert ms.drift(space.profile("old"), space.profile("moved")).drifted == ["id"]
+
+
+@pytest.mark.parametrize("rows", [[], [{}], [{"x": 1}], [{"x": None}] * 900, [{"x": b"a"}] * 900])
+def test_a_report_that_judged_nothing_does_not_pass(rows):
+    report = ms.drift(*[ms.Profile.from_rows(rows)] * 2)
+    assert report and not report.passed and not report.drifted
+    assert "no column could" in repr(report) and "no column could" in report._repr_html_()
+
+
+def vectors(shift, count=40):
+    rng = random.Random(shift)
+    return [[rng.randrange(-9, 9) + shift for _ in range(4)] for _ in range(count)]
+
+
+@pytest.mark.parametrize("declared", ["f2[4]", "f4[4]", "f8[4]", "i1[4]", "i8[4]", "list[f4]", ""])
+def test_embeddings_of_every_type(space, declared):
+    table = space.table("t", {"x": declared}) if declared else space.table("t")
+    table.update({f"{i:02}": {"x": x} for i, x in enumerate(vectors(0))})
+    after = of(vectors(9), embeddings="x")
+    x = ms.drift(space.profile("t", embeddings="x"), after, columns="x")["x"]
+    assert x.drifted and x.distance == ms.drift(of(vectors(0), embeddings="x"), after)["x"].distance
+
+
+def test_unusable_embeddings():
+    good = of(vectors(0), embeddings="x")
+    for values, verdict in (([[1, 2]] * 9, "type"), ([*vectors(0), [1]], "type"),
+                            ([[float("nan")] * 4] * 40, "nulls"), (vectors(0, 1), "too_few_rows"),
+                            (vectors(0), "too_few_rows"), ([], "too_few_rows")):
+        assert ms.drift(good, of(values, embeddings="x"))["x"].verdict == verdict
+    with pytest.raises(ms.Invalid, match="lacks the vectors"):
+        ms.drift(good, stored(good))
+    with pytest.raises(ms.WrongType, match="holds no vectors"):
+        ms.drift(*[of("ab", embeddings="x")] * 2)
+    with pytest.raises(ms.NotFound, match="embeddings includes 'y'"):
+        of([1], embeddings="y")
+
+
+@pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is not on PATH")
+def test_the_exit_status(pair):
+    space = pair[0]
+
+    def gate(other, *options):
+        done = subprocess.run(["meshnode", "-d", space.node.path, "drift", f"{space.name}/a",
+                               f"{space.name}/{other}", "--json", "--threshold=0.5", *options],
+                              capture_output=True, timeout=60)
+        found = json.loads(done.stdout or "{}")
+        return done.returncode, *map(found.get, ("passed", "drifted", "unjudged"))
+
+    for name, shift in (("a", 0), ("b", 50)):
+        space.table(name).update({f"{name}{i}": {"id": f"{name}{i}", "n": i, "v": v}
+                                  for i, v in enumerate(vectors(shift))})
+    space.table("empty", {"n": int})
+    assert gate("b") == (0, True, False, 1)
+    assert gate("b", "--strict") == gate("b", "--columns=v") == (1, False, False, 1)
+    assert gate("empty") == (1, False, False, 2)
+    assert gate("a", "--embeddings", "v", "--strict") == (0, True, False, 0)
+    assert gate("b", "--embeddings", "v", "--columns=n") == (1, False, True, 0)
+    assert gate("b", "--embeddings", "typo")[0] == gate("b", "--embeddings", "n")[0] == 2

@@ -1,0 +1,33 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Measures how far two summaries differ, and how well that distance is known. */
+#ifndef MSY_ML_PROFILE_DISTANCE_H
+#define MSY_ML_PROFILE_DISTANCE_H
+
+#include "ml/profile/display.h"
+
+struct msy_tolerance {
+    double threshold;
+    double rate; /* The false alarm rate of one test. */
+};
+
+struct msy_distance {
+    double low; /* The distance is from `low` to `high`. */
+    double high;
+    double margin;
+    bool class_changed; /* The share of some class has multiplied, or the reverse. */
+};
+
+static inline bool msy_distance_exceeds(const struct msy_distance *distance,
+                                        const struct msy_tolerance *tolerance)
+{
+    return distance->low > fmax(distance->margin, tolerance->threshold);
+}
+
+/* Returns the difference between two shares, and the difference that sampling can explain. */
+double msy_distance_gap(const uint64_t counts[2], const uint64_t sizes[2]);
+double msy_distance_margin(const struct msy_tolerance *tolerance, const uint64_t sizes[2]);
+/* Returns false if out of memory. */
+bool msy_distance_measure(const struct msy_sides *sides, const struct msy_tolerance *tolerance,
+                          struct msy_distance *distance);
+
+#endif
