@@ -58,7 +58,7 @@ def evidently_drift(before, after):
 
 
 def alarms(title, pairs, **target):
-    own = np.mean([bool(ms.drift(*map(ms.Profile.from_rows, pair))) for pair in pairs])
+    own = np.mean([bool(ms.drift(*map(ms.Profile.from_rows, pair)).drifted) for pair in pairs])
     theirs = np.mean([evidently_drift(*pair) for pair in pairs])
     return harness.result(title, "% of reports", 100 * own, "Evidently", 100 * theirs, **target)
 

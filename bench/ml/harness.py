@@ -11,7 +11,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build"))
 RESULTS = ROOT / "bench" / "results"
-SUBJECTS = ("rules", "profile", "branch", "rollout", "lineage", "text", "federated", "outlook")
+SUBJECTS = ("rules", "profile", "branch", "rollout", "lineage", "text", "federated", "outlook",
+            "drift")
 
 
 def cpu_seconds(*functions, rounds=3):

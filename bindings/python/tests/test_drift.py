@@ -110,7 +110,7 @@ def test_keys_are_not_features(space):
     old, new = ([{"id": start + i, "x": 1} for i in range(50)] for start in (0, 50))
     for name, rows in (("old", old), ("new", new)):
         space.table(name).update({str(row["id"]): row for row in rows})
-    space.table("typed").load(old, key="id")
+    space.table("typed", {"x": int}, key={"id": int}).load(old, key="id")
     space.table("moved").update({str(i): row for i, row in enumerate(new)})
     for name in ("old", "typed"):
         for other in (space.profile("new"), ms.Profile.from_rows(new)):

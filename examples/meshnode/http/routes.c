@@ -70,7 +70,7 @@ const struct http_route http_routes[] = {
      "profile", TOKEN_READ, ROUTE_PROFILES | ROUTE_SOURCE, CLI_OPTIONS(CLI_OPT_ONLY_COLUMNS)},
     {ROUTE("GET", SPACE "/drift"), "drift", "Compare the distributions of two sources", "drift",
      "drift", TOKEN_READ, ROUTE_PROFILES | ROUTE_SOURCES,
-     CLI_OPTIONS(CLI_OPT_ONLY_COLUMNS, CLI_OPT_THRESHOLD)},
+     CLI_OPTIONS(CLI_OPT_ONLY_COLUMNS, CLI_OPT_THRESHOLD, CLI_OPT_EMBEDDINGS, CLI_OPT_JUDGE_ALL)},
     {ROUTE("GET", SPACE "/rollouts/{name}"), "rollout", "Show the roll-out of an alias", "rollout",
      "rollout", TOKEN_READ, ROUTE_AFTER, NULL},
     {ROUTE("GET", SPACE "/digest"), "digest", "Get a digest of the data", "digest", "digest",

@@ -101,12 +101,13 @@ function columnCard(column) {
 }
 
 /** @param {Drift} found */
-function report({ columns, rows, threshold }) {
+function report({ columns, rows, threshold, passed, unjudged }) {
   const drifted = columns.filter((column) => column.drifted);
-  const unsure = columns.filter((column) => !column.drifted && column.note).length;
+  const unsure = Number(unjudged);
   return [
-    notice(drifted.length > 0 ? "warn" : unsure > 0 || columns.length === 0 ? "plain" : "good",
-      `Drift in ${drifted.length} of ${count(columns.length, "column")}.`,
+    notice(!passed ? "warn" : unsure > 0 ? "plain" : "good",
+      !passed && drifted.length === 0 ? "No column could be judged."
+        : `Drift in ${drifted.length} of ${count(columns.length, "column")}.`,
       [unsure > 0 && `${count(unsure, "column")} could not be judged. `,
         `The sides have ${number(rows[0])} and ${number(rows[1])} rows. A column drifts if its `,
         `distance exceeds both its margin and ${Number(threshold)}.`]),

@@ -22,7 +22,8 @@
  * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string,
  *   distance: number | null, margin: number | null, null_shares: (number | null)[],
  *   counts: number[], bins: {label: string, counts: number[]}[]}} DriftColumn
- * @typedef {{threshold: number, rows: number[], columns: DriftColumn[]}} Drift
+ * @typedef {{passed: boolean, unjudged: number, threshold: number, rows: number[],
+ *   columns: DriftColumn[]}} Drift
  *
  * @typedef {{count: number, stored_bytes: number, bytes_max: number, missing: number,
  *   missing_bytes: number, received_bytes: number, sent_bytes: number, bytes_per_s: number,
