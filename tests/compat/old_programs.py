@@ -52,6 +52,12 @@ REWORDED = {
     **{(release, "tests/e2e/test_erase.py"): [
         ('[op["op"] for', '["put" if op["op"] == "erased" and node.run("erase", "home").code '
                           'else op["op"] for')] for release in ("0.2", "0.3")},
+    # A drift report that could judge no column passed as a gate.
+    ("0.3", "bindings/python/tests/test_profile.py"): [("bool(report)", "bool(report.drifted)")],
+    ("0.3", "tests/e2e/cli_history.py"): [
+        ('case.one("drift", "drift", then, then)',
+         '(case.shapes.wrong("drift", found := case.node.json("drift", then, then).one()) '
+         'or found)')],
     # A checkout shares no inode with the store, and a link may lead anywhere in its table.
     ("0.3", "bindings/python/tests/test_files.py"): [
         (" + is_plain(there.node.path)", ""), ('(("t", "d"), ("dots"', '(("dots"')],
@@ -79,6 +85,8 @@ REWORDED = {
     ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
     ("0.3", "bindings/python/tests/test_signatures.py"): [
         # The test demands a value for every parameter, also for one that was added later.
+        ('Space.profile": lambda w: dict(', 'Space.profile": lambda w: dict(embeddings=["n"], '),
+        ('shot.profile": lambda w: dict(', 'shot.profile": lambda w: dict(embeddings=["n"], '),
         ("    guard=False),", "    guard=False, reset=False),"),
         ("add_columns=False, ", "add_columns=False, rewrite=False, "),
         ('"Folder.sync": lambda w: WAIT,',

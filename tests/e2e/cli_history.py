@@ -22,7 +22,9 @@ def looking_back(case, space):
     case.checks.that("why: a reason" in words and "input: raw/a" in words, "in words", words)
     then = f"{space}/registers@{first}"
     count = case.one("profile", "profile", space, "registers", "--at", first)["rows"]
-    case.checks.equal(case.one("drift", "drift", then, then)["rows"], [count] * 2, "drift's rows")
+    drift = case.node.json("drift", then, then)
+    case.checks.equal((drift.code, drift.one()["rows"]), (1, [count] * 2), "too few rows for drift")
+    case.checks.that(not case.shapes.wrong("drift", drift.one()), "drift's shape", drift)
     for start in (("registers", "--upstream"), ("raw/a", "--downstream")):
         steps = case.one("lineage", "lineage", space, *start)["steps"]
         case.checks.equal([step["version"] for step in steps if step.get("input") == "raw/a"],

@@ -307,6 +307,8 @@ COMMANDS = {
         "publish": Option("s/p/a", "s/p/b", "s/p", probe="scan s p")}),
     "drift": Command("drift s/r s/r", {
         "columns": Option("value", "other", "missing", shown_by=PROFILES),
+        "embeddings": Option("value", "other", shown_by="bindings/python/tests/test_drift.py"),
+        "strict": Option(shown_by="bindings/python/tests/test_drift.py"),
         "threshold": Option("0.2", "0.3", "2")}),
     "task": Command("task s"),
     "task ledger": Command("task ledger s"),
