@@ -135,14 +135,7 @@ static json_t *read_number(struct json_in *in)
             return json_integer(number);
         }
     }
-    char *marked = malloc(len + 1);
-    if (marked == NULL) {
-        return read_error(in, "out of memory");
-    }
-    marked[0] = JSON_NUMBER_MARK;
-    memcpy(marked + 1, in->at, len);
-    json_t *json = json_stringn_nocheck(marked, len + 1);
-    free(marked);
+    json_t *json = json_verbatim(in->at, len);
     in->at = at;
     return json != NULL ? json : read_error(in, "out of memory");
 }
@@ -282,6 +275,19 @@ json_t *json_read(const char *text, size_t len, struct json_syntax_error *proble
 json_t *json_read_nonfinite(const char *text, size_t len, struct json_syntax_error *problem)
 {
     return read_all(text, len, true, problem);
+}
+
+json_t *json_verbatim(const char *text, size_t len)
+{
+    char *marked = malloc(len + 1);
+    if (marked == NULL) {
+        return NULL;
+    }
+    marked[0] = JSON_NUMBER_MARK;
+    memcpy(marked + 1, text, len);
+    json_t *json = json_stringn_nocheck(marked, len + 1);
+    free(marked);
+    return json;
 }
 
 const char *json_number_text(const json_t *json)

@@ -27,6 +27,8 @@ json_t *json_read(const char *text, size_t len, struct json_syntax_error *proble
  * columns, and must not be stored as JSON. */
 json_t *json_read_nonfinite(const char *text, size_t len, struct json_syntax_error *problem);
 
+/* Stores valid JSON as text, which is written unchanged. Returns NULL if out of memory. */
+json_t *json_verbatim(const char *text, size_t len);
 /* Returns the zero-terminated text of a number that is stored as text, or NULL for any other value.
  * The text is borrowed from json. */
 const char *json_number_text(const json_t *json);

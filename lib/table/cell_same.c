@@ -131,7 +131,10 @@ static bool same_cell(struct same_run *run, const meshsync_cell *stored, const m
     if (stored->type.lists > 0) {
         same = same && stored->items_count == given->items_count;
         for (size_t i = 0; same && i < stored->items_count; i++) {
-            same = same_cell(run, &stored->items[i], &given->items[i]);
+            /* A list that is loaded as a JSON array has null for a missing item. */
+            const bool gap = msy_cell_is_null(&stored->items[i]);
+            same = same_cell(run, &(gap ? given : stored)->items[i],
+                             &(gap ? stored : given)->items[i]);
         }
         return same;
     }

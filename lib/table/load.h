@@ -55,6 +55,7 @@ struct msy_load {
     meshsync_table *table; /* A handle that knows exactly the stored columns. */
     meshsync_column *columns;
     struct msy_load_column *sources;
+    bool *quoted; /* See struct msy_typed_cells. */
     meshsync_cell *cells;
     uint32_t columns_count;
     uint32_t *key_inputs;

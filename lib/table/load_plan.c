@@ -92,6 +92,7 @@ static void plan_store(struct msy_load *load, struct plan_input *inputs, uint32_
     }
     const uint32_t at = inputs[input].column;
     load->columns[at] = (meshsync_column){field->name, *type};
+    load->quoted[at] = type->kind == MESHSYNC_KIND_JSON && field->type.kind == MESHSYNC_KIND_STR;
     load->sources[at] = (struct msy_load_column){
         .input = input, .safe = field->form <= MSY_ARROW_NUMBER && msy_type_equal(&read, type)};
 }
@@ -292,7 +293,9 @@ meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table)
     load->sources =
         (struct msy_load_column *)msy_arena_take(&load->plan, count * sizeof *load->sources);
     load->cells = (meshsync_cell *)msy_arena_take(&load->plan, count * sizeof *load->cells);
-    if (inputs == NULL || load->columns == NULL || load->sources == NULL || load->cells == NULL) {
+    load->quoted = (bool *)msy_arena_take(&load->plan, count * sizeof *load->quoted);
+    if (inputs == NULL || load->quoted == NULL || load->columns == NULL || load->sources == NULL ||
+        load->cells == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {

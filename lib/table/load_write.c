@@ -343,6 +343,7 @@ meshsync_status msy_load_write(struct msy_load *load, bool last)
     struct write_run run = {.load = load,
                             .typed = {.columns = {load->columns, load->columns_count},
                                       .cells = load->cells,
+                                      .quoted = load->quoted,
                                       .rewrite = load->options.rewrite != 0,
                                       .keep_nan = load->options.keep_nan != 0}};
     struct write_repeat repeat = {.first = 0};

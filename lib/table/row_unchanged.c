@@ -23,11 +23,6 @@ static meshsync_status unchanged_cell(const struct msy_row_write *write, uint32_
     const struct msy_field *slot = place < catalog->slots_count ? &catalog->slots[place] : NULL;
     const meshsync_cell *stored = &table->stored.cells[place];
     meshsync_cell wide;
-    if (write->typed->keep_nan && msy_cell_is_null(cell) && msy_type_is_scalar(&stored->type) &&
-        msy_kind_is_float(stored->type.kind) && isnan(stored->real)) {
-        *same = true;
-        return MESHSYNC_OK;
-    }
     /* A program may still declare the type from before a widening. Any other difference of types
      * is a clash, which the write ends. */
     if (slot != NULL && slot->retyped && slot->types_count == 1) {
@@ -41,6 +36,48 @@ static meshsync_status unchanged_cell(const struct msy_row_write *write, uint32_
     return msy_cell_same(stored, cell, &table->write_arena, same);
 }
 
+static bool unchanged_bytes(const meshsync_cell *a, const meshsync_cell *b)
+{
+    bool same = msy_cell_is_null(a) == msy_cell_is_null(b) && a->items_count == b->items_count &&
+                msy_bytes_equal(a->bytes, b->bytes);
+    for (size_t i = 0; same && i < a->items_count; i++) {
+        same = unchanged_bytes(&a->items[i], &b->items[i]);
+    }
+    return same;
+}
+
+/* Some sources cannot express every value. If cell i is what such a source makes of the stored cell,
+ * the write takes the stored cell instead. */
+static meshsync_status unchanged_restore(const struct msy_row_write *write, uint32_t i,
+                                         const meshsync_cell *stored)
+{
+    const struct msy_typed_cells *typed = write->typed;
+    meshsync_cell *cell = &write->cells[i];
+    meshsync_status status = MESHSYNC_OK;
+    bool same = false;
+    if (i >= typed->columns.count || i >= write->layout->columns_count) {
+        return status;
+    }
+    const meshsync_type *type = &write->layout->columns[i].type;
+    if (msy_cell_is_null(cell)) {
+        same = typed->keep_nan && !typed->rewrite && msy_kind_is_float(type->kind) &&
+               msy_type_is_scalar(type) && msy_type_is_scalar(&stored->type) &&
+               msy_kind_is_float(stored->type.kind) && isnan(stored->real);
+    } else if (typed->quoted[i] && msy_type_equal(&stored->type, type)) {
+        const meshsync_type text = {.kind = MESHSYNC_KIND_STR, .lists = type->lists};
+        meshsync_cell given;
+        status = msy_cell_convert(cell, &text, &write->table->write_arena, &given, NULL);
+        same = status == MESHSYNC_OK && unchanged_bytes(stored, &given);
+    }
+    if (same) {
+        const char *name = cell->name;
+        *cell = *stored;
+        cell->name = name;
+        cell->type = *type;
+    }
+    return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_OK;
+}
+
 meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const struct msy_view *view,
                                      const meshsync_entry *entry, bool *same, meshsync_error *error)
 {
@@ -49,15 +86,18 @@ meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const st
     *same = !write->typed->rewrite && stored->is_row && !view->hid && entry->siblings_count <= 1 &&
             !stored->conflicts && !stored->expires && view->expiry_ms == 0 &&
             !msy_row_write_expires(write);
-    for (uint32_t i = 0; i < write->count && *same && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
         const meshsync_cell *cell = &write->cells[i];
         uint32_t place = i;
         if (i >= stored->count || strcmp(stored->cells[i].name, cell->name) != 0) {
             status = msy_row_place(stored, msy_key_name(cell->name), false, &place);
         }
-        *same = status == MESHSYNC_OK && place != MSY_NAME_ABSENT;
-        if (*same && write->roles[i] != MSY_CELL_KEPT) {
-            status = unchanged_cell(write, place, cell, same);
+        *same = *same && place != MSY_NAME_ABSENT;
+        if (status == MESHSYNC_OK && place != MSY_NAME_ABSENT && write->roles[i] != MSY_CELL_KEPT) {
+            /* The stored cell of a quarantined row may be the one that breaks the rules. */
+            status = view->hid ? status : unchanged_restore(write, i, &stored->cells[place]);
+            status =
+                status == MESHSYNC_OK && *same ? unchanged_cell(write, place, cell, same) : status;
         }
     }
     return status == MESHSYNC_OK ? status : msy_row_fail(stored, NULL, status, NULL, error);

@@ -43,7 +43,8 @@ meshsync_status msy_row_write_again(meshsync_table *table, meshsync_txn *txn,
 
 /* Returns true if the values of the write get an expiry time. */
 bool msy_row_write_expires(const struct msy_row_write *write);
-/* Sets *same if a load can skip the row in table->stored, which was just read from `entry`. */
+/* Sets *same if a load can skip the row in table->stored, which was just read from `entry`.
+ * Also restores the cells of the write that its source could not express. */
 meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const struct msy_view *view,
                                      const meshsync_entry *entry, bool *same,
                                      meshsync_error *error);

@@ -44,8 +44,9 @@ struct msy_typed_cells {
     struct msy_columns columns;
     meshsync_cell *cells;            /* The cells of the row, one for each column. */
     uint8_t id[MSY_LAYOUT_ID_BYTES]; /* The last layout that was found to have these columns. */
-    bool rewrite, keep_nan;          /* As in meshsync_load_options. */
-    bool unchanged;                  /* Output: true if the last row needed no write. */
+    const bool *quoted;     /* For each column, true if it is "json" but the input is text. */
+    bool rewrite, keep_nan; /* As in meshsync_load_options. */
+    bool unchanged;         /* Output: true if the last row needed no write. */
 };
 
 /*

@@ -3,6 +3,8 @@
 """Tests that import writes typed rows to a table with columns, checks a file before it writes, and
 prints an id with which undo reverts any import."""
 
+import json
+
 from support import Place, main
 from test_import_formats import Files
 
@@ -51,6 +53,18 @@ def typed_rows(checks, files):
         checks.equal(files.held(copy), files.held(name), f"a round trip through {form}")
 
 
+def rows_by_position(checks, files):
+    node, name = files.node, files.fresh()
+    node.run("import", "s", name, "-", "--format", "csv", "--infer-types", data="key,x,n\na,1.5,1\n")
+    for cells, fits in (([2.5, 7], True), ([2.5, 0.5], False), ([2.5, 7, 1], False)):
+        value = {"row": cells, "version": len(cells)}
+        line = {"op": "put", "collection": name, "key": "a", "type": "row", "value": value}
+        for answer in (node.run("txn", "s", data=json.dumps(line) + "\n"),
+                       node.run("put", "s", name, "a", json.dumps(value), "--type", "row")):
+            checks.that((answer.code == 0) == fits, f"the row {cells}", answer)
+    checks.equal(node.json("get", "s", name, "a").one().get("row"), {"x": 2.5, "n": 7}, "names")
+
+
 def plain_values(checks, files):
     node, name = files.node, files.fresh()
     lines = "".join(f'{{"key":"k{i}","value":1,"note":2}}\n' for i in range(1500))
@@ -66,6 +80,7 @@ def test(checks):
     with Place("import-tables") as place:
         files = Files(checks, place)
         typed_rows(checks, files)
+        rows_by_position(checks, files)
         plain_values(checks, files)
 
 

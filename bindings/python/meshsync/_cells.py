@@ -302,6 +302,20 @@ def decode(kind: int, content: Any, scale: int = 0) -> Any:
         return np.datetime64(content, "D" if kind == KINDS["date"] else "us")
 
 
+def _integer(text: str) -> int | Decimal:
+    try:
+        return int(text)
+    except ValueError:  # Python limits the digits of an int that it parses.
+        return Decimal(text)
+
+
+def _from_json(text: bytes) -> Any:
+    try:
+        return json.loads(text)
+    except ValueError:
+        return json.loads(text, parse_int=_integer)
+
+
 def _date(days: int) -> date:
     return date(1970, 1, 1) + timedelta(days)
 
@@ -315,7 +329,7 @@ def _nanoseconds(name: str) -> Callable[[int], Any]:
 
 
 _DECODERS: dict[int, Callable[[Any], Any]] = {
-    KINDS["json"]: json.loads, KINDS["time"]: from_us, KINDS["date"]: _date,
+    KINDS["json"]: _from_json, KINDS["time"]: from_us, KINDS["date"]: _date,
     KINDS["time_of_day"]: lambda us: from_us(us).time(), KINDS["duration"]: lambda us: us * _US,
     KINDS["time_ns"]: _nanoseconds("datetime64"), KINDS["duration_ns"]: _nanoseconds("timedelta64")}
 

@@ -28,6 +28,7 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _DECIMAL_DIGITS = 38
 _LISTS_MAX = 3
+_DATETIME_US = range(-62135596800 * 10**6, 253402300800 * 10**6)  # The years 1 to 9999.
 _FLOAT_DIGITS = {2: 11, 4: 24, 8: 53}  # The binary digits of a float of each size.
 # Arrow's format for each numpy type, and struct's code for each format of a fixed width.
 _FORMATS = {"b1": "b", "i1": "c", "i2": "s", "i4": "i", "i8": "l", "u1": "C", "u2": "S", "u4": "I",
@@ -206,6 +207,7 @@ class Column:
                  depth: int = 0) -> None:
         self.name, self.declared, self.text_key, self.key = name, declared, text_key, key
         self.depth = depth
+        self.dates = "date" in declared
         self.first: dict[str, tuple[int, Any]] = {}  # The first row and value of each kind.
         self.dtypes: set[str] = set()  # numpy's type of each number, or "" for Python's.
         self.low = self.high = 0  # The range of the integers.
@@ -256,6 +258,9 @@ class Column:
                 count = len(places)
                 places = [at for at in places if values[at] == values[at]]
                 self.nan = self.nan or (kind == "float" and len(places) < count)
+            if self.dates and cls.__name__ == "datetime64" and all(
+                    values[at].dtype == "M8[D]" for at in places):
+                kind, self.gaps = "date", True  # As read from a year that datetime.date lacks.
             if kind in ("int", "float") and (places or kind == "float"):
                 numpy = cls.__module__ == "numpy"
                 self.dtypes.add(sys.modules["numpy"].dtype(cls).str[1:] if numpy else "")
@@ -284,6 +289,7 @@ class Column:
             raise self.error(row, value, "is nested too deeply: declare the column as json")
         self.items = self.items or Column(self.name, "list" if self.declared else "",
                                           depth=self.depth + 1)
+        self.items.dates = self.dates
         return self.items
 
     def _observe_array(self, values: Any, rows: Sequence[int]) -> None:
@@ -306,7 +312,17 @@ class Column:
                                  "is outside the range or the precision of a time", Overflow)
         elif values.dtype.kind in "iu" and self.depth > 0:
             self._observe_kind("int", values.tolist(), rows)
+        elif values.dtype.kind in "iu" and self.declared == "time":
+            filled = numpy.ma.filled(values, 0)
+            ends = (filled.argmin(), filled.argmax())
+            self._check_microseconds([filled[at] for at in ends], [rows[at] for at in ends])
         self.gaps = self.gaps or bool(numpy.ma.is_masked(values))
+
+    def _check_microseconds(self, values: Sequence[Any], rows: Sequence[int]) -> None:
+        for row, value in zip(rows, values):
+            if int(value) not in _DATETIME_US:
+                raise self.error(row, value, "is outside the years 1 to 9999: convert it to "
+                                 "microseconds since 1970", Overflow)
 
     @staticmethod
     def _holds(values: Any, unit: str) -> Any:
@@ -323,6 +339,8 @@ class Column:
             raise self.error(rows[0], values[0], f"is a {type(values[0]).__name__}, which no "
                              "column type holds: convert the column, or leave it out")
         elif kind == "int":
+            if self.declared == "time":
+                self._check_microseconds(values, rows)
             self.low, self.high = min(self.low, int(min(values))), max(self.high, int(max(values)))
             if self.inexact is None and max(self.high, -self.low) > 2**53:
                 self.inexact = next(((row, value) for row, value in zip(rows, values) if
@@ -387,6 +405,8 @@ class Column:
             kinds = kinds - {"bool"} | {"int"}
         if self.declared[:1] == "f" and "decimal" in kinds:
             kinds = kinds - {"decimal"} | {"float"}
+        if self.dates and "time" in kinds and hasattr(self.first.get("date", (0, 0))[1], "dtype"):
+            kinds -= {"date"}
         if self.declared == "time" and "int" in kinds:
             kinds = kinds - {"int"} | {"time"}
         fits = -2**63 <= self.low and self.high < (2**63 if self.low < 0 else 2**64)
@@ -560,7 +580,8 @@ class Column:
             **({"int": int} if "bool" in self.first else {}),
             "time": lambda value: _nanoseconds(value) // unit,
             "duration": lambda value: _nanoseconds(value) // unit,
-            "date": lambda value: value.toordinal() - _EPOCH.toordinal(),
+            "date": lambda value: (value.toordinal() - _EPOCH.toordinal()
+                                   if isinstance(value, date) else int(value.astype("i8"))),
             "time_of_day": lambda value: _nanoseconds(datetime.combine(_EPOCH, value)) // 1000}
         return (struct.pack(f"{len(values)}{_CODES.get(self.format, 'q')}",
                             *converted(numbers.get(self.kind), 0)),), ()

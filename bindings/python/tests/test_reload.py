@@ -126,6 +126,18 @@ def test_nan_differs_from_missing_except_in_pandas(space, by_column):
     pytest.importorskip("pandas")
     table["b"] = {"x": None}
     assert table.load(table.to_pandas()).unchanged == 2 and math.isnan(table["a"]["x"])
+    assert table.load(table.to_pandas().assign(y=1), add_columns=True).unchanged == 0
+    assert math.isnan(table["a"]["x"]) and table["b"]["x"] is None
+
+
+def test_nanoseconds_do_not_pass_for_microseconds(space):
+    np = pytest.importorskip("numpy")
+    table, now = space.table("t", {"at": "time"}), 1_800_000_000 * 10**9
+    with pytest.raises(OverflowError, match="microseconds"):
+        table["a"] = {"at": now}
+    for column in ([0, now], np.array([0, now])):
+        with pytest.raises(OverflowError, match="row 1.*microseconds"):
+            table.load({"key": ["a", "b"], "at": column})
 
 
 def test_objects_that_were_stored_without_a_schema(space):

@@ -302,6 +302,10 @@ static int write_store(struct write_run *run, struct tables *tables, const meshs
         cli_warn(run->ctx, "'%s' has columns, but this value is not a row: give a JSON object",
                  run->collection);
     }
+    if (row_value_check(tables, run->collection, &row.path, value) != MESHSYNC_OK) {
+        run->error = tables->error;
+        return write_check(run, run->error.status);
+    }
     return write_check(run, meshsync_txn_put(run->txn, run->collection, &row.path, value,
                                              &run->condition, &run->error));
 }

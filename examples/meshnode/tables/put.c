@@ -38,6 +38,18 @@ bool row_write_is_typed(struct tables *tables, const struct row_write *write)
                      put_column(tables, table, write->path.parts[1]) != NULL;
 }
 
+meshsync_status row_value_check(struct tables *tables, const char *collection,
+                                const meshsync_path *path, const meshsync_value *value)
+{
+    const bool packed = value->type == MESHSYNC_VALUE_ROW || value->type == MESHSYNC_VALUE_MSGPACK;
+    const struct open_table *table = packed ? tables_find(tables, collection) : NULL;
+    meshsync_table_row row = {.size = sizeof row};
+    return table == NULL || !table->typed || !table->has_columns || path->parts_count != 1
+               ? MESHSYNC_OK
+               : meshsync_table_decode(table->handle, tables->snapshot, path,
+                                       &(meshsync_sibling){.value = *value}, &row, &tables->error);
+}
+
 static meshsync_status put_fail(struct tables *tables, meshsync_status status, const char *message)
 {
     tables->error = (meshsync_error){.status = status};

@@ -23,12 +23,18 @@ char *cell_json_text(const meshsync_cell *cell, size_t *len)
     return NULL;
 }
 
-json_t *cell_json(const meshsync_cell *cell, struct json_syntax_error *problem)
+json_t *cell_json(const meshsync_cell *cell)
 {
     struct json_syntax_error unused;
     size_t len = 0;
     char *text = cell_json_text(cell, &len);
-    json_t *json = text != NULL ? json_read(text, len, problem != NULL ? problem : &unused) : NULL;
+    json_t *json = text != NULL ? json_read(text, len, &unused) : NULL;
+    if (json == NULL && text != NULL) { /* A tree cannot hold all JSON, such as a repeated name. */
+        for (char *at = text; (at = strpbrk(at, "\r\n")) != NULL;) {
+            *at = ' ';
+        }
+        json = json_verbatim(text, len);
+    }
     free(text);
     return json;
 }
@@ -37,11 +43,9 @@ json_t *row_json(struct tables *tables, const meshsync_table_row *row)
 {
     json_t *object = json_object();
     for (size_t i = 0; i < row->cells_count; i++) {
-        struct json_syntax_error problem = {.message = "out of memory"};
-        if (!json_put(object, row->cells[i].name, cell_json(&row->cells[i], &problem))) {
-            tables->error = (meshsync_error){.status = MESHSYNC_E_TYPE};
-            (void)snprintf(tables->error.message, sizeof tables->error.message,
-                           "column '%.64s': %s", row->cells[i].name, problem.message);
+        if (!json_put(object, row->cells[i].name, cell_json(&row->cells[i]))) {
+            tables->error =
+                (meshsync_error){.status = MESHSYNC_E_NO_MEMORY, .message = "out of memory"};
             json_decref(object);
             return NULL;
         }

@@ -74,8 +74,8 @@ json_t *key_json(struct tables *tables, const char *collection, meshsync_bytes p
 /* Returns a cell as meshsync_cell_json() writes it, zero-terminated. The
  * caller frees it. Returns NULL if out of memory. */
 char *cell_json_text(const meshsync_cell *cell, size_t *len);
-/* Returns a cell as a tree, or NULL with *problem set. `problem` may be NULL. */
-json_t *cell_json(const meshsync_cell *cell, struct json_syntax_error *problem);
+/* Returns NULL if out of memory. */
+json_t *cell_json(const meshsync_cell *cell);
 /* Returns a row as an object, or NULL with tables->error set. */
 json_t *row_json(struct tables *tables, const meshsync_table_row *row);
 /* Returns true for a row or a cell in the encoding of tables, which means nothing as
@@ -117,6 +117,9 @@ struct row_write {
 };
 /* Returns true if the write goes to declared columns, and so needs row_write_apply(). */
 bool row_write_is_typed(struct tables *tables, const struct row_write *write);
+/* Fails with tables->error if a row that is stored as given could not be read with its columns. */
+meshsync_status row_value_check(struct tables *tables, const char *collection,
+                                const meshsync_path *path, const meshsync_value *value);
 meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
                                 const struct row_write *write);
 

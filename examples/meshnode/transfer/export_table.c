@@ -86,10 +86,10 @@ static size_t export_read_key(struct table_export *export, meshsync_bytes key, m
 static json_t *export_key_json(meshsync_bytes key, const meshsync_cell *cells, size_t count)
 {
     if (count < 2) {
-        return count == 0 ? json_of_bytes(key) : cell_json(&cells[0], NULL);
+        return count == 0 ? json_of_bytes(key) : cell_json(&cells[0]);
     }
     const meshsync_cell list = {.type.lists = 1, .items = cells, .items_count = count};
-    return cell_json(&list, NULL);
+    return cell_json(&list);
 }
 
 static int export_row_jsonl(struct table_export *export, const meshsync_table_row *row)

@@ -38,6 +38,11 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
     meshsync_error failure = {.status = MESHSYNC_OK};
     const meshsync_path path = field_path_get(fields);
     bool before = false;
+    if (target->tables != NULL &&
+        !row_check(error, row_value_check(target->tables, target->collection, &path, value),
+                   &target->tables->error)) {
+        return false;
+    }
     target->ops_count++;
     meshsync_status status = meshsync_txn_put(target->txn, target->collection, &path, value,
                                               &target->condition, &failure);
@@ -383,6 +388,7 @@ static bool row_route_op(struct tables *tables, struct row_target *target, enum 
     if (puts && (plain || write.update) && row_write_is_typed(tables, &write)) {
         return row_check(error, row_write_apply(tables, target->txn, &write), &tables->error);
     }
+    target->tables = tables;
     return row_run_op(target, op, path, line, error);
 }
 

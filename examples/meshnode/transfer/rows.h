@@ -14,6 +14,7 @@ struct row_error {
 
 /* The transaction and collection to which rows are written. All pointers are borrowed. */
 struct row_target {
+    struct tables *tables; /* Borrowed, or NULL. Checks the rows that are stored as given. */
     meshsync_txn *txn;
     const char *collection;
     int32_t type;            /* enum meshsync_collection_type. */
