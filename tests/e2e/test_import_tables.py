@@ -60,7 +60,8 @@ def rows_by_position(checks, files):
         value = {"row": cells, "version": len(cells)}
         line = {"op": "put", "collection": name, "key": "a", "type": "row", "value": value}
         for answer in (node.run("txn", "s", data=json.dumps(line) + "\n"),
-                       node.run("put", "s", name, "a", json.dumps(value), "--type", "row")):
+                       node.run("put", "s", name, "a", json.dumps(value), "--json-value",
+                                "--type", "row")):
             checks.that((answer.code == 0) == fits, f"the row {cells}", answer)
     checks.equal(node.json("get", "s", name, "a").one().get("row"), {"x": 2.5, "n": 7}, "names")
 
