@@ -487,6 +487,67 @@ def undone_correction(checks, place):
     checks.that("lost commits" not in Path(b.log).read_text(), "the overlap stays resolved")
 
 
+def removed_lost_record(checks, place, how, alarm, stopped=False):
+    """The lost commits leave no sibling. The count is exact, or an alarm doubts it."""
+    def remove(node):
+        key = "--drop" if how == "collection" else f"source/in/{node.id[:16]}"
+        node.must(how.split("-")[0], "s", RECORDS, key)
+        if how.endswith("compact"):
+            node.must("put", "s", "c", "k", "v")
+            node.must("erase", "s", "c", "k")
+            node.must("space", "compact", "s")
+
+    b, outside = repeat_lost_messages(checks, place, f"hidden-{how}-{stopped}".lower(), remove)
+    if stopped:
+        b.stop()
+    b.must("bundle", "apply", b.folder + ".lost", "--trust")
+    outside.send(op="incr", collection="sums", key="n", delta=1)
+    if stopped:
+        b.start()
+    expect_alarms(checks, b, alarm, 1)
+    count(checks, b, outside, 1)
+    b.stop()
+    exact = "increments count once" in Path(b.log).read_text()
+    Path(b.log).write_text("")
+    count(checks, b.start(), outside, 1)
+    checks.equal(b.values("sums"), {"n": 1114 if exact else 1224}, how)
+    checks.that("lost commits" not in Path(b.log).read_text(), "the alarm is not repeated")
+
+
+def deleted_lost_record(checks, place):
+    for stopped in (False, True):
+        removed_lost_record(checks, place, "del", "increments count once", stopped)
+
+
+def erased_lost_record(checks, place):
+    for stopped in (False, True):
+        removed_lost_record(checks, place, "erase", "increments count once", stopped)
+
+
+def dropped_lost_record(checks, place):
+    removed_lost_record(checks, place, "collection", "lost commits up to position 3")
+
+
+def compacted_lost_record(checks, place):
+    removed_lost_record(checks, place, "del-compact", "check its counters")
+
+
+def both_records_deleted(checks, place):
+    """The history offers the lost record, which has the higher serial."""
+    def rewrite(node):
+        node.start()
+        for _ in range(2):
+            node.must("del", "s", RECORDS, f"source/in/{node.id[:16]}")
+            expect(checks, "the source restores its record", lambda: node.values(RECORDS), node)
+        node.stop()
+
+    b, _ = repeat_lost_messages(checks, place, "both", rewrite)
+    b.stop()
+    b.must("bundle", "apply", b.folder + ".lost")
+    b.must("del", "s", RECORDS, f"source/in/{b.id[:16]}")
+    expect_alarms(checks, b.start(), "check its counters", 1)
+
+
 def count_in_copy(checks, place, name, upstream, alarm):
     """Puts a copy back, after which the upstream system has the lines that `upstream` returns."""
     a, b, outside = offline(place, name)
@@ -549,6 +610,8 @@ def test(checks):
             intermittent_link, listening_founder, late_under_another_key,
             late_after_a_second_rotation, isolated_standby,
             compacted_repeats, undone_repeats, rotated_repeats, undone_correction,
+            both_records_deleted,
+            deleted_lost_record, erased_lost_record, dropped_lost_record, compacted_lost_record,
             erased_position, metered_owner, relay_outage, erased_and_repaired,
             deleted_and_repaired, dropped_and_repaired, repeats_after_stale_member,
             repeats_in_copy, no_repeats_after_trimming, new_source_after_restore], place)

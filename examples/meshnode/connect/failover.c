@@ -10,6 +10,7 @@
 #include "audit/local.h"
 #include "connect/failover_nodes.h"
 #include "connect/record_copy.h"
+#include "connect/record_hidden.h"
 #include "connect/record_late.h"
 #include "connect/record_repeats.h"
 
@@ -516,7 +517,8 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
         record_note_resumed(own);
         value->count.resumed.id = RECORD_MARK_UNKNOWN;
         *dirty = true;
-        return record_copy_drop(own) && (!rewinds || standby_mark_or_rewind(own));
+        return record_settle_hidden(own, dirty) && record_copy_drop(own) &&
+               (!rewinds || standby_mark_or_rewind(own));
     }
     if (!record_copy_recall(own)) {
         return false;
@@ -538,7 +540,8 @@ static bool standby_prepare_source(struct failover *own, bool takeover, bool *di
                               "may start from the beginning, run 'meshnode connector resync'");
     }
     record_note_resumed(own);
-    return !rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own);
+    return record_settle_hidden(own, dirty) &&
+           (!rewinds || !(takeover || own->view.overlap) || standby_mark_or_rewind(own));
 }
 
 static bool standby_prepare_sink(struct standby *standby, bool takeover, bool *dirty)
@@ -753,7 +756,7 @@ static bool standby_inspect(struct standby *standby)
         return true;
     }
     return standby_remember(standby, standby->owned, standby->replaced) &&
-           standby_prepare_space(own) &&
+           standby_prepare_space(own) && record_note_log_end(own) &&
            failover_check(own,
                           record_read(own->connector, own->key, true, &own->view, &own->error)) &&
            standby_decide(standby);

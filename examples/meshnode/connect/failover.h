@@ -45,6 +45,9 @@ struct failover {
     bool may_be_lost;       /* The record and that copy may both have vanished without a trace. */
     meshsync_queue *queue;  /* Open only until something happens. */
     uint64_t late_check_ms; /* When record_check_late() may search again. */
+    uint64_t view_lsn;      /* After a loss of history: `view` is at least as new as this change. */
+    bool reported;          /* This attempt has reported the lost commits up to `reported_lsn`. */
+    uint64_t reported_lsn;
     uint64_t looked_ms;
     uint64_t due_ms; /* Of the next inspection, or UINT64_MAX. */
     meshsync_error error;

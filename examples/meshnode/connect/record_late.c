@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "connect/record_hidden.h"
 #include "connect/record_repeats.h"
 
 enum { LATE_CHECK_MS = 5000 }; /* Least time between two searches of the members. */
@@ -47,10 +48,10 @@ static bool late_examine(struct late_search *search, const char *id)
         if (strcmp(connector->settings->driver, "postgres") == 0) {
             search->resync = true;
         } else if (own->view.value.serial == 0 && other.overlap) {
-            record_report_overlap(connector, &other.value, &other.other, false);
+            record_report_lost(own, &other.value, &other.other, false);
         } else if (own->view.value.count.id == 0 ||
                    other.value.written_ms >= own->view.value.count.resumed.gap_ms) {
-            record_report_overlap(connector, &own->view.value, &other.value, false);
+            record_report_lost(own, &own->view.value, &other.value, false);
         } else { /* A correction must not race with commits, so the next attempt makes it. */
             good = !search->running && late_correct(own, key);
         }
@@ -95,7 +96,7 @@ bool record_check_late(struct failover *own, bool running)
     static const char name[] = "other-keys";
     struct connector *connector = own->connector;
     char *text = NULL;
-    if (connector->settings->nodes.count > 0) {
+    if (connector->settings->nodes.count > 1) {
         return true;
     }
     if (running && own->looked_ms < own->late_check_ms) {
@@ -103,6 +104,12 @@ bool record_check_late(struct failover *own, bool running)
         return true;
     }
     own->late_check_ms = own->looked_ms + LATE_CHECK_MS;
+    if (running && !record_watch_hidden(own)) {
+        return false;
+    }
+    if (connector->settings->nodes.count > 0) {
+        return true;
+    }
     bool good = connector_load(connector, name, &text);
     json_t *stored = text != NULL ? json_loads(text, 0, NULL) : NULL;
     free(text);

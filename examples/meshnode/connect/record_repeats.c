@@ -73,6 +73,14 @@ void record_note_resumed(struct failover *own)
     }
 }
 
+void record_report_lost(struct failover *own, const struct record_value *kept,
+                        const struct record_value *lost, bool exact)
+{
+    own->reported = true;
+    own->reported_lsn = own->view.last_lsn > own->view_lsn ? own->view.last_lsn : own->view_lsn;
+    record_report_overlap(own->connector, kept, lost, exact);
+}
+
 static meshsync_status repeats_no_memory(struct repeats *at)
 {
     return daemon_fail(&at->own->error, MESHSYNC_E_NO_MEMORY, "out of memory");
@@ -370,8 +378,7 @@ meshsync_status record_cancel_late(struct failover *own, const struct record_vie
     const meshsync_status status =
         known || late->overlap ? MESHSYNC_E_END : repeats_cancel_own(own, &late->value);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
-        record_report_overlap(own->connector, &own->view.value, &late->value,
-                              known || status == MESHSYNC_OK);
+        record_report_lost(own, &own->view.value, &late->value, known || status == MESHSYNC_OK);
     }
     return status;
 }
@@ -409,7 +416,7 @@ static meshsync_status repeats_cancel_lost(struct failover *own)
     status = repeats_finish(&at, status);
     if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         exact = exact || (linked && repeats_are_known(&view->value.count, &view->other.count));
-        record_report_overlap(own->connector, &view->value, &view->other, exact);
+        record_report_lost(own, &view->value, &view->other, exact);
     }
     return status;
 }
@@ -424,7 +431,7 @@ meshsync_status record_cancel_repeats(struct failover *own)
         return repeats_cancel_lost(own);
     }
     if (status == MESHSYNC_OK) {
-        record_report_overlap(own->connector, &view->value, &view->other, true);
+        record_report_lost(own, &view->value, &view->other, true);
     }
     return status;
 }

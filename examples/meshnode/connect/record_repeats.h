@@ -17,6 +17,9 @@ struct record_count record_count_next(struct record_count last, uint64_t mark);
 meshsync_status record_cancel_repeats(struct failover *own);
 /* The same for lost commits whose record is under another key of this device. */
 meshsync_status record_cancel_late(struct failover *own, const struct record_view *late);
+/* Raises the alarm about lost commits, and notes that in `own`. */
+void record_report_lost(struct failover *own, const struct record_value *kept,
+                        const struct record_value *lost, bool exact);
 /* Notes in the view's value where the source goes on after a loss of history. */
 void record_note_resumed(struct failover *own);
 

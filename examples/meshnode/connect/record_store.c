@@ -305,6 +305,17 @@ void record_report_overlap(const struct connector *connector, const struct recor
     }
 }
 
+void record_report_doubt(const struct connector *connector)
+{
+    char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    (void)snprintf(
+        text, sizeof text,
+        "%.64s: compaction may have hidden lost commits; if its record in " RECORD_COLLECTION
+        " was ever deleted or erased, check its counters",
+        connector->settings->label);
+    store_alarm(connector, text);
+}
+
 /* Takes ownership of a sibling. Every node with the same `nodes` chooses the same one. */
 static void view_merge(const struct connector *connector, struct record_view *view,
                        struct record_value *value)

@@ -83,6 +83,9 @@ uint64_t record_serial_next(uint64_t serial);
 void record_report_overlap(const struct connector *connector, const struct record_value *kept,
                            const struct record_value *lost, bool exact);
 
+/* Raises the alarm that it may have, without a trace. */
+void record_report_doubt(const struct connector *connector);
+
 /* Replaces *view. With `recover`, the key's history overrides an undo, a delete or damage. */
 meshsync_status record_read(const struct connector *connector, const char *key, bool recover,
                             struct record_view *view, meshsync_error *error);
