@@ -85,7 +85,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_lineage_next(meshsync_l
                                                                       meshsync_error *error);
 
 /**
- * Find out whether compaction has cut the history that the query read.
+ * Find out whether compaction has cut the history that the query read. An upstream query at a tag
+ * is complete if the lineage of the tag was kept.
  *
  * @param[out] before_ms  Receives 0 if the result is complete. Otherwise, commits before this Unix
  *     time may be missing, along with the steps that only they lead to.

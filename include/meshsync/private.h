@@ -90,6 +90,43 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_copy_id(meshsyn
                                                                          uint64_t *id,
                                                                          meshsync_error *error);
 
+/** State that the processes of a node share. */
+typedef struct meshsync_private_state {
+    size_t size;      /**< The sizeof of the struct. */
+    uint8_t *bytes;   /**< The state, which the function may change. */
+    size_t len;       /**< Its length, which the function may change. 0 if it is new or damaged. */
+    size_t capacity;  /**< The greatest length. */
+    uint64_t opening; /**< Identifies this opening of the node, and is never 0. */
+    uint64_t read_only; /**< 1 if this opening cannot commit. */
+} meshsync_private_state;
+
+/** Reads or changes a state. It may call the library, except meshsync_private_update(). */
+typedef void (*meshsync_private_update_fn)(void *user, meshsync_private_state *state);
+
+/**
+ * Lock a private file of up to 64 KiB, call a function with its bytes, and store any change. This
+ * works on a read-only node too. If the folder cannot be written, the node keeps the changed bytes
+ * until it is closed, and meshsync_private_read() returns them.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_BUSY  The name stayed locked for a minute.
+ * @threads Any except the network thread. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_private_update(meshsync_node *node, const char *name, meshsync_private_update_fn callback,
+                        void *user, meshsync_error *error);
+
+/**
+ * Find out whether an opening that meshsync_private_update() has named still exists.
+ *
+ * @param[out] is_open  Receives 0 if that node was closed or its process has ended, and else 1.
+ * @threads Any. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_private_is_open(meshsync_node *node, uint64_t opening, int32_t *is_open, meshsync_error *error);
+
 MESHSYNC_END_DECLS
 
 #endif

@@ -292,6 +292,7 @@ typedef struct meshsync_version_position {
                          `first` only if compaction has made the position uncertain. */
     uint64_t named; /**< Position of the change that gave a tag or alias its present meaning. It is
                          0 for a token or a time. */
+    uint64_t kept;  /**< See meshsync_history_locate(). Since 0.4. */
 } meshsync_version_position;
 
 /** The part of one device's changes that a version includes. */
@@ -317,6 +318,30 @@ typedef struct meshsync_version_bound {
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_version_locate(meshsync_space *space, const char *version, meshsync_version_bound *bounds,
+                        size_t count, meshsync_version_position *position, meshsync_error *error);
+
+/**
+ * Open a history of the tagged changes that compaction has discarded, as far as their lineage was
+ * kept. It is like the history of a space, but is in no order, and `lsn` and `local` are 0.
+ *
+ * @threads Any. Reads all kept lineage into memory.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_history_open_kept(meshsync_space *space, meshsync_history **history, meshsync_error *error);
+
+/**
+ * Find a version like meshsync_version_locate(), but give all positions as HLC timestamps, which
+ * discarded changes have too. If @p count is 0, position->kept is 1 for a tag whose whole lineage
+ * is kept.
+ *
+ * @param[in] history  A result of meshsync_history_open_kept().
+ *
+ * @threads One at a time per history. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_history_locate(meshsync_history *history, const char *version, meshsync_version_bound *bounds,
                         size_t count, meshsync_version_position *position, meshsync_error *error);
 
 MESHSYNC_END_DECLS

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "node/keep_lineage.h"
 #include "base/interrupt.h"
 
 /* ---- Snapshots ---- */
@@ -94,28 +95,42 @@ meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *ver
     return status;
 }
 
-meshsync_status meshsync_version_locate(meshsync_space *space, const char *version,
-                                        meshsync_version_bound *bounds, size_t count,
-                                        meshsync_version_position *position, meshsync_error *error)
+/* The positions are timestamps, unless `kept` is NULL. */
+static meshsync_status version_locate(meshsync_space *space, struct msy_kept *kept,
+                                      const char *version, struct msy_location *found,
+                                      meshsync_version_position *position, meshsync_error *error)
 {
-    struct msy_location found = {.bounds = bounds, .count = count};
     struct msy_store_txn *txn = NULL;
     meshsync_error inner;
-    meshsync_status status = msy_check_space(space, &space, error);
-    status = status == MESHSYNC_OK ? msy_check_given(version, "version", error) : status;
-    status = status == MESHSYNC_OK && count > 0 ? msy_check_given(bounds, "bounds", error) : status;
+    meshsync_status status = msy_check_given(version, "version", error);
+    status = status == MESHSYNC_OK && found->count > 0 ? msy_check_given(found->bounds, "bounds", error) : status;
     status = status == MESHSYNC_OK ? msy_check_given(position, "position", error) : status;
     status = status == MESHSYNC_OK ? msy_check_result(position, "position", error) : status;
     status = status == MESHSYNC_OK ? msy_node_begin_long_read(space->node, &txn, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_resolve_locate(txn, msy_space_in(txn, space->number), version, &found,
-                                msy_check_inner(&inner));
+    const uint32_t number = msy_space_in(txn, space->number);
+    if (kept != NULL) {
+        kept->txn = txn;
+        kept->space = number;
+        status = msy_kept_locate(kept, version, found, msy_check_inner(&inner));
+    } else {
+        status = msy_resolve_locate(txn, number, version, found, msy_check_inner(&inner));
+    }
     msy_node_end_read(txn);
     return status == MESHSYNC_OK
-               ? msy_check_write_sized(position, &found.at, sizeof found.at, "position", error)
+               ? msy_check_write_sized(position, &found->at, sizeof found->at, "position", error)
                : msy_check_forward(status, &inner, "finding the version", error);
+}
+
+meshsync_status meshsync_version_locate(meshsync_space *space, const char *version,
+                                        meshsync_version_bound *bounds, size_t count,
+                                        meshsync_version_position *position, meshsync_error *error)
+{
+    struct msy_location found = {.bounds = bounds, .count = count};
+    const meshsync_status status = msy_check_space(space, &space, error);
+    return status == MESHSYNC_OK ? version_locate(space, NULL, version, &found, position, error) : status;
 }
 
 /* ---- Histories ---- */
@@ -126,6 +141,7 @@ struct meshsync_history {
     meshsync_space *space;
     struct msy_exclusive exclusive;
     struct msy_keylog trace;
+    struct msy_kept kept; /* In use if kept.has_commits. */
 };
 
 static void history_release(struct msy_owned *owned)
@@ -134,6 +150,7 @@ static void history_release(struct msy_owned *owned)
     struct msy_alloc *alloc = &history->space->node->alloc;
     msy_handle_end(history->handle, history->space->node->finishing);
     msy_keylog_fini(&history->trace);
+    msy_kept_fini(&history->kept);
     msy_free(alloc, history, sizeof *history);
 }
 
@@ -185,6 +202,7 @@ meshsync_status meshsync_history_open(meshsync_space *space, const char *collect
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     made->space = space;
+    msy_kept_init(&made->kept, &space->node->alloc);
     made->owned.release = history_release;
     made->handle = msy_handle_new(MSY_HANDLE_HISTORY, made);
     status = made->handle != NULL ? history_start(made, collection, at, error)
@@ -197,6 +215,46 @@ meshsync_status meshsync_history_open(meshsync_space *space, const char *collect
     msy_node_own(space->node, &made->owned);
     *history = (meshsync_history *)made->handle;
     return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_history_open_kept(meshsync_space *space, meshsync_history **history,
+                                           meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = meshsync_history_open(space, NULL, NULL, history, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_history *made = msy_handle_get(*history, MSY_HANDLE_HISTORY, &status, error);
+    status = status == MESHSYNC_OK ? msy_node_begin_long_read(made->space->node, &txn, error) : status;
+    if (status == MESHSYNC_OK) {
+        meshsync_error inner;
+        made->kept.has_commits = true;
+        status = msy_kept_load(&made->kept, txn, msy_space_in(txn, made->space->number));
+        msy_node_end_read(txn);
+        status = msy_check_forward(status, msy_check_inner(&inner), "reading the lineage", error);
+    }
+    if (status != MESHSYNC_OK) {
+        meshsync_history_close(*history);
+        *history = NULL;
+    }
+    return status;
+}
+
+meshsync_status meshsync_history_locate(meshsync_history *history, const char *version,
+                                        meshsync_version_bound *bounds, size_t count,
+                                        meshsync_version_position *position, meshsync_error *error)
+{
+    struct msy_location found = {.bounds = bounds, .count = count};
+    meshsync_status status = MESHSYNC_OK;
+    history = (meshsync_history *)msy_handle_get(history, MSY_HANDLE_HISTORY, &status, error);
+    status = status == MESHSYNC_OK ? msy_check_space_here(history->space, error) : status;
+    status = status == MESHSYNC_OK ? msy_exclusive_acquire(&history->exclusive, "history", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = version_locate(history->space, &history->kept, version, &found, position, error);
+        msy_exclusive_release(&history->exclusive);
+    }
+    return status;
 }
 
 static meshsync_status history_step(meshsync_history *history, meshsync_history_change *change,
@@ -217,7 +275,11 @@ static meshsync_status history_step(meshsync_history *history, meshsync_history_
         status = msy_erasure_filter_update(&history->trace.erasures, &node->alloc, txn,
                                            history->trace.space);
     }
-    status = status == MESHSYNC_OK ? msy_keylog_next(&history->trace, txn, &full, &inner) : status;
+    history->kept.txn = txn;
+    if (status == MESHSYNC_OK) {
+        status = history->kept.has_commits ? msy_kept_next(&history->kept, &history->trace, &full)
+                                           : msy_keylog_next(&history->trace, txn, &full, &inner);
+    }
     msy_node_end_read(txn); /* The transaction can end now, because the result points into
                                history->trace and not into the store. */
     return status == MESHSYNC_OK

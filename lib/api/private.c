@@ -21,7 +21,7 @@ meshsync_status meshsync_private_read(meshsync_node *node, const char *name, uin
     meshsync_status status = private_check(&node, name, error);
     status = status == MESHSYNC_OK ? msy_check_given(buffer, "buffer", error) : status;
     status = status == MESHSYNC_OK ? msy_check_given(len, "len", error) : status;
-    return status == MESHSYNC_OK ? msy_private_read(node, name, buffer, capacity, len, error)
+    return status == MESHSYNC_OK ? msy_private_recall(node, name, buffer, capacity, len, error)
                                  : status;
 }
 
@@ -61,4 +61,23 @@ meshsync_status meshsync_private_lost(meshsync_node *node, int32_t *lost, meshsy
     meshsync_status status = msy_check_node(node, &node, error);
     status = status == MESHSYNC_OK ? msy_check_given(lost, "lost", error) : status;
     return status == MESHSYNC_OK ? msy_private_lost(node, lost, error) : status;
+}
+
+meshsync_status meshsync_private_update(meshsync_node *node, const char *name,
+                                        meshsync_private_update_fn callback, void *user,
+                                        meshsync_error *error)
+{
+    const meshsync_status status = private_check(&node, name, error);
+    if (status == MESHSYNC_OK && callback == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "callback is NULL");
+    }
+    return status == MESHSYNC_OK ? msy_private_update(node, name, callback, user, error) : status;
+}
+
+meshsync_status meshsync_private_is_open(meshsync_node *node, uint64_t opening, int32_t *is_open,
+                                         meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_given(is_open, "is_open", error) : status;
+    return status == MESHSYNC_OK ? msy_private_is_open(node, opening, is_open, error) : status;
 }

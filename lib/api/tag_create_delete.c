@@ -6,6 +6,7 @@
 
 #include "api/check_arguments.h"
 #include "node/files_hooks.h"
+#include "node/keep_lineage.h"
 
 enum { TAG_TRIES_MAX = 8, TAG_CONTEXT_BYTES_MAX = 1 << 20 };
 /* Maximum size of a tag record: the list of changes that identifies the tagged version, plus the
@@ -20,6 +21,7 @@ struct tag_draft {
     meshsync_space *space;
     const char *name;
     struct msy_buf array; /* The encoded record, or empty to delete the tag. */
+    struct msy_buf lineage; /* A lineage record for the same change, or empty. */
     struct msy_buf context;
     bool lists_excluded;
     struct msy_buf excluded;
@@ -35,6 +37,7 @@ static void draft_init(struct tag_draft *draft, meshsync_space *space, const cha
     draft->space = space;
     draft->name = name;
     msy_buf_init(&draft->array, &space->node->alloc, TAG_RECORD_BYTES_MAX);
+    msy_buf_init(&draft->lineage, &space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&draft->context, &space->node->alloc, TAG_CONTEXT_BYTES_MAX);
     msy_buf_init(&draft->excluded, &space->node->alloc, MSY_TAG_EXCLUDED_BYTES_MAX);
 }
@@ -42,6 +45,7 @@ static void draft_init(struct tag_draft *draft, meshsync_space *space, const cha
 static void draft_fini(struct tag_draft *draft)
 {
     msy_buf_fini(&draft->array);
+    msy_buf_fini(&draft->lineage);
     msy_buf_fini(&draft->context);
     msy_buf_fini(&draft->excluded);
 }
@@ -53,6 +57,7 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
     const uint32_t space = msy_space_in(txn, draft->space->number);
     const meshsync_bytes name = msy_key_name(draft->name);
     msy_buf_reset(&draft->array);
+    msy_buf_reset(&draft->lineage);
     msy_buf_reset(&draft->context);
     meshsync_status status = msy_tag_find(txn, space, name, &draft->old);
     draft->exists = status == MESHSYNC_OK;
@@ -78,7 +83,13 @@ static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *tok
         .path = {path, msy_tag_path(path, msy_key_name(draft->name))},
         .payload = msy_buf_bytes(&draft->array),
         .context = msy_buf_bytes(&draft->context)};
-    return msy_admin_write_from(draft->space, &intent, draft->lsn, token, error);
+    uint8_t lineage_path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_intent records[2] = {intent};
+    size_t count = 1;
+    if (draft->lineage.len > 0) {
+        records[count++] = msy_keep_intent(msy_buf_bytes(&draft->lineage), lineage_path);
+    }
+    return msy_admin_write_from(draft->space, records, count, draft->lsn, token, error);
 }
 
 /* Callback that encodes the new record into draft->array. It returns an error to refuse the
@@ -215,8 +226,13 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     (void)msy_mp_put_array(out, 4);
     (void)msy_mp_put_uint(out, 1);
     meshsync_status status = msy_buf_end(out, start);
+    const size_t tips = out->len;
     if (status == MESHSYNC_OK) {
         status = tag_put_version(draft, txn, spec->version, out, digest, error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_keep_draft(txn, msy_space_in(txn, draft->space->number),
+                                msy_bytes(out->data + tips, out->len - tips), &draft->lineage);
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/interrupt.h"
+#include "node/keep_lineage.h"
 #include "node/maintenance_throttle.h"
 #include "node/node_status.h"
 #include "node/share_client.h"
@@ -345,6 +346,7 @@ struct compact_job {
     bool others;          /* True if collections without a retention policy are compacted too. */
     bool waited;          /* True if the job has already waited for a snapshot, which it
                              does only once. */
+    bool kept_lineage;    /* True once the lineage of the tags has been recorded. */
     uint64_t shortest_ms; /* Shortest retention period seen so far. */
     uint64_t from, until; /* The LSN range that this job compacted. If the range differs between
                              collections, this is the one with the most changes. */
@@ -384,6 +386,16 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
     plan->force = (job->options.flags & MESHSYNC_COMPACT_FORCE) != 0;
     meshsync_status status = compact_plan(job->space, plan, error);
     const uint64_t from = plan->from;
+    if (status == MESHSYNC_OK && job->options.dry_run == 0 && !job->kept_lineage &&
+        (job->requested || plan->looked_at > 0)) {
+        bool wrote = false;
+        job->kept_lineage = true;
+        status = msy_keep_lineage(job->space, job->requested ? 0 : from, &wrote, error);
+        if (status == MESHSYNC_OK && wrote) { /* The new plan can discard the deleted records. */
+            plan->retained.lsn = 0;
+            status = compact_plan(job->space, plan, error);
+        }
+    }
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
     if (status == MESHSYNC_OK && job->options.dry_run == 0) {
         status = compact_rounds(job, plan, error);

@@ -28,11 +28,11 @@ static meshsync_status admin_add(struct msy_request *request, const struct msy_i
 meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *record,
                                 meshsync_token *token, meshsync_error *error)
 {
-    return msy_admin_write_from(space, record, 0, token, error);
+    return msy_admin_write_from(space, record, 1, 0, token, error);
 }
 
-meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *record,
-                                     uint64_t lsn, meshsync_token *token, meshsync_error *error)
+meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *records, size_t count,
+ uint64_t lsn, meshsync_token *token, meshsync_error *error)
 {
     meshsync_node *node = space->node;
     struct msy_answer answer;
@@ -40,7 +40,10 @@ meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_int
     if (work == NULL) {
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    meshsync_status status = admin_add(&work->request, record, error);
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = admin_add(&work->request, &records[i], error);
+    }
     if (status != MESHSYNC_OK) {
         work->release(work);
         return msy_fail(error, status, "control record: %s", meshsync_strerror(status));

@@ -17,6 +17,7 @@
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/relay_hooks.h"
+#include "node/private_files.h"
 #include "node/salvage.h"
 #include "node/sampler.h"
 #include "node/share_client.h"
@@ -492,6 +493,7 @@ void msy_node_finish(meshsync_node *node)
     }
     msy_writer_fini(&node->writer);
     msy_client_close(node);
+    msy_private_close(node);
     msy_inherit_close(node->folder_fd);
     msy_network_free(node->network);
     if (node->remember != NULL && msy_node_check_folder(node, NULL) != MESHSYNC_OK) {

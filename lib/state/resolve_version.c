@@ -180,8 +180,7 @@ static bool resolve_decode(const char *version, meshsync_token *token)
 }
 
 /* A local token gives its last change, which marks its position in its own store only. */
-static bool resolve_read_token(const char *version, struct msy_tip tips[MSY_TOKEN_TIPS_MAX],
-                               uint32_t *count)
+bool msy_resolve_read_token(const char *text, struct msy_tip *tips, uint32_t *count)
 {
     meshsync_token token;
     struct msy_local_token local;
@@ -278,7 +277,7 @@ bool msy_resolve_is_reserved(const char *text)
 {
     struct msy_tip tips[MSY_TOKEN_TIPS_MAX];
     uint32_t count = 0;
-    return resolve_looks_like_time(text) || resolve_read_token(text, tips, &count);
+    return resolve_looks_like_time(text) || msy_resolve_read_token(text, tips, &count);
 }
 
 bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *version)
@@ -303,7 +302,7 @@ static meshsync_status resolve_by_token(struct msy_store_txn *txn, uint32_t spac
             return status;
         }
     }
-    return resolve_read_token(version, tips, &count)
+    return msy_resolve_read_token(version, tips, &count)
                ? resolve_token(txn, space, tips, count, lsn, error)
                : msy_fail(error, MESHSYNC_E_INVALID,
                           "\"%.64s\" is not a version: give a tag name, a version token, a date "
@@ -416,7 +415,7 @@ static meshsync_status locate_compacted(struct msy_store_txn *txn, uint32_t spac
     uint32_t count = 0;
     meshsync_status status = MESHSYNC_OK;
     at->first = 0;
-    if (!resolve_read_token(version, tips, &count)) {
+    if (!msy_resolve_read_token(version, tips, &count)) {
         at->last = past;
         return status;
     }

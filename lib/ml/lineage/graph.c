@@ -61,6 +61,7 @@ void msy_graph_fini(struct msy_graph *graph)
     graph_free_index(&graph->runs, false);
     graph_free_index(&graph->versions, false);
     msy_ml_arena_fini(&graph->arena);
+    free(graph->commits);
     free(graph->key);
 }
 
@@ -206,36 +207,90 @@ static bool graph_commit(struct msy_graph *graph, const meshsync_history_change 
     struct msy_graph_commit *commit =
         run != NULL ? msy_ml_arena_alloc(&graph->arena, sizeof *commit + change->version.len)
                     : NULL;
-    if (commit == NULL) {
+    if (commit == NULL ||
+        msy_ml_reserve(&graph->commits, &graph->commits_capacity, graph->commits_count + 1,
+                       sizeof(struct msy_graph_commit *), NULL) != MESHSYNC_OK) {
         return false;
     }
-    *commit = (struct msy_graph_commit){graph->oldest, run, change->lsn, change->hlc,
-                                        change->version.len};
+    *commit = (struct msy_graph_commit){run, change->lsn, change->hlc, change->version.len};
     memcpy(commit->token, change->version.bytes, change->version.len);
-    graph->oldest = commit;
-    bool good = true;
-    for (size_t i = 0; i < run->outputs_count && good; i++) {
-        good = msy_graph_append(&run->outputs[i]->writes, (struct msy_graph_edge){commit, 0});
-    }
-    return good;
+    graph->commits[graph->commits_count++] = commit;
+    graph->by_time = graph->by_time || change->lsn == 0;
+    return true;
 }
 
-static meshsync_status graph_read(struct msy_graph *graph, meshsync_error *error)
+static int graph_time_order(const void *left, const void *right)
 {
-    meshsync_history *history = NULL;
+    const struct msy_graph_commit *a = *(struct msy_graph_commit *const *)left;
+    const struct msy_graph_commit *b = *(struct msy_graph_commit *const *)right;
+    const int order = msy_graph_order(b->hlc, a->hlc);
+    return order != 0 ? order
+                      : msy_bytes_compare(msy_bytes(b->token, b->token_len),
+                                          msy_bytes(a->token, a->token_len));
+}
+
+/* Discarded commits have no place in the log, but timestamps follow causality too. */
+static void graph_order_by_time(struct msy_graph *graph)
+{
+    struct msy_graph_commit **commits = graph->commits;
+    size_t count = 0;
+    qsort(commits, graph->commits_count, sizeof(struct msy_graph_commit *), graph_time_order);
+    for (size_t i = 0; i < graph->commits_count; i++) {
+        commits[i]->lsn = commits[i]->hlc;
+        /* A commit that was discarded during the query is in both histories. */
+        if (count == 0 || graph_time_order(&commits[count - 1], &commits[i]) != 0) {
+            commits[count++] = commits[i];
+        }
+    }
+    graph->commits_count = count;
+}
+
+/* Moves a time back to the last commit before it, which is where the log would place it. */
+static uint64_t graph_last_until(const struct msy_graph *graph, uint64_t hlc)
+{
+    size_t low = 0;
+    for (size_t high = graph->commits_count; low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        if (graph->commits[middle]->hlc > hlc) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < graph->commits_count ? graph->commits[low]->hlc : 0;
+}
+
+static meshsync_status graph_read_history(struct msy_graph *graph, meshsync_history *history,
+                                          meshsync_error *error)
+{
     meshsync_history_change change = {.size = sizeof change};
-    meshsync_status status = meshsync_history_open(graph->space, NULL, NULL, &history, error);
+    meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK) {
         status = meshsync_history_next(history, &change, error);
         if (status == MESHSYNC_OK && change.excluded == 0 && !graph_commit(graph, &change)) {
             status = msy_ml_no_memory(error);
         }
     }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status graph_read(struct msy_graph *graph, meshsync_error *error)
+{
+    meshsync_history *history = NULL;
+    meshsync_status status = meshsync_history_open(graph->space, NULL, NULL, &history, error);
+    status = status == MESHSYNC_OK ? graph_read_history(graph, history, error) : status;
     meshsync_history_close(history);
     /* Ask last, so that a compaction during the loop is reported too. */
     graph->info.size = sizeof graph->info;
-    return status == MESHSYNC_E_END ? meshsync_space_get_info(graph->space, &graph->info, error)
-                                    : status;
+    status = status == MESHSYNC_OK ? meshsync_space_get_info(graph->space, &graph->info, error) : status;
+    if (status == MESHSYNC_OK && graph->info.readable_ms != 0) {
+        status = meshsync_history_open_kept(graph->space, &graph->kept, error);
+        status = status == MESHSYNC_OK ? graph_read_history(graph, graph->kept, error) : status;
+    }
+    if (graph->by_time) {
+        graph_order_by_time(graph);
+    }
+    return status;
 }
 
 /* ---- Inputs ---- */
@@ -254,7 +309,11 @@ meshsync_status msy_graph_locate(struct msy_graph *graph, const char *text,
     }
     version->at.size = sizeof version->at;
     meshsync_status status =
+        graph->by_time ? meshsync_history_locate(graph->kept, text, bounds, count, &version->at, error) :
         meshsync_version_locate(graph->space, text, bounds, count, &version->at, error);
+    if (graph->by_time) {
+        version->at.first = graph_last_until(graph, version->at.first);
+    }
     if (status == MESHSYNC_OK && version->at.named != 0) {
         version->bounds = msy_ml_arena_alloc(&graph->arena, count * sizeof *version->bounds);
         status = version->bounds != NULL ? status : msy_ml_no_memory(error);
@@ -360,9 +419,22 @@ static int graph_read_order(const void *a, const void *b)
                            msy_graph_view_of(*(const struct msy_graph_edge *)b).last);
 }
 
+static bool graph_link_writes(struct msy_graph *graph)
+{
+    bool good = true;
+    for (size_t k = 0; k < graph->commits_count; k++) {
+        const struct msy_graph_commit *at = graph->commits[k];
+        for (size_t i = 0; i < at->run->outputs_count && good; i++) {
+            good = msy_graph_append(&at->run->outputs[i]->writes, (struct msy_graph_edge){at, 0});
+        }
+    }
+    return good;
+}
+
 static bool graph_link_reads(struct msy_graph *graph)
 {
-    for (const struct msy_graph_commit *at = graph->oldest; at != NULL; at = at->newer) {
+    for (size_t k = graph->commits_count; k > 0; k--) {
+        const struct msy_graph_commit *at = graph->commits[k - 1];
         for (size_t i = 0; i < at->run->lineage.inputs_count; i++) {
             if (!msy_graph_append(&at->run->inputs[i].node->reads,
                                   (struct msy_graph_edge){at, i})) {
@@ -386,6 +458,7 @@ meshsync_status msy_graph_load(struct msy_graph *graph, meshsync_space *space,
 {
     graph->space = space;
     meshsync_status status = graph_read(graph, error);
+    status = status != MESHSYNC_OK || graph_link_writes(graph) ? status : msy_ml_no_memory(error);
     for (size_t i = 0; i < graph->runs.count && status == MESHSYNC_OK; i++) {
         struct msy_graph_run *run = graph->runs.items[i];
         for (size_t k = 0; k < run->lineage.inputs_count && status == MESHSYNC_OK; k++) {

@@ -34,9 +34,8 @@ struct msy_graph_run {
 };
 
 struct msy_graph_commit {
-    const struct msy_graph_commit *newer;
     const struct msy_graph_run *run;
-    uint64_t lsn, hlc;
+    uint64_t lsn, hlc; /* Both are the timestamp if the graph is ordered by time. */
     uint32_t token_len;
     uint8_t token[];
 };
@@ -72,7 +71,10 @@ struct msy_graph {
     meshsync_space *space;
     meshsync_space_info info;
     struct msy_graph_index devices, collections, externals, runs, versions;
-    const struct msy_graph_commit *oldest;
+    struct msy_graph_commit **commits; /* Newest first. */
+    size_t commits_count, commits_capacity;
+    meshsync_history *kept; /* NULL unless the space is compacted. Close it after the query. */
+    bool by_time;           /* True if some commits are no longer in the log. */
     struct msy_ml_arena arena; /* Memory that lasts as long as the graph. */
     char *key;                 /* Scratch space for the key of a run. */
     size_t key_len, key_capacity;

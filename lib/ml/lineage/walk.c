@@ -226,6 +226,11 @@ static meshsync_status walk_query(meshsync_lineage_walk *walk, const char *name,
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_status status =
         text != NULL ? msy_graph_locate(graph, text, &version, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && walk->upstream && text != NULL && graph->kept != NULL) {
+        meshsync_version_position tag = {.size = sizeof tag};
+        status = meshsync_history_locate(graph->kept, text, NULL, 0, &tag, error);
+        graph->info.readable_ms = tag.kept != 0 ? 0 : graph->info.readable_ms;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -275,6 +280,7 @@ meshsync_status meshsync_lineage_open(meshsync_space *space, const char *collect
     made->upstream = direction == MESHSYNC_UPSTREAM;
     meshsync_status status = msy_graph_load(&made->graph, space, error);
     status = status == MESHSYNC_OK ? walk_query(made, collection, version, error) : status;
+    meshsync_history_close(made->graph.kept); /* The walk may outlive the node. */
     if (status != MESHSYNC_OK) {
         meshsync_lineage_close(made);
         return status;

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Brings the lineage records of a space in line with its tags. */
+#include "node/keep_lineage.h"
+
+#include "node/control_write.h"
+
+/* Tagging stays fast in a space without lineage. The next compaction examines all changes. */
+enum { KEEP_PROBES = 1024 };
+
+meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsync_bytes tips,
+                               struct msy_buf *array)
+{
+    struct msy_kept kept;
+    struct msy_cursor cursor;
+    struct msy_decision_list list;
+    msy_kept_init(&kept, array->alloc);
+    msy_cursor_init(&cursor, tips);
+    meshsync_status status =
+        msy_cut_parse_tips(&cursor, &list) ? msy_kept_want(&kept, list) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? msy_kept_load(&kept, txn, space) : status;
+    status = status == MESHSYNC_OK ? msy_kept_draft(&kept, KEEP_PROBES, array) : status;
+    msy_kept_fini(&kept);
+    return status;
+}
+
+struct msy_intent msy_keep_intent(meshsync_bytes array, uint8_t path[MESHSYNC_PATH_BYTES_MAX])
+{
+    uint8_t hash[MSY_KEPT_ID_CHARS / 2];
+    char id[MSY_KEPT_ID_CHARS + 1];
+    msy_hash(hash, sizeof hash, &array, 1);
+    msy_hex_encode(id, hash, sizeof hash);
+    return (struct msy_intent){.type = MSY_INTENT_PUT,
+                               .path = {path, msy_kept_path(path, msy_key_name(id))},
+                               .payload = array};
+}
+
+static meshsync_status keep_plan(struct msy_kept *kept, uint64_t from, struct msy_buf *array)
+{
+    struct msy_tag tag = {.lsn = 0};
+    uint8_t id[MSY_TAG_ID_BYTES];
+    bool has_work = kept->records.len > 0;
+    meshsync_status status = MESHSYNC_OK;
+    const uint32_t mark = msy_store_mark(kept->txn);
+    while (status == MESHSYNC_OK) {
+        msy_store_release(kept->txn, mark);
+        status = msy_tag_next_version(kept->txn, kept->space, &tag, id);
+        has_work = has_work || (status == MESHSYNC_OK && tag.lsn >= from);
+        status = status == MESHSYNC_OK ? msy_kept_want(kept, tag.tips) : status;
+    }
+    return status == MESHSYNC_E_END && has_work ? msy_kept_draft(kept, UINT64_MAX, array) : status;
+}
+
+static meshsync_status keep_commit(meshsync_space *space, const struct msy_kept *kept,
+                                   meshsync_bytes array, meshsync_token *last)
+{
+    const struct msy_kept_record *records = (void *)kept->records.data;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_status status = MESHSYNC_OK;
+    if (array.len > 0) {
+        const struct msy_intent put = msy_keep_intent(array, path);
+        status = msy_admin_write(space, &put, last, NULL);
+    }
+    for (size_t i = 0; i < kept->records.len / sizeof *records && status == MESHSYNC_OK; i++) {
+        const struct msy_intent drop = {
+            .type = MSY_INTENT_DELETE,
+            .path = {path, msy_kept_path(path, msy_bytes(records[i].id, sizeof records[i].id))}};
+        status = records[i].is_needed ? status : msy_admin_write(space, &drop, last, NULL);
+    }
+    return status;
+}
+
+meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote, meshsync_error *error)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_kept kept;
+    struct msy_buf array;
+    meshsync_token last = {.len = 0};
+    meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_kept_init(&kept, &space->node->alloc);
+    msy_buf_init(&array, &space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    status = msy_kept_load(&kept, txn, msy_space_in(txn, space->number));
+    status = status == MESHSYNC_OK ? keep_plan(&kept, from, &array) : status;
+    msy_node_end_read(txn);
+    status = status == MESHSYNC_OK ? keep_commit(space, &kept, msy_buf_bytes(&array), &last) : status;
+    *wrote = last.len > 0;
+    msy_buf_fini(&array);
+    msy_kept_fini(&kept);
+    /* A device that may not tag, or whose store is full, must still be able to compact. Lineage
+     * queries report what is then missing. */
+    return status == MESHSYNC_E_NO_MEMORY || status == MESHSYNC_E_CANCELLED ||
+                   status == MESHSYNC_E_IO
+               ? msy_fail(error, status, "the lineage of the tags cannot be kept: %s",
+                          meshsync_strerror(status))
+               : MESHSYNC_OK;
+}

@@ -1,0 +1,66 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lineage records, which keep the metadata of tagged commits through compaction
+ * (docs/internals/pinned-tags.md). These functions only read a store transaction. */
+#ifndef MSY_STATE_KEPT_LINEAGE_H
+#define MSY_STATE_KEPT_LINEAGE_H
+
+#include "state/key_history.h"
+#include "state/resolve_version.h"
+#include "state/tag_lookup.h"
+
+enum { MSY_KEPT_ID_CHARS = 32, MSY_KEPT_SPAN_BYTES = 33, MSY_KEPT_COMMIT_BYTES = 24 };
+
+/* The first member of the items of each sorted array. */
+struct msy_kept_key {
+    struct msy_actor actor;
+    uint64_t seq;
+};
+
+/* A record describes an actor's changes after after.seq and up to `last`. */
+struct msy_kept_span {
+    struct msy_kept_key after;
+    uint64_t last;
+    size_t record;
+    bool is_whole;
+};
+
+struct msy_kept_record {
+    uint8_t id[MSY_KEPT_ID_CHARS];
+    bool is_needed; /* Set by msy_kept_draft(). */
+};
+
+struct msy_kept {
+    struct msy_store_txn *txn; /* Borrowed. The caller may replace it between calls. */
+    uint32_t space;
+    bool has_commits; /* Set before loading, for msy_kept_next() and msy_kept_locate(). */
+    struct msy_buf records, spans, commits, runs;
+    struct msy_buf wanted; /* Of struct msy_kept_key: the last tagged change of each actor. */
+    size_t returned;
+};
+
+void msy_kept_init(struct msy_kept *kept, struct msy_alloc *alloc);
+void msy_kept_fini(struct msy_kept *kept);
+size_t msy_kept_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes id);
+/* Adds one record, or returns E_PROTOCOL and adds nothing. */
+meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array);
+meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space);
+
+/* Adds the tips of a tag to kept->wanted. */
+meshsync_status msy_kept_want(struct msy_kept *kept, struct msy_decision_list tips);
+/* Adds their earlier epochs, and sorts kept->wanted. */
+meshsync_status msy_kept_want_earlier(struct msy_kept *kept);
+/* Returns the sequence number up to which records describe an actor without interruption. Marks the
+ * records that are needed for the changes up to `tip`. */
+uint64_t msy_kept_covered(struct msy_kept *kept, const struct msy_kept_key *tip, bool only_whole);
+/* Encodes a record of the wanted changes that have none. Leaves `array` empty if there are none, or
+ * if the space has no record and none of the last `probes` changes of an actor declares lineage. */
+meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct msy_buf *array);
+
+/* Gets the next described commit that the log lacks, or E_END. `storage` holds its texts. */
+meshsync_status msy_kept_next(struct msy_kept *kept, struct msy_keylog *storage,
+                              meshsync_history_change *change);
+/* Like msy_resolve_locate(), but the positions are timestamps. */
+meshsync_status msy_kept_locate(struct msy_kept *kept, const char *version,
+                                struct msy_location *location, meshsync_error *error);
+
+#endif

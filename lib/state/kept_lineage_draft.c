@@ -1,0 +1,203 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Summarizes tagged commits in a lineage record. */
+#include "state/kept_lineage.h"
+
+#include "leaf/control.h"
+#include "wire/msgpack_check.h"
+
+enum {
+    /* These two keep a record below the size of a value. */
+    SUMMARY_SPANS_MAX = 32768,
+    SUMMARY_BYTES_MAX = 2 << 20,
+    /* A busy collection must leave room for the others. */
+    SUMMARY_COLLECTION_BYTES_MAX = 512 << 10,
+    /* Of a longer series of equal commits, the first and the last few give the same steps. */
+    SUMMARY_REPEATS_MAX = 64,
+    SUMMARY_BUCKETS = 1021
+};
+
+/* Commits with equal collections and metadata. */
+struct summary_run {
+    size_t at, len;
+    size_t commit; /* The offset of its earliest commit so far. */
+    uint64_t lsn, series, repeats;
+};
+
+struct summary {
+    struct msy_kept *kept;
+    struct msy_buf spans, commits, runs, names, run;
+    struct msy_change_header header;
+    struct msy_lineage_storage storage;
+    meshsync_lineage lineage;
+    uint64_t series; /* Changes with the actor, and at a control change, which may be a tag. */
+    bool is_wanted, is_whole;
+    struct summary_run known[SUMMARY_BUCKETS];
+    size_t used_bytes[SUMMARY_BUCKETS];
+};
+
+/* Reads a change into at->header, lineage, names and run. Returns E_FORGOTTEN for a stub. */
+static meshsync_status summary_read(struct summary *at, uint64_t lsn)
+{
+    struct msy_record record;
+    struct msy_cursor cursor;
+    meshsync_bytes part;
+    meshsync_bytes body;
+    const uint8_t *signature = NULL;
+    uint32_t count = 0;
+    meshsync_status status = msy_history_record(at->kept->txn, lsn, &record);
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
+        return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
+    }
+    if (msy_change_parse_header(record.change, &at->header, &part, &signature, &body) !=
+            MESHSYNC_OK ||
+        !msy_change_collections(body, &cursor, &count)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    msy_buf_reset(&at->names);
+    msy_buf_reset(&at->run);
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK && msy_mp_str(&cursor, &part); i++) {
+        status = msy_buf_append(&at->names, part.data, part.len);
+        status = status == MESHSYNC_OK && part.len > 0 ? msy_buf_append_u8(&at->names, 0) : status;
+    }
+    const meshsync_bytes meta = at->names.len > 0 ? at->header.meta : msy_bytes(NULL, 0);
+    status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, msy_buf_bytes(&at->names)) : status;
+    status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, meta) : status;
+    return status == MESHSYNC_OK ? msy_lineage_read(&at->storage, meta, &at->lineage) : status;
+}
+
+static size_t summary_bucket(const struct msy_buf *bytes)
+{
+    return bytes->len > 0 ? msy_crc32c(0, bytes->data, bytes->len) % SUMMARY_BUCKETS : 0;
+}
+
+static meshsync_status summary_add(struct summary *at, uint64_t lsn)
+{
+    struct summary_run *run = &at->known[summary_bucket(&at->run)];
+    size_t *used = &at->used_bytes[summary_bucket(&at->names)];
+    const bool is_known =
+        run->len == at->run.len && memcmp(at->runs.data + run->at, at->run.data, run->len) == 0;
+    uint8_t commit[MSY_KEPT_COMMIT_BYTES];
+    msy_put_be32(commit, (uint32_t)(at->spans.len / MSY_KEPT_SPAN_BYTES));
+    msy_put_be64(commit + 4, at->header.seq);
+    msy_put_be64(commit + 12, at->header.hlc);
+    msy_put_be32(commit + 20, (uint32_t)(is_known ? run->at : at->runs.len));
+    at->series += at->names.len == 0;
+    /* A commit with inputs saw more than the one before it, unless nothing lies between them. */
+    const bool repeats = is_known && run->series == at->series &&
+                         (at->lineage.inputs_count == 0 || run->lsn == lsn + 1);
+    if (repeats && run->repeats == SUMMARY_REPEATS_MAX) {
+        memcpy(at->commits.data + run->commit, commit, sizeof commit);
+        run->lsn = lsn;
+        return MESHSYNC_OK;
+    }
+    *used += sizeof commit + (is_known ? 0 : at->run.len);
+    if (*used > SUMMARY_COLLECTION_BYTES_MAX ||
+        at->commits.len + at->runs.len > SUMMARY_BYTES_MAX) {
+        at->is_whole = at->is_whole && at->names.len == 0;
+        return MESHSYNC_OK;
+    }
+    *run = (struct summary_run){.at = is_known ? run->at : at->runs.len,
+                                .len = at->run.len,
+                                .commit = at->commits.len,
+                                .lsn = lsn,
+                                .series = at->series,
+                                .repeats = repeats ? run->repeats + 1 : 1};
+    const meshsync_status status =
+        is_known ? MESHSYNC_OK : msy_buf_append(&at->runs, at->run.data, at->run.len);
+    return status == MESHSYNC_OK ? msy_buf_append(&at->commits, commit, sizeof commit) : status;
+}
+
+/* Visits an actor's changes, from `key` back to the one after `after`. Until a record is wanted,
+ * only looks for declared lineage. */
+static meshsync_status summary_scan(struct summary *at, struct msy_kept_key key, uint64_t after)
+{
+    struct msy_store_txn *txn = at->kept->txn;
+    const uint32_t mark = msy_store_mark(txn);
+    uint64_t missing = key.seq - after;
+    meshsync_status status = MESHSYNC_OK;
+    for (; status == MESHSYNC_OK && key.seq > after; key.seq--) {
+        uint64_t lsn = 0;
+        msy_store_release(txn, mark);
+        status = msy_history_stored_until(txn, at->kept->space, &key.actor, &key.seq, &lsn);
+        if (status != MESHSYNC_OK || key.seq <= after) {
+            break;
+        }
+        status = summary_read(at, lsn);
+        if (status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_STORE_CORRUPT ||
+            status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_LIMIT) {
+            status = MESHSYNC_OK; /* The span is then not whole. */
+        } else if (status == MESHSYNC_OK && at->is_wanted) {
+            missing -= 1;
+            status = summary_add(at, lsn);
+        } else if (status == MESHSYNC_OK && (at->lineage.inputs_count > 0 ||
+                                             at->lineage.job != NULL || at->lineage.run != NULL)) {
+            at->is_wanted = true;
+            break;
+        }
+    }
+    at->is_whole = at->is_whole && missing == 0;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status summary_span(struct summary *at, const struct msy_kept_key *key)
+{
+    uint8_t span[MSY_KEPT_SPAN_BYTES];
+    const uint64_t after = msy_kept_covered(at->kept, key, false);
+    if (after >= key->seq || at->spans.len / sizeof span == SUMMARY_SPANS_MAX) {
+        return MESHSYNC_OK;
+    }
+    at->series += 1;
+    at->is_whole = true;
+    const meshsync_status status = summary_scan(at, *key, after);
+    memcpy(span, &key->actor, sizeof key->actor);
+    msy_put_be64(span + 16, after);
+    msy_put_be64(span + 24, key->seq);
+    span[32] = at->is_whole;
+    return status == MESHSYNC_OK ? msy_buf_append(&at->spans, span, sizeof span) : status;
+}
+
+static meshsync_status summary_write(struct summary *at, uint64_t probes, struct msy_buf *array)
+{
+    meshsync_status status = msy_kept_want_earlier(at->kept);
+    const struct msy_kept_key *keys = (void *)at->kept->wanted.data;
+    const size_t count = at->kept->wanted.len / sizeof *keys;
+    at->is_wanted = at->kept->records.len > 0;
+    for (size_t i = 0; i < count && status == MESHSYNC_OK && !at->is_wanted; i++) {
+        status = summary_scan(at, keys[i], keys[i].seq > probes ? keys[i].seq - probes : 0);
+    }
+    for (size_t i = 0; i < count && status == MESHSYNC_OK && at->is_wanted; i++) {
+        status = summary_span(at, &keys[i]);
+    }
+    if (status != MESHSYNC_OK || at->spans.len == 0) {
+        return status;
+    }
+    const size_t start = msy_buf_begin(array);
+    (void)msy_mp_put_array(array, 4);
+    (void)msy_mp_put_uint(array, 1);
+    (void)msy_mp_put_bin(array, msy_buf_bytes(&at->spans));
+    (void)msy_mp_put_bin(array, msy_buf_bytes(&at->commits));
+    (void)msy_mp_put_bin(array, msy_buf_bytes(&at->runs));
+    return msy_buf_end(array, start);
+}
+
+meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct msy_buf *array)
+{
+    struct summary *at = msy_new(array->alloc, sizeof *at);
+    if (at == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    at->kept = kept;
+    msy_buf_init(&at->names, array->alloc, UINT16_MAX);
+    msy_buf_init(&at->run, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
+    at->spans = at->commits = at->runs = at->run;
+    msy_lineage_init(&at->storage, array->alloc);
+    const meshsync_status status = summary_write(at, probes, array);
+    msy_lineage_fini(&at->storage);
+    msy_buf_fini(&at->spans);
+    msy_buf_fini(&at->commits);
+    msy_buf_fini(&at->runs);
+    msy_buf_fini(&at->names);
+    msy_buf_fini(&at->run);
+    msy_free(array->alloc, at, sizeof *at);
+    return status;
+}
