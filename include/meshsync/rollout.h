@@ -4,8 +4,8 @@
  * @brief Staged roll-outs: some devices try a new tag before an alias moves to it.
  *
  * There is no controller. Each node computes its version from a replicated plan and from the
- * devices' reports. To finish a roll-out, move the alias with meshsync_tag_alias(). These functions
- * are in libmeshsync-ml. See docs/guides/rollouts.md.
+ * devices' reports. To finish a roll-out, call meshsync_rollout_check(), and move the alias with
+ * meshsync_tag_alias(). These functions are in libmeshsync-ml. See docs/guides/rollouts.md.
  *
  * Threads: the functions in this header may be called from any thread except the network thread.
  */
@@ -124,8 +124,9 @@ meshsync_rollout_status(meshsync_space *space, const char *alias, meshsync_rollo
 
 /**
  * Get the tag that this device should load, in info->current. If that is the new tag, record that a
- * trial has started. A previous trial without a result counts as a failure, which detects crashes.
- * Therefore use one caller per device. A read-only device or node records nothing.
+ * trial has started. Each thread of each process is a worker, and all workers of a device share
+ * one trial. It has failed if a worker ends its process, closes its node or begins again without a
+ * result. A read-only device or node falls back too, but tells no peer, and info->recorded is 0.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The alias does not exist.
@@ -139,7 +140,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rollout_begin(meshsync_
 
 /**
  * Report the result of this device's trial. A healthy device can report a failure later. If the
- * device is not trying the current plan's tag, nothing is written and info->recorded is 0.
+ * device is not trying the current plan's tag, nothing is written and info->recorded is 0. A
+ * failure counts at once, and success when no other worker is still trying.
  *
  * @param[in] result  MESHSYNC_TRIAL_HEALTHY, MESHSYNC_TRIAL_FAILED, or MESHSYNC_TRIAL_WAITING for a
  *     trial that was interrupted on purpose.
@@ -154,6 +156,48 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rollout_begin(meshsync_
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_rollout_report(meshsync_space *space, const char *alias, meshsync_trial_state result,
                         const char *why, meshsync_rollout_info *info, meshsync_error *error);
+
+/** The beginning or the result of one worker's part in a trial. */
+typedef struct meshsync_trial_step {
+    size_t size;        /**< Set this to the sizeof of the struct. */
+    const char *worker; /**< A name that the worker keeps when it restarts, or NULL for the calling
+                             thread. A named worker has crashed only if it begins again. */
+    const char *why;    /**< See meshsync_rollout_report(). */
+    int64_t state;      /**< MESHSYNC_TRIAL_STARTED to begin, or else the result. */
+} meshsync_trial_step;
+
+/**
+ * Do meshsync_rollout_begin() or meshsync_rollout_report() for a worker that is not a thread, such
+ * as a script or a coroutine.
+ *
+ * @retval MESHSYNC_E_LIMIT  More than 2,048 workers are trying at once.
+ * @threads Any. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_rollout_step(meshsync_space *space, const char *alias, const meshsync_trial_step *step,
+                      meshsync_rollout_info *info, meshsync_error *error);
+
+/** The result of meshsync_rollout_check(). */
+typedef struct meshsync_rollout_warning {
+    size_t size;     /**< Set this to the sizeof of the struct. */
+    char text[2048]; /**< Names the roll-out, a device and its reason. Empty if none has failed. */
+} meshsync_rollout_warning;
+
+/**
+ * Find out whether a version has failed in a roll-out of any alias, under this or another name.
+ * Call this before you give the version to more devices.
+ *
+ * @param[in] tag  A tag or an alias.
+ *
+ * @retval MESHSYNC_OK           Also if the version has failed.
+ * @retval MESHSYNC_E_NOT_FOUND  The tag does not exist.
+ * @threads Any. Compares the tag with those that have failed, up to the first difference.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_rollout_check(meshsync_space *space, const char *tag, meshsync_rollout_warning *warning,
+                       meshsync_error *error);
 
 /** Name a meshsync_rollout_state, such as "rolled back". @threads Any. @since 0.3 */
 MESHSYNC_API const char *meshsync_rollout_state_name(int32_t state);

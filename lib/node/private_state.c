@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
 #include "node/common.h"
@@ -34,6 +35,7 @@ struct opening_update {
     const char *name;
     meshsync_private_update_fn callback;
     void *user;
+    meshsync_private_state *state;
     bool stores;
     meshsync_status status;
     meshsync_error *error;
@@ -75,8 +77,8 @@ static meshsync_status opening_ensure(meshsync_node *node, meshsync_error *error
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     *made = (struct msy_opening){.updating = PTHREAD_MUTEX_INITIALIZER};
-    const struct msy_entropy entropy = msy_entropy_system();
-    entropy.fill(entropy.user, (uint8_t *)&made->id, sizeof made->id);
+    const struct msy_entropy entropy = msy_crypto_entropy();
+    entropy.fill(entropy.user, &made->id, sizeof made->id);
     made->id |= 1;
     struct flock lock = opening_lock(made->id, F_RDLCK);
     made->fd = openat(node->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -151,6 +153,12 @@ static meshsync_status opening_remember(const struct opening_update *at, size_t 
     return state != NULL ? MESHSYNC_OK : msy_fail(at->error, MESHSYNC_E_NO_MEMORY, "out of memory");
 }
 
+static void opening_call(void *user)
+{
+    const struct opening_update *at = user;
+    at->callback(at->user, at->state);
+}
+
 static void opening_update(void *user)
 {
     struct opening_update *at = user;
@@ -170,7 +178,9 @@ static void opening_update(void *user)
                                     .capacity = sizeof at->after,
                                     .opening = opening->id,
                                     .read_only = at->node->read_only && at->node->client == NULL};
-    at->callback(at->user, &state);
+    at->state = &state;
+    msy_call_close(opening_call, at); /* Stops C++ exceptions. */
+    at->state = NULL;
     const meshsync_bytes after = msy_bytes(at->after, state.len);
     if (state.len > sizeof at->after) {
         at->status = msy_fail(at->error, MESHSYNC_E_LIMIT, "the state exceeds its capacity");

@@ -27,13 +27,26 @@ struct summary {
     struct msy_kept *kept;
     struct msy_buf spans, commits, runs, names, run;
     struct msy_change_header header;
-    struct msy_lineage_storage storage;
+    struct msy_keylog history;
     meshsync_lineage lineage;
     uint64_t series; /* Changes with the actor, and at a control change, which may be a tag. */
     bool is_wanted, is_whole;
     struct summary_run known[SUMMARY_BUCKETS];
     size_t used_bytes[SUMMARY_BUCKETS];
 };
+
+/* Takes the names from the history, where a control record can stand for a write to a table. */
+static meshsync_status summary_ask_history(struct summary *at, uint64_t lsn)
+{
+    meshsync_history_change change;
+    at->history.unread = lsn;
+    msy_buf_reset(&at->names);
+    meshsync_status status = msy_keylog_next(&at->history, at->kept->txn, &change, NULL);
+    for (size_t i = 0; status == MESHSYNC_OK && change.lsn == lsn && i < change.collections_count; i++) {
+        status = msy_buf_append(&at->names, change.collections[i], strlen(change.collections[i]) + 1);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
 
 /* Reads a change into at->header, lineage, names and run. Returns E_FORGOTTEN for a stub. */
 static meshsync_status summary_read(struct summary *at, uint64_t lsn)
@@ -56,13 +69,17 @@ static meshsync_status summary_read(struct summary *at, uint64_t lsn)
     msy_buf_reset(&at->names);
     msy_buf_reset(&at->run);
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && msy_mp_str(&cursor, &part); i++) {
+        if (part.len == 0 && at->header.meta.len > 0) {
+            status = summary_ask_history(at, lsn);
+            break;
+        }
         status = msy_buf_append(&at->names, part.data, part.len);
         status = status == MESHSYNC_OK && part.len > 0 ? msy_buf_append_u8(&at->names, 0) : status;
     }
     const meshsync_bytes meta = at->names.len > 0 ? at->header.meta : msy_bytes(NULL, 0);
     status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, msy_buf_bytes(&at->names)) : status;
     status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, meta) : status;
-    return status == MESHSYNC_OK ? msy_lineage_read(&at->storage, meta, &at->lineage) : status;
+    return status == MESHSYNC_OK ? msy_lineage_read(&at->history.lineage_buf, meta, &at->lineage) : status;
 }
 
 static size_t summary_bucket(const struct msy_buf *bytes)
@@ -190,9 +207,10 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
     msy_buf_init(&at->names, array->alloc, UINT16_MAX);
     msy_buf_init(&at->run, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
     at->spans = at->commits = at->runs = at->run;
-    msy_lineage_init(&at->storage, array->alloc);
-    const meshsync_status status = summary_write(at, probes, array);
-    msy_lineage_fini(&at->storage);
+    const struct msy_keylog_query all = {.txn = kept->txn, .space = kept->space, .path = msy_key_name("")};
+    meshsync_status status = msy_keylog_init(&at->history, array->alloc, &all, NULL);
+    status = status == MESHSYNC_OK ? summary_write(at, probes, array) : status;
+    msy_keylog_fini(&at->history);
     msy_buf_fini(&at->spans);
     msy_buf_fini(&at->commits);
     msy_buf_fini(&at->runs);

@@ -180,7 +180,7 @@ static bool resolve_decode(const char *version, meshsync_token *token)
 }
 
 /* A local token gives its last change, which marks its position in its own store only. */
-bool msy_resolve_read_token(const char *text, struct msy_tip *tips, uint32_t *count)
+bool msy_resolve_read_token(const char *version, struct msy_tip *tips, uint32_t *count)
 {
     meshsync_token token;
     struct msy_local_token local;

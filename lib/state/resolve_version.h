@@ -38,7 +38,7 @@ bool msy_resolve_is_tag(struct msy_store_txn *txn, uint32_t space, const char *v
 meshsync_status msy_resolve_check_bound(struct msy_store_txn *txn, uint32_t space, uint64_t ms,
                                         bool strict, meshsync_error *error);
 /* Parses a version token into at most MSY_TOKEN_TIPS_MAX tips. */
-bool msy_resolve_read_token(const char *text, struct msy_tip *tips, uint32_t *count);
+bool msy_resolve_read_token(const char *version, struct msy_tip *tips, uint32_t *count);
 /* Parses a time with msy_date_parse(). */
 bool msy_resolve_parse_time(const char *text, uint64_t *ms);
 

@@ -841,7 +841,7 @@ const struct api_case api_cases[] = {
     {"meshsync_key_protect meshsync_key_unprotect meshsync_encrypt meshsync_shrink_with "
      "meshsync_known_peers_with meshsync_node_key_info meshsync_node_unlock_key "
      "meshsync_private_read meshsync_private_write meshsync_private_locked meshsync_private_lost "
-     "meshsync_private_copy_id "
+     "meshsync_private_copy_id meshsync_private_update meshsync_private_is_open "
      "meshsync_restore_into meshsync_key_inspect meshsync_salvage meshsync_node_journal_damage",
      case_encryption},
     {"meshsync_key_rotate meshsync_key_discard", case_rotate},
@@ -912,7 +912,8 @@ const struct api_case api_cases[] = {
      case_read},
     {"meshsync_feed_open meshsync_feed_next meshsync_feed_close meshsync_space_cursor", case_feed},
     {"meshsync_txn_explain meshsync_snapshot_open_at meshsync_history_open meshsync_history_next "
-     "meshsync_history_close meshsync_version_locate",
+     "meshsync_history_close meshsync_version_locate meshsync_history_open_kept "
+     "meshsync_history_locate",
      api_case_history},
     {"meshsync_collection_set_policy meshsync_collection_get_policy", api_case_policy},
     {"meshsync_txn_set_ttl meshsync_txn_set_due meshsync_entry_due meshsync_snapshot_ended",

@@ -11,6 +11,12 @@
 #include "fault/api_cases.h"
 #include "unit/api/vault_kit.h"
 
+static void keys_note_opening(void *opening, meshsync_private_state *state)
+{
+    *(uint64_t *)opening = state->opening;
+    state->bytes[state->len++] = 1;
+}
+
 static void keys_count_call(void *calls)
 {
     *(int *)calls += 1;
@@ -27,6 +33,11 @@ static meshsync_status keys_read_private(meshsync_node *node, meshsync_error *er
     meshsync_status status = meshsync_private_locked(node, "a", keys_count_call, &calls, error);
     assert_int_equal(calls, status == MESHSYNC_OK);
     status = status == MESHSYNC_OK ? meshsync_private_copy_id(node, &copy, error) : status;
+    uint64_t opening = 0;
+    int32_t is_open = 0;
+    status = status == MESHSYNC_OK ? meshsync_private_update(node, "b", keys_note_opening, &opening, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_private_is_open(node, opening, &is_open, error) : status;
+    assert_true(status != MESHSYNC_OK || is_open == 1);
     status = status == MESHSYNC_OK ? meshsync_private_lost(node, &lost, error) : status;
     if (status == MESHSYNC_OK) {
         status = meshsync_private_read(node, "a", found, sizeof found, &len, error);

@@ -2,6 +2,8 @@
 /* Wraps the library functions of staged roll-outs. */
 #include "core.h"
 
+#include <string.h>
+
 #include <meshsync/rollout.h>
 
 /* rollout_set(space, alias, tag, percent, devices, max_failures). A tag of None aborts. */
@@ -78,7 +80,8 @@ static PyObject *rollout_status(PyObject *module, PyObject *args)
                          info.current, info.percent, (unsigned long long)info.max_failures);
 }
 
-/* rollout_trial(space, alias, state, why) -> (current, recorded). The state "started" begins. */
+/* rollout_trial(space, alias, state, why) -> (current, recorded, whether current is the new
+ * tag). The state "started" begins. */
 static PyObject *rollout_trial(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -100,10 +103,31 @@ static PyObject *rollout_trial(PyObject *module, PyObject *args)
     core_acquire_gil(space->node, state);
     return status != MESHSYNC_OK
                ? core_raise(status, &error)
-               : Py_BuildValue("sN", info.current, PyBool_FromLong(info.recorded));
+               : Py_BuildValue("sNN", info.current, PyBool_FromLong(info.recorded), PyBool_FromLong(strcmp(info.current, info.stable) != 0));
+}
+
+/* rollout_check(space, tag) -> a warning, or "". */
+static PyObject *rollout_check(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *tag = NULL;
+    meshsync_rollout_warning warning = {.size = sizeof warning};
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!s", core.space, &space, &tag) || core_check(space->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status = meshsync_rollout_check(space->handle, tag, &warning, &error);
+    core_acquire_gil(space->node, state);
+    /* The call that promotes the tag explains a bad name. */
+    return status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_INVALID
+               ? core_raise(status, &error)
+               : PyUnicode_DecodeUTF8(warning.text, (Py_ssize_t)strlen(warning.text), "replace");
 }
 
 static PyMethodDef rollout_methods[] = {
+    {"rollout_check", rollout_check, METH_VARARGS, NULL},
     {"rollout_set", rollout_set, METH_VARARGS, NULL},
     {"rollout_status", rollout_status, METH_VARARGS, NULL},
     {"rollout_trial", rollout_trial, METH_VARARGS, NULL},

@@ -64,16 +64,7 @@ class _Trials:
         self.started = ""  # The tag of that trial.
         self.loaded = ""  # The tag that the latest block got.
         self.postponed = ""  # A tag whose files did not arrive. The next block skips it.
-        self.rejected = ""  # A tag whose failure could not be stored.
-
-    def reject(self, tag: str) -> None:
-        # A failure of the stable tag must not bring back the tag that it replaced.
-        self.rejected = self.rejected or tag
-
-    def usable(self, stable: str, current: str) -> str:
-        if current != self.rejected or current == stable:
-            self.rejected = ""
-        return stable if self.rejected else current
+        self.succeeded = False  # True if one of the blocks has ended normally.
 
 
 _TRIALS: weakref.WeakKeyDictionary[object, dict[tuple[str, str], _Trials]] = (
@@ -131,16 +122,17 @@ class RolloutMixin(SpaceBase):
             self._outside_txn()
             _core.rollout_set(self, alias, None if abort else text("tag", tag), share, patterns,
                               limit)
+        if tag is not None and (failure := _core.rollout_check(self, tag)):
+            warn(failure)
         found: list[tuple[str, str, str, str]] = []
         plan = _core.rollout_status(self, alias, found)
         if tag is not None and not found:
             warn("percent selects none of the present devices: raise it, or pass devices")
         trials = [Trial(*one) for one in found]
         counts = Counter(one.state for one in trials)
-        result = Rollout(*plan, counts["healthy"], counts["failed"], trials)
-        return result._replace(current=self._trials(alias).usable(result.stable, result.current))
+        return Rollout(*plan, counts["healthy"], counts["failed"], trials)
 
-    def _record_trial(self, alias: str, state: int, why: str = "") -> tuple[str, bool]:
+    def _record_trial(self, alias: str, state: int, why: str = "") -> tuple[str, bool, bool]:
         self._outside_txn()
         reason = why.replace("\0", "\\0").encode(errors="backslashreplace")
         return _core.rollout_trial(self, text("alias", alias), state, reason)
@@ -150,7 +142,7 @@ class RolloutMixin(SpaceBase):
 
         If a roll-out gives this device the new tag, a normal end reports it as healthy. An
         exception reports a failure and propagates, and the next trial gets the stable tag. So does
-        the trial after a crash, which is why only one process per device should call this.
+        the trial after a crash. All threads and processes of a device share one trial.
 
         A meshsync.Timeout, as for a file that has not arrived, is not a failure. The next trial
         gets the stable tag, and the one after it tries the new tag again.
@@ -160,16 +152,17 @@ class RolloutMixin(SpaceBase):
     def _begin_block(self, alias: str, trials: _Trials) -> tuple[str, bool]:
         """Return the tag to load, and whether the block is part of a stored trial."""
         self._outside_txn()
-        if trials.blocks or trials.postponed or trials.rejected:
+        if trials.blocks or trials.postponed:
             plan = self.rollout(alias)
             postponed, trials.postponed = trials.postponed, ""
-            if trials.rejected or plan.current == postponed:
+            if plan.current == postponed:
                 return plan.stable, False
             if trials.blocks:  # Beginning again would count the open trial as a crash.
                 return (plan.current, True) if plan.current == trials.started else (
                     plan.stable, False)
-        trials.started, recorded = self._record_trial(alias, _STARTED)
-        return trials.started, recorded
+        trials.started, _, is_new = self._record_trial(alias, _STARTED)
+        trials.succeeded = False
+        return trials.started, is_new
 
     @contextlib.contextmanager
     def _trial(self, alias: str) -> Iterator[Any]:
@@ -190,19 +183,21 @@ class RolloutMixin(SpaceBase):
         finally:
             with trials.lock:
                 trials.blocks -= recorded
+                trials.succeeded |= recorded and result == _HEALTHY
+                if result == _WAITING and trials.succeeded:
+                    result, why = _HEALTHY, ""
                 if recorded and (result == _FAILED or not trials.blocks):
                     self._record_trial(alias, result, why)
-                elif result == _FAILED:
-                    trials.reject(tag)
 
     def report(self, alias: str, healthy: bool, *, why: str = "") -> bool:
         """Report on the new tag after trial(), for example when its error rate rises.
 
-        Returns False, and writes nothing, if this device is not trying a new tag or is read-only.
+        Returns False if this process is not trying a new tag. A read-only device also gets False,
+        because it tells no peer, but it falls back after a failure.
         """
         state = _HEALTHY if flag("healthy", healthy) else _FAILED
-        recorded = self._record_trial(alias, state, text("why", why))[1]
-        if state == _FAILED and not recorded:
-            trials = self._trials(alias)
-            trials.reject(trials.loaded)
-        return recorded
+        why, loaded = text("why", why), self._trials(text("alias", alias)).loaded
+        self._outside_txn()
+        if loaded and loaded != self.rollout(alias).tag:  # Only other workers have the new tag.
+            return False
+        return self._record_trial(alias, state, why)[1]

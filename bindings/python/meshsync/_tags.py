@@ -72,10 +72,17 @@ class TagsMixin(_core.Space):
         created, warning = _core.tag(self, _CREATE, name, version_or_none(version), note)
         if warning:
             warn(warning)
+        if version is not None and (failure := _core.rollout_check(self, name)):
+            warn(failure)
         return created
 
     def alias(self, name: str, of: str) -> str:
-        """Point the alias `name` at the tag `of`, and return the commit's version."""
+        """Point the alias `name` at the tag `of`, and return the commit's version.
+
+        Warns first if that version has failed in a roll-out.
+        """
+        if isinstance(of, str) and (failure := _core.rollout_check(self, of)):
+            warn(failure)
         return _core.tag(self, _ALIAS, name, of, None)[0]
 
     def untag(self, name: str) -> str:

@@ -5,6 +5,7 @@
 #include "commands.h"
 #include "files/archive_report.h"
 #include "lookup.h"
+#include "ml/rollout.h"
 #include "print.h"
 #include "values/values.h"
 
@@ -125,12 +126,17 @@ static int tag_write(struct cli_context *ctx, meshsync_space *space, const char 
     if (result.files_at_risk > 0) {
         cli_warn(ctx, "%s", result.warning);
     }
+    meshsync_rollout_warning failure = {.size = sizeof failure};
+    if (of != NULL || cli_given(&ctx->args, CLI_OPT_AT)) {
+        rollout_warn_of_failure(ctx, space, name, &failure);
+    }
+    const char *warning = result.files_at_risk > 0 ? result.warning : failure.text;
     if (!ctx->json) {
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
     if (!json_put(line, "version", json_of_token(&result.token)) ||
-        (result.files_at_risk > 0 && !json_put(line, "warning", json_string(result.warning)))) {
+        (warning[0] != '\0' && !json_put(line, "warning", json_string(warning)))) {
         json_decref(line);
         return no_memory(ctx);
     }

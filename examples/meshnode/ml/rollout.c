@@ -16,7 +16,8 @@ const char rollout_details[] =
     "With TAG, start or widen a roll-out. Without it, show the state; the exit code\n"
     "is 1 after a roll-back. To finish, run 'tag SPACE ALIAS --as TAG'.\n"
     "On each device, --begin prints the tag to load, and --healthy or --failed\n"
-    "reports the result. A second --begin without a result counts as a failure.\n";
+    "reports the result. A second --begin without a result counts as a failure,\n"
+    "so give each of several workers its own --worker name.\n";
 
 static int rollout_actions(const struct cli_args *args)
 {
@@ -128,6 +129,17 @@ static bool rollout_parse_percent(const char *text, double *percent)
            *percent > 0;
 }
 
+void rollout_warn_of_failure(struct cli_context *ctx, meshsync_space *space, const char *tag,
+                             meshsync_rollout_warning *warning)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (meshsync_rollout_check(space, tag, warning, &error) != MESHSYNC_OK) {
+        cli_warn(ctx, "cannot tell whether the version has failed in a roll-out: %s", error.message);
+    } else if (warning->text[0] != '\0') {
+        cli_warn(ctx, "%s", warning->text);
+    }
+}
+
 static int rollout_set(struct cli_context *ctx, const char *alias, const char *tag)
 {
     const char *percent = cli_text(&ctx->args, CLI_OPT_PERCENT);
@@ -147,6 +159,10 @@ static int rollout_set(struct cli_context *ctx, const char *alias, const char *t
         devices[plan.devices_count++] = cli_text_at(&ctx->args, CLI_OPT_DEVICES, i);
     }
     const meshsync_status status = meshsync_rollout_set(ctx->space, alias, &plan, &error);
+    if (status == MESHSYNC_OK) {
+        meshsync_rollout_warning warning = {.size = sizeof warning};
+        rollout_warn_of_failure(ctx, ctx->space, tag, &warning);
+    }
     return status == MESHSYNC_OK ? rollout_show(ctx, alias) : cli_error(ctx, status, &error);
 }
 
@@ -157,10 +173,12 @@ static int rollout_trial(struct cli_context *ctx, const char *alias)
         cli_given(&ctx->args, CLI_OPT_FAILED) ? MESHSYNC_TRIAL_FAILED : MESHSYNC_TRIAL_HEALTHY;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_rollout_info info = {.size = sizeof info};
-    const meshsync_status status =
-        begins ? meshsync_rollout_begin(ctx->space, alias, &info, &error)
-               : meshsync_rollout_report(ctx->space, alias, result,
-                                         cli_text(&ctx->args, CLI_OPT_WHY), &info, &error);
+    const char *worker = cli_text(&ctx->args, CLI_OPT_WORKER);
+    const meshsync_trial_step step = {.size = sizeof step,
+                                      .worker = worker != NULL ? worker : "",
+                                      .why = cli_text(&ctx->args, CLI_OPT_WHY),
+                                      .state = begins ? MESHSYNC_TRIAL_STARTED : result};
+    const meshsync_status status = meshsync_rollout_step(ctx->space, alias, &step, &info, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -170,7 +188,7 @@ static int rollout_trial(struct cli_context *ctx, const char *alias)
         return cli_fail(
             ctx, MESHSYNC_E_STATE,
             "the failure was not recorded, so this device still gets the new tag: run --begin "
-            "first, or load the stable tag yourself if the device is read-only");
+            "first");
     }
     if (ctx->json) {
         return rollout_json(ctx, &info, "recorded", json_boolean(info.recorded));
@@ -178,7 +196,7 @@ static int rollout_trial(struct cli_context *ctx, const char *alias)
     if (!begins) {
         io_printf(&ctx->io, "%s; this device uses ",
                   info.recorded != 0 ? "recorded"
-                                     : "not recorded, because no trial is in progress");
+                                     : "not recorded, because no trial is in progress or this device is read-only");
     }
     print_bytes(ctx, meshsync_bytes_of(info.current));
     io_text(&ctx->io, "\n");
@@ -201,6 +219,10 @@ int cmd_rollout(struct cli_context *ctx, int argc, char **argv)
     if (cli_given(args, CLI_OPT_WHY) && !cli_given(args, CLI_OPT_HEALTHY) &&
         !cli_given(args, CLI_OPT_FAILED)) {
         return cli_usage(ctx, "--why needs --healthy or --failed");
+    }
+    if (cli_given(args, CLI_OPT_WORKER) &&
+        (argc > 2 || cli_given(args, CLI_OPT_ABORT) || rollout_actions(args) == 0)) {
+        return cli_usage(ctx, "--worker needs --begin, --healthy or --failed");
     }
     const int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE) {

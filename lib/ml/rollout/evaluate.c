@@ -2,6 +2,8 @@
 /* Reads a plan and its reports. Any writer can change them, so each record's author is checked. */
 #include "ml/rollout/evaluate.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "ml/common/tags.h"
@@ -87,6 +89,9 @@ static meshsync_status plan_load(struct msy_rollout *rollout)
         return status;
     }
     status = msy_ml_tag_find(rollout->space, plan->tag, &tag, rollout->error);
+    if (status == MESHSYNC_OK && tag.hlc == plan->tag_hlc) {
+        memcpy(rollout->plan.digest, tag.digest, sizeof tag.digest);
+    }
     const bool ended = status != MESHSYNC_OK || tag.hlc != plan->tag_hlc || tag.clash != 0 ||
                        plan->alias_hlc != rollout->alias_hlc;
     info->state = ended           ? MESHSYNC_ROLLOUT_ENDED
@@ -206,6 +211,13 @@ static meshsync_status report_count(struct msy_rollout *rollout, const meshsync_
         return status;
     }
     rollout->info.counts[report.state] += 1;
+    if (report.state == MESHSYNC_TRIAL_FAILED && (rollout->failure[0] == '\0' || report.why[0] != '\0')) {
+        char id[9];
+        meshsync_hex_format(access->device, sizeof id / 2, id);
+        (void)snprintf(rollout->failure, sizeof rollout->failure, "%s: %s",
+                       access->name[0] != '\0' ? access->name : id,
+                       report.why[0] != '\0' ? report.why : "no reason given");
+    }
     if (memcmp(access->device, rollout->self, sizeof rollout->self) == 0) {
         rollout->selected = true;
         rollout->own = report.state;
@@ -278,6 +290,10 @@ meshsync_status msy_rollout_open(struct msy_rollout *rollout)
                  ? msy_ml_rights(rollout->space, rollout->self, &rollout->rights, rollout->error)
                  : status;
     status = status == MESHSYNC_OK ? evaluate_alias(rollout) : status;
+    if (rollout->may_lack_alias && rollout->snapshot != NULL &&
+        (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID)) {
+        status = MESHSYNC_OK;
+    }
     status = status == MESHSYNC_OK ? plan_load(rollout) : status;
     if (status == MESHSYNC_OK && rollout->plan.tag[0] != '\0') {
         status = report_count_all(rollout);
@@ -290,4 +306,47 @@ void msy_rollout_close(struct msy_rollout *rollout)
 {
     meshsync_snapshot_close(rollout->snapshot);
     msy_plan_fini(&rollout->plan);
+}
+
+static meshsync_status rollout_put(const struct msy_rollout *rollout, meshsync_txn *txn,
+                                   const char *field, const char *json)
+{
+    const meshsync_bytes parts[] = {meshsync_bytes_of(rollout->alias), meshsync_bytes_of(field)};
+    const meshsync_path path = {parts, 2};
+    const meshsync_value value = meshsync_value_json(json);
+    meshsync_entry entry = {.kind = 0};
+    meshsync_status status =
+        meshsync_get(rollout->snapshot, MSY_ROLLOUTS, &path, &entry, rollout->error);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        status = meshsync_txn_set_ttl(txn, MESHSYNC_TTL_NONE, rollout->error);
+    }
+    /* An abort or a failure that was committed since the snapshot must survive. */
+    const meshsync_condition seen = {.context = entry.context, .kind = MESHSYNC_WITH_CONTEXT};
+    return status == MESHSYNC_OK
+               ? meshsync_txn_put(txn, MSY_ROLLOUTS, &path, &value,
+                                  entry.kind == 0 && seen.context.len > 0 ? &seen : NULL,
+                                  rollout->error)
+               : status;
+}
+
+meshsync_status msy_rollout_store(const struct msy_rollout *rollout, const char *field,
+                                     char *json)
+{
+    meshsync_txn *txn = NULL;
+    meshsync_status status = json == NULL
+                                 ? msy_ml_no_memory(rollout->error)
+                                 : meshsync_txn_begin(rollout->space, &txn, rollout->error);
+    status = status == MESHSYNC_OK ? rollout_put(rollout, txn, field, json) : status;
+    free(json);
+    if (status != MESHSYNC_OK) {
+        meshsync_txn_abort(txn);
+        return status;
+    }
+    return meshsync_txn_commit(txn, NULL, NULL, rollout->error);
+}
+
+bool msy_rollout_in_progress(const struct msy_rollout *rollout)
+{
+    return rollout->info.state == MESHSYNC_ROLLOUT_ACTIVE ||
+           rollout->info.state == MESHSYNC_ROLLOUT_ROLLED_BACK;
 }

@@ -26,6 +26,8 @@ struct msy_rollout {
     uint64_t rights;          /* Of this device. */
     bool selected;            /* True if the plan selects this device. */
     meshsync_trial_state own; /* This device's report. */
+    bool may_lack_alias;      /* May be set before opening. */
+    char failure[MESHSYNC_NAME_BYTES_MAX + MESHSYNC_ROLLOUT_WHY_BYTES_MAX + 3]; /* "device: why" */
 };
 
 /* Reads the roll-out. Call msy_rollout_close() even if this fails. */
@@ -33,5 +35,10 @@ meshsync_status msy_rollout_open(struct msy_rollout *rollout);
 void msy_rollout_close(struct msy_rollout *rollout);
 /* Updates info.state and info.current from the counts and from this device's report. */
 void msy_rollout_decide(struct msy_rollout *rollout);
+bool msy_rollout_in_progress(const struct msy_rollout *rollout);
+/* Commits a record durably. Frees `json`, which is NULL if memory ran out. */
+meshsync_status msy_rollout_store(const struct msy_rollout *rollout, const char *field, char *json);
+/* Stores the outcome of the plan for meshsync_rollout_check(), before another plan replaces it. */
+meshsync_status msy_rollout_remember(const struct msy_rollout *rollout);
 
 #endif

@@ -14,7 +14,7 @@
 /* These hold the longest list of devices, and a reason in which every byte is escaped. */
 enum { PLAN_BYTES_MAX = 1 << 20, REPORT_BYTES_MAX = 8192 };
 
-static meshsync_status record_parse(const meshsync_value *value, size_t bytes_max, json_t **root)
+meshsync_status msy_rollout_parse(const meshsync_value *value, size_t bytes_max, json_t **root)
 {
     json_error_t problem = {.line = 0};
     if ((value->type != MESHSYNC_VALUE_JSON && value->type != MESHSYNC_VALUE_STRING) ||
@@ -153,6 +153,9 @@ static meshsync_status plan_members(const json_t *root, struct msy_plan *plan)
         json_array_size(devices) > MESHSYNC_ROLLOUT_DEVICES_MAX) {
         return MESHSYNC_E_INVALID;
     }
+    if (!record_hex(json_object_get(root, "digest"), plan->digest, sizeof plan->digest)) {
+        memset(plan->digest, 0, sizeof plan->digest);
+    }
     plan->aborted = json_is_true(aborted);
     for (size_t i = 0; i < json_array_size(devices); i++) {
         uint8_t device[MESHSYNC_NODE_ID_BYTES];
@@ -170,7 +173,7 @@ meshsync_status msy_plan_read(const meshsync_value *value, struct msy_plan *plan
 {
     json_t *root = NULL;
     *plan = (struct msy_plan){.devices = NULL};
-    meshsync_status status = record_parse(value, PLAN_BYTES_MAX, &root);
+    meshsync_status status = msy_rollout_parse(value, PLAN_BYTES_MAX, &root);
     status = status == MESHSYNC_OK ? plan_members(root, plan) : status;
     json_decref(root);
     if (status != MESHSYNC_OK) {
@@ -182,6 +185,7 @@ meshsync_status msy_plan_read(const meshsync_value *value, struct msy_plan *plan
 char *msy_plan_write(const struct msy_plan *plan)
 {
     char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    char digest[2 * sizeof plan->digest + 1];
     char tag_hlc[17], alias_hlc[17];
     json_t *devices = json_array();
     for (size_t i = 0; i < plan->devices_count; i++) {
@@ -192,12 +196,13 @@ char *msy_plan_write(const struct msy_plan *plan)
         }
     }
     meshsync_hex_format(plan->id, sizeof plan->id, id);
+    meshsync_hex_format(plan->digest, sizeof plan->digest, digest);
     (void)snprintf(tag_hlc, sizeof tag_hlc, "%016" PRIx64, plan->tag_hlc);
     (void)snprintf(alias_hlc, sizeof alias_hlc, "%016" PRIx64, plan->alias_hlc);
-    return record_dump(json_pack("{si ss ss ss ss sI so sI sb}", "format", 1, "id", id, "tag",
+    return record_dump(json_pack("{si ss ss ss ss sI so sI sb ss}", "format", 1, "id", id, "tag",
                                  plan->tag, "tag_hlc", tag_hlc, "alias_hlc", alias_hlc, "share",
                                  (json_int_t)plan->share, "devices", devices, "max_failures",
-                                 (json_int_t)plan->max_failures, "aborted", plan->aborted));
+                                 (json_int_t)plan->max_failures, "aborted", plan->aborted, "digest", digest));
 }
 
 /* ---- Reports ---- */
@@ -224,7 +229,7 @@ static bool report_members(const json_t *root, struct msy_report *report)
 meshsync_status msy_report_read(const meshsync_value *value, struct msy_report *report)
 {
     json_t *root = NULL;
-    meshsync_status status = record_parse(value, REPORT_BYTES_MAX, &root);
+    meshsync_status status = msy_rollout_parse(value, REPORT_BYTES_MAX, &root);
     status = status == MESHSYNC_OK && !report_members(root, report) ? MESHSYNC_E_INVALID : status;
     json_decref(root);
     if (status != MESHSYNC_OK) {

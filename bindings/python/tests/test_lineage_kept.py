@@ -1,0 +1,83 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The lineage of a tag is the same before and after compaction, or the result says that it is not."""
+
+import random
+
+import pytest
+from test_lineage_queries import runs, write
+
+import meshsync as ms
+
+
+def traced(space, tags):
+    results = {(tag, table): space.upstream(table, at=tag) for tag in tags for table in "abc"}
+    assert all(steps.compacted is None for steps in results.values())
+    return {key: list(steps) for key, steps in results.items()}
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_random_pipelines_survive_compaction_and_reach_a_newcomer(pair, tmp_path, seed):
+    draw, here = random.Random(seed), pair[0]
+    versions, tags = ["@" + write(here, table, "first", key="k") for table in "abc"], []
+    for _ in range(2):
+        for _ in range(15):
+            space, other = draw.sample(list(pair), 2)
+            space.wait(other.version)
+            source = f"lab/{draw.choice('abc')}{draw.choice(['', draw.choice(versions)])}"
+            token = write(space, draw.choice("abc"), str(len(versions)), source, key="k")
+            versions.append(f"@{token}")
+            if draw.random() < 0.3:
+                tags.append(f"v{len(tags)}")
+                space.tag(tags[-1])
+                versions.append(f"@{tags[-1]}")
+        here.wait(pair[1].version)
+        tags.append(f"v{len(tags)}")
+        here.wait(here.tag(tags[-1]), peers=1)
+        expected, made = traced(here, tags), runs(here.downstream("a"))
+        here.compact(force=True)
+        assert traced(here, tags) == expected and runs(here.downstream("a")) == made
+    assert here.upstream("a").compacted is not None
+    with ms.open(tmp_path / "late") as node:
+        late = node.join(here.invite(role="reader"), wait=60)
+        late.wait(here.version)
+        assert traced(late, tags) == expected
+
+
+def test_lineage_that_was_discarded_before_the_tag_is_reported(space):
+    for run in "12":
+        write(space, "raw", run, key="k")
+    write(space, "models", "3", "raw")
+    space.compact()
+    space.tag("v1")
+    steps = space.upstream("models", at="v1")
+    assert runs(steps) == ["3", "2"] and steps.compacted is not None
+
+
+def test_lineage_goes_with_the_last_tag_that_includes_it(space):
+    for run in "123":
+        write(space, "models", run, key="k")
+        space.tag(f"v{run}")
+    write(space, "models", "4", key="k")
+    for tag, left in (("v1", "4321"), ("v3", "421"), ("v2", "4")):
+        space.untag(tag)
+        space.compact()
+        assert runs(space.upstream("models")) == list(left)
+
+
+def test_a_busy_collection_neither_fills_the_record_nor_hides_the_model(space):
+    write(space, "models", "1", "s3://data", key="k")
+    for _ in range(150):
+        write(space, "samples", "same", key="k")
+    space.tag("v1")
+    write(space, "models", "2", "s3://data", key="k")
+    for run in range(150):
+        write(space, "samples", str(run), "x" * 4000, key="k")
+    space.tag("v2")
+    write(space, "models", "3", key="k")
+    before, = space.upstream("samples", at="v1")
+    space.compact()
+    after, = space.upstream("samples", at="v1")
+    assert (after.first, after.version, after.commits) == (before.first, before.version, 64)
+    assert space.upstream("models", at="v1").compacted is None
+    steps = space.upstream("models", at="v2")
+    assert runs(steps) == ["2", "1"] and steps.compacted is not None

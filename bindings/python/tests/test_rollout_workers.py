@@ -1,0 +1,91 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Workers share a trial, readers fall back for good, and promoting a failed version warns."""
+
+import contextlib
+import warnings
+
+import pytest
+from test_rollout import fail, load, publish
+
+import meshsync as ms
+
+KILLED = """
+    import os, sys, meshsync as ms
+    with ms.open(sys.argv[1], **{sys.argv[2]: True}).space("lab").trial("prod"):
+        os.kill(os.getpid(), 9)
+    """
+FAILURE = "rolled back.*ValueError: low accuracy"
+
+
+@pytest.fixture
+def worker(space, tmp_path):
+    """Opens the node once more, as another process would."""
+    publish(space).rollout("prod", "v8", percent=100)
+    with contextlib.ExitStack() as stack:
+        yield lambda mode="client": stack.enter_context(
+            ms.open(tmp_path / "node", **{mode: True})).space("lab")
+
+
+def state(space):
+    return space.rollout("prod").devices[0].state
+
+
+def test_the_last_worker_ends_the_trial_and_keeps_an_earlier_success(space, worker):
+    with pytest.raises(SystemExit), space.trial("prod"):
+        assert (load(worker()), state(space)) == ("v8", "started")
+        raise SystemExit(0)
+    assert state(space) == "healthy"
+
+
+def test_a_success_does_not_hide_a_killed_worker(space, worker, run, tmp_path):
+    with space.trial("prod"):
+        run(KILLED, tmp_path / "node", "client", code=-9)
+    assert (state(space), load(worker())) == ("failed", "v7")
+
+
+def test_a_worker_with_another_version_does_not_speak_for_the_new_one(space, worker):
+    with pytest.raises(KeyError), space.trial("prod"):
+        space.rollout("prod", "v9", percent=100)
+        assert load(worker()) == "v9"
+        raise KeyError
+    assert not space.report("prod", False) and state(space) == "healthy"
+
+
+def test_a_read_only_process_falls_back_after_a_restart(space, worker, run, tmp_path):
+    run(KILLED, tmp_path / "node", "read_only", code=-9)
+    assert (load(worker("read_only")), load(space), state(space)) == ("v7", "v7", "waiting")
+    space.rollout("prod", "v9", percent=100)
+    fail(worker("read_only"))
+    assert (load(worker("read_only")), load(space), state(space)) == ("v7", "v7", "failed")
+
+
+def test_every_promotion_of_a_failed_version_warns(space):
+    publish(space).rollout("prod", "v9", percent=100)
+    fail(space)
+    with pytest.raises(ms.WrongState, match=FAILURE):
+        space.rollout("prod", "v9", percent=100)
+    with warnings.catch_warnings():
+        warnings.simplefilter("error")
+        space.tag("unchanged")
+        space.rollout("prod", "v8", percent=100)
+        space.table("models")["m"] = "fixed"
+        space.tag("fixed")
+        space.alias("edge", "fixed")
+    space.compact()
+    for promote in (lambda: space.tag("copy", version="v9"),
+                    lambda: space.rollout("edge", "unchanged", percent=100),
+                    lambda: space.alias("prod", "v9"),
+                    lambda: space.alias("edge", "prod")):
+        with pytest.warns(Warning, match=FAILURE):
+            promote()
+    for name in ("edge", "prod", "v9"):
+        space.untag(name)
+    with pytest.warns(Warning, match=FAILURE):
+        space.alias("edge", "copy")
+
+
+def test_widening_after_a_tolerated_failure_warns(space):
+    publish(space).rollout("prod", "v8", devices="*", max_failures=2)
+    fail(space)
+    with pytest.warns(Warning, match='"v8" failed on 1 device .*low accuracy'):
+        space.rollout("prod", "v8", percent=50)
