@@ -446,7 +446,7 @@ static const struct cli_command commands[] = {
     {"rollout", "SPACE ALIAS [TAG]", "Give a new tag to some devices, or show how they fare",
      rollout_details,
      CLI_OPTIONS(CLI_OPT_PERCENT, CLI_OPT_DEVICES, CLI_OPT_MAX_FAILURES, CLI_OPT_ABORT,
-                 CLI_OPT_BEGIN, CLI_OPT_HEALTHY, CLI_OPT_FAILED, CLI_OPT_WHY),
+                 CLI_OPT_BEGIN, CLI_OPT_HEALTHY, CLI_OPT_FAILED, CLI_OPT_WHY, CLI_OPT_WORKER),
      CLI_WRITES, 2, 3, cmd_rollout},
     {"task create", "SPACE FILE", "Publish a federated task, and print its id", task_create_details,
      0, CLI_WRITES | CLI_STDIN, 2, 2, cmd_task_create},

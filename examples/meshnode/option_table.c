@@ -278,6 +278,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                               "roll back once N devices have failed (default: 1)", 0},
     [CLI_OPT_ABORT] = {"abort", NULL, "end the roll-out and return to the stable version", 0},
     [CLI_OPT_BEGIN] = {"begin", NULL, "start a trial on this device, and print the tag to use", 0},
+    [CLI_OPT_WORKER] = {"worker", "NAME", "the worker, if several share the trial of this device",
+                        0},
     [CLI_OPT_HEALTHY] = {"healthy", NULL, "report that the trial succeeded on this device", 0},
     [CLI_OPT_FAILED] = {"failed", NULL, "report that the trial failed on this device", 0},
     [CLI_OPT_UPSTREAM] = {"upstream", NULL, "show what the collection was made from", 0},

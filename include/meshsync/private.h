@@ -124,8 +124,10 @@ meshsync_private_update(meshsync_node *node, const char *name, meshsync_private_
  * @threads Any. Does not block.
  * @since 0.4
  */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
-meshsync_private_is_open(meshsync_node *node, uint64_t opening, int32_t *is_open, meshsync_error *error);
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_private_is_open(meshsync_node *node,
+                                                                         uint64_t opening,
+                                                                         int32_t *is_open,
+                                                                         meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

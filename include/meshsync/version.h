@@ -327,8 +327,8 @@ meshsync_version_locate(meshsync_space *space, const char *version, meshsync_ver
  * @threads Any. Reads all kept lineage into memory.
  * @since 0.4
  */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
-meshsync_history_open_kept(meshsync_space *space, meshsync_history **history, meshsync_error *error);
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_open_kept(
+    meshsync_space *space, meshsync_history **history, meshsync_error *error);
 
 /**
  * Find a version like meshsync_version_locate(), but give all positions as HLC timestamps, which
@@ -340,9 +340,9 @@ meshsync_history_open_kept(meshsync_space *space, meshsync_history **history, me
  * @threads One at a time per history. Reads the store.
  * @since 0.4
  */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
-meshsync_history_locate(meshsync_history *history, const char *version, meshsync_version_bound *bounds,
-                        size_t count, meshsync_version_position *position, meshsync_error *error);
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_history_locate(
+    meshsync_history *history, const char *version, meshsync_version_bound *bounds, size_t count,
+    meshsync_version_position *position, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

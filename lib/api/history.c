@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
-#include "node/keep_lineage.h"
 #include "base/interrupt.h"
+#include "node/keep_lineage.h"
 
 /* ---- Snapshots ---- */
 
@@ -103,7 +103,9 @@ static meshsync_status version_locate(meshsync_space *space, struct msy_kept *ke
     struct msy_store_txn *txn = NULL;
     meshsync_error inner;
     meshsync_status status = msy_check_given(version, "version", error);
-    status = status == MESHSYNC_OK && found->count > 0 ? msy_check_given(found->bounds, "bounds", error) : status;
+    status = status == MESHSYNC_OK && found->count > 0
+                 ? msy_check_given(found->bounds, "bounds", error)
+                 : status;
     status = status == MESHSYNC_OK ? msy_check_given(position, "position", error) : status;
     status = status == MESHSYNC_OK ? msy_check_result(position, "position", error) : status;
     status = status == MESHSYNC_OK ? msy_node_begin_long_read(space->node, &txn, error) : status;
@@ -130,7 +132,8 @@ meshsync_status meshsync_version_locate(meshsync_space *space, const char *versi
 {
     struct msy_location found = {.bounds = bounds, .count = count};
     const meshsync_status status = msy_check_space(space, &space, error);
-    return status == MESHSYNC_OK ? version_locate(space, NULL, version, &found, position, error) : status;
+    return status == MESHSYNC_OK ? version_locate(space, NULL, version, &found, position, error)
+                                 : status;
 }
 
 /* ---- Histories ---- */
@@ -226,7 +229,8 @@ meshsync_status meshsync_history_open_kept(meshsync_space *space, meshsync_histo
         return status;
     }
     meshsync_history *made = msy_handle_get(*history, MSY_HANDLE_HISTORY, &status, error);
-    status = status == MESHSYNC_OK ? msy_node_begin_long_read(made->space->node, &txn, error) : status;
+    status =
+        status == MESHSYNC_OK ? msy_node_begin_long_read(made->space->node, &txn, error) : status;
     if (status == MESHSYNC_OK) {
         meshsync_error inner;
         made->kept.has_commits = true;
@@ -249,7 +253,8 @@ meshsync_status meshsync_history_locate(meshsync_history *history, const char *v
     meshsync_status status = MESHSYNC_OK;
     history = (meshsync_history *)msy_handle_get(history, MSY_HANDLE_HISTORY, &status, error);
     status = status == MESHSYNC_OK ? msy_check_space_here(history->space, error) : status;
-    status = status == MESHSYNC_OK ? msy_exclusive_acquire(&history->exclusive, "history", error) : status;
+    status = status == MESHSYNC_OK ? msy_exclusive_acquire(&history->exclusive, "history", error)
+                                   : status;
     if (status == MESHSYNC_OK) {
         status = version_locate(history->space, &history->kept, version, &found, position, error);
         msy_exclusive_release(&history->exclusive);

@@ -20,7 +20,7 @@ _Static_assert(sizeof(meshsync_tag) == offsetof(meshsync_tag, clash) + sizeof(in
 struct tag_draft {
     meshsync_space *space;
     const char *name;
-    struct msy_buf array; /* The encoded record, or empty to delete the tag. */
+    struct msy_buf array;   /* The encoded record, or empty to delete the tag. */
     struct msy_buf lineage; /* A lineage record for the same change, or empty. */
     struct msy_buf context;
     bool lists_excluded;

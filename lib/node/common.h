@@ -52,12 +52,12 @@ struct meshsync_node {
     struct msy_process_mark mark;
     meshsync_options options; /* The node owns options.path. */
     size_t path_size;
-    bool read_only;            /* True if the store is read-only. A client can still commit. */
-    int folder_fd;             /* The node's folder, or -1 if it is simulated. */
-    uint64_t opened_ms;        /* Monotonic time. */
+    bool read_only;     /* True if the store is read-only. A client can still commit. */
+    int folder_fd;      /* The node's folder, or -1 if it is simulated. */
+    uint64_t opened_ms; /* Monotonic time. */
     struct msy_opening *_Atomic opening; /* Owned by node/private_state.c, or NULL. */
-    struct msy_client *client; /* Owned. NULL unless the mode is MESHSYNC_MODE_CLIENT. */
-    pthread_t poller;          /* A client's thread for callbacks. Valid if `polls` is true. */
+    struct msy_client *client;           /* Owned. NULL unless the mode is MESHSYNC_MODE_CLIENT. */
+    pthread_t poller; /* A client's thread for callbacks. Valid if `polls` is true. */
     _Atomic bool polls;
     _Atomic(pthread_t) poller_self;    /* The same thread, as recorded by itself, or 0. */
     _Atomic(struct msy_share *) share; /* Owned. NULL unless the node serves clients. */

@@ -31,8 +31,9 @@ meshsync_status msy_admin_write(meshsync_space *space, const struct msy_intent *
     return msy_admin_write_from(space, record, 1, 0, token, error);
 }
 
-meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *records, size_t count,
- uint64_t lsn, meshsync_token *token, meshsync_error *error)
+meshsync_status msy_admin_write_from(meshsync_space *space, const struct msy_intent *records,
+                                     size_t count, uint64_t lsn, meshsync_token *token,
+                                     meshsync_error *error)
 {
     meshsync_node *node = space->node;
     struct msy_answer answer;

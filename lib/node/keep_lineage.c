@@ -69,7 +69,8 @@ static meshsync_status keep_commit(meshsync_space *space, const struct msy_kept 
     return status;
 }
 
-meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote, meshsync_error *error)
+meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote,
+                                 meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_kept kept;
@@ -84,7 +85,8 @@ meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wro
     status = msy_kept_load(&kept, txn, msy_space_in(txn, space->number));
     status = status == MESHSYNC_OK ? keep_plan(&kept, from, &array) : status;
     msy_node_end_read(txn);
-    status = status == MESHSYNC_OK ? keep_commit(space, &kept, msy_buf_bytes(&array), &last) : status;
+    status =
+        status == MESHSYNC_OK ? keep_commit(space, &kept, msy_buf_bytes(&array), &last) : status;
     *wrote = last.len > 0;
     msy_buf_fini(&array);
     msy_kept_fini(&kept);

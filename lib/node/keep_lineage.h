@@ -13,6 +13,7 @@ meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsy
 struct msy_intent msy_keep_intent(meshsync_bytes array, uint8_t path[MESHSYNC_PATH_BYTES_MAX]);
 /* Before a compaction: describes the tagged commits that have no record, and deletes the records
  * that no tag needs. `from` is the LSN before which tags are known to need no first record. */
-meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote, meshsync_error *error);
+meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote,
+                                 meshsync_error *error);
 
 #endif

@@ -44,7 +44,8 @@ struct opening_update {
 
 static struct flock opening_lock(uint64_t id, short type)
 {
-    return (struct flock){.l_type = type, .l_whence = SEEK_SET, .l_start = (off_t)(id >> 2), .l_len = 1};
+    return (struct flock){
+        .l_type = type, .l_whence = SEEK_SET, .l_start = (off_t)(id >> 2), .l_len = 1};
 }
 
 static void opening_free(meshsync_node *node, struct msy_opening *opening)
@@ -164,7 +165,8 @@ static void opening_update(void *user)
     struct opening_update *at = user;
     const struct msy_opening *opening = at->node->opening;
     size_t len = 0;
-    at->status = msy_private_recall(at->node, at->name, at->before, sizeof at->before, &len, at->error);
+    at->status =
+        msy_private_recall(at->node, at->name, at->before, sizeof at->before, &len, at->error);
     if (at->status == MESHSYNC_E_NOT_FOUND || at->status == MESHSYNC_E_STORE_CORRUPT ||
         (at->status == MESHSYNC_E_PERMISSION && !at->stores)) {
         at->status = MESHSYNC_OK;

@@ -165,7 +165,8 @@ static meshsync_status kept_load_row(struct msy_kept *kept, const struct msy_sto
     }
     memcpy(record.id, row->key.data + row->prefix.len, sizeof record.id);
     status = msy_kept_add(kept, array);
-    status = status == MESHSYNC_OK ? msy_buf_append(&kept->records, &record, sizeof record) : status;
+    status =
+        status == MESHSYNC_OK ? msy_buf_append(&kept->records, &record, sizeof record) : status;
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
 }
 

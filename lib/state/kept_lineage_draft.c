@@ -42,8 +42,10 @@ static meshsync_status summary_ask_history(struct summary *at, uint64_t lsn)
     at->history.unread = lsn;
     msy_buf_reset(&at->names);
     meshsync_status status = msy_keylog_next(&at->history, at->kept->txn, &change, NULL);
-    for (size_t i = 0; status == MESHSYNC_OK && change.lsn == lsn && i < change.collections_count; i++) {
-        status = msy_buf_append(&at->names, change.collections[i], strlen(change.collections[i]) + 1);
+    for (size_t i = 0; status == MESHSYNC_OK && change.lsn == lsn && i < change.collections_count;
+         i++) {
+        status =
+            msy_buf_append(&at->names, change.collections[i], strlen(change.collections[i]) + 1);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
@@ -79,7 +81,8 @@ static meshsync_status summary_read(struct summary *at, uint64_t lsn)
     const meshsync_bytes meta = at->names.len > 0 ? at->header.meta : msy_bytes(NULL, 0);
     status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, msy_buf_bytes(&at->names)) : status;
     status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, meta) : status;
-    return status == MESHSYNC_OK ? msy_lineage_read(&at->history.lineage_buf, meta, &at->lineage) : status;
+    return status == MESHSYNC_OK ? msy_lineage_read(&at->history.lineage_buf, meta, &at->lineage)
+                                 : status;
 }
 
 static size_t summary_bucket(const struct msy_buf *bytes)
@@ -207,7 +210,8 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
     msy_buf_init(&at->names, array->alloc, UINT16_MAX);
     msy_buf_init(&at->run, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
     at->spans = at->commits = at->runs = at->run;
-    const struct msy_keylog_query all = {.txn = kept->txn, .space = kept->space, .path = msy_key_name("")};
+    const struct msy_keylog_query all = {
+        .txn = kept->txn, .space = kept->space, .path = msy_key_name("")};
     meshsync_status status = msy_keylog_init(&at->history, array->alloc, &all, NULL);
     status = status == MESHSYNC_OK ? summary_write(at, probes, array) : status;
     msy_keylog_fini(&at->history);

@@ -339,6 +339,8 @@ COMMANDS = {
         "devices": Option("*", "{self}", "nobody", shown_by=VERSIONS),
         **{name: Option(base="rollout versions prod")
            for name in ("abort", "begin", "healthy", "failed")},
+        "worker": Option("a", "b", base="rollout versions prod", needs="--begin",
+                         shown_by=VERSIONS),
         "why": Option("a", "b", base="rollout versions prod", needs="--failed",
                       probe="rollout versions prod")}),
     "tag": Command("tag s new", probe="tag s", options={

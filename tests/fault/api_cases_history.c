@@ -16,8 +16,12 @@ static meshsync_status history_of_space(struct api_world *world, const char *ver
     }
     meshsync_history_close(history);
     history = NULL;
-    status = status == MESHSYNC_OK ? meshsync_history_open_kept(world->spaces[0], &history, &world->error) : status;
-    status = status == MESHSYNC_OK ? meshsync_history_locate(history, version, NULL, 0, &at, &world->error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_history_open_kept(world->spaces[0], &history, &world->error)
+                 : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_history_locate(history, version, NULL, 0, &at, &world->error)
+                 : status;
     meshsync_history_close(history);
     return status == MESHSYNC_OK
                ? meshsync_version_locate(world->spaces[0], version, NULL, 0, &at, &world->error)

@@ -35,8 +35,11 @@ static meshsync_status keys_read_private(meshsync_node *node, meshsync_error *er
     status = status == MESHSYNC_OK ? meshsync_private_copy_id(node, &copy, error) : status;
     uint64_t opening = 0;
     int32_t is_open = 0;
-    status = status == MESHSYNC_OK ? meshsync_private_update(node, "b", keys_note_opening, &opening, error) : status;
-    status = status == MESHSYNC_OK ? meshsync_private_is_open(node, opening, &is_open, error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_private_update(node, "b", keys_note_opening, &opening, error)
+                 : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_private_is_open(node, opening, &is_open, error) : status;
     assert_true(status != MESHSYNC_OK || is_open == 1);
     status = status == MESHSYNC_OK ? meshsync_private_lost(node, &lost, error) : status;
     if (status == MESHSYNC_OK) {

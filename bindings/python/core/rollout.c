@@ -103,7 +103,8 @@ static PyObject *rollout_trial(PyObject *module, PyObject *args)
     core_acquire_gil(space->node, state);
     return status != MESHSYNC_OK
                ? core_raise(status, &error)
-               : Py_BuildValue("sNN", info.current, PyBool_FromLong(info.recorded), PyBool_FromLong(strcmp(info.current, info.stable) != 0));
+               : Py_BuildValue("sNN", info.current, PyBool_FromLong(info.recorded),
+                               PyBool_FromLong(strcmp(info.current, info.stable) != 0));
 }
 
 /* rollout_check(space, tag) -> a warning, or "". */

@@ -134,7 +134,8 @@ void rollout_warn_of_failure(struct cli_context *ctx, meshsync_space *space, con
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     if (meshsync_rollout_check(space, tag, warning, &error) != MESHSYNC_OK) {
-        cli_warn(ctx, "cannot tell whether the version has failed in a roll-out: %s", error.message);
+        cli_warn(ctx, "cannot tell whether the version has failed in a roll-out: %s",
+                 error.message);
     } else if (warning->text[0] != '\0') {
         cli_warn(ctx, "%s", warning->text);
     }
@@ -194,9 +195,11 @@ static int rollout_trial(struct cli_context *ctx, const char *alias)
         return rollout_json(ctx, &info, "recorded", json_boolean(info.recorded));
     }
     if (!begins) {
-        io_printf(&ctx->io, "%s; this device uses ",
-                  info.recorded != 0 ? "recorded"
-                                     : "not recorded, because no trial is in progress or this device is read-only");
+        io_printf(
+            &ctx->io, "%s; this device uses ",
+            info.recorded != 0
+                ? "recorded"
+                : "not recorded, because no trial is in progress or this device is read-only");
     }
     print_bytes(ctx, meshsync_bytes_of(info.current));
     io_text(&ctx->io, "\n");

@@ -282,7 +282,8 @@ static meshsync_status graph_read(struct msy_graph *graph, meshsync_error *error
     meshsync_history_close(history);
     /* Ask last, so that a compaction during the loop is reported too. */
     graph->info.size = sizeof graph->info;
-    status = status == MESHSYNC_OK ? meshsync_space_get_info(graph->space, &graph->info, error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_space_get_info(graph->space, &graph->info, error) : status;
     if (status == MESHSYNC_OK && graph->info.readable_ms != 0) {
         status = meshsync_history_open_kept(graph->space, &graph->kept, error);
         status = status == MESHSYNC_OK ? graph_read_history(graph, graph->kept, error) : status;
@@ -309,8 +310,9 @@ meshsync_status msy_graph_locate(struct msy_graph *graph, const char *text,
     }
     version->at.size = sizeof version->at;
     meshsync_status status =
-        graph->by_time ? meshsync_history_locate(graph->kept, text, bounds, count, &version->at, error) :
-        meshsync_version_locate(graph->space, text, bounds, count, &version->at, error);
+        graph->by_time
+            ? meshsync_history_locate(graph->kept, text, bounds, count, &version->at, error)
+            : meshsync_version_locate(graph->space, text, bounds, count, &version->at, error);
     if (graph->by_time) {
         version->at.first = graph_last_until(graph, version->at.first);
     }

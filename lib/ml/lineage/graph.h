@@ -73,8 +73,8 @@ struct msy_graph {
     struct msy_graph_index devices, collections, externals, runs, versions;
     struct msy_graph_commit **commits; /* Newest first. */
     size_t commits_count, commits_capacity;
-    meshsync_history *kept; /* NULL unless the space is compacted. Close it after the query. */
-    bool by_time;           /* True if some commits are no longer in the log. */
+    meshsync_history *kept;    /* NULL unless the space is compacted. Close it after the query. */
+    bool by_time;              /* True if some commits are no longer in the log. */
     struct msy_ml_arena arena; /* Memory that lasts as long as the graph. */
     char *key;                 /* Scratch space for the key of a run. */
     size_t key_len, key_capacity;

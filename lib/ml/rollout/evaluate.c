@@ -211,7 +211,8 @@ static meshsync_status report_count(struct msy_rollout *rollout, const meshsync_
         return status;
     }
     rollout->info.counts[report.state] += 1;
-    if (report.state == MESHSYNC_TRIAL_FAILED && (rollout->failure[0] == '\0' || report.why[0] != '\0')) {
+    if (report.state == MESHSYNC_TRIAL_FAILED &&
+        (rollout->failure[0] == '\0' || report.why[0] != '\0')) {
         char id[9];
         meshsync_hex_format(access->device, sizeof id / 2, id);
         (void)snprintf(rollout->failure, sizeof rollout->failure, "%s: %s",
@@ -329,8 +330,7 @@ static meshsync_status rollout_put(const struct msy_rollout *rollout, meshsync_t
                : status;
 }
 
-meshsync_status msy_rollout_store(const struct msy_rollout *rollout, const char *field,
-                                     char *json)
+meshsync_status msy_rollout_store(const struct msy_rollout *rollout, const char *field, char *json)
 {
     meshsync_txn *txn = NULL;
     meshsync_status status = json == NULL

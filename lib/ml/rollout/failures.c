@@ -16,16 +16,23 @@ static const char failures_field[] = "failures";
 /* Adds the stored failures, including concurrent ones, to an object with digests as keys. */
 static meshsync_status failures_read(const struct msy_rollout *rollout, json_t *all)
 {
-    const meshsync_bytes parts[] = {meshsync_bytes_of(rollout->alias), meshsync_bytes_of(failures_field)};
+    const meshsync_bytes parts[] = {meshsync_bytes_of(rollout->alias),
+                                    meshsync_bytes_of(failures_field)};
     meshsync_entry entry;
-    meshsync_status status = meshsync_get(rollout->snapshot, MSY_ROLLOUTS, &(meshsync_path){parts, 2}, &entry, rollout->error);
-    for (uint32_t i = 0; status == MESHSYNC_OK && entry.kind == 0 && i < entry.siblings_count; i++) {
+    meshsync_status status = meshsync_get(rollout->snapshot, MSY_ROLLOUTS,
+                                          &(meshsync_path){parts, 2}, &entry, rollout->error);
+    for (uint32_t i = 0; status == MESHSYNC_OK && entry.kind == 0 && i < entry.siblings_count;
+         i++) {
         meshsync_sibling sibling;
         json_t *root = NULL;
         status = meshsync_sibling_at(rollout->snapshot, i, &sibling, rollout->error);
-        const meshsync_status parsed = status == MESHSYNC_OK ? msy_rollout_parse(&sibling.value, MESHSYNC_VALUE_BYTES_MAX, &root) : status;
+        const meshsync_status parsed =
+            status == MESHSYNC_OK
+                ? msy_rollout_parse(&sibling.value, MESHSYNC_VALUE_BYTES_MAX, &root)
+                : status;
         json_t *versions = parsed == MESHSYNC_OK ? json_object_get(root, "versions") : NULL;
-        if (parsed == MESHSYNC_E_NO_MEMORY || (json_is_object(versions) && json_object_update(all, versions) != 0)) {
+        if (parsed == MESHSYNC_E_NO_MEMORY ||
+            (json_is_object(versions) && json_object_update(all, versions) != 0)) {
             status = msy_ml_no_memory(rollout->error);
         }
         json_decref(root);
@@ -39,14 +46,17 @@ static meshsync_status failures_list(const struct msy_rollout *rollout, json_t *
     const uint64_t failed = rollout->info.counts[MESHSYNC_TRIAL_FAILED];
     char digest[2 * MESHSYNC_DIGEST_BYTES + 1];
     *all = json_object();
-    const meshsync_status status = *all != NULL ? failures_read(rollout, *all) : msy_ml_no_memory(rollout->error);
+    const meshsync_status status =
+        *all != NULL ? failures_read(rollout, *all) : msy_ml_no_memory(rollout->error);
     if (status != MESHSYNC_OK || failed == 0) {
         return status;
     }
     meshsync_hex_format(rollout->plan.digest, sizeof rollout->plan.digest, digest);
-    json_t *failure = json_pack("{ss sI sb ss}", "tag", rollout->plan.tag, "failed", (json_int_t)failed,
-                                "rolled_back", failed >= rollout->plan.max_failures, "why", rollout->failure);
-    return json_object_set_new(*all, digest, failure) == 0 ? MESHSYNC_OK : msy_ml_no_memory(rollout->error);
+    json_t *failure =
+        json_pack("{ss sI sb ss}", "tag", rollout->plan.tag, "failed", (json_int_t)failed,
+                  "rolled_back", failed >= rollout->plan.max_failures, "why", rollout->failure);
+    return json_object_set_new(*all, digest, failure) == 0 ? MESHSYNC_OK
+                                                           : msy_ml_no_memory(rollout->error);
 }
 
 meshsync_status msy_rollout_remember(const struct msy_rollout *rollout)
@@ -60,7 +70,9 @@ meshsync_status msy_rollout_remember(const struct msy_rollout *rollout)
         (void)json_object_del(all, json_object_iter_key(json_object_iter(all)));
     }
     json_t *root = json_pack("{si so}", "format", 1, "versions", all);
-    status = status == MESHSYNC_OK ? msy_rollout_store(rollout, failures_field, json_dumps(root, JSON_COMPACT)) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_rollout_store(rollout, failures_field, json_dumps(root, JSON_COMPACT))
+                 : status;
     json_decref(root);
     return status;
 }
@@ -88,16 +100,22 @@ static meshsync_status failures_compare(const struct failures_search *search, co
     meshsync_difference found = {.size = sizeof found, .collection = "meshsync."};
     *is_same = failures_has_digest(&search->tag, digest);
     meshsync_status status = msy_ml_tag_find(search->space, name, &failed, search->error);
-    if (status == MESHSYNC_OK && !*is_same && failures_has_digest(&failed, digest) && failed.hlc < search->tag.hlc) {
-        status = meshsync_diff_open(search->space, name, search->tag.name, NULL, &diff, search->error);
-        while (status == MESHSYNC_OK && strncmp(found.collection, "meshsync.", strlen("meshsync.")) == 0) {
+    if (status == MESHSYNC_OK && !*is_same && failures_has_digest(&failed, digest) &&
+        failed.hlc < search->tag.hlc) {
+        status =
+            meshsync_diff_open(search->space, name, search->tag.name, NULL, &diff, search->error);
+        while (status == MESHSYNC_OK &&
+               strncmp(found.collection, "meshsync.", strlen("meshsync.")) == 0) {
             status = meshsync_diff_next(diff, &found, search->error);
         }
         meshsync_diff_close(diff);
         *is_same = status == MESHSYNC_E_END;
     }
     /* A version that cannot be read here is known by its digest alone. */
-    return status == MESHSYNC_E_NO_MEMORY || status == MESHSYNC_E_CANCELLED || status == MESHSYNC_E_IO ? status : MESHSYNC_OK;
+    return status == MESHSYNC_E_NO_MEMORY || status == MESHSYNC_E_CANCELLED ||
+                   status == MESHSYNC_E_IO
+               ? status
+               : MESHSYNC_OK;
 }
 
 static meshsync_status failures_match(struct failures_search *search, const char *alias,
@@ -120,24 +138,28 @@ static meshsync_status failures_match(struct failures_search *search, const char
         (void)snprintf(other, sizeof other, " has the data of \"%s\", which", name);
     }
     msy_text_escape(why, reason, sizeof reason);
-    (void)snprintf(search->warning.text, sizeof search->warning.text,
-                   "\"%s\"%s %sfailed on %" PRId64 " device%s in a roll-out of \"%.64s\" (%s): use "
-                   "another version, unless the cause is fixed",
-                   search->tag.name, other,
-                   json_is_true(json_object_get(failure, "rolled_back")) ? "was rolled back after it " : "",
-                   failed, failed == 1 ? "" : "s", alias, reason);
+    (void)snprintf(
+        search->warning.text, sizeof search->warning.text,
+        "\"%s\"%s %sfailed on %" PRId64 " device%s in a roll-out of \"%.64s\" (%s): use "
+        "another version, unless the cause is fixed",
+        search->tag.name, other,
+        json_is_true(json_object_get(failure, "rolled_back")) ? "was rolled back after it " : "",
+        failed, failed == 1 ? "" : "s", alias, reason);
     return status;
 }
 
 static meshsync_status failures_of_alias(struct failures_search *search, const char *alias)
 {
-    struct msy_rollout rollout = {.space = search->space, .alias = alias, .error = search->error, .may_lack_alias = true};
+    struct msy_rollout rollout = {
+        .space = search->space, .alias = alias, .error = search->error, .may_lack_alias = true};
     json_t *all = NULL;
     meshsync_status status = msy_rollout_open(&rollout);
     status = status == MESHSYNC_OK ? failures_list(&rollout, &all) : status;
     msy_rollout_close(&rollout);
-    for (void *at = json_object_iter(all); at != NULL && status == MESHSYNC_OK; at = json_object_iter_next(all, at)) {
-        status = failures_match(search, alias, json_object_iter_key(at), json_object_iter_value(at));
+    for (void *at = json_object_iter(all); at != NULL && status == MESHSYNC_OK;
+         at = json_object_iter_next(all, at)) {
+        status =
+            failures_match(search, alias, json_object_iter_key(at), json_object_iter_value(at));
     }
     json_decref(all);
     return status;
@@ -149,15 +171,19 @@ static meshsync_status failures_find(struct failures_search *search)
     meshsync_scan *scan = NULL;
     char last[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     meshsync_status status = meshsync_snapshot_open(search->space, &snapshot, search->error);
-    status = status == MESHSYNC_OK ? meshsync_scan_open(snapshot, MSY_ROLLOUTS, NULL, &scan, search->error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_scan_open(snapshot, MSY_ROLLOUTS, NULL, &scan, search->error)
+                 : status;
     while (status == MESHSYNC_OK && search->warning.text[0] == '\0') {
         char alias[MESHSYNC_PATH_BYTES_MAX + 1] = "";
         meshsync_entry entry;
         size_t len = 0;
         status = meshsync_scan_next(scan, &entry, search->error);
-        status = status == MESHSYNC_OK ? meshsync_entry_part(entry.key, 0, (uint8_t *)alias, &len) : status;
+        status = status == MESHSYNC_OK ? meshsync_entry_part(entry.key, 0, (uint8_t *)alias, &len)
+                                       : status;
         alias[len] = '\0';
-        if (status == MESHSYNC_OK && strcmp(alias, last) != 0 && msy_ml_check_name(alias, "alias", NULL) == MESHSYNC_OK) {
+        if (status == MESHSYNC_OK && strcmp(alias, last) != 0 &&
+            msy_ml_check_name(alias, "alias", NULL) == MESHSYNC_OK) {
             memcpy(last, alias, sizeof last);
             status = failures_of_alias(search, last);
         }
@@ -181,7 +207,9 @@ meshsync_status meshsync_rollout_check(meshsync_space *space, const char *tag,
     status = msy_ml_tag_find(space, tag, &search->tag, error);
     status = status == MESHSYNC_OK ? msy_ml_tag_follow(space, &search->tag, error) : status;
     status = status == MESHSYNC_OK ? failures_find(search) : status;
-    status = status == MESHSYNC_OK ? msy_check_write_sized(warning, &search->warning, sizeof *warning, "warning", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_write_sized(warning, &search->warning,
+                                                           sizeof *warning, "warning", error)
+                                   : status;
     free(search);
     return status;
 }

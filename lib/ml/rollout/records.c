@@ -202,7 +202,8 @@ char *msy_plan_write(const struct msy_plan *plan)
     return record_dump(json_pack("{si ss ss ss ss sI so sI sb ss}", "format", 1, "id", id, "tag",
                                  plan->tag, "tag_hlc", tag_hlc, "alias_hlc", alias_hlc, "share",
                                  (json_int_t)plan->share, "devices", devices, "max_failures",
-                                 (json_int_t)plan->max_failures, "aborted", plan->aborted, "digest", digest));
+                                 (json_int_t)plan->max_failures, "aborted", plan->aborted, "digest",
+                                 digest));
 }
 
 /* ---- Reports ---- */

@@ -12,9 +12,9 @@ enum { MSY_PLAN_ID_BYTES = 16, MSY_PLAN_SHARES = 10000 };
 struct msy_plan {
     uint8_t id[MSY_PLAN_ID_BYTES];
     char tag[MESHSYNC_NAME_BYTES_MAX + 1];
-    uint64_t alias_hlc, tag_hlc; /* The plan ends when either timestamp changes. */
+    uint64_t alias_hlc, tag_hlc;           /* The plan ends when either timestamp changes. */
     uint8_t digest[MESHSYNC_DIGEST_BYTES]; /* Of the tag, or zeros in a plan of release 0.3. */
-    uint32_t share;              /* Of MSY_PLAN_SHARES. */
+    uint32_t share;                        /* Of MSY_PLAN_SHARES. */
     uint32_t max_failures;
     bool aborted;
     uint8_t (*devices)[MESHSYNC_NODE_ID_BYTES]; /* Owned, ascending. */
@@ -29,7 +29,8 @@ struct msy_report {
 
 /* Parses a record of format 1. The caller frees *root, even after E_INVALID. */
 struct json_t;
-meshsync_status msy_rollout_parse(const meshsync_value *value, size_t bytes_max, struct json_t **root);
+meshsync_status msy_rollout_parse(const meshsync_value *value, size_t bytes_max,
+                                  struct json_t **root);
 /* The readers return E_INVALID or E_NO_MEMORY, and then leave their output empty. */
 meshsync_status msy_plan_read(const meshsync_value *value, struct msy_plan *plan);
 meshsync_status msy_report_read(const meshsync_value *value, struct msy_report *report);

@@ -137,7 +137,8 @@ static bool trial_sweep(struct trial *at)
     bool is_running = false;
     for (uint32_t i = at->file.count; i > 0; i--) {
         struct trial_worker *worker = &at->file.workers[i - 1];
-        if (!trial_is_self(at, worker) && (worker->opening == 0 || trial_is_open(at, worker->opening))) {
+        if (!trial_is_self(at, worker) &&
+            (worker->opening == 0 || trial_is_open(at, worker->opening))) {
             is_running = is_running || (worker->writes != 0 && worker->is_late == 0);
             continue;
         }
@@ -164,7 +165,8 @@ static struct trial_worker *trial_find(struct trial *at)
     /* One program may begin and the next report, but a server must not vouch for a crashed worker. */
     const bool is_alone = file->count == 1 && (at->self.opening != 0 || at->self.id == 0) &&
                           (file->workers->opening != 0 || file->workers->id == 0);
-    return is_alone && !trial_is_open(at, file->workers->opening) && !trial_is_open(at, file->serving)
+    return is_alone && !trial_is_open(at, file->workers->opening) &&
+                   !trial_is_open(at, file->serving)
                ? file->workers
                : found;
 }
@@ -230,11 +232,12 @@ static void trial_report(struct trial *at)
     }
     struct trial_worker *worker = trial_find(at);
     /* After a roll-back, a device that was healthy may be reporting on the stable tag. */
-    const bool serves = rollout->info.state == MESHSYNC_ROLLOUT_ACTIVE &&
-                        (rollout->own == MESHSYNC_TRIAL_HEALTHY ||
-                         file->result == MESHSYNC_TRIAL_HEALTHY || trial_is_open(at, file->serving));
-    const bool tries = worker != NULL ? worker->is_late == 0
-                                      : serves || rollout->own == MESHSYNC_TRIAL_STARTED;
+    const bool serves =
+        rollout->info.state == MESHSYNC_ROLLOUT_ACTIVE &&
+        (rollout->own == MESHSYNC_TRIAL_HEALTHY || file->result == MESHSYNC_TRIAL_HEALTHY ||
+         trial_is_open(at, file->serving));
+    const bool tries =
+        worker != NULL ? worker->is_late == 0 : serves || rollout->own == MESHSYNC_TRIAL_STARTED;
     if (worker != NULL) {
         trial_remove(file, worker);
     }
@@ -257,7 +260,8 @@ static void trial_report(struct trial *at)
 
 static bool trial_is_due(const struct msy_rollout *rollout)
 {
-    return rollout->selected && msy_rollout_in_progress(rollout) && rollout->own != MESHSYNC_TRIAL_FAILED;
+    return rollout->selected && msy_rollout_in_progress(rollout) &&
+           rollout->own != MESHSYNC_TRIAL_FAILED;
 }
 
 static void trial_take_step(struct trial *at, bool may_commit)
@@ -277,7 +281,8 @@ static uint64_t trial_worker_id(const char *name)
         return (uintptr_t)pthread_self();
     }
     if (name[0] != '\0') {
-        (void)crypto_generichash((uint8_t *)hash, sizeof hash, (const uint8_t *)name, strlen(name), NULL, 0);
+        (void)crypto_generichash((uint8_t *)hash, sizeof hash, (const uint8_t *)name, strlen(name),
+                                 NULL, 0);
     }
     return hash[0];
 }
@@ -292,7 +297,8 @@ static void trial_update(void *user, meshsync_private_state *state)
     at->self.id = trial_worker_id(at->step.worker);
     /* Another worker may have reported while this one waited for the lock. */
     msy_rollout_close(rollout);
-    *rollout = (struct msy_rollout){.space = rollout->space, .alias = rollout->alias, .error = rollout->error};
+    *rollout = (struct msy_rollout){
+        .space = rollout->space, .alias = rollout->alias, .error = rollout->error};
     at->status = msy_rollout_open(rollout);
     if (at->status == MESHSYNC_OK && trial_is_due(rollout)) {
         trial_take_step(at, state->read_only == 0);
@@ -305,17 +311,18 @@ static meshsync_status trial_consult(struct trial *at, const meshsync_trial_step
 {
     const struct msy_rollout *rollout = &at->rollout;
     meshsync_node *node = meshsync_space_node(rollout->space);
-    uint8_t id[MESHSYNC_SPACE_ID_BYTES] = {0};
-    char hex[2 * sizeof id + 1];
+    const uint8_t *id = meshsync_space_id(rollout->space);
+    char hex[2 * MESHSYNC_SPACE_ID_BYTES + 1];
     size_t len = 0;
-    meshsync_status status = meshsync_space_id(rollout->space, id);
+    meshsync_status status = msy_ml_given(id, "space", rollout->error);
     if (status != MESHSYNC_OK) {
-        return msy_fail(rollout->error, status, "the space is closed");
+        return status;
     }
-    meshsync_hex_format(id, sizeof id, hex);
+    meshsync_hex_format(id, MESHSYNC_SPACE_ID_BYTES, hex);
     (void)snprintf(at->name, sizeof at->name, "meshsync.trial.%s.%s", hex, rollout->alias);
     if (step == NULL) {
-        status = meshsync_private_read(node, at->name, (uint8_t *)&at->file, sizeof at->file, &len, rollout->error);
+        status = meshsync_private_read(node, at->name, (uint8_t *)&at->file, sizeof at->file, &len,
+                                       rollout->error);
         trial_validate(&at->file, len);
         return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ||
                        status == MESHSYNC_E_PERMISSION || status == MESHSYNC_E_UNSUPPORTED
@@ -348,7 +355,9 @@ static meshsync_status trial_run(const struct msy_rollout *call, const meshsync_
     if (trial_has_begun(at) && at->file.result == MESHSYNC_TRIAL_FAILED) {
         memcpy(full->current, full->stable, sizeof full->current);
     }
-    status = status == MESHSYNC_OK ? msy_check_write_sized(info, full, sizeof *full, "info", call->error) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_check_write_sized(info, full, sizeof *full, "info", call->error)
+                 : status;
     msy_rollout_close(&at->rollout);
     free(at);
     return status;
@@ -370,7 +379,8 @@ meshsync_status meshsync_rollout_step(meshsync_space *space, const char *alias,
     const struct msy_rollout call = {.space = space, .alias = alias, .error = error};
     meshsync_trial_step given = {.size = sizeof given};
     meshsync_status status = msy_ml_given(step, "step", error);
-    status = status == MESHSYNC_OK ? msy_check_read_sized(step, &given, sizeof given, "step", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_read_sized(step, &given, sizeof given, "step", error)
+                                   : status;
     if (status == MESHSYNC_OK && (given.state < 0 || given.state > MESHSYNC_TRIAL_FAILED)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "step.state must be a meshsync_trial_state");
     }

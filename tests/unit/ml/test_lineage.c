@@ -7,6 +7,8 @@
 
 #include <meshsync/lineage.h>
 
+#include "state/kept_lineage.h"
+
 static char folder[API_PATH_BYTES_MAX];
 static meshsync_node *node;
 static meshsync_space *space;
@@ -170,9 +172,35 @@ static void test_failures(void **state)
     meshsync_lineage_close(walk);
 }
 
+/* This sample of format 1 must stay readable. */
+static void test_kept_record(void **state)
+{
+    uint8_t record[78];
+    struct msy_alloc alloc;
+    struct msy_kept kept;
+    struct msy_kept_span span;
+    (void)state;
+    assert_int_equal(
+        meshsync_hex_parse(
+            "9401c421414141414141414141414141414141410000000000000000000000000000000201c41800000000"
+            "0000000000000002000000000000000700000000c40dc4026d00c40781a36a6f62a174",
+            record, sizeof record, NULL),
+        MESHSYNC_OK);
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_kept_init(&kept, &alloc);
+    kept.has_commits = true;
+    assert_int_equal(msy_kept_add(&kept, msy_bytes(record, sizeof record - 1)),
+                     MESHSYNC_E_PROTOCOL);
+    assert_int_equal(msy_kept_add(&kept, msy_bytes(record, sizeof record)), MESHSYNC_OK);
+    memcpy(&span, kept.spans.data, sizeof span);
+    assert_true(span.after.seq == 0 && span.last == 2 && span.is_whole && kept.commits.len > 0);
+    msy_kept_fini(&kept);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_kept_record),
         cmocka_unit_test_setup_teardown(test_both_directions, pipeline_open, pipeline_close),
         cmocka_unit_test_setup_teardown(test_history_of_the_space, pipeline_open, pipeline_close),
         cmocka_unit_test_setup_teardown(test_odd_inputs, pipeline_open, pipeline_close),

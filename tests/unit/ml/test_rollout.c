@@ -2,6 +2,7 @@
 /* Tests the C interface of roll-outs, their stored format, and malformed records. */
 #include "unit/api/api_kit.h"
 
+#include <pthread.h>
 #include <string.h>
 
 #include "ml/rollout/evaluate.h"
@@ -63,6 +64,40 @@ static void test_trials(void **state)
     API_FAILS(MESHSYNC_E_STATE, meshsync_rollout_set(space, "prod", &plan, &error));
     API_OK(meshsync_rollout_abort(space, "prod", &error));
     expect_begin("v7", "aborted");
+}
+
+static void *work(void *status)
+{
+    meshsync_rollout_info own = {.size = sizeof own};
+    meshsync_status *result = status;
+    *result = meshsync_rollout_begin(space, "prod", &own, NULL);
+    if (*result == MESHSYNC_OK) {
+        *result = meshsync_rollout_report(space, "prod", MESHSYNC_TRIAL_HEALTHY, NULL, &own, NULL);
+    }
+    return NULL;
+}
+
+static void test_threads_share_a_trial(void **state)
+{
+    meshsync_rollout_warning warning = {.size = sizeof warning};
+    meshsync_status results[3];
+    pthread_t threads[3];
+    (void)state;
+    expect_begin("v8", "active");
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(pthread_create(&threads[i], NULL, work, &results[i]), 0);
+    }
+    for (size_t i = 0; i < 3; i++) {
+        assert_int_equal(pthread_join(threads[i], NULL), 0);
+        assert_int_equal(results[i], MESHSYNC_OK);
+    }
+    API_OK(meshsync_rollout_status(space, "prod", NULL, NULL, &info, &error));
+    assert_int_equal(info.counts[MESHSYNC_TRIAL_STARTED], 1);
+    API_OK(meshsync_rollout_report(space, "prod", MESHSYNC_TRIAL_FAILED, "slow", &info, &error));
+    API_OK(meshsync_rollout_check(space, "v8", &warning, &error));
+    assert_non_null(strstr(warning.text, "slow"));
+    API_OK(meshsync_rollout_check(space, "prod", &warning, &error));
+    assert_string_equal(warning.text, "");
 }
 
 static void test_malformed_records(void **state)
@@ -132,6 +167,7 @@ static void test_kept_records(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_threads_share_a_trial, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_trials, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_malformed_records, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_bad_arguments, rollout_open, rollout_close),
