@@ -33,7 +33,7 @@ PACKAGES_old := mypy tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' $(PYTHON_PACKAG
     'transformers==4.40.2' pillow tensorboard
 # The second line has the independent implementations that test_oracle_*.py compare with.
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
-    jsonschema scipy scikit-learn networkx dp-accounting
+    jsonschema pydantic scipy scikit-learn networkx dp-accounting
 PACKAGES_feast := pytest feast
 PACKAGES_lint := ruff
 PACKAGES_tools := 'setuptools>=77' build wheel auditwheel patchelf

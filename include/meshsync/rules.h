@@ -19,6 +19,8 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_RULES_BYTES_MAX 65536
 /** Maximum number of levels of members and items that rules can describe. */
 #define MESHSYNC_RULES_DEPTH_MAX 8
+/** Size of a buffer for meshsync_rules_copy(). */
+#define MESHSYNC_RULES_COPY_BYTES_MAX 65568
 /** Size of a buffer for the warnings about a collection's rules, including the terminating zero. */
 #define MESHSYNC_RULES_REVIEW_BYTES_MAX 2048
 
@@ -36,7 +38,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_enable(meshsync_n
 /**
  * Set the rules of a register or map collection, for all nodes. The collection need not exist yet.
  *
- * @param[in] json   The schema, as zero-terminated UTF-8. "{}" removes the rules.
+ * @param[in] json   The schema, as zero-terminated UTF-8. "{}" removes the rules. The stored text
+ *                   gains "x-dialect" if release 0.3 would read it differently.
  * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0.
  *
  * @retval MESHSYNC_OK
@@ -57,7 +60,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_set(meshsync_spac
                                                                    meshsync_error *error);
 
 /**
- * Get the rules of a collection as of a snapshot.
+ * Get the stored rules of a collection as of a snapshot. To set them again, use
+ * meshsync_rules_copy().
  *
  * @param[out] json  Receives the text, which is not zero-terminated. It is borrowed like a value.
  *
@@ -70,6 +74,23 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_get(meshsync_snap
                                                                    const char *collection,
                                                                    meshsync_bytes *json,
                                                                    meshsync_error *error);
+
+/**
+ * Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New
+ * rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it.
+ *
+ * @param[out] out  A buffer of MESHSYNC_RULES_COPY_BYTES_MAX bytes. Receives zero-terminated JSON.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The collection has no rules.
+ * @retval MESHSYNC_E_LIMIT      The stored text is too large to have an effect.
+ * @threads One at a time per snapshot. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_copy(meshsync_snapshot *snapshot,
+                                                                    const char *collection,
+                                                                    char *out,
+                                                                    meshsync_error *error);
 
 /**
  * Look for likely mistakes in a collection's current rules: an unknown column or device, or a
@@ -85,6 +106,31 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_review(meshsync_s
                                                                       const char *collection,
                                                                       char *out,
                                                                       meshsync_error *error);
+
+/** How the current rules of a collection fit its data. Zero it before its first use. */
+typedef struct meshsync_rules_status {
+    size_t size;                          /**< Set this to the sizeof of the struct. */
+    uint64_t quarantined;                 /**< Number of keys that have a bad value. */
+    uint8_t basis[MESHSYNC_DIGEST_BYTES]; /**< Identifies the data and rules that were counted. */
+    char warnings[MESHSYNC_RULES_REVIEW_BYTES_MAX]; /**< The review's lines about columns. */
+} meshsync_rules_status;
+
+/**
+ * Find the rules that fit no column, and count the rows in quarantine.
+ *
+ * @param[in]     count   1 to count, or 0 to set only the warnings.
+ * @param[in,out] result  Pass the previous result to reuse its count, unless the collection or its
+ *                        rules have changed.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  The collection does not exist, or has no rules.
+ * @retval MESHSYNC_E_CANCELLED  The interrupt handler ended the count, which is a lower bound.
+ * @threads Any. A new count reads the whole collection.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_rules_get_status(meshsync_space *space, const char *collection, int32_t count,
+                          meshsync_rules_status *result, meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -11,7 +11,7 @@
 #include "state/rules_filter.h"
 
 /* One step may pass over any number of keys, such as all that were written after a tag. It polls
- * the interrupt handler at this interval. */
+ * the interrupt handler at this interval, and at each step of a quarantine scan, which counts use. */
 enum { SCAN_SKIPS_PER_POLL = 1024 };
 
 bool msy_key_after(uint8_t *key, size_t *len)
@@ -559,7 +559,8 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
             mark = tries == 2 ? msy_store_mark(walk->view->txn) : mark;
             msy_store_release(walk->view->txn, mark);
         }
-        if (tries % SCAN_SKIPS_PER_POLL == 0 && msy_interrupt_poll(error) != MESHSYNC_OK) {
+        if ((tries % SCAN_SKIPS_PER_POLL == 0 || (tries == 1 && walk->quarantine != NULL)) &&
+            msy_interrupt_poll(error) != MESHSYNC_OK) {
             return MESHSYNC_E_CANCELLED;
         }
         meshsync_bytes key;

@@ -25,6 +25,7 @@ struct checker_writer {
 struct checker_slot {
     struct msy_row_reader reader;
     struct msy_arena nearest; /* Holds the JSON of a value that has no exact cells. */
+    double nan_as;
     meshsync_candidate candidate;
     uint8_t device[MESHSYNC_NODE_ID_BYTES];
     meshsync_cell cell;
@@ -103,6 +104,7 @@ static meshsync_status checker_new(struct checker_port *port, const struct msy_v
     for (int i = 0; i < 2; i++) {
         msy_row_reader_init(&checker->slots[i].reader, &checker->catalog);
         checker->slots[i].reader.as_written = true;
+        checker->slots[i].nan_as = port->validator.nan_as;
         msy_arena_init(&checker->slots[i].nearest, port->alloc);
     }
     const meshsync_status status = msy_call_rules_open(&port->validator, rules, &compiled);
@@ -247,6 +249,14 @@ static meshsync_status checker_decode_exact(struct checker_slot *slot, struct ms
     } else if (status == MESHSYNC_OK) {
         status = checker_decode_cell(slot, &value->value, reason);
     }
+    if (status == MESHSYNC_OK && reader->catalog->slots_count == 0) {
+        meshsync_cell *cells =
+            slot->candidate.form == MESHSYNC_CANDIDATE_ROW ? reader->cells : &slot->cell;
+        for (size_t i = 0; i < slot->candidate.cells_count; i++) {
+            cells[i].items_count =
+                msy_cell_is_null(&cells[i]) ? MESHSYNC_NULL_GIVEN : cells[i].items_count;
+        }
+    }
     checker_set_key(slot, key, slot->parts[0]);
     return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_REFUSED : status;
 }
@@ -266,7 +276,8 @@ static meshsync_status checker_decode(struct checker_slot *slot, struct msy_tabl
         return status;
     }
     msy_arena_reset(&slot->nearest);
-    status = msy_msgpack_nearest_json(value->value.bytes, &slot->nearest, &nearest.value.bytes);
+    status = msy_msgpack_nearest_json(value->value.bytes, slot->nan_as, &slot->nearest,
+                                      &nearest.value.bytes);
     return status == MESHSYNC_OK            ? checker_decode_exact(slot, at, path, &nearest, reason)
            : status == MESHSYNC_E_NO_MEMORY ? status
                                             : MESHSYNC_E_REFUSED;

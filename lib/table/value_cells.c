@@ -192,15 +192,18 @@ static meshsync_status value_leaf(const struct msy_msgpack_head *head, struct ms
     return MESHSYNC_OK;
 }
 
-static meshsync_status value_write_nearest(meshsync_cell *leaf, struct msy_buf *out)
+static meshsync_status value_write_nearest(meshsync_cell *leaf, double nan_as, struct msy_buf *out)
 {
     if (isinf(leaf->real)) {
         *leaf = meshsync_cell_float(NULL, leaf->real > 0 ? DBL_MAX : -DBL_MAX);
+    } else if (isnan(leaf->real) && fabs(nan_as) > 0) {
+        *leaf = meshsync_cell_float(NULL, nan_as);
     }
     return isnan(leaf->real) ? msy_buf_append(out, "null", 4) : msy_cell_json(leaf, out);
 }
 
-static meshsync_status value_write_json(struct msy_cursor *cursor, bool exact,
+/* Writes the exact JSON if `nan_as` is NULL, and otherwise the nearest. */
+static meshsync_status value_write_json(struct msy_cursor *cursor, const double *nan_as,
                                         struct msy_arena *arena, struct msy_buf *out)
 {
     struct msy_msgpack_head head;
@@ -210,24 +213,26 @@ static meshsync_status value_write_json(struct msy_cursor *cursor, bool exact,
         meshsync_cell leaf;
         meshsync_status status = value_leaf(&head, arena, &leaf);
         if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_TYPE && !exact ? msy_buf_append(out, "{}", 2) : status;
+            return status == MESHSYNC_E_TYPE && nan_as != NULL ? msy_buf_append(out, "{}", 2)
+                                                               : status;
         }
-        return exact ? msy_cell_json_exact(&leaf, out) : value_write_nearest(&leaf, out);
+        return nan_as == NULL ? msy_cell_json_exact(&leaf, out)
+                              : value_write_nearest(&leaf, *nan_as, out);
     }
     meshsync_status status = msy_buf_append_u8(out, map ? '{' : '[');
     for (uint64_t i = 0; status == MESHSYNC_OK && i < head.number << map; i++) {
         status = msy_buf_append(out, map && i % 2 == 1 ? ":" : ",", i > 0);
-        status = status == MESHSYNC_OK ? value_write_json(cursor, exact, arena, out) : status;
+        status = status == MESHSYNC_OK ? value_write_json(cursor, nan_as, arena, out) : status;
     }
     return status == MESHSYNC_OK ? msy_buf_append_u8(out, map ? '}' : ']') : status;
 }
 
-static meshsync_status value_as_json(struct msy_cursor *cursor, bool exact, struct msy_arena *arena,
-                                     meshsync_cell *cell)
+static meshsync_status value_as_json(struct msy_cursor *cursor, const double *nan_as,
+                                     struct msy_arena *arena, meshsync_cell *cell)
 {
     struct msy_buf json;
     msy_buf_init(&json, arena->alloc, 8 * (size_t)MESHSYNC_VALUE_BYTES_MAX);
-    meshsync_status status = value_write_json(cursor, exact, arena, &json);
+    meshsync_status status = value_write_json(cursor, nan_as, arena, &json);
     if (status == MESHSYNC_OK) {
         cell->type.kind = MESHSYNC_KIND_JSON;
         cell->bytes = msy_bytes(msy_arena_text(arena, msy_buf_bytes(&json)), json.len);
@@ -265,7 +270,7 @@ static meshsync_status value_msgpack(struct msy_cursor *cursor, int depth, struc
         return status;
     }
     *cursor = start;
-    return value_as_json(cursor, true, arena, cell);
+    return value_as_json(cursor, NULL, arena, cell);
 }
 
 static bool value_open_msgpack(meshsync_bytes bytes, struct msy_cursor *cursor)
@@ -274,13 +279,13 @@ static bool value_open_msgpack(meshsync_bytes bytes, struct msy_cursor *cursor)
     return bytes.len > 0 && msy_msgpack_check(bytes) == bytes.len;
 }
 
-meshsync_status msy_msgpack_nearest_json(meshsync_bytes msgpack, struct msy_arena *arena,
-                                         meshsync_bytes *json)
+meshsync_status msy_msgpack_nearest_json(meshsync_bytes msgpack, double nan_as,
+                                         struct msy_arena *arena, meshsync_bytes *json)
 {
     struct msy_cursor cursor;
     meshsync_cell cell = {0};
     const meshsync_status status = value_open_msgpack(msgpack, &cursor)
-                                       ? value_as_json(&cursor, false, arena, &cell)
+                                       ? value_as_json(&cursor, &nan_as, arena, &cell)
                                        : MESHSYNC_E_TYPE;
     *json = cell.bytes;
     return status;

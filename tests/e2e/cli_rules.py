@@ -30,6 +30,9 @@ def rules(case, space):
         answer = case.node.json("quarantine", *at, "--limit", "1")
         case.checks.equal((answer.code, case.shapes.wrong("quarantine", answer.one()),
                            answer.one()["reason"]), (1, "", "n -4 < minimum 0"), "the quarantine")
+        [state] = [one for one in case.node.json("status").one()["spaces"] if one["name"] == space]
+        case.checks.equal((state["quarantined"], state["rules"]), (2, [
+            {"collection": name, "quarantined": 2, "exact": True, "warnings": []}]), "the count")
         then = *at, "--at", "before-" + name
         case.checks.equal((case.done("quarantine", "quarantine", *then),
                            case.one("rules", "rules", *then)["rules"]), ([], {}),
@@ -39,6 +42,12 @@ def rules(case, space):
         case.node.run("tag", space, "before-" + name, "--delete")
     answer = case.node.run("rules", *at, "-", data='{"properties": {"m": {"minimum": 0}}}')
     case.checks.that(answer.code == 0 and "no column 'm'" in answer.err, "a misspelling", answer)
+    for words, data in ((("collection", *at, *shape), None), (("status",), None),
+                        (("import", *at, "-", "--key", "id"), '{"id":"8","n":4}')):
+        answer = case.node.run(*words, data=data)
+        case.checks.that(answer.code == 0 and "no column 'm'" in answer.err + answer.out,
+                         f"{words[0]} repeats the warning", answer)
+    case.one("rules", "rules", *at, "-", data="{}")
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data='{"a":\n1,}', says="line 2")
     case.fails(2, "MESHSYNC_E_INVALID", "rules", *at, "-", data="", says="is empty")
     for command, code in (("rules", 1), ("quarantine", 2)):

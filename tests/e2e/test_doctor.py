@@ -61,6 +61,10 @@ def quoting(scene, checks):
         do(node, "collection", "s", "both", "--type", kind)
     scene.carry(b, a)
     scene.finds(a, "collection-clash")
+    do(a, "rules", "s", "trips", "-", data='{"properties": {"mk": {"minimum": 0}}}')
+    do(b, "collection", "s", "trips", "--columns", "km:i8")
+    scene.carry(b, a)
+    scene.finds(a, "rules-unmatched")
     ticket = do(a, "space", "invite", "s")["ticket"]
     for name in ("--json", "it's $(echo x) `echo y` \\ * \"é\"!", "a\tb\u202e\n"):
         node = scene.place.node(name)

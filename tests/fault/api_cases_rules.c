@@ -46,7 +46,14 @@ static meshsync_status rules_read(meshsync_space *space, meshsync_error *error)
         (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
         assert_string_equal(meshsync_scan_reason(scan), "n -1 < minimum 0");
     }
+    static char text[MESHSYNC_RULES_COPY_BYTES_MAX];
+    meshsync_rules_status result = {.size = sizeof result};
+    status = status == MESHSYNC_OK ? meshsync_rules_copy(snapshot, "ruled", text, error) : status;
     meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_OK &&
+        (status = meshsync_rules_get_status(space, "ruled", 1, &result, error)) == MESHSYNC_OK) {
+        assert_int_equal(result.quarantined, 1);
+    }
     return status;
 }
 

@@ -61,7 +61,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         text, size % 4 == 0 ? MSY_RULESET_MAP : MSY_RULESET_REGISTER, &strict, &error);
     must(status == error.status && (strict == NULL || stored != NULL));
     if (stored != NULL && end != NULL) {
-        check_all(stored, strict, msy_bytes(end + 1, size - text.len - 1));
+        const meshsync_bytes value = msy_bytes(end + 1, size - text.len - 1);
+        struct msy_ruleset *old = NULL;
+        (void)msy_ruleset_new(text, MSY_RULESET_LEGACY, &old, NULL);
+        /* Rules that are stored without a dialect must mean the same in both. */
+        const bool same = strict != NULL &&
+                          (strict->legacy == stored->legacy || (old != NULL && !strict->ambiguous));
+        check_all(stored, same ? strict : old, value);
+        if (strict != NULL && !same) {
+            check_all(strict, NULL, value);
+        }
+        msy_ruleset_free(old);
     }
     msy_ruleset_free(stored);
     msy_ruleset_free(strict);

@@ -31,7 +31,7 @@ PACKAGE_LAYERS = (
      "_progress"),
     ("_file_links", "_node_base"),
     ("_space_base", "_takeover"),
-    ("_profile", "_space_relay"),
+    ("_profile", "_pydantic", "_space_relay"),
     ("_checkout_stamps", "_file_io", "_wait"),
     ("_contents", "_history", "_txn"),
     ("_checkout", "_folders", "_lineage", "_mailboxes", "_rules", "_schema", "_watch"),

@@ -34,19 +34,52 @@ static PyObject *rules_get(PyObject *module, PyObject *args)
 {
     struct core_snapshot *snapshot = NULL;
     const char *table = NULL;
-    meshsync_bytes json;
     meshsync_error error = {.status = 0};
     (void)module;
     if (!PyArg_ParseTuple(args, "O!s", core.snapshot, &snapshot, &table) ||
         core_snapshot_lock_long(snapshot) != 0) {
         return NULL;
     }
-    const meshsync_status status = meshsync_rules_get(snapshot->handle, table, &json, &error);
-    PyObject *text = status == MESHSYNC_OK            ? core_text(json)
+    char *json = PyMem_Malloc(MESHSYNC_RULES_COPY_BYTES_MAX);
+    const meshsync_status status = meshsync_rules_copy(snapshot->handle, table, json, &error);
+    PyObject *text = json == NULL                     ? PyErr_NoMemory()
+                     : status == MESHSYNC_OK          ? core_text(meshsync_bytes_of(json))
                      : status == MESHSYNC_E_NOT_FOUND ? Py_NewRef(Py_None)
                                                       : core_raise(status, &error);
     core_snapshot_unlock(snapshot);
+    PyMem_Free(json);
     return text;
+}
+
+/* rules_status(space, table, count, rows, basis) -> (rows, basis, warnings), or None */
+static PyObject *rules_status(PyObject *module, PyObject *args)
+{
+    struct core_space *space = NULL;
+    const char *table = NULL, *basis = NULL;
+    unsigned long long rows = 0;
+    Py_ssize_t len = 0;
+    int count = 0;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!sp|Ky#", core.space, &space, &table, &count, &rows, &basis,
+                          &len) ||
+        core_check(space->node) != 0) {
+        return NULL;
+    }
+    meshsync_rules_status result = {.size = sizeof result, .quarantined = rows};
+    if (len == sizeof result.basis) {
+        memcpy(result.basis, basis, sizeof result.basis);
+    }
+    PyThreadState *state = core_release_gil(space->node);
+    const meshsync_status status =
+        meshsync_rules_get_status(space->handle, table, count, &result, &error);
+    core_acquire_gil(space->node, state);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? Py_NewRef(Py_None) : core_raise(status, &error);
+    }
+    return Py_BuildValue("Ky#N", (unsigned long long)result.quarantined, result.basis,
+                         (Py_ssize_t)sizeof result.basis,
+                         core_text(meshsync_bytes_of(result.warnings)));
 }
 
 /* Returns (stored key, reason, value, device, hlc) for the entry that the scan returned last. */
@@ -135,6 +168,7 @@ static PyObject *quarantine_list(PyObject *module, PyObject *args)
 static PyMethodDef rules_methods[] = {
     {"rules_set", rules_set, METH_VARARGS, NULL},
     {"rules_get", rules_get, METH_VARARGS, NULL},
+    {"rules_status", rules_status, METH_VARARGS, NULL},
     {"quarantine", quarantine_list, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

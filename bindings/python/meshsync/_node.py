@@ -361,12 +361,14 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
             existing = self._collection(name)
         function = self._merge_of(name, existing)
         try:
-            return kind._make(self, name, None, function, columns, parts,
-                              records or writes and existing is None, widen)
+            table = kind._make(self, name, None, function, columns, parts,
+                               records or writes and existing is None, widen)
         except Refused:  # A device that may only read can still open a table.
             if existing is None or widen:
                 raise
-            return kind._make(self, name, None, function, columns, parts)
+            table = kind._make(self, name, None, function, columns, parts)
+        self._review_rules(table)
+        return table
 
     def _table_class(self, name: str, existing: dict[str, Any] | None, by_column: bool,
                      has_schema: bool) -> type[Table]:

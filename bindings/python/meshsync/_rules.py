@@ -8,13 +8,15 @@ import json
 import os
 from collections.abc import Mapping
 from contextlib import closing
-from datetime import datetime
+from datetime import date, datetime, time
+from functools import cached_property
 from typing import Any, NamedTuple, cast
 
 from . import _core
 from ._arguments import flag, text, warn
 from ._errors import Invalid, Limit, WrongState
 from ._history import converter
+from ._pydantic import schema_of
 from ._space_base import SnapshotBase, SpaceBase
 from ._values import from_us
 
@@ -38,6 +40,8 @@ def _plain(value: Any) -> Any:
     """Convert what json.dumps() rejects but programs pass, such as `df["dest"].unique()`."""
     if hasattr(value, "tolist"):
         return value.tolist()
+    if isinstance(value, (date, time)):
+        return value.isoformat()
     if isinstance(value, Mapping):
         return dict(value)
     if isinstance(value, (set, frozenset)):
@@ -46,6 +50,8 @@ def _plain(value: Any) -> Any:
 
 
 def _text(rules: object) -> str:
+    if isinstance(rules, type) and hasattr(rules, "__pydantic_core_schema__"):
+        rules = schema_of(rules)
     if rules is None or isinstance(rules, Mapping):
         try:
             return json.dumps(rules or {}, ensure_ascii=False, allow_nan=False,
@@ -64,7 +70,7 @@ def _text(rules: object) -> str:
                           "as UTF-8") from None
     if isinstance(rules, str) and "{" in rules:
         return rules
-    raise TypeError("rules must be a dict, such as Model.model_json_schema(), JSON text, a "
+    raise TypeError("rules must be a pydantic model, a dict with a JSON Schema, JSON text, a "
                     f"pathlib.Path or None, not {rules!r}")
 
 
@@ -81,7 +87,47 @@ def _quarantine(table: _core.Table) -> list[Quarantined]:
 class RulesMixin(SpaceBase):
     """The methods of Space for rules."""
 
-    def set_rules(self, table: str, rules: Mapping[str, Any] | str | os.PathLike[str] | None, *,
+    @cached_property
+    def _rules_warned(self) -> set[tuple[str, str]]:
+        return set()
+
+    @cached_property
+    def _rules_reviewed(self) -> dict[str, object]:
+        return {}
+
+    @cached_property
+    def _rules_counted(self) -> dict[str, tuple[int, bytes]]:
+        return {}
+
+    def _review_rules(self, table: _core.Table) -> None:
+        """Warn once of each rule that fits no column. A peer may have changed either."""
+        rules = self._collection("meshsync.rules")
+        if rules is None or (own := self._collection(table.name)) is None:
+            return
+        state = rules["digest"], own["entries"].bit_length(), table._describe()[0].kinds
+        if self._rules_reviewed.get(table.name) != state:
+            self._rules_reviewed[table.name] = state
+            found = _core.rules_status(self, table.name, False)
+            for line in found[2].splitlines() if found else ():
+                if (table.name, line) not in self._rules_warned:
+                    self._rules_warned.add((table.name, line))
+                    warn(f"rules of {table.name!r}: {line}")
+
+    def rules_status(self) -> dict[str, dict[str, Any]]:
+        """Return {"quarantined": rows, "warnings": [text]} for each table that has rules.
+
+        The warnings name rules that fit no column. Only a changed table is counted again.
+        """
+        status = {}
+        for name in (one["name"] for one in self._collections()):
+            known = self._rules_counted.get(name, (0, b""))
+            if found := _core.rules_status(self, name, True, *known):
+                self._rules_counted[name] = found[:2]
+                status[name] = {"quarantined": found[0], "warnings": found[2].splitlines()}
+        return status
+
+    def set_rules(self, table: str,
+                  rules: Mapping[str, Any] | str | os.PathLike[str] | type | None, *,
                   force: bool = False) -> None:
         """Set the rules for a table's values, on all nodes. The table need not exist yet.
 
@@ -90,8 +136,8 @@ class RulesMixin(SpaceBase):
 
         Args:
             table: The name of a table or of a collection of maps.
-            rules: A JSON Schema, as a dict, as text or as the Path of a file. None removes the
-                rules.
+            rules: A JSON Schema, as a dict, as text or as the Path of a file, or a pydantic model
+                class. None removes the rules.
             force: Set the rules even if they hide existing values.
 
         Raises:
@@ -103,6 +149,7 @@ class RulesMixin(SpaceBase):
         warnings = _core.rules_set(self, text("table", table), _text(rules), flag("force", force))
         for line in warnings.splitlines():
             warn(line)
+            self._rules_warned.add((table, line))
         # Rules may precede their table, so only a near miss is suspect.
         if table not in (names := [one["name"] for one in self._collections()]):
             for meant in difflib.get_close_matches(table, names, 1, 0.75):

@@ -225,6 +225,7 @@ class LoadMixin(_core.Table):
                                f"them, call space.undo(load={reports[0][2]!r})")
             raise
         cast(Any, self)._columns_added()
+        cast(Any, self.space)._review_rules(self)
         for warning in dict.fromkeys(target.warnings):
             _arguments.warn(f"{name_of(frame) or 'the file'}: {warning}" if _is_file(frame) else
                             warning)

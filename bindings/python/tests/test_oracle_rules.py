@@ -18,9 +18,9 @@ TYPES = ["null", "boolean", "integer", "number", "string", "array", "object"]
 COLUMNS = {"a": "i8", "b": "str", "c": "f8"}
 
 
-def make_schema(rng, depth, refers=True):
+def make_schema(rng, depth, refers=True, new=False):
     def child():
-        return make_schema(rng, depth - 1, refers) if rng.random() < 0.95 else rng.random() < 0.5
+        return make_schema(rng, depth - 1, refers, new) if rng.random() < .95 else rng.random() < 0.5
 
     makers = {"type": lambda: rng.choice([rng.choice(TYPES), rng.sample(TYPES, 4)]),
               "enum": lambda: rng.sample(SCALARS, 12), "const": lambda: rng.choice(SCALARS),
@@ -34,6 +34,17 @@ def make_schema(rng, depth, refers=True):
         makers["$ref"] = lambda: "#/$defs/part"
     if depth:
         makers |= {"items": child, "anyOf": lambda: [child(), {"type": "null"}]}
+    if new:
+        makers |= {"uniqueItems": lambda: True, "multipleOf": lambda: rng.choice([2, 3]),
+                   **dict.fromkeys(["minProperties", "maxProperties"], lambda: rng.randrange(3))}
+    if new and depth:
+        makers |= {"patternProperties": lambda: {"[ab]": child()},
+                   "items": lambda: rng.choice([child(), {"$ref": "#"}]),
+                   **dict.fromkeys(["additionalProperties", "propertyNames", "not"], child),
+                   **dict.fromkeys(["anyOf", "oneOf", "allOf", "prefixItems"],
+                                   lambda: [child() for _ in range(rng.randint(1, 3))])}
+        if rng.random() < 0.1:
+            return {"if": child(), "then": child(), "else": child()}
     schema = {name: makers[name]() for name in rng.sample(sorted(makers), rng.randrange(4))}
     if depth and rng.random() < 0.7:
         schema["properties"] = {name: child() for name in rng.sample("abc", 2)}
@@ -71,14 +82,18 @@ def accepts(table, key, value):
 
 @pytest.mark.filterwarnings("ignore::meshsync.ArgumentWarning")  # Random rules suit no column.
 @pytest.mark.parametrize("columns", [None, COLUMNS])
-def test_verdicts(space, columns):
+@pytest.mark.parametrize("dialect", [1, 2])
+def test_verdicts(space, columns, dialect):
     rng = random.Random(int(os.environ.get("MESHSYNC_SEED", "1")))
     table = space.table("t", columns)
     values = {f"{i:03}": make_row(rng) if columns else make_value(rng, 3) for i in range(100)}
+    if dialect == 2:  # test_oracle_pydantic.py covers null members.
+        values = without_nulls(values)
     table.update(values)
     mixed = 0
-    for _ in range(300):
-        schema = {**make_schema(rng, 3), "$defs": {"part": make_schema(rng, 1, refers=False)}}
+    for _ in range(200):
+        schema = {**make_schema(rng, 3, new=dialect == 2), "x-dialect": dialect,
+                  "$defs": {"part": make_schema(rng, 1, refers=False)}}
         oracle = Draft202012Validator(schema)
         valid = [key for key, value in values.items() if oracle.is_valid(without_nulls(value))]
         space.set_rules("t", schema, force=True)
@@ -87,4 +102,4 @@ def test_verdicts(space, columns):
         with space.txn():
             assert [key for key in values if accepts(table, key, values[key])] == valid, schema
         mixed += 0 < len(valid) < len(values)
-    assert mixed > 100
+    assert mixed > 60

@@ -314,6 +314,87 @@ def test_likely_mistakes_cause_warnings(space):
         space.set_rules("Rows", RULES)
 
 
+@pytest.mark.parametrize("kind", [None, "f2[2]", "f4[2]", "f8[2]", "list[f8]"])
+def test_forbidding_nan(space, kind):
+    numpy = pytest.importorskip("numpy")
+    rows = space.table("rows", kind and {"v": kind, "x": float})
+    finite = {"anyOf": [{"x-finite": True}, {"type": "null"}]}
+    for rules in ({"x-finite": True}, {"properties": {"v": finite, "x": finite}}):
+        space.set_rules("rows", rules)
+        rows["good"] = {"v": [1, 65504], "x": None}
+        for x in (float("nan"), float("-inf")):
+            nested = [] if kind else [{"v": {"a": x}}, {"v": {"a": numpy.array([x, 1])}}]
+            for row in ({"x": x}, {"v": [1, x]}, {"v": numpy.array([x, 1], "f4")}, *nested):
+                with pytest.raises(ms.Refused, match="is not finite"):
+                    rows["bad"] = row
+
+
+@pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
+def test_date_bounds(space):
+    noon = datetime(2025, 1, 1, 12, tzinfo=UTC)
+    for kind, rule, good, bad in [
+            ("date", {"formatMinimum": "2025-01-01"}, noon.date(), date(2024, 12, 31)),
+            ("time", {"maximum": "2025-01-01T13:00:00+01:00"}, noon, noon + timedelta(0, 0, 1)),
+            ("json", {"exclusiveMinimum": noon}, "2025-01-01T12:00:00.000000001Z", "2025-01-01"),
+            ("duration", {"maximum": "PT1H"}, timedelta(hours=1), timedelta(1)),
+            ("str", {"minimum": "2025-01-01"}, "2025-02-28", "2025-02-30")]:
+        rows = space.table(kind, {"x": kind})
+        space.set_rules(kind, {"properties": {"x": rule}})
+        rows["good"] = {"x": good}
+        with pytest.raises(ms.Refused):
+            rows["bad"] = {"x": bad}
+
+
+@pytest.mark.parametrize("by_column", [False, True])
+def test_keys_and_empty_cells_are_not_additional(space, by_column):
+    rows = space.table("rows", COLUMNS, key={"id": int}, by_column=by_column)
+    space.set_rules("rows", {**RULES, "additionalProperties": False})
+    rows.load([{"id": 1, "distance": 1, "carrier": None}])
+    with pytest.raises(ms.Refused, match='carrier "UA" is not allowed'):
+        rows[2] = GOOD
+    assert list(rows) == [1]
+
+
+def test_the_cost_of_a_check_is_bounded(space):
+    rows = space.table("rows")
+    parts = {str(i): {"anyOf": [{"$ref": f"#/$defs/{i + 1}"}] * 9} for i in range(14)}
+    space.set_rules("rows", {"not": {"$ref": "#/$defs/0"}, "$defs": {**parts, "14": {"const": 0}}})
+    with pytest.raises(ms.Refused, match="too costly"):
+        rows["k"] = 1
+    space.set_rules("rows", {"uniqueItems": True, "items": {"minimum": 0}})
+    rows["k"] = list(range(52000))
+
+
+@STORAGES
+def test_the_status_counts_rows(space, options):
+    rows = space.table("rows", **options)
+    rows.update({"1": BAD, "12": BAD, "2": {"distance": 1}})
+    assert space.rules_status() == {}
+    space.set_rules("rows", {**RULES, "additionalProperties": False}, force=True)
+    assert space.rules_status() == {"rows": {"quarantined": 2, "warnings": []}}
+    del rows["1"]
+    assert space.rules_status()["rows"]["quarantined"] == 1
+    space.set_rules("rows", {"type": "object"})
+    assert space.rules_status()["rows"]["quarantined"] == 0
+
+
+@pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
+def test_a_rule_without_a_column_is_reported_once_known(trio, exchange):
+    space, peer, _ = trio
+    for name in ("made", "loaded", "theirs", "dicts"):
+        space.set_rules(name, {"properties": {"distanse": {"minimum": 0}}})
+    loaded = space.table("loaded")
+    peer.table("theirs", COLUMNS)
+    peer.table("dicts")["1"] = GOOD
+    exchange(*trio)
+    for step in (lambda: space.table("made", COLUMNS), lambda: space.table("theirs"),
+                 lambda: space.table("dicts"), lambda: loaded.load([GOOD], key="carrier")):
+        with pytest.warns(ms.ArgumentWarning, match="no column 'distanse'"):
+            step()
+        step()
+    assert [len(one["warnings"]) for one in space.rules_status().values()] == [1] * 4
+
+
 def test_roles(tmp_path):
     with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
         space = hub.space("lab")

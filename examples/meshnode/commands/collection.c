@@ -10,6 +10,7 @@
 #include "commands/policy.h"
 #include "commit.h"
 #include "lookup.h"
+#include "ml/rules.h"
 #include "print.h"
 #include "tables/declare.h"
 
@@ -282,6 +283,12 @@ int cmd_collection(struct cli_context *ctx, int argc, char **argv)
     if (cli_given(&ctx->args, CLI_OPT_DROP)) {
         return argc == 2 ? declare_drop(ctx, argv[1]) : cli_usage(ctx, "--drop takes no settings");
     }
-    return argc == 1 ? collection_list(ctx, space)
-                     : collection_make(ctx, space, argv[1], argc > 2 ? argv[2] : NULL);
+    if (argc == 1) {
+        return collection_list(ctx, space);
+    }
+    code = collection_make(ctx, space, argv[1], argc > 2 ? argv[2] : NULL);
+    if (code == CLI_EXIT_DONE) {
+        rules_warn(ctx, argv[1]);
+    }
+    return code;
 }

@@ -14,6 +14,7 @@
 #include "connect/service.h"
 #include "files/summary.h"
 #include "lookup.h"
+#include "ml/rules.h"
 #include "print.h"
 #include "secret/unlock.h"
 #include "values/values.h"
@@ -341,6 +342,7 @@ static int status_spaces(struct cli_context *ctx, json_t *array)
         const bool good = catch_up_report(ctx, &state, item) && status_install(ctx, &info, item) &&
                           status_previous(ctx, &info, item) && status_outdated(ctx, &info, item) &&
                           space_relay_report(ctx, space, item) &&
+                          rules_report(ctx, space, info.id, item) &&
                           status_compaction(ctx, space, item) && summary_of_space(ctx, space, item);
         json_decref(item);
         if (!good) {

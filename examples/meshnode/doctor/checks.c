@@ -3,7 +3,9 @@
 #include "doctor/checks.h"
 
 #include <inttypes.h>
+#include <meshsync/rules.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/statvfs.h>
 
 #include "commands/rotation.h"
@@ -284,6 +286,27 @@ static void check_old_keys(struct probe *probe)
     }
 }
 
+static void check_rules(struct probe *probe)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    if (meshsync_collection_find(probe->space, MESHSYNC_RULES_COLLECTION, &info, NULL) !=
+        MESHSYNC_OK) {
+        return;
+    }
+    for (uint32_t i = 0; meshsync_collection_at(probe->space, i, &info, NULL) == MESHSYNC_OK; i++) {
+        meshsync_rules_status rules = {.size = sizeof rules};
+        const meshsync_status status =
+            meshsync_rules_get_status(probe->space, info.name, 0, &rules, &probe->error);
+        if (status != MESHSYNC_E_NOT_FOUND && probe_ok(probe, status) &&
+            rules.warnings[0] != '\0') {
+            report_add(probe->report, &probe->origin, FINDING_RULES_UNMATCHED, NULL,
+                       "a rule of '%s' matches no column", info.name);
+            report_evidence(probe->report, "%.*s", (int)strcspn(rules.warnings, "\n"),
+                            rules.warnings);
+        }
+    }
+}
+
 void check_space(struct probe *probe)
 {
     check_store(probe);
@@ -300,4 +323,5 @@ void check_space(struct probe *probe)
         check_files(probe);
     }
     check_conflicts(probe);
+    check_rules(probe);
 }

@@ -92,6 +92,8 @@ static const struct kind {
                                   "M folder status S"},
     [FINDING_COLLECTION_CLASH] = {"collection-clash", KIND_SPACE, "conflicts",
                                   "M collection list S"},
+    [FINDING_RULES_UNMATCHED] = {"rules-unmatched", KIND_SPACE, "rules-unmatched",
+                                 "M collection list S"},
     [FINDING_INVALID_ANSWER] = {"invalid-answer", KIND_SPACE | KIND_LOCAL, "invalid-answer",
                                 "M survey --cached S"},
     [FINDING_UNKNOWN] = {"unknown", KIND_SPACE, "README", "M doctor S"},
@@ -243,6 +245,7 @@ static bool finding_repeats(const json_t *a, const json_t *b)
     }
     /* These two describe replicated data, so every node would report them. */
     return kind == FINDING_CONFLICTS || kind == FINDING_COLLECTION_CLASH ||
+           kind == FINDING_RULES_UNMATCHED ||
            strcmp(json_text_at(a, "node"), json_text_at(b, "node")) == 0;
 }
 

@@ -70,24 +70,29 @@ static int rules_print(struct cli_context *ctx, const char *collection, meshsync
 static int rules_show(struct reading *reading, const char *collection)
 {
     meshsync_collection_info info = {.size = sizeof info};
-    meshsync_bytes text;
-    const meshsync_status status =
-        meshsync_rules_get(reading->snapshot, collection, &text, &reading->error);
-    if (status != MESHSYNC_E_NOT_FOUND) {
-        return status == MESHSYNC_OK ? rules_print(reading->ctx, collection, text)
-                                     : reading_fail(reading, status);
+    char *text = malloc(MESHSYNC_RULES_COPY_BYTES_MAX);
+    if (text == NULL) {
+        return no_memory(reading->ctx);
     }
-    const int code = reading_collection(reading, collection, &info);
-    return code == CLI_EXIT_DONE ? rules_print(reading->ctx, collection, meshsync_bytes_of("{}"))
-                                 : code;
+    const meshsync_status status =
+        meshsync_rules_copy(reading->snapshot, collection, text, &reading->error);
+    int code = status == MESHSYNC_OK            ? CLI_EXIT_DONE
+               : status == MESHSYNC_E_NOT_FOUND ? reading_collection(reading, collection, &info)
+                                                : reading_fail(reading, status);
+    if (code == CLI_EXIT_DONE) {
+        code = rules_print(reading->ctx, collection,
+                           meshsync_bytes_of(status == MESHSYNC_OK ? text : "{}"));
+    }
+    free(text);
+    return code;
 }
 
-static void rules_warn(struct cli_context *ctx, const char *collection)
+void rules_warn(struct cli_context *ctx, const char *collection)
 {
-    char lines[MESHSYNC_RULES_REVIEW_BYTES_MAX];
+    char lines[MESHSYNC_RULES_REVIEW_BYTES_MAX] = "";
     meshsync_error error;
     if (meshsync_rules_review(ctx->space, collection, lines, &error) != MESHSYNC_OK) {
-        cli_warn(ctx, "the rules are set, but were not checked for mistakes: %s", error.message);
+        cli_warn(ctx, "the rules were not checked for mistakes: %s", error.message);
     }
     for (const char *line = lines, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
         cli_warn(ctx, "%.*s", (int)(end - line), line);

@@ -6,6 +6,7 @@
 #include <meshsync/rules.h>
 
 #include "cli.h"
+#include "values/values.h"
 
 extern const char rules_details[], quarantine_details[];
 
@@ -18,5 +19,11 @@ bool cmd_rules_reads(const struct cli_context *ctx);
 bool rules_refused(meshsync_status status, const char *message);
 /* Returns true if a path that reads as absent has a value in quarantine. */
 bool rules_hide(meshsync_snapshot *snapshot, const char *collection, const meshsync_path *path);
+
+/* Warns of likely mistakes in the rules of a collection of ctx->space. */
+void rules_warn(struct cli_context *ctx, const char *collection);
+/* Reports quarantined rows and rules that fit no column, in `item` and as text. Returns false if
+ * memory runs out. */
+bool rules_report(struct cli_context *ctx, meshsync_space *space, const uint8_t *id, json_t *item);
 
 #endif

@@ -12,6 +12,7 @@
 #include "commit.h"
 #include "input.h"
 #include "lookup.h"
+#include "ml/rules.h"
 #include "reader/lines.h"
 #include "transfer/csv_write.h"
 #include "transfer/import.h"
@@ -521,6 +522,9 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
     import.target.seen = &import.seen;
     import.begin_ms = monotonic_ms();
     code = import_file(&import, format);
+    if (code == CLI_EXIT_DONE) {
+        rules_warn(ctx, argv[1]);
+    }
     duplicates_fini(&import.seen);
     return code;
 }

@@ -7,8 +7,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Holds any number, time or decimal as text, and the part of a string that a message shows. */
-enum { CHECK_TEXT_BYTES = 64 };
+enum {
+    CHECK_TEXT_BYTES = 64,   /* Holds a number, and the part of a string that a message shows. */
+    CHECK_NESTING_MAX = 200, /* Schemas that are being applied at once. This bounds the stack. */
+    /* Unions can take exponential time, so a value gets steps in proportion to its size. */
+    CHECK_STEPS_MIN = 100000,
+    CHECK_STEPS_PER_BYTE = 64
+};
 
 struct check {
     struct msy_ruleset *set;
@@ -16,9 +21,13 @@ struct check {
     /* The path to the value that is being checked. An item has no name. */
     struct {
         const char *name;
-        size_t index;
-    } path[MESHSYNC_RULES_DEPTH_MAX + 1];
-    uint32_t depth;
+        size_t index; /* Or the maximum length of the name. */
+    } path[CHECK_NESTING_MAX + 1];
+    uint32_t depth, nesting;
+    const meshsync_candidate *value;
+    int64_t steps_left;
+    bool extended;  /* The steps for the value's size were added. */
+    bool undecided; /* A limit was reached, so no alternative or negation may accept the value. */
 };
 
 /* ---- Messages ---- */
@@ -35,6 +44,9 @@ static const char *check_describe(const struct msy_datum *datum, char out[CHECK_
         cell.type.kind = datum->real < 0 ? MESHSYNC_KIND_I8 : MESHSYNC_KIND_U8;
         break;
     case MSY_JSON_NUMBER:
+        if (isnan(datum->real)) {
+            return "NaN";
+        }
         cell.type.kind = datum->kind == MESHSYNC_KIND_F4 ? MESHSYNC_KIND_F4 : MESHSYNC_KIND_F8;
         break;
     case MSY_JSON_STRING:
@@ -51,7 +63,7 @@ static const char *check_describe(const struct msy_datum *datum, char out[CHECK_
         return out;
     case MSY_JSON_ARRAY: return "[...]";
     case MSY_JSON_OBJECT: return "{...}";
-    default: return "null";
+    default: return isnan(datum->real) ? "NaN" : "null";
     }
     out[meshsync_cell_text(&cell, out, &len, NULL) == MESHSYNC_OK ? len : 0] = '\0';
     return out;
@@ -70,8 +82,8 @@ __attribute__((cold)) static meshsync_status check_refuse(const struct check *at
     }
     for (size_t i = 0, len = 0; i < at->depth; i++, len = strlen(path)) {
         if (at->path[i].name != NULL) {
-            (void)snprintf(path + len, sizeof path - len, "%s%s", i > 0 ? "." : "",
-                           at->path[i].name);
+            (void)snprintf(path + len, sizeof path - len, "%s%.*s", i > 0 ? "." : "",
+                           (int)at->path[i].index, at->path[i].name);
         } else {
             (void)snprintf(path + len, sizeof path - len, "[%zu]", at->path[i].index);
         }
@@ -114,11 +126,12 @@ check_refuse_items(const struct check *at, const struct msy_value_rule *rule, si
 
 /* ---- Scalars ---- */
 
+static const char *const check_beyond[MSY_RULESET_BOUNDS] = {"< minimum", "<= exclusiveMinimum",
+                                                             "> maximum", ">= exclusiveMaximum"};
+
 static meshsync_status check_number(const struct check *at, const struct msy_value_rule *rule,
                                     const struct msy_datum *datum)
 {
-    static const char *const problems[MSY_RULESET_BOUNDS] = {"< minimum", "<= exclusiveMinimum",
-                                                             "> maximum", ">= exclusiveMaximum"};
     const bool narrow = datum->kind == MESHSYNC_KIND_F4 || datum->kind == MESHSYNC_KIND_F2;
     for (uint32_t left = rule->bounds_set; left != 0; left &= left - 1) {
         const int i = __builtin_ctz(left);
@@ -128,14 +141,17 @@ static meshsync_status check_number(const struct check *at, const struct msy_val
             continue;
         }
         const int inside = msy_datum_compare(datum, bound) * (i < 2 ? 1 : -1);
-        if (inside < i % 2) {
-            return check_refuse(at, datum, problems[i], bound);
+        if (inside < i % 2 || isnan(datum->real)) {
+            return check_refuse(
+                at, datum, isnan(datum->real) ? "cannot be compared with" : check_beyond[i], bound);
         }
     }
-    return MESHSYNC_OK;
+    return rule->multiple.type == 0 || msy_datum_is_multiple(datum, &rule->multiple)
+               ? MESHSYNC_OK
+               : check_refuse(at, datum, "is not a multiple of", &rule->multiple);
 }
 
-static meshsync_status check_pattern(const struct check *at, const struct msy_value_rule *rule,
+static meshsync_status check_pattern(struct check *at, const struct msy_value_rule *rule,
                                      const struct msy_datum *datum)
 {
     const meshsync_bytes text = datum->text.len > 0 ? datum->text : msy_bytes("", 0);
@@ -159,6 +175,7 @@ static meshsync_status check_pattern(const struct check *at, const struct msy_va
                                       .text = meshsync_bytes_of(rule->pattern_text)};
     const bool limited = code == PCRE2_ERROR_MATCHLIMIT || code == PCRE2_ERROR_HEAPLIMIT ||
                          code == PCRE2_ERROR_DEPTHLIMIT;
+    at->undecided |= limited;
     return code == PCRE2_ERROR_NOMEMORY
                ? msy_ml_no_memory(at->reason)
                : check_refuse(at, datum,
@@ -167,10 +184,57 @@ static meshsync_status check_pattern(const struct check *at, const struct msy_va
                               &pattern);
 }
 
-static meshsync_status check_string(const struct check *at, const struct msy_value_rule *rule,
+static meshsync_status check_moment(const struct check *at, const struct msy_value_rule *rule,
+                                    const struct msy_datum *datum)
+{
+    struct msy_moment moment;
+    const bool parsed = msy_moment_parse(datum->text, &moment);
+    for (int i = 0; i < MSY_RULESET_BOUNDS; i++) {
+        const bool comparable = parsed && moment.kind == rule->moments[i].kind;
+        if (rule->moment_texts[i] != NULL &&
+            (!comparable ||
+             msy_moment_compare(&moment, &rule->moments[i]) * (i < 2 ? 1 : -1) < i % 2)) {
+            struct msy_datum bound;
+            msy_datum_of_json(rule->moment_texts[i], &bound);
+            return check_refuse(at, datum, comparable ? check_beyond[i] : "cannot be compared with",
+                                &bound);
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status check_format(struct check *at, const struct msy_value_rule *rule,
+                                    const struct msy_datum *datum)
+{
+    const struct msy_datum name = {.type = MSY_JSON_STRING,
+                                   .text = meshsync_bytes_of(rule->format_name)};
+    const meshsync_type real = {.kind = MESHSYNC_KIND_F8};
+    meshsync_status status = MESHSYNC_E_REFUSED;
+    struct msy_moment moment;
+    meshsync_cell cell;
+    uint8_t digits[16];
+    if (rule->format == MSY_FORMAT_OTHER) {
+        status = rule->format_pattern != NULL ? check_pattern(at, rule->format_pattern, datum)
+                                              : MESHSYNC_OK;
+    } else if (rule->format == MSY_FORMAT_DECIMAL) {
+        if (meshsync_cell_parse(datum->text, &real, digits, &cell, NULL) == MESHSYNC_OK &&
+            isfinite(cell.real)) {
+            return check_number(at, rule,
+                                &(struct msy_datum){.type = MSY_JSON_NUMBER, .real = cell.real});
+        }
+    } else if (msy_moment_parse(datum->text, &moment) && moment.kind == MESHSYNC_KIND_TIME &&
+               (rule->format == MSY_FORMAT_TIME || moment.us % INT64_C(86400000000) == 0)) {
+        status = MESHSYNC_OK;
+    }
+    return status == MESHSYNC_E_REFUSED ? check_refuse(at, datum, "does not have the format", &name)
+                                        : status;
+}
+
+static meshsync_status check_string(struct check *at, const struct msy_value_rule *rule,
                                     const struct msy_datum *datum)
 {
     uint64_t length = datum->text.len;
+    at->steps_left -= (int64_t)(length / 8);
     /* A character has one to four bytes, so the size alone often decides. */
     if (datum->kind != MESHSYNC_KIND_BYTES &&
         (length > rule->length_max || (length + 3) / 4 < rule->length_min)) {
@@ -186,7 +250,11 @@ static meshsync_status check_string(const struct check *at, const struct msy_val
         return check_refuse(
             at, datum, is_short ? "is shorter than minLength" : "is longer than maxLength", &limit);
     }
-    return rule->pattern != NULL ? check_pattern(at, rule, datum) : MESHSYNC_OK;
+    meshsync_status status = rule->pattern != NULL ? check_pattern(at, rule, datum) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && rule->format_name != NULL && datum->kind != MESHSYNC_KIND_BYTES) {
+        status = check_format(at, rule, datum);
+    }
+    return status == MESHSYNC_OK && rule->has_moments ? check_moment(at, rule, datum) : status;
 }
 
 static bool check_is_choice(const struct msy_value_rule *rule, const struct msy_datum *datum)
@@ -220,168 +288,59 @@ static inline meshsync_status check_kind(const struct check *at, const struct ms
                : MESHSYNC_OK;
 }
 
-/* ---- Cells ---- */
+/* ---- Nested values ---- */
 
-/* The memory that the datum of a cell points to. */
-struct cell_memory {
-    json_t *json;
-    char text[CHECK_TEXT_BYTES];
-};
-
-/* Returns E_REFUSED for JSON that Jansson cannot represent, such as 1e999. */
-static meshsync_status cell_parse(meshsync_bytes text, struct cell_memory *memory,
-                                  struct msy_datum *datum)
-{
-    const size_t flags = JSON_DECODE_ANY | JSON_ALLOW_NUL;
-    json_error_t problem = {.line = 0};
-    memory->json = json_loadb((const char *)text.data, text.len, flags, &problem);
-    if (memory->json == NULL && json_error_code(&problem) == json_error_numeric_overflow) {
-        memory->json = json_loadb((const char *)text.data, text.len,
-                                  flags | JSON_DECODE_INT_AS_REAL, &problem);
-    }
-    msy_datum_of_json(memory->json, datum);
-    return memory->json != NULL ? MESHSYNC_OK
-           : problem.text[0] == '\0' || json_error_code(&problem) == json_error_out_of_memory
-               ? MESHSYNC_E_NO_MEMORY
-               : MESHSYNC_E_REFUSED;
-}
-
-/* Reads JSON, a decimal as a number, or a time as its ISO 8601 string. */
-static meshsync_status cell_read_text(const meshsync_cell *cell, struct cell_memory *memory,
-                                      struct msy_datum *datum)
-{
-    size_t len = sizeof memory->text;
-    if (cell->type.kind == MESHSYNC_KIND_JSON) {
-        return cell_parse(cell->bytes, memory, datum);
-    }
-    const meshsync_status status = meshsync_cell_text(cell, memory->text, &len, NULL);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_REFUSED;
-    }
-    datum->type = MSY_JSON_STRING;
-    datum->text = msy_bytes(memory->text, len);
-    return cell->type.kind == MESHSYNC_KIND_DECIMAL ? cell_parse(datum->text, memory, datum)
-                                                    : status;
-}
-
-/* The caller releases memory->json. */
-static inline meshsync_status cell_read(const meshsync_cell *cell, struct cell_memory *memory,
-                                        struct msy_datum *datum)
-{
-    const int32_t kind = cell->type.kind;
-    memory->json = NULL;
-    *datum = (struct msy_datum){.type = MSY_JSON_NULL,
-                                .kind = kind,
-                                .integer = cell->integer,
-                                .real = cell->real,
-                                .text = cell->bytes};
-    if (cell->type.lists > 0 || cell->type.dims_count > 0) {
-        datum->type = MSY_JSON_ARRAY;
-        datum->list = cell;
-    } else if (kind == MESHSYNC_KIND_STR || kind == MESHSYNC_KIND_BYTES) {
-        datum->type = MSY_JSON_STRING;
-    } else if (kind > MESHSYNC_KIND_F8) {
-        return cell_read_text(cell, memory, datum);
-    } else if (kind >= MESHSYNC_KIND_F2) {
-        datum->type = isnan(cell->real) ? MSY_JSON_NULL : MSY_JSON_NUMBER;
-    } else if (kind >= MESHSYNC_KIND_I1) {
-        datum->type = MSY_JSON_INTEGER;
-        datum->real =
-            kind == MESHSYNC_KIND_U8 ? (double)(uint64_t)cell->integer : (double)cell->integer;
-    } else if (kind == MESHSYNC_KIND_BOOL) {
-        datum->type = MSY_JSON_BOOLEAN;
-    }
-    return MESHSYNC_OK;
-}
-
-static double cell_half(uint64_t bits)
-{
-    const int exponent = (int)(bits >> 10 & 31);
-    const double fraction = (double)(bits & 1023);
-    const double size = exponent == 31  ? (fraction > 0 ? (double)NAN : (double)INFINITY)
-                        : exponent == 0 ? ldexp(fraction, -24)
-                                        : ldexp(1024 + fraction, exponent - 25);
-    return bits >> 15 != 0 ? -size : size;
-}
-
-/* Returns an item of a list, or a slice or an element of a vector. */
-static meshsync_cell cell_item(const meshsync_cell *cell, size_t index)
-{
-    if (cell->type.lists > 0) {
-        return cell->items[index];
-    }
-    const size_t width = cell->bytes.len / cell->type.shape[0];
-    const int32_t kind = cell->type.kind;
-    meshsync_cell item = {
-        .type = {.kind = kind, .dims_count = (uint8_t)(cell->type.dims_count - 1)},
-        .bytes = {cell->bytes.data + index * width, width}};
-    memcpy(item.type.shape, cell->type.shape + 1, item.type.dims_count * sizeof *item.type.shape);
-    if (item.type.dims_count > 0 || width == 0) {
-        return item;
-    }
-    uint64_t bits = kind <= MESHSYNC_KIND_I8 && item.bytes.data[width - 1] >= 0x80 ? UINT64_MAX : 0;
-    for (size_t i = width; i > 0; i--) {
-        bits = bits << 8 | item.bytes.data[i - 1];
-    }
-    const uint32_t low = (uint32_t)bits;
-    float single = 0;
-    memcpy(&single, &low, sizeof single);
-    memcpy(&item.real, &bits, sizeof item.real);
-    item.real = kind == MESHSYNC_KIND_F4   ? (double)single
-                : kind == MESHSYNC_KIND_F2 ? cell_half(bits)
-                                           : item.real;
-    item.integer = (int64_t)bits;
-    return item;
-}
-
-/* Finds a column of a row or of its key. *place is where to look first, and is updated. */
-static inline const meshsync_cell *cell_find(const meshsync_candidate *row, const char *name,
-                                             size_t *place)
-{
-    const size_t count = row->form != MESHSYNC_CANDIDATE_VALUE ? row->cells_count : 0;
-    for (size_t i = 0; i < row->key_count; i++) {
-        if (strcmp(row->key[i].name, name) == 0) {
-            return &row->key[i];
-        }
-    }
-    if (*place < count && strcmp(row->cells[*place].name, name) == 0) {
-        return &row->cells[*place];
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(row->cells[i].name, name) == 0) {
-            *place = i;
-            return &row->cells[i];
-        }
-    }
-    return NULL;
-}
-
-/* ---- Nested values. The depth of the schema bounds the recursion. ---- */
-
+/* `rule` may be NULL. */
 static meshsync_status check_datum(struct check *at, const struct msy_value_rule *rule,
                                    const struct msy_datum *datum);
 
-/* Checks a member of an object, in which null means absent. */
-static inline meshsync_status check_member(struct check *at, const struct msy_member_rule *member,
-                                           const struct msy_datum *datum)
+/* Checks without a message, where a refusal need not be the verdict. */
+static meshsync_status check_quietly(struct check *at, const struct msy_value_rule *rule,
+                                     const struct msy_datum *datum)
 {
-    if (datum->type == MSY_JSON_NULL) {
-        return member->required ? check_refuse(at, NULL, "is required", NULL) : MESHSYNC_OK;
-    }
-    return member->rule != NULL ? check_datum(at, member->rule, datum) : MESHSYNC_OK;
+    meshsync_error *reason = at->reason;
+    at->reason = NULL;
+    const meshsync_status status = check_datum(at, rule, datum);
+    at->reason = reason;
+    return status;
 }
 
-/* Checks a cell as a member, or with member->rule alone if the member has no name. */
-static inline meshsync_status check_cell(struct check *at, const struct msy_member_rule *member,
-                                         const meshsync_cell *cell)
+/* Checks a member that is absent, null or NaN. */
+static meshsync_status check_null(struct check *at, const struct msy_member_rule *member,
+                                  const struct msy_child *child, const struct msy_datum *datum)
 {
-    struct cell_memory memory;
+    const struct msy_value_rule *rule = at->set->legacy ? NULL : member->rule;
+    const bool nan = isnan(datum->real);
+    if (nan && (at->set->nan_is_number || (rule != NULL && rule->names_finite))) {
+        return check_datum(at, rule, datum);
+    }
+    if (member->required) {
+        return rule != NULL && rule->names_null && (child->cell != NULL || child->json != NULL)
+                   ? check_datum(at, rule, datum)
+                   : check_refuse(at, NULL,
+                                  nan && rule != NULL ? "is required, but is NaN" : "is required",
+                                  NULL);
+    }
+    return at->set->model && !nan && msy_child_is_given(child) ? check_datum(at, rule, datum)
+                                                               : MESHSYNC_OK;
+}
+
+/* `member` is NULL unless "properties" or "required" names the child. */
+static inline meshsync_status check_child(struct check *at, const struct msy_value_rule *rule,
+                                          const struct msy_member_rule *member,
+                                          const struct msy_child *child)
+{
+    struct msy_cell_memory memory;
     struct msy_datum datum;
-    meshsync_status status = cell_read(cell, &memory, &datum);
+    meshsync_status status = msy_child_read(child, &memory, &datum);
     if (status == MESHSYNC_OK) {
-        status = member->name != NULL ? check_member(at, member, &datum)
-                                      : check_datum(at, member->rule, &datum);
+        at->steps_left -=
+            memory.json != NULL && child->cell != NULL ? (int64_t)(child->cell->bytes.len / 2) : 0;
+        status = member != NULL && datum.type == MSY_JSON_NULL
+                     ? check_null(at, member, child, &datum)
+                     : check_datum(at, rule, &datum);
     } else if (status == MESHSYNC_E_REFUSED) {
+        at->undecided = true;
         status =
             check_refuse(at, NULL, "is malformed or out of range, so it cannot be checked", NULL);
     }
@@ -389,53 +348,98 @@ static inline meshsync_status check_cell(struct check *at, const struct msy_memb
     return status;
 }
 
-static meshsync_status check_children(struct check *at, const struct msy_value_rule *rule,
-                                      const struct msy_datum *datum)
+/* Checks the child that a walk has reached. */
+static meshsync_status check_walked(struct check *at, const struct msy_value_rule *rule,
+                                    const struct msy_walk *walk)
 {
-    const meshsync_cell *list = datum->list;
-    const bool is_object = datum->type == MSY_JSON_OBJECT;
-    const size_t items = list == NULL           ? json_array_size(datum->json)
-                         : list->type.lists > 0 ? list->items_count
-                                                : list->type.shape[0];
-    const size_t count = is_object ? rule->members_count : rule->items != NULL ? items : 0;
-    if (!is_object && (items < rule->items_min || items > rule->items_max)) {
-        return check_refuse_items(at, rule, items);
-    }
-    const uint32_t depth = at->depth++;
-    meshsync_status status = MESHSYNC_OK;
-    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        struct msy_datum child;
-        at->path[depth].name = is_object ? rule->members[i].name : NULL;
-        at->path[depth].index = i;
-        if (is_object) {
-            msy_datum_of_json(json_object_get(datum->json, rule->members[i].name), &child);
-            status = check_member(at, &rule->members[i], &child);
-        } else if (list == NULL) {
-            msy_datum_of_json(json_array_get(datum->json, i), &child);
-            status = check_datum(at, rule->items, &child);
-        } else {
-            const meshsync_cell item = cell_item(list, i);
-            status = check_cell(at, &(struct msy_member_rule){.rule = rule->items}, &item);
-        }
-    }
-    at->depth = depth;
+    at->path[at->depth].name = (const char *)walk->name.data;
+    at->path[at->depth++].index = walk->name.data != NULL ? walk->name.len : walk->next - 1;
+    const meshsync_status status = check_child(at, rule, NULL, &walk->child);
+    at->depth -= 1;
     return status;
 }
 
-static meshsync_status check_datum(struct check *at, const struct msy_value_rule *rule,
+static meshsync_status check_finite(struct check *at, const struct msy_datum *datum)
+{
+    static const struct msy_value_rule finite = {.types = MSY_JSON_ANY,
+                                                 .length_max = UINT64_MAX,
+                                                 .items_max = UINT64_MAX,
+                                                 .members_max = UINT64_MAX,
+                                                 .finite = true,
+                                                 .names_finite = true};
+    meshsync_status status =
+        msy_datum_is_finite(datum) ? MESHSYNC_OK : check_refuse(at, datum, "is not finite", NULL);
+    if (datum->type < MSY_JSON_ARRAY || msy_datum_is_finite_vector(datum)) {
+        return status;
+    }
+    for (struct msy_walk walk = {.parent = datum}; status == MESHSYNC_OK && msy_walk_next(&walk);) {
+        status = check_walked(at, &finite, &walk);
+    }
+    return status;
+}
+
+static meshsync_status check_array(struct check *at, const struct msy_value_rule *rule,
                                    const struct msy_datum *datum)
 {
-    meshsync_status status = check_kind(at, rule, datum);
-    if (status == MESHSYNC_OK && datum->type > MSY_JSON_BOOLEAN) {
-        status = datum->type <= MSY_JSON_NUMBER   ? check_number(at, rule, datum)
-                 : datum->type == MSY_JSON_STRING ? check_string(at, rule, datum)
-                                                  : check_children(at, rule, datum);
+    const size_t count = msy_datum_length(datum);
+    struct msy_walk walk = {.parent = datum};
+    meshsync_status status = count < rule->items_min || count > rule->items_max
+                                 ? check_refuse_items(at, rule, count)
+                                 : MESHSYNC_OK;
+    for (size_t i = 0; status == MESHSYNC_OK && (i < rule->prefix.count || rule->items != NULL) &&
+                       msy_walk_next(&walk);
+         i++) {
+        status =
+            check_walked(at, i < rule->prefix.count ? rule->prefix.rules[i] : rule->items, &walk);
     }
-    if (status == MESHSYNC_OK && rule->referenced != NULL) {
-        status = check_datum(at, rule->referenced, datum);
+    if (status != MESHSYNC_OK || !rule->unique) {
+        return status;
     }
-    return status == MESHSYNC_OK && rule->optional != NULL && datum->type != MSY_JSON_NULL
-               ? check_datum(at, rule->optional, datum)
+    status = msy_datum_check_unique(datum, &at->steps_left);
+    at->undecided |= status == MESHSYNC_E_REFUSED;
+    return status == MESHSYNC_E_EXISTS
+               ? check_refuse(at, NULL, "has equal items, which uniqueItems forbids", NULL)
+               : status;
+}
+
+/* Applies the keywords for members of any name to one member. */
+static meshsync_status check_any_member(struct check *at, const struct msy_value_rule *rule,
+                                        const struct msy_walk *walk)
+{
+    const struct msy_datum name = {.type = MSY_JSON_STRING, .text = walk->name};
+    bool listed = json_object_getn(json_object_get(rule->source, "properties"),
+                                   (const char *)walk->name.data, walk->name.len) != NULL;
+    meshsync_status status = check_quietly(at, rule->names, &name);
+    if (status == MESHSYNC_E_REFUSED) {
+        return check_refuse(at, NULL, "breaks propertyNames with the name", &name);
+    }
+    for (size_t i = 0; i < rule->patterned.count && status == MESHSYNC_OK; i += 2) {
+        status = check_quietly(at, rule->patterned.rules[i], &name);
+        listed |= status == MESHSYNC_OK;
+        status = status == MESHSYNC_OK ? check_walked(at, rule->patterned.rules[i + 1], walk)
+                 : status == MESHSYNC_E_REFUSED && !at->undecided ? MESHSYNC_OK
+                                                                  : status;
+    }
+    return status != MESHSYNC_OK || listed || rule->additional == NULL
+               ? status
+               : check_walked(at, rule->additional, walk);
+}
+
+static meshsync_status check_all_members(struct check *at, const struct msy_value_rule *rule,
+                                         const struct msy_datum *datum)
+{
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t count = 0;
+    for (struct msy_walk walk = {.parent = datum}; status == MESHSYNC_OK && msy_walk_next(&walk);
+         count++) {
+        status = check_any_member(at, rule, &walk);
+    }
+    at->steps_left -= (int64_t)count;
+    if (status == MESHSYNC_OK && count < rule->members_min && !msy_datum_is_partial(datum)) {
+        return check_refuse(at, NULL, "has fewer members than minProperties", NULL);
+    }
+    return status == MESHSYNC_OK && count > rule->members_max
+               ? check_refuse(at, NULL, "has more members than maxProperties", NULL)
                : status;
 }
 
@@ -451,51 +455,205 @@ static inline bool check_is_in_range(const struct msy_value_rule *rule, const me
            real > rule->above && real < rule->below;
 }
 
-/* Checks a row, or the map at the current depth of a field's path. */
 static meshsync_status check_object(struct check *at, const struct msy_value_rule *rule,
-                                    const meshsync_candidate *value)
+                                    const struct msy_datum *datum)
 {
-    static const struct msy_datum object = {.type = MSY_JSON_OBJECT};
-    static const meshsync_cell missing = {.name = NULL};
-    meshsync_status status = check_kind(at, rule, &object);
+    meshsync_status status = MESHSYNC_OK;
     const uint32_t depth = at->depth++;
+    at->path[depth].index = CHECK_TEXT_BYTES;
+    at->steps_left -= (int64_t)(rule->members_count / 8);
     for (size_t i = 0; i < rule->members_count && status == MESHSYNC_OK; i++) {
         struct msy_member_rule *member = &rule->members[i];
-        const meshsync_cell *cell =
-            depth == 0 ? cell_find(value, member->name, &member->place) : NULL;
-        if (cell != NULL && check_is_in_range(member->rule, cell)) {
+        const struct msy_child child = msy_child_find(datum, member->name, &member->place);
+        if (child.cell != NULL && check_is_in_range(member->rule, child.cell)) {
             continue;
         }
         at->path[depth].name = member->name;
-        at->path[depth].index = i;
-        if (cell != NULL || value->form == MESHSYNC_CANDIDATE_ROW) {
-            status = check_cell(at, member, cell != NULL ? cell : &missing);
-        } else if (depth < value->fields.parts_count && member->rule != NULL &&
-                   msy_bytes_equal(value->fields.parts[depth],
-                                   msy_bytes(member->name, strlen(member->name)))) {
-            const struct msy_member_rule field = {.name = member->name, .rule = member->rule};
-            status = at->depth < value->fields.parts_count ? check_object(at, member->rule, value)
-                                                           : check_cell(at, &field, value->cells);
+        if (child.map != NULL && member->rule != NULL) { /* A field is never required. */
+            status = check_child(at, member->rule, &(struct msy_member_rule){.rule = member->rule},
+                                 &child);
+        } else if (child.map == NULL && (child.cell != NULL || !msy_datum_is_partial(datum))) {
+            status = check_child(at, member->rule, member, &child);
         }
     }
     at->depth = depth;
-    if (status == MESHSYNC_OK && rule->referenced != NULL) {
-        status = check_object(at, rule->referenced, value);
+    return status == MESHSYNC_OK &&
+                   (rule->additional != NULL || rule->names != NULL || rule->patterned.count > 0 ||
+                    rule->members_min > 0 || rule->members_max < UINT64_MAX)
+               ? check_all_members(at, rule, datum)
+               : status;
+}
+
+/* ---- Combinations ---- */
+
+/* Returns false if the type or a tag, which is a member with fixed strings, excludes a rule. */
+static bool check_may_match(struct check *at, const struct msy_value_rule *rule,
+                            const struct msy_datum *datum)
+{
+    const uint32_t types = datum->type | (datum->type == MSY_JSON_NUMBER ? MSY_JSON_INTEGER : 0);
+    if (rule == NULL || (rule->types & types) == 0) {
+        return rule == NULL;
     }
-    return status == MESHSYNC_OK && rule->optional != NULL ? check_object(at, rule->optional, value)
-                                                           : status;
+    at->steps_left -= (int64_t)(rule->members_count / 8);
+    for (size_t i = 0; i < rule->members_count && datum->type == MSY_JSON_OBJECT; i++) {
+        struct msy_member_rule *member = &rule->members[i];
+        if (member->rule == NULL ||
+            (member->rule->constant.type == 0 && member->rule->choices == NULL)) {
+            continue;
+        }
+        const struct msy_child child = msy_child_find(datum, member->name, &member->place);
+        struct msy_cell_memory memory;
+        struct msy_datum tag;
+        const bool differs = msy_child_read(&child, &memory, &tag) == MESHSYNC_OK &&
+                             tag.type == MSY_JSON_STRING &&
+                             check_quietly(at, member->rule, &tag) == MESHSYNC_E_REFUSED;
+        json_decref(memory.json);
+        if (differs) {
+            return false;
+        }
+    }
+    return rule->applied[MSY_APPLY_REF].count == 0 ||
+           check_may_match(at, rule->applied[MSY_APPLY_REF].rules[0], datum);
+}
+
+/* A sole candidate gives its own reason, which says more than "matches no alternative". */
+static meshsync_status check_union(struct check *at, const struct msy_rule_list *list,
+                                   bool exclusive, const struct msy_datum *datum)
+{
+    const struct msy_value_rule *sole = NULL;
+    size_t candidates = 0, matches = 0;
+    at->steps_left -= (int64_t)(list->count / 8);
+    for (size_t i = 0; i < 2 && list->count == 2 && datum->type != MSY_JSON_NULL; i++) {
+        if (list->rules[i] != NULL && list->rules[i]->types == MSY_JSON_NULL) {
+            return check_datum(at, list->rules[1 - i], datum);
+        }
+    }
+    for (size_t i = 0; i < list->count && candidates < 2; i++) {
+        if (check_may_match(at, list->rules[i], datum)) {
+            sole = list->rules[i];
+            candidates += 1;
+        }
+    }
+    if (candidates == 1) {
+        return check_datum(at, sole, datum);
+    }
+    for (size_t i = 0; i < list->count && matches < (exclusive ? 2U : 1U); i++) {
+        const meshsync_status status = check_may_match(at, list->rules[i], datum)
+                                           ? check_quietly(at, list->rules[i], datum)
+                                           : MESHSYNC_E_REFUSED;
+        if (status != MESHSYNC_OK && (status != MESHSYNC_E_REFUSED || at->undecided)) {
+            return status;
+        }
+        matches += status == MESHSYNC_OK;
+    }
+    return matches == 1 ? MESHSYNC_OK
+                        : check_refuse(at, datum,
+                                       matches == 0 ? "matches none of the alternatives"
+                                                    : "matches several alternatives of oneOf",
+                                       NULL);
+}
+
+static meshsync_status check_applied(struct check *at, const struct msy_rule_list *applied,
+                                     const struct msy_datum *datum)
+{
+    /* The unknown members of a row may still break a rule that the known ones satisfy. */
+    const bool whole = !msy_datum_is_partial(datum);
+    meshsync_status status = MESHSYNC_OK;
+    for (int kind = MSY_APPLY_REF; kind <= MSY_APPLY_ALL_OF; kind++) {
+        for (size_t i = 0; i < applied[kind].count && status == MESHSYNC_OK; i++) {
+            status = check_datum(at, applied[kind].rules[i], datum);
+        }
+    }
+    for (int kind = MSY_APPLY_ANY_OF; kind <= MSY_APPLY_ONE_OF; kind++) {
+        if (status == MESHSYNC_OK && applied[kind].count > 0) {
+            status = check_union(at, &applied[kind], whole && kind == MSY_APPLY_ONE_OF, datum);
+        }
+    }
+    for (int kind = MSY_APPLY_IF; kind <= MSY_APPLY_NOT && whole && status == MESHSYNC_OK; kind++) {
+        if (applied[kind].count == 0 || applied[kind].rules[0] == NULL) {
+            continue;
+        }
+        status = check_quietly(at, applied[kind].rules[0], datum);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_REFUSED) {
+            return status;
+        }
+        const struct msy_rule_list *next =
+            &applied[status == MESHSYNC_OK ? MSY_APPLY_THEN : MSY_APPLY_ELSE];
+        status =
+            kind == MSY_APPLY_IF ? check_datum(at, next->count > 0 ? next->rules[0] : NULL, datum)
+            : status == MESHSYNC_OK ? check_refuse(at, datum, "matches the schema of \"not\"", NULL)
+                                    : MESHSYNC_OK;
+    }
+    return status;
+}
+
+static int64_t check_size(const meshsync_cell *cells, size_t count)
+{
+    int64_t size = (int64_t)count;
+    for (size_t i = 0; i < count; i++) {
+        size += cells[i].type.lists > 0 ? check_size(cells[i].items, cells[i].items_count)
+                                        : (int64_t)cells[i].bytes.len;
+    }
+    return size;
+}
+
+static meshsync_status check_datum(struct check *at, const struct msy_value_rule *rule,
+                                   const struct msy_datum *datum)
+{
+    static const struct msy_datum nan = {.type = MSY_JSON_NUMBER, .real = (double)NAN};
+    if (rule == NULL) {
+        return MESHSYNC_OK;
+    }
+    if (--at->steps_left < 0 && !at->extended) {
+        at->extended = true;
+        at->steps_left +=
+            CHECK_STEPS_PER_BYTE * check_size(at->value->cells, at->value->cells_count);
+    }
+    if (at->undecided || at->steps_left < 0 || at->nesting == CHECK_NESTING_MAX) {
+        at->undecided = true;
+        return MESHSYNC_E_REFUSED;
+    }
+    if (datum->type == MSY_JSON_NULL && isnan(datum->real) &&
+        (at->set->nan_is_number || rule->names_finite)) {
+        datum = &nan;
+    }
+    at->nesting += 1;
+    meshsync_status status = rule->finite ? check_finite(at, datum) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? check_kind(at, rule, datum) : status;
+    if (status == MESHSYNC_OK && datum->type > MSY_JSON_BOOLEAN) {
+        status = datum->type <= MSY_JSON_NUMBER   ? check_number(at, rule, datum)
+                 : datum->type == MSY_JSON_STRING ? check_string(at, rule, datum)
+                 : datum->type == MSY_JSON_ARRAY  ? check_array(at, rule, datum)
+                                                  : check_object(at, rule, datum);
+    }
+    if (status == MESHSYNC_OK && rule->combines) {
+        status = check_applied(at, rule->applied, datum);
+    }
+    at->nesting -= 1;
+    return status;
 }
 
 meshsync_status msy_ruleset_check(struct msy_ruleset *set, const meshsync_candidate *value,
                                   meshsync_error *reason)
 {
+    const bool plain = value->form == MESHSYNC_CANDIDATE_VALUE && value->fields.parts_count == 0;
+    const struct msy_child child = {.cell = plain ? value->cells : NULL, .map = value};
     struct check at;
     at.set = set;
     at.reason = reason;
-    at.depth = 0;
-    return value->form == MESHSYNC_CANDIDATE_VALUE && value->fields.parts_count == 0
-               ? check_cell(&at, &(struct msy_member_rule){.rule = set->root}, value->cells)
-               : check_object(&at, set->root, value);
+    at.value = value;
+    at.depth = at.nesting = 0;
+    at.steps_left = set->legacy ? INT64_MAX : CHECK_STEPS_MIN;
+    at.extended = at.undecided = false;
+    if (reason != NULL) {
+        reason->message[0] = '\0';
+    }
+    const meshsync_status status = check_child(&at, set->root, NULL, &child);
+    return at.undecided && status != MESHSYNC_E_NO_MEMORY &&
+                   (reason == NULL || reason->message[0] == '\0')
+               ? check_refuse(&at, NULL,
+                              "is too deep or too costly to check; simplify it or the rules", NULL)
+               : status;
 }
 
 /* ---- Preferences ---- */
@@ -517,10 +675,10 @@ bool msy_ruleset_unlisted(const struct msy_ruleset *set, const uint8_t *device)
 
 /* Reads the preferred column. A missing or unreadable cell is null, which ranks lowest. */
 static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate *row,
-                        struct cell_memory *memory, struct msy_datum *datum)
+                        struct msy_cell_memory *memory, struct msy_datum *datum)
 {
     size_t place = 0;
-    const meshsync_cell *found = cell_find(row, set->column, &place);
+    const meshsync_cell *found = msy_datum_column(row, set->column, &place);
     meshsync_cell cell = found != NULL ? *found : meshsync_cell_null(NULL);
     const int32_t kind = cell.type.kind;
     if (kind >= MESHSYNC_KIND_TIME && kind <= MESHSYNC_KIND_DURATION_NS) {
@@ -534,7 +692,7 @@ static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate 
                              ? MESHSYNC_KIND_F8
                              : MESHSYNC_KIND_I8;
     }
-    (void)cell_read(&cell, memory, datum);
+    (void)msy_child_read(&(struct msy_child){.cell = &cell}, memory, datum);
     datum->kind = 0; /* Both sides are compared exactly. */
     datum->list = NULL;
 }
@@ -542,7 +700,7 @@ static void prefer_read(const struct msy_ruleset *set, const meshsync_candidate 
 int32_t msy_ruleset_compare(const struct msy_ruleset *set, const meshsync_candidate *a,
                             const meshsync_candidate *b)
 {
-    struct cell_memory memory[2];
+    struct msy_cell_memory memory[2];
     struct msy_datum data[2];
     if (set->column == NULL) {
         return (int32_t)prefer_rank(set, b->device) - (int32_t)prefer_rank(set, a->device);

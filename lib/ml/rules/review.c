@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the parts of valid rules that do not fit their table or space, and so do nothing useful. */
+/* Finds the parts of valid rules that do not fit their table or space, and counts bad rows. */
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
@@ -7,15 +7,33 @@
 #include "ml/rules/schema.h"
 
 enum { REVIEW_NUMBERS = MSY_JSON_INTEGER | MSY_JSON_NUMBER, REVIEW_NAME_BYTES = 80 };
+enum {
+    REVIEW_STEPS_MAX = 100000, /* Shared definitions can be reached in very many ways. */
+    REVIEW_ROWS_MAX = 1000     /* The rows that stand in for the columns of an untyped table. */
+};
 
-/* Appends a line if it fits. */
+struct review {
+    const char *collection;
+    meshsync_snapshot *snapshot;
+    meshsync_table *table;
+    meshsync_table_info info;
+    struct msy_ruleset *set;
+    uint8_t basis[MESHSYNC_DIGEST_BYTES];
+    json_t *sampled; /* An untyped table's names, each with true if the rules name it too. */
+    size_t steps;
+    bool spans_columns; /* A rule needs the whole row. */
+    char *out;
+};
+
+/* Appends a line if it is new and fits. */
 static void review_warn(char *out, const char *before, const char *name, const char *after)
 {
     const size_t len = strlen(out);
     const size_t room = MESHSYNC_RULES_REVIEW_BYTES_MAX - len;
     char escaped[REVIEW_NAME_BYTES];
     msy_text_escape(name, escaped, sizeof escaped);
-    if ((size_t)snprintf(out + len, room, "%s '%s'%s\n", before, escaped, after) >= room) {
+    if ((size_t)snprintf(out + len, room, "%s '%s'%s\n", before, escaped, after) >= room ||
+        strstr(out, out + len) != out + len) {
         out[len] = '\0';
     }
 }
@@ -45,14 +63,20 @@ static const char *review_mismatch(const struct msy_value_rule *rule, uint32_t t
         (listed > MSY_JSON_NULL && (listed & types) == 0)) {
         return "type, enum or const excludes every value";
     }
-    if (rule->bounds_set != 0 && (types & REVIEW_NUMBERS) == 0) {
-        return "minimum and maximum apply only to numbers";
+    if (rule->has_moments && (types & MSY_JSON_STRING) == 0) {
+        return "a date bound applies only to times and strings";
+    }
+    if ((rule->bounds_set != 0 || rule->multiple.type != 0) && rule->format != MSY_FORMAT_DECIMAL &&
+        (types & REVIEW_NUMBERS) == 0) {
+        return rule->bounds_set != 0 ? "minimum and maximum apply only to numbers"
+                                     : "multipleOf applies only to numbers";
     }
     if ((rule->pattern != NULL || rule->length_min > 0 || rule->length_max < UINT64_MAX) &&
         (types & MSY_JSON_STRING) == 0) {
         return "pattern, minLength and maxLength apply only to strings";
     }
-    if ((rule->items != NULL || rule->items_min > 0 || rule->items_max < UINT64_MAX) &&
+    if ((rule->items != NULL || rule->prefix.count > 0 || rule->unique || rule->items_min > 0 ||
+         rule->items_max < UINT64_MAX) &&
         (types & MSY_JSON_ARRAY) == 0) {
         return "items, minItems and maxItems apply only to lists and vectors";
     }
@@ -61,22 +85,37 @@ static const char *review_mismatch(const struct msy_value_rule *rule, uint32_t t
                : NULL;
 }
 
-static const char *review_value(const struct msy_value_rule *rule, const meshsync_type *type,
-                                int depth)
+static const char *review_value(struct review *at, const struct msy_value_rule *rule,
+                                const meshsync_type *type, int depth)
 {
-    if (rule == NULL) {
+    const uint32_t types = review_types(type, depth);
+    if (rule == NULL || types == MSY_JSON_ANY || at->steps++ > REVIEW_STEPS_MAX) {
         return NULL;
     }
-    const char *problem = review_mismatch(rule, review_types(type, depth));
-    problem = problem != NULL ? problem : review_value(rule->referenced, type, depth);
-    problem = problem != NULL ? problem : review_value(rule->optional, type, depth);
-    return problem != NULL ? problem : review_value(rule->items, type, depth + 1);
+    const char *problem = review_mismatch(rule, types);
+    for (int kind = 0; kind <= MSY_APPLY_ONE_OF && problem == NULL; kind++) {
+        for (size_t i = 0; i < rule->applied[kind].count; i++) {
+            const struct msy_value_rule *part = rule->applied[kind].rules[i];
+            if (part != NULL && part->types == MSY_JSON_NULL) {
+                continue;
+            }
+            problem = review_value(at, part, type, depth);
+            if ((problem == NULL) == (kind >= MSY_APPLY_ANY_OF)) {
+                break;
+            }
+        }
+    }
+    return problem != NULL ? problem : review_value(at, rule->items, type, depth + 1);
 }
 
 /* `rule` may be NULL. */
-static void review_column(const meshsync_table_info *info, const char *name,
-                          const struct msy_value_rule *rule, char *out)
+static void review_column(struct review *at, const char *name, const struct msy_value_rule *rule)
 {
+    const meshsync_table_info *info = &at->info;
+    if (json_object_iter_set_new(at->sampled, json_object_iter_at(at->sampled, name),
+                                 json_true()) == 0) {
+        return;
+    }
     const size_t count = info->key_count + info->columns_count;
     for (size_t i = 0; i < count; i++) {
         const meshsync_column *column =
@@ -84,54 +123,132 @@ static void review_column(const meshsync_table_info *info, const char *name,
         if (strcmp(column->name, name) != 0) {
             continue;
         }
-        const char *problem = review_value(rule, &column->type, 0);
+        const char *problem = review_value(at, rule, &column->type, 0);
         if (problem != NULL && i + info->untyped_count < count) {
             char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
             char rest[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
             (void)snprintf(rest, sizeof rest, " has the type %s, but %s",
                            meshsync_type_format(&column->type, type), problem);
-            review_warn(out, "column", name, rest);
+            review_warn(at->out, "column", name, rest);
         }
         return;
     }
-    review_warn(out, "the table has no column", name, "; check the spelling in the rules");
+    review_warn(at->out,
+                at->sampled != NULL ? "the first rows have no column" : "the table has no column",
+                name, "; check the spelling in the rules");
 }
 
-static void review_row(const meshsync_table_info *info, const char *collection,
-                       const struct msy_value_rule *rule, char *out)
+static void review_row(struct review *at, const struct msy_value_rule *rule)
 {
-    if (rule == NULL) {
+    if (rule == NULL || (at->steps += 1 + rule->members_count) > REVIEW_STEPS_MAX) {
         return;
     }
-    if (review_mismatch(rule, MSY_JSON_OBJECT) != NULL) {
-        review_warn(out, "each row of", collection,
+    if (at->sampled == NULL && review_mismatch(rule, MSY_JSON_OBJECT) != NULL) {
+        review_warn(at->out, "each row of", at->collection,
                     " is an object; put the rules for a column under its name in \"properties\"");
     }
+    at->spans_columns |= rule->members_min > 0 || rule->members_max < UINT64_MAX;
     for (size_t i = 0; i < rule->members_count; i++) {
-        review_column(info, rule->members[i].name, rule->members[i].rule, out);
-    }
-    review_row(info, collection, rule->referenced, out);
-    review_row(info, collection, rule->optional, out);
-}
-
-static meshsync_status review_table(meshsync_space *space, meshsync_snapshot *snapshot,
-                                    const char *collection, const struct msy_ruleset *set,
-                                    char *out, meshsync_error *error)
-{
-    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
-    meshsync_table_info info = {.size = sizeof info};
-    meshsync_table *table = NULL;
-    meshsync_status status = meshsync_table_open(space, collection, &options, &table, error);
-    status =
-        status == MESHSYNC_OK ? meshsync_table_get_info(table, snapshot, &info, error) : status;
-    if (status == MESHSYNC_OK && info.columns_count > 0) {
-        review_row(&info, collection, set->root, out);
-        if (set->column != NULL) {
-            review_column(&info, set->column, NULL, out);
+        at->spans_columns |= rule->members[i].required;
+        if (rule->members[i].rule == NULL || rule->members[i].rule->types != 0) {
+            review_column(at, rule->members[i].name, rule->members[i].rule);
         }
     }
-    meshsync_table_close(table);
-    return status;
+    for (int kind = 0; kind < MSY_APPLICATORS; kind++) {
+        at->spans_columns |= kind >= MSY_APPLY_ANY_OF && rule->applied[kind].count > 0;
+        for (size_t i = 0; i < rule->applied[kind].count && kind != MSY_APPLY_NOT; i++) {
+            review_row(at, rule->applied[kind].rules[i]);
+        }
+    }
+}
+
+static meshsync_status review_sample(struct review *at, meshsync_error *error)
+{
+    meshsync_scan *scan = NULL;
+    at->sampled = json_object();
+    meshsync_status status =
+        at->sampled != NULL
+            ? meshsync_snapshot_use_rules(at->snapshot, MESHSYNC_RULES_IGNORE, error)
+            : msy_ml_no_memory(error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_scan_open(at->snapshot, at->collection, NULL, &scan, error)
+                 : status;
+    for (int rows = 0; rows < REVIEW_ROWS_MAX && status == MESHSYNC_OK; rows++) {
+        meshsync_table_row row = {.size = sizeof row};
+        status = meshsync_table_next(at->table, scan, &row, error);
+        for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
+            status = json_object_set_new_nocheck(at->sampled, row.cells[i].name, json_false()) == 0
+                         ? MESHSYNC_OK
+                         : msy_ml_no_memory(error);
+        }
+        meshsync_snapshot_release(at->snapshot);
+    }
+    meshsync_scan_close(scan);
+    const bool unknown =
+        status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT || status == MESHSYNC_E_NOT_FOUND;
+    if (unknown) {
+        (void)json_object_clear(at->sampled);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END || unknown
+               ? meshsync_snapshot_use_rules(at->snapshot, MESHSYNC_RULES_APPLY, error)
+               : status;
+}
+
+static meshsync_status review_table(struct review *at, meshsync_error *error)
+{
+    meshsync_status status = meshsync_table_get_info(at->table, at->snapshot, &at->info, error);
+    if (status == MESHSYNC_OK && at->info.columns_count == 0) {
+        status = review_sample(at, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    review_row(at, at->set->root);
+    if (at->set->column != NULL) {
+        review_column(at, at->set->column, NULL);
+    }
+    /* Dicts may omit an optional member, so that is suspect only beside a name without a rule. */
+    bool suspect = at->sampled == NULL;
+    for (void *it = json_object_iter(at->sampled); it != NULL;
+         it = json_object_iter_next(at->sampled, it)) {
+        suspect |= json_is_false(json_object_iter_value(it));
+    }
+    if (!suspect) {
+        at->out[0] = '\0';
+    }
+    return MESHSYNC_OK;
+}
+
+/* Writes the warnings about columns. Returns E_NOT_FOUND if no rules apply. */
+static meshsync_status review_open(struct review *at, meshsync_space *space, meshsync_error *error)
+{
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_bytes json = {NULL, 0};
+    at->info.size = sizeof at->info;
+    at->out[0] = '\0';
+    meshsync_status status = meshsync_snapshot_open(space, &at->snapshot, error);
+    status = status == MESHSYNC_OK ? meshsync_rules_get(at->snapshot, at->collection, &json, error)
+                                   : status;
+    status =
+        status == MESHSYNC_OK ? msy_ruleset_new(json, MSY_RULESET_STORED, &at->set, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)crypto_generichash(at->basis, sizeof at->basis, json.data, json.len, NULL, 0);
+    if (at->set == NULL || (status = meshsync_table_open(space, at->collection, &options,
+                                                         &at->table, error)) == MESHSYNC_E_TYPE) {
+        (void)msy_fail(error, MESHSYNC_E_NOT_FOUND, "no rules apply to \"%s\"", at->collection);
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    return status == MESHSYNC_OK ? review_table(at, error) : status;
+}
+
+static void review_close(struct review *at)
+{
+    json_decref(at->sampled);
+    meshsync_table_close(at->table);
+    msy_ruleset_free(at->set);
+    meshsync_snapshot_close(at->snapshot);
 }
 
 static meshsync_status review_device(meshsync_space *space, const uint8_t *device, char *out,
@@ -155,28 +272,103 @@ static meshsync_status review_device(meshsync_space *space, const uint8_t *devic
 meshsync_status meshsync_rules_review(meshsync_space *space, const char *collection, char *out,
                                       meshsync_error *error)
 {
-    meshsync_snapshot *snapshot = NULL;
-    struct msy_ruleset *set = NULL;
-    meshsync_bytes json;
+    struct review at = {.collection = collection, .out = out};
     meshsync_error inner;
     if (msy_ml_given(out, "out", error) != MESHSYNC_OK) {
         return MESHSYNC_E_INVALID;
     }
-    out[0] = '\0';
-    meshsync_status status = meshsync_snapshot_open(space, &snapshot, &inner);
-    status =
-        status == MESHSYNC_OK ? meshsync_rules_get(snapshot, collection, &json, &inner) : status;
-    status =
-        status == MESHSYNC_OK ? msy_ruleset_new(json, MSY_RULESET_STORED, &set, &inner) : status;
-    if (set != NULL) {
-        status = review_table(space, snapshot, collection, set, out, &inner);
-        for (size_t i = 0; i < set->devices_count && status == MESHSYNC_OK; i++) {
-            status = review_device(space, set->devices[i], out, &inner);
-        }
+    meshsync_status status = review_open(&at, space, &inner);
+    if (status == MESHSYNC_OK && at.set->unknown != NULL) {
+        review_warn(out, "the keyword", at.set->unknown, " is unknown and is not checked");
     }
-    msy_ruleset_free(set);
-    meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_OK && at.spans_columns && at.info.by_column != 0) {
+        review_warn(
+            out, "each field of", collection,
+            " is checked alone, so \"required\" and other rules for whole rows have no effect");
+    }
+    for (size_t i = 0; status == MESHSYNC_OK && i < at.set->devices_count; i++) {
+        status = review_device(space, at.set->devices[i], out, &inner);
+    }
+    review_close(&at);
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
                : msy_fail(error, status, "%s", inner.message);
+}
+
+/* ---- Counting ---- */
+
+static void review_mix(struct review *at, const void *data, size_t len)
+{
+    uint8_t key[sizeof at->basis];
+    memcpy(key, at->basis, sizeof key);
+    (void)crypto_generichash(at->basis, sizeof at->basis, data, len, key, sizeof key);
+}
+
+/* Returns the length of the first part of an encoded path, with its terminator. */
+static size_t review_key_len(meshsync_bytes path)
+{
+    size_t len = 0;
+    while (len + 2 < path.len && (path.data[len] != 0 || path.data[len + 1] == 0xff)) {
+        len++;
+    }
+    return len + 2;
+}
+
+static meshsync_status review_count(struct review *at, meshsync_rules_status *result,
+                                    meshsync_error *error)
+{
+    uint8_t last[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    meshsync_scan *scan = NULL; /* It closes with the snapshot. */
+    meshsync_entry entry;
+    for (size_t i = 0; i < at->info.columns_count; i++) {
+        review_mix(at, at->info.columns[i].name, strlen(at->info.columns[i].name));
+        review_mix(at, &at->info.columns[i].type, sizeof(meshsync_type));
+    }
+    if (memcmp(result->basis, at->basis, sizeof at->basis) == 0) {
+        return MESHSYNC_OK;
+    }
+    result->quarantined = 0;
+    memset(result->basis, 0, sizeof result->basis);
+    meshsync_status status = meshsync_snapshot_hold(at->snapshot, error);
+    status = status == MESHSYNC_OK
+                 ? meshsync_quarantine_open(at->snapshot, at->collection, NULL, &scan, error)
+                 : status;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, error)) == MESHSYNC_OK) {
+        /* The bad fields of one row follow each other. */
+        if (len == 0 || entry.key.len < len || memcmp(entry.key.data, last, len) != 0) {
+            len = review_key_len(entry.key);
+            memcpy(last, entry.key.data, len);
+            result->quarantined += 1;
+        }
+        meshsync_snapshot_release(at->snapshot);
+    }
+    if (status == MESHSYNC_E_END) {
+        memcpy(result->basis, at->basis, sizeof at->basis);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status meshsync_rules_get_status(meshsync_space *space, const char *collection,
+                                          int32_t count, meshsync_rules_status *result,
+                                          meshsync_error *error)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_error inner;
+    if (result == NULL || result->size < sizeof *result || (count != 0 && count != 1)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "result is NULL or lacks its size, or count is neither 0 nor 1");
+    }
+    struct review at = {.collection = collection, .out = result->warnings};
+    meshsync_status status = review_open(&at, space, &inner);
+    status = status == MESHSYNC_OK
+                 ? meshsync_snapshot_collection(at.snapshot, collection, &info, &inner)
+                 : status;
+    if (status == MESHSYNC_OK && count == 1) {
+        review_mix(&at, info.digest, sizeof info.digest);
+        status = review_count(&at, result, &inner);
+    }
+    review_close(&at);
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "%s", inner.message);
 }

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions that enable, store and read the rules of collections. */
 #include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "ml/rules/check.h"
@@ -8,6 +10,9 @@
 /* Removing rules stores this text. A delete would need another permission, and would let compaction
  * make an earlier version look as if it had no rules. */
 static const char rules_none[] = "{}";
+/* These replace the opening brace. */
+static const char rules_dialect_1[] = "{\"x-dialect\":1,";
+static const char rules_dialect_2[] = "{\"x-dialect\":2,";
 
 static meshsync_status rules_open(void *user, meshsync_bytes rules, void **checker)
 {
@@ -47,7 +52,8 @@ meshsync_status meshsync_rules_enable(meshsync_node *node, meshsync_error *error
                                           .check = rules_check,
                                           .compare = rules_compare,
                                           .close = rules_close,
-                                          .unlisted = rules_unlisted};
+                                          .unlisted = rules_unlisted,
+                                          .nan_as = MSY_DATUM_NAN};
     return meshsync_validator_register(node, &validator, error);
 }
 
@@ -124,6 +130,34 @@ static meshsync_status rules_store(meshsync_space *space, const char *collection
     return meshsync_txn_commit(txn, NULL, NULL, error);
 }
 
+/* Copies a schema, which has at most MESHSYNC_RULES_BYTES_MAX bytes, and adds `dialect` if the
+ * meaning depends on it. Release 0.3 can thus still read and set all other rules. */
+static meshsync_status rules_label(meshsync_bytes text, const char *dialect, char *out,
+                                   meshsync_error *error)
+{
+    struct msy_ruleset *old = NULL, *new = NULL;
+    const bool enough_memory =
+        msy_ruleset_new(text, MSY_RULESET_LEGACY, &old, NULL) != MESHSYNC_E_NO_MEMORY &&
+        msy_ruleset_new(text, MSY_RULESET_REGISTER, &new, NULL) != MESHSYNC_E_NO_MEMORY;
+    const struct msy_ruleset *either = new != NULL ? new : old;
+    const bool needed = either != NULL && json_object_get(either->json, "x-dialect") == NULL &&
+                        (old == NULL || new == NULL || new->ambiguous);
+    const uint8_t *brace = needed ? memchr(text.data, '{', text.len) : NULL;
+    const size_t skip = brace != NULL ? (size_t)(brace - text.data) + 1 : 0;
+    msy_ruleset_free(old);
+    msy_ruleset_free(new);
+    (void)snprintf(out, MESHSYNC_RULES_COPY_BYTES_MAX, "%s%.*s", needed ? dialect : "",
+                   (int)(text.len - skip), (const char *)text.data + skip);
+    return enough_memory ? MESHSYNC_OK : msy_ml_no_memory(error);
+}
+
+static meshsync_status rules_too_large(meshsync_error *error)
+{
+    return msy_fail(error, MESHSYNC_E_LIMIT,
+                    "rules are limited to %d bytes, including their dialect: set shorter ones",
+                    MESHSYNC_RULES_BYTES_MAX);
+}
+
 meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection, const char *json,
                                    int32_t force, meshsync_error *error)
 {
@@ -156,12 +190,21 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
             "\"%s\" holds counters or sets: only tables, registers and maps can have rules",
             collection);
     }
-    if (!removes && exists && force == 0) {
-        status = rules_try(space, collection, json, error);
+    if (removes) {
+        return status == MESHSYNC_OK ? rules_store(space, collection, rules_none, error) : status;
     }
-    return status == MESHSYNC_OK
-               ? rules_store(space, collection, removes ? rules_none : json, error)
-               : status;
+    char *text = malloc(MESHSYNC_RULES_COPY_BYTES_MAX);
+    status = text != NULL ? rules_label(meshsync_bytes_of(json), rules_dialect_2, text, error)
+                          : msy_ml_no_memory(error);
+    if (status == MESHSYNC_OK && strlen(text) > MESHSYNC_RULES_BYTES_MAX) {
+        status = rules_too_large(error);
+    }
+    if (status == MESHSYNC_OK && exists && force == 0) {
+        status = rules_try(space, collection, text, error);
+    }
+    status = status == MESHSYNC_OK ? rules_store(space, collection, text, error) : status;
+    free(text);
+    return status;
 }
 
 meshsync_status meshsync_rules_get(meshsync_snapshot *snapshot, const char *collection,
@@ -184,4 +227,23 @@ meshsync_status meshsync_rules_get(meshsync_snapshot *snapshot, const char *coll
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? msy_fail(error, MESHSYNC_E_NOT_FOUND, "\"%s\" has no rules", collection)
                : status;
+}
+
+meshsync_status meshsync_rules_copy(meshsync_snapshot *snapshot, const char *collection, char *out,
+                                    meshsync_error *error)
+{
+    const size_t skip = strlen(rules_dialect_2);
+    meshsync_bytes text = meshsync_bytes_of("");
+    meshsync_status status = msy_ml_given(out, "out", error);
+    status =
+        status == MESHSYNC_OK ? meshsync_rules_get(snapshot, collection, &text, error) : status;
+    if (status != MESHSYNC_OK || text.len > MESHSYNC_RULES_BYTES_MAX) {
+        return status != MESHSYNC_OK ? status : rules_too_large(error);
+    }
+    if (text.len < skip || memcmp(text.data, rules_dialect_2, skip) != 0) {
+        return rules_label(text, rules_dialect_1, out, error);
+    }
+    (void)snprintf(out, MESHSYNC_RULES_COPY_BYTES_MAX, "{%.*s", (int)(text.len - skip),
+                   (const char *)text.data + skip);
+    return MESHSYNC_OK;
 }

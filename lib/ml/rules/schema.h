@@ -4,43 +4,16 @@
 #define MSY_ML_RULES_SCHEMA_H
 
 #define PCRE2_CODE_UNIT_WIDTH 8
-#include <jansson.h>
-#include <meshsync/rules.h>
 #include <pcre2.h>
 
-#include "ml/common/common.h"
+#include "ml/rules/datum.h"
 
-/* The bits follow the order of msy_ruleset_type_names. */
-enum msy_json_type {
-    MSY_JSON_NULL = 1,
-    MSY_JSON_BOOLEAN = 2,
-    MSY_JSON_INTEGER = 4,
-    MSY_JSON_NUMBER = 8,
-    MSY_JSON_STRING = 16,
-    MSY_JSON_ARRAY = 32,
-    MSY_JSON_OBJECT = 64,
-    MSY_JSON_ANY = 127
-};
 enum { MSY_JSON_TYPES = 7 };
 extern const char *const msy_ruleset_type_names[MSY_JSON_TYPES];
 
 /* minimum, exclusiveMinimum, maximum and exclusiveMaximum, in this order. */
 enum { MSY_RULESET_BOUNDS = 4 };
 extern const char *const msy_ruleset_bound_names[MSY_RULESET_BOUNDS];
-
-/* A cell or a JSON value, as JSON Schema sees it. */
-struct msy_datum {
-    uint32_t type; /* One bit of enum msy_json_type. INTEGER means that `integer` is exact. */
-    int32_t kind;  /* The kind of its cell, or 0. */
-    int64_t integer;
-    double real;               /* Set for all numbers. */
-    meshsync_bytes text;       /* A string. */
-    const json_t *json;        /* An object or an array, unless `list` is set. */
-    const meshsync_cell *list; /* A list. */
-};
-void msy_datum_of_json(const json_t *json, struct msy_datum *datum);
-/* A total order of scalars, in which 1 equals 1.0. */
-int msy_datum_compare(const struct msy_datum *a, const struct msy_datum *b);
 
 /* Codes and categories repeat, so each pattern remembers this many short strings that matched. */
 enum { MSY_RULESET_MATCHES = 256 };
@@ -51,6 +24,26 @@ struct msy_member_rule {
     size_t place;                /* Where the last row had this column. */
     bool required;
 };
+
+struct msy_rule_list {
+    struct msy_value_rule **rules; /* A NULL item allows everything. */
+    size_t count;
+};
+
+/* The keywords whose schemas apply to the same value. $ref and the last four have one schema. */
+enum msy_applicator {
+    MSY_APPLY_REF,
+    MSY_APPLY_ALL_OF,
+    MSY_APPLY_ANY_OF,
+    MSY_APPLY_ONE_OF,
+    MSY_APPLY_THEN,
+    MSY_APPLY_ELSE,
+    MSY_APPLY_IF,
+    MSY_APPLY_NOT,
+    MSY_APPLICATORS
+};
+
+enum msy_string_format { MSY_FORMAT_OTHER, MSY_FORMAT_DATE, MSY_FORMAT_TIME, MSY_FORMAT_DECIMAL };
 
 struct msy_value_rule {
     uint32_t types;      /* Mask of enum msy_json_type. */
@@ -69,9 +62,23 @@ struct msy_value_rule {
     struct msy_member_rule *members;
     size_t members_count, members_cap;
     struct msy_value_rule *items;
-    struct msy_value_rule *referenced; /* From $ref. */
-    struct msy_value_rule *optional;   /* From anyOf. It applies to all values except null. */
-    struct msy_value_rule *next;       /* Links all rules of the set, for freeing them. */
+    struct msy_rule_list applied[MSY_APPLICATORS];
+    struct msy_rule_list prefix;    /* From prefixItems. */
+    struct msy_rule_list patterned; /* Pairs of a rule for a name and a rule for its value. */
+    struct msy_value_rule *additional, *names;
+    uint64_t members_min, members_max;
+    struct msy_datum multiple; /* Its type is 0 if there is no multipleOf. */
+    struct msy_moment moments[MSY_RULESET_BOUNDS];
+    const json_t *moment_texts[MSY_RULESET_BOUNDS]; /* NULL for a bound that is not set. */
+    const char *format_name;                        /* NULL unless the format is checked. */
+    struct msy_value_rule *format_pattern;
+    enum msy_string_format format;
+    uint32_t height; /* Of the tree of `applied`, or 0 until it is known. */
+    bool combines, has_moments, unique, finite;
+    bool constrains;               /* It has a keyword that is no annotation. */
+    bool names_null, names_finite; /* It does, or one of its alternatives. */
+    const json_t *source;
+    struct msy_value_rule *next; /* Links all rules of the set, for freeing them. */
 };
 
 struct msy_ruleset {
@@ -81,15 +88,22 @@ struct msy_ruleset {
     pcre2_match_context *limits;
     uint8_t (*devices)[MESHSYNC_NODE_ID_BYTES]; /* From x-prefer, the best first. */
     size_t devices_count;
-    const char *column; /* From x-prefer, or NULL. */
+    const char *column;  /* From x-prefer, or NULL. */
+    const char *unknown; /* A keyword of a model that is not checked, or NULL. */
+    bool legacy;         /* Dialect 1, which release 0.3 stored. */
+    bool model;          /* It describes an object with a title, as generators do. */
+    bool nan_is_number;
+    bool ambiguous; /* Dialect 1 would give its keywords another meaning. */
 };
 
 enum msy_ruleset_mode {
     MSY_RULESET_STORED, /* Ignore unusable parts, and fail only for lack of memory. */
+    MSY_RULESET_LEGACY, /* Accept only dialect 1. */
     MSY_RULESET_REGISTER,
     MSY_RULESET_MAP
 };
-/* Sets *set to NULL if the schema is empty or was ignored as a whole. */
+/* Sets *set to NULL if the schema is empty or was ignored as a whole. Without "x-dialect", a
+ * stored schema has dialect 1, and a new one has dialect 2. */
 meshsync_status msy_ruleset_new(meshsync_bytes text, enum msy_ruleset_mode mode,
                                 struct msy_ruleset **set, meshsync_error *error);
 /* Accepts NULL. */

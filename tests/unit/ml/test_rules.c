@@ -71,7 +71,12 @@ static void test_mistakes(void **state)
         {"\"required\":true", "at /required"},
         {"\"items\":{\"properties\":{\"a\":{\"pattern\":\"(\"}}}", "/items/properties/a/pattern"},
         {"\"items\":{\"properties\":{\"a\":\"string\"}}", "expected a schema"},
-        {"\"anyOf\":[{},{}]", "at /anyOf"},
+        {"\"anyOf\":[]", "at /anyOf"},
+        {"\"x-dialect\":1,\"uniqueItems\":true", "dialect 1"},
+        {"\"x-dialect\":3", "1 or 2"},
+        {"\"x-dialect\":2,\"allOf\":[{\"$ref\":\"#\"}]", "recursive"},
+        {"\"multipleOf\":0", "positive"},
+        {"\"minimum\":\"2020-02-30\"", "ISO 8601"},
         {"\"$ref\":\"other.json\"", "at /$ref"},
         {"\"$ref\":\"#/$defs/a\",\"$defs\":{\"a\":{\"$ref\":\"#/$defs/a\"}}", "recursive"},
         {"\"x-prefer\":{\"devices\":[\"ab\"]}", "64 hexadecimal"},
@@ -172,6 +177,40 @@ static void test_review(void **state)
         out, "column 'n' has the type str, but minimum and maximum apply only to numbers\n");
 }
 
+static int32_t cancel(void *user)
+{
+    (void)user;
+    return 1;
+}
+
+static void test_status_and_copy(void **state)
+{
+    static char text[MESHSYNC_RULES_COPY_BYTES_MAX];
+    meshsync_rules_status result = {.size = sizeof result};
+    meshsync_snapshot *snapshot = NULL;
+    (void)state;
+    API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_rules_get_status(space, "r", 1, &result, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_get_status(space, "r", 1, NULL, &error));
+    API_OK(meshsync_rules_set(space, "r", "{\"multipleOf\":2}", 0, &error));
+    API_OK(put("r", "k", "1", MESHSYNC_RULES_IGNORE, NULL));
+    API_OK(meshsync_rules_get_status(space, "r", 1, &result, &error));
+    meshsync_set_interrupt(cancel, NULL); /* Only a changed collection is read again. */
+    API_OK(meshsync_rules_get_status(space, "r", 1, &result, &error));
+    assert_int_equal(result.quarantined, 1);
+    API_OK(put("r", "kk", "3", MESHSYNC_RULES_IGNORE, NULL));
+    API_FAILS(MESHSYNC_E_CANCELLED, meshsync_rules_get_status(space, "r", 1, &result, &error));
+    meshsync_set_interrupt(NULL, NULL);
+    API_OK(meshsync_rules_get_status(space, "r", 1, &result, &error));
+    assert_int_equal(result.quarantined, 2);
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_rules_copy(snapshot, "r", NULL, &error));
+    API_OK(meshsync_rules_copy(snapshot, "r", text, &error));
+    assert_string_equal(text, "{\"multipleOf\":2}");
+    meshsync_bytes stored;
+    API_OK(meshsync_rules_get(snapshot, "r", &stored, &error));
+    assert_memory_equal(stored.data, "{\"x-dialect\":2,\"multipleOf\":2}", stored.len);
+}
+
 /* A validator that counts its checkers, and fails for the rules "0". */
 static meshsync_status counting_open(void *user, meshsync_bytes rules, void **checker)
 {
@@ -230,6 +269,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_arguments_and_limits, rules_open, rules_close),
         cmocka_unit_test_setup_teardown(test_filter, rules_open, rules_close),
         cmocka_unit_test_setup_teardown(test_review, rules_open, rules_close),
+        cmocka_unit_test_setup_teardown(test_status_and_copy, rules_open, rules_close),
         cmocka_unit_test(test_each_version_is_compiled_once)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
