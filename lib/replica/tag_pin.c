@@ -9,6 +9,7 @@
 #include "replica/common.h"
 #include "replica/step_limit.h"
 #include "replica/tag_job.h"
+#include "state/erasure_list.h"
 
 enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
 enum { PIN_UNIT_TAGS = 16 };     /* Tags, aliases and excluded changes in one unit of a pass. */
@@ -151,12 +152,20 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
                                                                                 : status;
     }
     status = msy_cut_in_log(&at->search->cut, txn, space, MSY_WATERMARKS_HIGHEST);
+    /* Compaction discards erased values ahead of the watermark. A tag that came after their
+     * erasure needs their hashes, or no peer could check it. */
+    bool is_late = false;
+    if (status == MESHSYNC_OK && pass->tag.lists_excluded && from < pass->tag.lsn) {
+        status = msy_erased_within(txn, at->job->replica->alloc, space, at->search->cut.from,
+                                   pass->tag.lsn, &is_late);
+    }
+    status = is_late && at->basis.watermark > 0 ? MESHSYNC_E_FORGOTTEN : status;
     entry->bound = status == MESHSYNC_OK ? at->search->cut.last : pass->tag.lsn;
     if (status == MESHSYNC_E_FORGOTTEN) {
         entry->state = fits ? MSY_PIN_PROVING : MSY_PIN_FREE;
         return MESHSYNC_OK;
     }
-    entry->state = fits && from < pass->end ? MSY_PIN_COMPUTING : MSY_PIN_FREE;
+    entry->state = fits && (from < pass->end || is_late) ? MSY_PIN_COMPUTING : MSY_PIN_FREE;
     if (entry->state == MSY_PIN_FREE && from < pass->needed_lsn) {
         pass->needed_lsn = from;
     }

@@ -75,6 +75,20 @@ meshsync_status msy_erased_next(struct msy_erased *erased)
     return status;
 }
 
+meshsync_status msy_erased_within(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t from, uint64_t end, bool *has)
+{
+    struct msy_erased erased = {.done = false};
+    meshsync_status status = msy_erased_init(&erased, alloc, txn, space);
+    *has = false;
+    while (status == MESHSYNC_OK && !*has && erased.next >= from) {
+        status = msy_erased_next(&erased);
+        *has = status == MESHSYNC_OK && erased.done && erased.change->lsn < end;
+    }
+    msy_erased_fini(&erased);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
                                 struct msy_tip *tip)
 {

@@ -37,6 +37,10 @@ void msy_erased_fini(struct msy_erased *erased);
  * msy_erased_init(). Returns E_END after the oldest. */
 meshsync_status msy_erased_next(struct msy_erased *erased);
 
+/* Sets *has if this node has carried out an erasure at an LSN in [from, end). */
+meshsync_status msy_erased_within(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, uint64_t from, uint64_t end, bool *has);
+
 /* Gets the tip of the last erasure that this node has carried out. tip->seq is 0 if there is
  * none. */
 meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,

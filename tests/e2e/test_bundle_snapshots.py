@@ -5,8 +5,9 @@ running node, and that a kept bundle of layout 2 stays readable."""
 
 import os
 import tarfile
+import tempfile
 
-from support import Place, digests, main
+from support import Place, digests, main, until
 
 KEPT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "vectors", "bundle-2.tar.gz")
 
@@ -39,36 +40,66 @@ def fresh(checks, place):
             checks.that(found[0] is not None and found[0] == found[1], "both are equal", found)
 
 
-def revoked_tag(checks, place):
-    """No member serves the tag of a revoked device, so a wait must not depend on it."""
-    a, b, c = map(place.node, ("founder", "revoked", "lagging"))
+def run(node, *words, **options):
+    result = node.run(*words, **options)
+    assert result.code == 0, (words, result)
+    return result.out
 
-    def run(node, *words, **options):
-        result = node.run(*words, **options)
-        checks.equal(result.code, 0, " ".join(words))
-        return result.out
 
-    def send(sender, receiver, name):
-        run(sender, "bundle", "create", "s", place.path(name))
-        run(receiver, "bundle", "apply", place.path(name))
+def send(sender, receiver):
+    with tempfile.TemporaryDirectory() as folder:
+        run(receiver, "bundle", "request", "s", f"{folder}/request")
+        run(sender, "bundle", "create", "s", f"{folder}/bundle", "--since", f"{folder}/request")
+        run(receiver, "bundle", "apply", f"{folder}/bundle", "--trust")
 
+
+def three_members(place, case):
+    """Only the first has the last two writes."""
+    a, b, c = (place.node(case + name) for name in "abc")
     run(a, "space", "create", "s")
     run(a, "collection", "s", "r", "--type", "register")
     for name, node in (("b", b), ("c", c)):
         run(node, "space", "join", "-", data=run(a, "space", "invite", "s"))
-        send(a, node, "to-" + name)
+        send(a, node)
         run(node, "put", "s", "r", name, "1")
-        send(node, a, "from-" + name)
+        send(node, a)
     run(a, "put", "s", "r", "k", "tagged")
-    send(a, b, "current")
+    run(a, "put", "s", "r", "last", "1")
+    return a, b, c
+
+
+def revoked_tag(checks, place):
+    """No member serves the tag of a revoked device, so a wait must not depend on it."""
+    a, b, c = three_members(place, "revoked")
+    send(a, b)
     run(b, "tag", "s", "late")
     run(a, "put", "s", "r", "k", "overwritten")
     run(a, "access", "revoke", "s", run(b, "id").split()[0])
     run(a, "space", "compact", "s")
-    send(a, c, "snapshot")
+    send(a, c)
     checks.that(c.start(), "the node runs")
-    send(b, c, "excluded")
-    run(c, "wait", "s", "--timeout", "20")
+    send(b, c)
+    checks.equal(c.run("wait", "s", "--timeout", "20").code, 0, "a wait after the revoked tag")
+
+
+def erased_tag(checks, place, compacts_first):
+    """A node passes on a tag that it received after erasing one of the tag's values."""
+    a, b, c = three_members(place, f"erased-{compacts_first}")
+    checks.that(a.start(), "the node runs")
+    run(b, "sync", "--peer", a.address())  # Compaction keeps the history that this peer lacks.
+    run(b, "tag", "s", "late")
+    run(a, "erase", "s", "r", "k")
+    if not compacts_first:
+        send(b, a)
+    run(a, "space", "compact", "s")
+
+    def has_arrived():
+        send(b, a)
+        send(a, c)
+        rows = c.json("scan", "s", "r", "--at", "late")
+        return rows.code == 0 and [row["key"] for row in rows.lines()] == ["b", "c", "last"]
+
+    checks.that(until(has_arrived, 20), f"the tag is readable, {compacts_first=}")
 
 
 def kept(checks, place):
@@ -88,6 +119,8 @@ def test(checks):
     with Place("bundle-snapshots") as place:
         fresh(checks, place)
         revoked_tag(checks, place)
+        erased_tag(checks, place, False)
+        erased_tag(checks, place, True)
         kept(checks, place)
 
 
