@@ -55,6 +55,7 @@ int refuse_internal_collection(struct cli_context *ctx, const char *name)
 {
     static const char *const owners[][2] = {{"meshsync.rules", "rules"},
                                             {"meshsync.rollouts", "rollout"},
+                                            {"meshsync.branches", "merge"},
                                             {"meshsync.tasks", "task"},
                                             {"meshsync.budgets", "budget"}};
     for (size_t i = 0; i < sizeof owners / sizeof owners[0]; i++) {

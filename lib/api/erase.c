@@ -4,10 +4,19 @@
 #include <meshsync/erase.h>
 
 #include "api/check_arguments.h"
+#include "base/branch_records.h"
 
 _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, reserved) +
                                                     sizeof(((meshsync_erase_report *)0)->reserved),
                "no padding at the end");
+
+static meshsync_status erase_append(struct msy_buf *keys, meshsync_bytes path)
+{
+    const size_t start = msy_buf_begin(keys);
+    (void)msy_buf_append_be16(keys, (uint16_t)path.len);
+    (void)msy_buf_append(keys, path.data, path.len);
+    return msy_buf_end(keys, start);
+}
 
 /* Validates all paths and appends each to `keys`, preceded by its length as a 16-bit big-endian
  * number. All paths are checked first, so that nothing is erased if any path is invalid. */
@@ -30,13 +39,68 @@ static meshsync_status erase_paths(meshsync_space *space, const meshsync_erasure
             status = msy_fail(error, MESHSYNC_E_TYPE, "\"%s\" is a register: only maps have fields",
                               erasure->collection);
         }
-        if (status == MESHSYNC_OK) {
-            const size_t start = msy_buf_begin(keys);
-            (void)msy_buf_append_be16(keys, (uint16_t)path.len);
-            (void)msy_buf_append(keys, path.data, path.len);
-            status = msy_buf_end(keys, start);
-        }
+        status = status == MESHSYNC_OK ? erase_append(keys, path) : status;
     }
+    return status;
+}
+
+/* Returns E_NOT_FOUND unless the collection may ever have been merged as a branch. */
+static meshsync_status erase_find_merges(struct msy_store_txn *txn, uint32_t space,
+                                         const char *name)
+{
+    struct msy_schema records, own;
+    const meshsync_bytes branch = msy_key_name(name);
+    uint8_t encoded[MESHSYNC_PATH_BYTES_MAX], key[MSY_KEY_BYTES_MAX];
+    meshsync_bytes path;
+    meshsync_status status = msy_schema_find(txn, space, msy_key_name(MSY_BRANCHES), &records);
+    status = status == MESHSYNC_OK ? msy_schema_find(txn, space, msy_key_name(name), &own) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_check_path(&(meshsync_path){&branch, 1}, encoded, &path, NULL)
+                 : status;
+    if (status != MESHSYNC_OK || (own.flags & MSY_SCHEMA_AFTER_DROP) != 0) {
+        return status; /* Only a tag may still have the records of a deleted branch. */
+    }
+    struct msy_store_each row = {.txn = txn,
+                                 .table = MSY_TABLE_STATE,
+                                 .prefix = msy_key_state(key, space, records.collection, path)};
+    status = MESHSYNC_E_NOT_FOUND;
+    while (msy_store_each(&row)) {
+        status = MESHSYNC_OK;
+        row.status = MESHSYNC_E_END;
+    }
+    return row.status == MESHSYNC_OK || row.status == MESHSYNC_E_END ? status : row.status;
+}
+
+/* Merges record hashes of a branch's values, from which a short value could be guessed. */
+static meshsync_status erase_merges(meshsync_space *space, meshsync_erasure erasure,
+                                    meshsync_error *error)
+{
+    meshsync_erase_report report = {.size = sizeof report};
+    struct msy_store_txn *txn = NULL;
+    struct msy_buf keys;
+    meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = erase_find_merges(txn, msy_space_in(txn, space->number), erasure.collection);
+    msy_node_end_read(txn);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    msy_buf_init(&keys, &space->node->alloc, SIZE_MAX / 2);
+    for (size_t i = 0; i < erasure.paths_count && status == MESHSYNC_OK; i++) {
+        struct msy_branches_path records;
+        uint8_t encoded[MESHSYNC_PATH_BYTES_MAX];
+        meshsync_bytes path;
+        msy_branches_path(&records, erasure.collection, &erasure.paths[i]);
+        status = msy_check_path(&records.path, encoded, &path, error);
+        status = status == MESHSYNC_OK ? erase_append(&keys, path) : status;
+    }
+    erasure.collection = MSY_BRANCHES;
+    if (status == MESHSYNC_OK) {
+        status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), &report, error);
+    }
+    msy_buf_fini(&keys);
     return status;
 }
 
@@ -52,6 +116,7 @@ static meshsync_status erase_run(meshsync_space *space, const meshsync_erasure *
     }
     if (given != NULL && status == MESHSYNC_OK) {
         status = erase_paths(space, &erasure, &keys, error);
+        status = status == MESHSYNC_OK ? erase_merges(space, erasure, error) : status;
     }
     if (status == MESHSYNC_OK) {
         status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), report, error);

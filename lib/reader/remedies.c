@@ -29,6 +29,7 @@ static const struct remedy {
      "revert them with space.undo(load=error.load), whose id is "},
     {"bundle create", "use a node that is open for writing", "pass --encrypt, or run the node",
      REMEDY_UNREACHED},
+    {NULL, "merge with the option mass", "pass --mass", "pass mass=True"},
     {NULL, "commit with the option mass", "pass --mass",
      "pass mass=True to space.txn() or space.undo()"},
     {NULL, "grant the label too", "pass --label with that label", "pass label= with that label"},

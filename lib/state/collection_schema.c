@@ -367,7 +367,8 @@ bool msy_collection_is_hidden(meshsync_bytes name)
 {
     /* Earlier releases did not reserve the prefix, so other names with it remain visible. */
     static const char *const hidden[] = {MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",
-                                         "meshsync.rollouts", "meshsync.tasks", "meshsync.budgets"};
+                                         "meshsync.rollouts",        "meshsync.tasks",
+                                         "meshsync.budgets",         "meshsync.branches"};
     const size_t dot = strlen("meshsync");
     if (name.len <= dot || name.data[dot] != '.') {
         return false;

@@ -6,6 +6,7 @@
  * a new generation of layouts. History, undo and compaction therefore work as for any deleted rows,
  * also on nodes of earlier releases.
  */
+#include "base/branch_records.h"
 #include "base/callback_wrappers.h"
 #include "base/path_encoding.h"
 #include "table/handle.h"
@@ -47,6 +48,23 @@ static meshsync_status drop_add_records(struct drop *drop, meshsync_txn *txn,
         status = msy_txn_add(txn, &remove, error);
     }
     return status;
+}
+
+/* Removes the marks of a branch's copy, so that no merge takes the drop for deleted rows. */
+static meshsync_status drop_unmark_branch(const struct drop *drop, meshsync_txn *txn,
+                                          struct msy_view *view, meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_entry entry;
+    struct msy_intent remove = {
+        .type = MSY_INTENT_DELETE, .collection = msy_key_name(MSY_BRANCHES), .path = {path, 0}};
+    (void)msy_path_append(path, &remove.path.len, sizeof path, msy_key_name(drop->table->name));
+    (void)msy_path_append(path, &remove.path.len, sizeof path, msy_key_name(MSY_BRANCHES_COPY));
+    const meshsync_status status =
+        msy_view_get(view, remove.collection, remove.path, &entry, error);
+    return status == MESHSYNC_OK            ? msy_txn_add(txn, &remove, error)
+           : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                            : status;
 }
 
 /* Adds the next keys to a transaction, and sets drop->finished after the last. */
@@ -169,6 +187,8 @@ static meshsync_status drop_step(struct drop *drop, meshsync_token *token, meshs
     status = status == MESHSYNC_OK ? msy_snapshot_new(space, NULL, &snapshot, error) : status;
     if (status == MESHSYNC_OK) {
         status = drop_fill(drop, txn, &snapshot->view, error);
+        status =
+            status == MESHSYNC_OK ? drop_unmark_branch(drop, txn, &snapshot->view, error) : status;
         msy_snapshot_free(snapshot);
     }
     if (status != MESHSYNC_OK) {

@@ -10,6 +10,7 @@
  */
 #include "undo/helpers.h"
 
+#include "base/branch_records.h"
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "state/erasure_list.h"
@@ -114,6 +115,8 @@ static meshsync_status record_add(struct msy_undo *undo, struct msy_pathlog *bac
     if (status != MESHSYNC_OK || !change->authorized) {
         return status;
     }
+    msy_pathlog_below(change, msy_key_name(MSY_BRANCHES), msy_key_name(""), &ops, &count);
+    const bool has_branches = count > 0;
     msy_pathlog_below(change, msy_key_name(""), word, &ops, &count);
     status = count > 0 ? record_from_op(&at, change, ops, word.len) : record_from_note(&at, note);
     if (status != MESHSYNC_OK || at.oldest < watermark) {
@@ -123,6 +126,7 @@ static meshsync_status record_add(struct msy_undo *undo, struct msy_pathlog *bac
                         sizeof *undo->records)) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    at.record.spares_branches = !has_branches && at.record.count == 1;
     undo->records[undo->records_count++] = at.record;
     const uint8_t affected = msy_undo_flags(undo, lsn) & MSY_UNDO_AFFECTED;
     status = msy_undo_mark(undo, lsn, MSY_UNDO_RECORDED);
@@ -173,7 +177,7 @@ meshsync_status msy_undo_load(struct msy_undo *undo, struct msy_pathlog *back, u
 static bool record_applies(const struct msy_undo_path *at, const struct msy_undo_record *record)
 {
     if (record->collection_len == 0 && record->prefix_len == 0) {
-        return true;
+        return !record->spares_branches || strcmp(at->schema.name, MSY_BRANCHES) != 0;
     }
     const uint8_t *scope = at->undo->scopes.data + record->scope_at;
     return (record->collection_len == 0 || msy_bytes_equal(msy_bytes(scope, record->collection_len),

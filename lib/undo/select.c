@@ -2,6 +2,7 @@
 /* Selects the changes that an undo reverts, and lists the paths that they touched. */
 #include <stdlib.h>
 
+#include "base/branch_records.h"
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "base/path_encoding.h"
@@ -310,6 +311,24 @@ static meshsync_status select_path(struct selector *at, const struct msy_schema 
     return status;
 }
 
+/* An undo of part of the data includes the marks of a branch's copy, so that a merge notices the
+ * loss. The base of a branch goes back only with the whole space: reverting just a merge is a
+ * decision of the target. */
+static bool select_branch_record(const struct selector *at, meshsync_bytes path, bool by_undo)
+{
+    const struct msy_undo_filter *choice = at->choice;
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes part;
+    if (!msy_path_next(&path, scratch, &part) ||
+        (choice->collection.len > 0 && !msy_bytes_equal(part, choice->collection))) {
+        return false;
+    }
+    return (choice->collection.len + at->prefix_len == 0 &&
+            (choice->commits_count == 0 || by_undo)) ||
+           (msy_path_next(&path, scratch, &part) &&
+            msy_bytes_equal(part, msy_key_name(MSY_BRANCHES_COPY)));
+}
+
 /* Lists the paths that one change touched. Sets *any to true if a path matches the collection and
  * prefix filters. */
 static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_change *change,
@@ -323,7 +342,8 @@ static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_
         const struct msy_pathlog_op *op = &change->ops[i];
         const meshsync_bytes name = change->collections[op->collection];
         struct msy_pathlog_decoded decoded;
-        if (name.len == 0 || !msy_collection_matches(name, only)) {
+        const bool is_record = msy_bytes_equal(name, msy_key_name(MSY_BRANCHES));
+        if (name.len == 0 || !(is_record || msy_collection_matches(name, only))) {
             continue;
         }
         if (op->collection != collection) {
@@ -334,8 +354,13 @@ static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_
             collection = op->collection;
         }
         msy_pathlog_read(change, op, &decoded);
-        if (schema.collection != 0 && decoded.path.len >= at->prefix_len &&
-            memcmp(decoded.path.data, at->prefix, at->prefix_len) == 0) {
+        if (schema.collection != 0 && is_record) {
+            const bool by_undo = (msy_undo_flags(at->undo, change->lsn) & MSY_UNDO_RECORDED) != 0;
+            status = select_branch_record(at, decoded.path, by_undo)
+                         ? select_path(at, &schema, &decoded)
+                         : status;
+        } else if (schema.collection != 0 && decoded.path.len >= at->prefix_len &&
+                   memcmp(decoded.path.data, at->prefix, at->prefix_len) == 0) {
             *any = true;
             status = select_path(at, &schema, &decoded);
         }
@@ -432,12 +457,21 @@ static meshsync_status select_whole_collections(struct selector *at)
         }
         const meshsync_bytes name = msy_key_name(schema.name);
         memcpy(after, schema.name, sizeof after);
-        if (schema.collection == 0 || !msy_collection_matches(name, at->choice->collection)) {
+        uint8_t marks[MESHSYNC_PATH_BYTES_MAX];
+        meshsync_bytes prefix = msy_bytes(at->prefix, at->prefix_len);
+        const meshsync_bytes only = at->choice->collection;
+        const bool is_record = msy_bytes_equal(name, msy_key_name(MSY_BRANCHES));
+        if (schema.collection == 0 ||
+            (is_record ? only.len == 0 && prefix.len > 0 : !msy_collection_matches(name, only))) {
             continue;
         }
-        status = select_add_range(undo,
-                                  msy_key_state(key, undo->space, schema.collection,
-                                                msy_bytes(at->prefix, at->prefix_len)),
+        if (is_record && only.len > 0) { /* See select_branch_record(). */
+            prefix = (meshsync_bytes){marks, 0};
+            (void)msy_path_append(marks, &prefix.len, sizeof marks, only);
+            (void)msy_path_append(marks, &prefix.len, sizeof marks,
+                                  msy_key_name(MSY_BRANCHES_COPY));
+        }
+        status = select_add_range(undo, msy_key_state(key, undo->space, schema.collection, prefix),
                                   true);
         if (status != MESHSYNC_OK) {
             return status;

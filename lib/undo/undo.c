@@ -3,6 +3,7 @@
  * writes the differences and counts them for the report. */
 #include "undo/undo.h"
 
+#include "base/branch_records.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "state/point_read.h"
@@ -256,6 +257,8 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The collection has no
                                                                          schema. */
     }
+    struct msy_undo_report hidden = {.changes = 0};
+    report = strcmp(at->schema.name, MSY_BRANCHES) == 0 ? &hidden : report;
     if (at->undo->pinned != NULL) {
         return undo_defer(at, undo_path_pinned(at, value, report), bytes);
     }

@@ -65,6 +65,7 @@ struct msy_undo_record {
     uint32_t scope_at;     /* Offset in msy_undo.scopes of this undo's encoded collection and prefix
                               filters. */
     uint16_t collection_len, prefix_len;
+    bool spares_branches; /* True if it reverted a commit without the records of branches. */
     bool applies; /* True if the current path matches this undo's collection and prefix filters. */
 };
 

@@ -2,6 +2,7 @@
 /* Splits the writes of a copy or a merge into commits. See batch.h. */
 #include "ml/branch/batch.h"
 
+#include <sodium.h>
 #include <stdio.h>
 
 /* A commit ends at the next key after the soft limits, and inside a key only at the hard ones.
@@ -19,6 +20,33 @@ void msy_branch_batch_abort(struct msy_branch_batch *batch)
     meshsync_txn_abort(batch->txn);
     batch->txn = NULL;
     batch->ops = batch->bytes = 0;
+    batch->has_values = false;
+}
+
+static meshsync_status batch_put_record(struct msy_branch_batch *batch, const meshsync_path *path,
+                                        meshsync_bytes record)
+{
+    meshsync_error *error = batch->call->error;
+    const meshsync_value value = meshsync_value_bytes(record.data, record.len);
+    const meshsync_status status =
+        meshsync_txn_put(batch->txn, MSY_BRANCHES, path, &value, NULL, error);
+    if (status == MESHSYNC_E_NOT_FOUND && batch->rehearses) {
+        batch->discarded = true;
+        return MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status msy_branch_batch_start(struct msy_branch_batch *batch)
+{
+    const struct msy_branch_call *call = batch->call;
+    meshsync_collection_info info = {.size = sizeof info};
+    const meshsync_status status =
+        meshsync_collection_find(call->space, MSY_BRANCHES, &info, call->error);
+    return status == MESHSYNC_E_NOT_FOUND
+               ? meshsync_collection_create(call->space, MSY_BRANCHES, MESHSYNC_MAP,
+                                            MESHSYNC_VIEW_LWW, NULL, 0, call->error)
+               : status;
 }
 
 meshsync_status msy_branch_batch_flush(struct msy_branch_batch *batch)
@@ -31,7 +59,8 @@ meshsync_status msy_branch_batch_flush(struct msy_branch_batch *batch)
     } else if (batch->txn != NULL) {
         status = meshsync_txn_commit(batch->txn, &options, &version, batch->call->error);
         batch->txn = NULL;
-        batch->version = version.len > 0 ? version : batch->version;
+        batch->version = version.len > 0 && batch->has_values ? version : batch->version;
+        batch->mass = true; /* The guard must not stop a merge halfway. */
     }
     msy_branch_batch_abort(batch);
     return status == MESHSYNC_E_CONFLICT
@@ -69,11 +98,19 @@ static meshsync_status batch_begin(struct msy_branch_batch *batch)
         status == MESHSYNC_OK ? meshsync_txn_begin(batch->call->space, &batch->txn, error) : status;
     status =
         status == MESHSYNC_OK ? meshsync_txn_use_rules(batch->txn, batch->rules, error) : status;
+    if (status == MESHSYNC_OK && batch->marks) {
+        uint8_t mark[8];
+        randombytes_buf(mark, sizeof mark);
+        const meshsync_bytes parts[] = {meshsync_bytes_of(batch->name),
+                                        meshsync_bytes_of(MSY_BRANCHES_COPY),
+                                        msy_bytes(mark, sizeof mark)};
+        status = batch_put_record(batch, &(meshsync_path){parts, 3}, msy_bytes(NULL, 0));
+    }
     return status == MESHSYNC_OK ? meshsync_txn_explain(batch->txn, &lineage, error) : status;
 }
 
-meshsync_status msy_branch_batch_prepare(struct msy_branch_batch *batch,
-                                         const struct msy_side_item *item)
+static meshsync_status batch_reserve(struct msy_branch_batch *batch,
+                                     const struct msy_side_item *item)
 {
     meshsync_error *error = batch->call->error;
     meshsync_status status = MESHSYNC_OK;
@@ -94,6 +131,22 @@ meshsync_status msy_branch_batch_prepare(struct msy_branch_batch *batch,
     batch->ops += 1;
     batch->bytes += bytes;
     return status;
+}
+
+meshsync_status msy_branch_batch_prepare(struct msy_branch_batch *batch,
+                                         const struct msy_side_item *item)
+{
+    const meshsync_status status = batch_reserve(batch, item);
+    batch->has_values = true;
+    return status;
+}
+
+meshsync_status msy_branch_batch_record(struct msy_branch_batch *batch, const meshsync_path *path,
+                                        meshsync_bytes record)
+{
+    const struct msy_side_item item = {.path = path, .entry.value.bytes = record};
+    const meshsync_status status = batch_reserve(batch, &item);
+    return status == MESHSYNC_OK ? batch_put_record(batch, path, record) : status;
 }
 
 meshsync_status msy_branch_batch_put(struct msy_branch_batch *batch,

@@ -15,14 +15,18 @@ struct msy_branch_batch {
     bool mass;
     bool default_ttl; /* True if values that never expire get the collection's time to live. */
     bool rehearses;   /* True if full transactions are discarded. */
+    bool marks;       /* True if each commit gets a mark of the copy. */
 
-    bool discarded; /* True once that has happened. */
+    bool discarded;  /* True if the rehearsal's transaction lacks some writes. */
+    bool has_values; /* True if the transaction has more than records. */
     meshsync_txn *txn;
     size_t ops, bytes;
     uint64_t due_ms;
-    meshsync_token version; /* Of the last commit. */
+    meshsync_token version; /* Of the last commit of values. */
 };
 
+/* Creates the hidden map of branches if it is missing. A rehearsal can do without. */
+meshsync_status msy_branch_batch_start(struct msy_branch_batch *batch);
 /* Ends the transaction if it is large. Call it between keys, to keep each key in one commit. */
 meshsync_status msy_branch_batch_between(struct msy_branch_batch *batch);
 /* Prepares batch->txn for a write of the item, with its expiry time. */
@@ -36,6 +40,9 @@ meshsync_status msy_branch_batch_put(struct msy_branch_batch *batch,
 meshsync_status msy_branch_batch_delete(struct msy_branch_batch *batch,
                                         const struct msy_side_item *item,
                                         meshsync_condition_kind kind);
+/* Writes to the hidden map of branches. */
+meshsync_status msy_branch_batch_record(struct msy_branch_batch *batch, const meshsync_path *path,
+                                        meshsync_bytes record);
 meshsync_status msy_branch_batch_flush(struct msy_branch_batch *batch);
 void msy_branch_batch_abort(struct msy_branch_batch *batch);
 

@@ -69,7 +69,7 @@ static meshsync_status copy_check_source(struct msy_side *source)
 static meshsync_status copy_check_copied(void *user, const struct msy_side_item *item)
 {
     struct copy *copy = user;
-    struct msy_side_digest ours = {{0}}, theirs = {{0}};
+    struct msy_side_digest ours = {0, 0}, theirs = {0, 0};
     struct msy_side_item original;
     copy->has_items = true;
     meshsync_status status = msy_side_get(&copy->source, item->path, &original);
@@ -165,6 +165,11 @@ static meshsync_status copy_run(struct copy *copy, const char *source, const cha
     status = status == MESHSYNC_OK ? msy_definition_copy(&copy->source, name) : status;
     status = status == MESHSYNC_OK ? msy_side_open(&copy->branch, call, name, NULL) : status;
     status = status == MESHSYNC_OK ? msy_definition_combine(&copy->source, &copy->branch) : status;
+    status = status == MESHSYNC_OK ? msy_branch_batch_start(&copy->batch) : status;
+    if (status == MESHSYNC_OK) { /* An empty copy needs a mark too. */
+        const meshsync_path none = {NULL, 0};
+        status = msy_branch_batch_prepare(&copy->batch, &(struct msy_side_item){.path = &none});
+    }
     status = status == MESHSYNC_OK ? msy_side_walk(&copy->source, NULL, copy_item, copy) : status;
     status = status == MESHSYNC_OK ? msy_branch_batch_flush(&copy->batch) : status;
     return status == MESHSYNC_OK ? msy_branch_tag_create(call, tags->base, source) : status;
@@ -185,6 +190,7 @@ meshsync_status meshsync_branch_create(meshsync_space *space, const char *source
                                            .job = "branch",
                                            .source = source,
                                            .source_version = given.version,
+                                           .marks = true,
                                            .rules = MESHSYNC_RULES_IGNORE};
     status = status == MESHSYNC_OK ? msy_ml_check_name(source, "source", error) : status;
     status = status == MESHSYNC_OK ? msy_branch_tags_read(&copy.call, name, &copy.tags) : status;

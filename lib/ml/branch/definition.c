@@ -114,6 +114,10 @@ meshsync_status msy_definition_drop(const struct msy_branch_call *call, const ch
         status = definition_optional(
             meshsync_table_drop(call->space, name, &options, NULL, call->error));
     }
+    if (status == MESHSYNC_OK) {
+        status = definition_optional(
+            meshsync_delete(call->space, MSY_BRANCHES, meshsync_bytes_of(name), NULL, call->error));
+    }
     return status == MESHSYNC_OK
                ? definition_optional(meshsync_delete(call->space, MESHSYNC_RULES_COLLECTION,
                                                      meshsync_bytes_of(name), NULL, call->error))

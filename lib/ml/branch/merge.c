@@ -6,8 +6,8 @@
  * shortest part of a changed path that is not a map on both sides, with all that lies below it. A
  * row that one side deleted and the other edited is therefore one conflict.
  *
- * The branch's state at its previous merge is a second base. Without it, a merged edit could be
- * neither corrected nor reverted.
+ * Each path that has changed becomes part of the base in the commit that merges it, whichever side
+ * wins. An interrupted merge therefore leaves a valid base.
  *
  * A rehearsal finds conflicts and refusals. If its writes fit in one transaction, that transaction
  * is committed. Otherwise a second pass over the same snapshots writes.
@@ -15,18 +15,18 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "ml/branch/batch.h"
 #include "ml/branch/definition.h"
-#include "ml/branch/registry.h"
+#include "ml/branch/losses.h"
 
 struct merge {
     struct msy_branch_call call;
     meshsync_branch_merge_options options;
     meshsync_branch_report report;
     struct msy_branch_tags tags;
-    struct msy_side base, branch, target;
-    struct msy_side previous; /* The branch at its previous merge. Not open if there is none. */
-    char previous_version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    struct msy_side branch, target;
+    struct msy_base base;
+    struct msy_losses losses;
+    meshsync_policy policy; /* Of the target. */
     struct msy_branch_batch batch;
     struct msy_side_path unit; /* The unit that was merged last. */
     bool unit_is_whole;        /* True if it covers the paths below it. */
@@ -36,61 +36,13 @@ struct merge {
     size_t cleared_len;
 };
 
-/* What one side has at a unit. */
-struct summary {
-    struct msy_side *reader;
-    bool own;
-    struct msy_side_digest digest;
-    uint64_t due_ms; /* The sum of the expiry times. */
-};
-
-static meshsync_status summary_add(void *user, const struct msy_side_item *item)
-{
-    struct summary *summary = user;
-    summary->due_ms += item->due_ms;
-    const meshsync_status status =
-        msy_side_digest(summary->reader, item, summary->own, &summary->digest);
-    if (item->entry.siblings_count > 1 && item->entry.value.reserved == MESHSYNC_MERGE_MISSING) {
-        summary->digest.bytes[0] ^= summary->own ? 1 : 2; /* An unknown value equals no other. */
-    }
-    return status;
-}
-
-/* Visits the items that a side has in a unit. */
-static meshsync_status merge_visit(struct msy_side *side, const meshsync_path *path,
-                                   msy_side_visit_fn visit, void *user)
-{
-    struct msy_side_item item;
-    if (side->type == MESHSYNC_MAP) {
-        return msy_side_walk(side, path, visit, user);
-    }
-    const meshsync_status status = msy_side_get(side, path, &item);
-    return status == MESHSYNC_OK && item.entry.kind != MSY_SIDE_ABSENT ? visit(user, &item)
-                                                                       : status;
-}
-
-/* `difference` is NULL if it is not relative to the base. */
-static meshsync_status merge_read_base(struct merge *merge, const meshsync_path *path,
-                                       const meshsync_difference *difference, struct summary *base)
-{
-    if (difference == NULL || merge->base.type == MESHSYNC_MAP) {
-        return merge_visit(&merge->base, path, summary_add, base);
-    }
-    const struct msy_side_item item = {
-        .path = path,
-        .entry = {.value = difference->before, .kind = difference->before_kind},
-        .due_ms = difference->before_due_ms};
-    /* A copy that expired is not a deletion: the target may have renewed the value. */
-    const bool absent = difference->type == MESHSYNC_DIFFERENCE_ADDED ||
-                        (item.due_ms != 0 && item.due_ms <= merge->base.now_ms);
-    return absent ? MESHSYNC_OK : summary_add(base, &item);
-}
-
 /* ---- Writing a unit ---- */
 
 static meshsync_status merge_delete(void *user, const struct msy_side_item *item)
 {
     struct merge *merge = user;
+    merge->losses.deleted += 1;
+    merge->losses.files_deleted += item->entry.value.type == MESHSYNC_VALUE_CONTENT;
     /* In a map, any other condition would also clear fields that were added meanwhile. */
     return msy_branch_batch_delete(&merge->batch, item,
                                    merge->target.type == MESHSYNC_REGISTER ? MESHSYNC_IF_CONTEXT
@@ -105,6 +57,8 @@ static meshsync_status merge_put(void *user, const struct msy_side_item *item)
     meshsync_status status = msy_side_check(&merge->branch, item);
     status = status == MESHSYNC_OK ? msy_side_row(&merge->target, item, false, &row) : status;
     status = status == MESHSYNC_OK ? msy_side_get(&merge->target, item->path, &old) : status;
+    merge->losses.files_added +=
+        old.entry.kind == MSY_SIDE_ABSENT && item->entry.value.type == MESHSYNC_VALUE_CONTENT;
     const meshsync_condition unchanged = {.context = old.entry.context,
                                           .kind = merge->replaces ? MESHSYNC_WITH_CONTEXT
                                                                   : MESHSYNC_IF_CONTEXT};
@@ -124,10 +78,16 @@ static meshsync_status merge_write(struct merge *merge)
     meshsync_status status = merge_get_both(merge, &ours, &theirs);
     merge->replaces = theirs.entry.kind != MSY_SIDE_ABSENT && theirs.entry.kind != ours.entry.kind;
     if (status == MESHSYNC_OK && merge->replaces) {
-        status = merge_visit(&merge->target, &merge->unit.path, merge_delete, merge);
+        status = msy_side_unit(&merge->target, &merge->unit.path, merge_delete, merge);
     }
-    return status == MESHSYNC_OK ? merge_visit(&merge->branch, &merge->unit.path, merge_put, merge)
-                                 : status;
+    if (status == MESHSYNC_OK && merge->replaces && ours.entry.kind == MSY_SIDE_ABSENT &&
+        (merge->unit.path.parts_count == 1 || merge->target.type == MESHSYNC_SET) &&
+        merge->batch.rehearses && merge->options.mass == 0) {
+        status = msy_losses_key(&merge->losses, &merge->unit.path);
+    }
+    return status == MESHSYNC_OK
+               ? msy_side_unit(&merge->branch, &merge->unit.path, merge_put, merge)
+               : status;
 }
 
 /* ---- Deciding ---- */
@@ -140,27 +100,32 @@ static meshsync_status merge_conflict(struct merge *merge)
         options->conflict(options->user, &merge->unit.path) != 0) {
         return msy_fail(merge->call.error, MESHSYNC_E_CANCELLED, "cancelled: nothing was written");
     }
-    return options->prefer == MESHSYNC_PREFER_BRANCH ? merge_write(merge) : MESHSYNC_OK;
+    return MESHSYNC_OK;
 }
 
 enum verdict { VERDICT_SKIP, VERDICT_WRITE, VERDICT_CONFLICT };
 
+/* What the base and the branch have at exactly one path. */
+struct leaf {
+    const meshsync_path *path;
+    struct msy_side_summary base, ours;
+};
+
+/* `leaf` is NULL unless it is all of the unit. */
 static meshsync_status merge_judge(struct merge *merge, const meshsync_path *path,
-                                   const meshsync_difference *difference, enum verdict *verdict)
+                                   const struct leaf *leaf, enum verdict *verdict)
 {
-    struct summary base = {.reader = &merge->target}, ours = base, theirs = base;
+    struct msy_side_summary base = {.reader = &merge->target}, ours = base, theirs = base;
     theirs.own = true;
-    meshsync_status status = merge_read_base(merge, path, difference, &base);
-    status = status == MESHSYNC_OK ? merge_visit(&merge->branch, path, summary_add, &ours) : status;
-    status =
-        status == MESHSYNC_OK ? merge_visit(&merge->target, path, summary_add, &theirs) : status;
-    if (status == MESHSYNC_OK && merge->previous.snapshot != NULL) {
-        struct summary previous = {.reader = &merge->target};
-        status = merge_visit(&merge->previous, path, summary_add, &previous);
-        if (msy_side_same(&previous.digest, &theirs.digest) &&
-            !msy_side_same(&base.digest, &theirs.digest)) {
-            base = previous;
-        }
+    meshsync_status status = msy_side_unit(&merge->target, path, msy_side_summarize, &theirs);
+    if (leaf != NULL) {
+        base = leaf->base;
+        ours = leaf->ours;
+    } else if (status == MESHSYNC_OK) {
+        status = msy_base_summarize(&merge->base, path, &base);
+        status = status == MESHSYNC_OK
+                     ? msy_side_unit(&merge->branch, path, msy_side_summarize, &ours)
+                     : status;
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -174,6 +139,51 @@ static meshsync_status merge_judge(struct merge *merge, const meshsync_path *pat
             agree || msy_side_same(&base.digest, &ours.digest) ? VERDICT_SKIP : VERDICT_CONFLICT;
     }
     return MESHSYNC_OK;
+}
+
+/* Reads a key of a side as cells. Its value and context must outlast other reads. */
+static meshsync_status merge_split(struct merge *merge, struct msy_side *side,
+                                   struct msy_cells_row *row)
+{
+    meshsync_bytes *const kept[] = {&row->item.entry.context, &row->item.entry.value.bytes};
+    const meshsync_status status = msy_side_get(side, &merge->unit.path, &row->item);
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        uint8_t *copy = msy_ml_arena_alloc(&row->arena, kept[i]->len + 1);
+        if (copy == NULL) {
+            return msy_ml_no_memory(merge->call.error);
+        }
+        kept[i]->data = kept[i]->len > 0 ? memcpy(copy, kept[i]->data, kept[i]->len) : copy;
+    }
+    return status == MESHSYNC_OK ? msy_cells_split(row, &merge->target, side == &merge->target)
+                                 : status;
+}
+
+/* Merges a key that both sides changed, and sets `done`, if its values are rows. */
+static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf, bool *done)
+{
+    struct msy_cells_merge rows = {.branch = &merge->branch,
+                                   .target = &merge->target,
+                                   .prefers_branch =
+                                       merge->options.prefer == MESHSYNC_PREFER_BRANCH};
+    meshsync_status status = msy_base_cells(&merge->base, leaf->path, &rows.base);
+    status = status == MESHSYNC_OK ? merge_split(merge, &merge->branch, &rows.ours) : status;
+    status = status == MESHSYNC_OK ? merge_split(merge, &merge->target, &rows.theirs) : status;
+    *done = status == MESHSYNC_OK && msy_cells_choose(&rows);
+    if (*done && rows.conflicts) {
+        status = merge_conflict(merge);
+    } else if (*done) {
+        *(rows.takes ? &merge->report.changes : &merge->report.skipped) += 1;
+    }
+    if (status == MESHSYNC_OK && *done && rows.takes &&
+        (!rows.conflicts || merge->options.prefer != MESHSYNC_PREFER_NONE)) {
+        const uint64_t due_ms = rows.theirs.item.due_ms;
+        status = msy_cells_write(&rows, &merge->batch,
+                                 due_ms == leaf->base.due_ms ? leaf->ours.due_ms : due_ms);
+    }
+    msy_ml_arena_fini(&rows.base.arena);
+    msy_ml_arena_fini(&rows.ours.arena);
+    msy_ml_arena_fini(&rows.theirs.arena);
+    return status;
 }
 
 /* ---- Paths that would be both a file and a directory ---- */
@@ -245,6 +255,7 @@ static meshsync_status clash_at(struct merge *merge, const struct file *ours, me
     }
     memcpy(merge->cleared, key.data, key.len);
     merge->cleared_len = key.len;
+    merge->losses.deleted += 1;
     status = msy_branch_batch_between(&merge->batch);
     status = status == MESHSYNC_OK ? msy_side_get(&merge->target, &path, &item) : status;
     return status == MESHSYNC_OK
@@ -311,21 +322,29 @@ static meshsync_status merge_clashes(struct merge *merge, bool *found)
 
 /* ---- Following the differences ---- */
 
-static meshsync_status merge_unit(struct merge *merge, const meshsync_difference *difference)
+static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
 {
     enum verdict verdict = VERDICT_SKIP;
-    bool clashes = false;
-    meshsync_status status = merge_judge(merge, &merge->unit.path, difference, &verdict);
+    bool clashes = false, done = false;
+    meshsync_status status = merge_judge(
+        merge, &merge->unit.path, merge->target.type == MESHSYNC_MAP ? NULL : leaf, &verdict);
     if (status == MESHSYNC_OK && verdict == VERDICT_SKIP) {
         merge->report.skipped += 1;
         return MESHSYNC_OK;
     }
-    status = status == MESHSYNC_OK ? merge_clashes(merge, &clashes) : status;
-    if (status != MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && verdict == VERDICT_CONFLICT &&
+        merge->target.type == MESHSYNC_REGISTER) {
+        status = merge_cells(merge, leaf, &done);
+    }
+    status = status == MESHSYNC_OK && !done ? merge_clashes(merge, &clashes) : status;
+    if (status != MESHSYNC_OK || done) {
         return status;
     }
     if (clashes || verdict == VERDICT_CONFLICT) {
-        return merge_conflict(merge);
+        status = merge_conflict(merge);
+        return status == MESHSYNC_OK && merge->options.prefer == MESHSYNC_PREFER_BRANCH
+                   ? merge_write(merge)
+                   : status;
     }
     merge->report.changes += 1;
     return merge_write(merge);
@@ -338,7 +357,7 @@ static meshsync_status merge_first_depth(void *depth, const struct msy_side_item
 }
 
 /* Takes over the marker that lets a set or a map exist while it is empty. */
-static meshsync_status merge_marker(struct merge *merge, const meshsync_difference *difference)
+static meshsync_status merge_marker(struct merge *merge, const struct leaf *leaf)
 {
     const meshsync_path *path = &merge->unit.path;
     struct msy_side_item ours = {.due_ms = 0}, theirs = {.due_ms = 0};
@@ -350,7 +369,7 @@ static meshsync_status merge_marker(struct merge *merge, const meshsync_differen
     status = status == MESHSYNC_OK ? merge_get_both(merge, &ours, &theirs) : status;
     const bool wanted = our_depth == path->parts_count;
     if (status != MESHSYNC_OK || wanted == (their_depth == path->parts_count) ||
-        wanted == (difference->before_kind == MSY_SIDE_CONTAINER)) {
+        wanted == (leaf->base.kind == MSY_SIDE_CONTAINER)) {
         return status;
     }
     merge->report.changes += ours.entry.kind != theirs.entry.kind;
@@ -377,83 +396,93 @@ static meshsync_status merge_find_unit(struct merge *merge)
     return status;
 }
 
-static meshsync_status merge_difference(struct merge *merge, const meshsync_difference *difference,
-                                        bool from_base)
+static meshsync_status merge_change(struct merge *merge, const struct leaf *leaf)
 {
-    struct msy_side_path changed;
-    meshsync_status status = msy_branch_step(&merge->call);
-    msy_side_path_decode(&changed, difference->key);
-    if (status != MESHSYNC_OK ||
-        (merge->unit_is_whole && msy_side_path_starts(&changed.path, &merge->unit.path))) {
-        return status;
+    uint8_t *at = merge->unit.bytes;
+    if (merge->unit_is_whole && msy_side_path_starts(leaf->path, &merge->unit.path)) {
+        return MESHSYNC_OK;
     }
-    if (!msy_side_path_starts(&changed.path, &(meshsync_path){merge->unit.parts, 1})) {
-        status = msy_branch_batch_between(&merge->batch);
+    meshsync_status status =
+        msy_side_path_starts(leaf->path, &(meshsync_path){merge->unit.parts, 1})
+            ? MESHSYNC_OK
+            : msy_branch_batch_between(&merge->batch);
+    for (size_t i = 0; i < leaf->path->parts_count; i++) {
+        const meshsync_bytes part = leaf->path->parts[i];
+        merge->unit.parts[i] = msy_bytes(memcpy(at, part.data, part.len), part.len);
+        at += part.len;
     }
-    msy_side_path_decode(&merge->unit, difference->key);
+    merge->unit.path = (meshsync_path){merge->unit.parts, leaf->path->parts_count};
     status = status == MESHSYNC_OK ? merge_find_unit(merge) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    return merge->unit_is_whole ? merge_unit(merge, from_base ? difference : NULL)
-                                : merge_marker(merge, difference);
+    return merge->unit_is_whole ? merge_unit(merge, leaf) : merge_marker(merge, leaf);
 }
 
-/* The branch's differences from one version. `diff` is NULL after the last. */
-struct changes {
-    meshsync_diff *diff;
-    meshsync_difference next;
-};
-
-static meshsync_status changes_advance(struct merge *merge, struct changes *changes)
+/* Merges a path if the branch has changed it, and advances its base. */
+static meshsync_status merge_path(struct merge *merge, const struct msy_base_record *base)
 {
-    changes->next.size = sizeof changes->next;
-    const meshsync_status status =
-        meshsync_diff_next(changes->diff, &changes->next, merge->call.error);
-    if (status != MESHSYNC_E_END) {
-        return status;
-    }
-    meshsync_diff_close(changes->diff);
-    changes->diff = NULL;
-    return MESHSYNC_OK;
+    struct leaf leaf = {&base->path, base->summary, {.reader = &merge->target}};
+    meshsync_status status = msy_branch_step(&merge->call);
+    status = status == MESHSYNC_OK ? msy_side_leaf(&merge->branch, leaf.path, &leaf.ours) : status;
+    const bool changed = !msy_side_same(&leaf.base.digest, &leaf.ours.digest) ||
+                         leaf.base.due_ms != leaf.ours.due_ms;
+    merge->report.skipped += !changed;
+    status = status == MESHSYNC_OK && changed ? merge_change(merge, &leaf) : status;
+    return status == MESHSYNC_OK && (changed || base->is_adopted)
+               ? msy_base_advance(&merge->base, &merge->branch, leaf.path, &leaf.ours,
+                                  &merge->batch)
+               : status;
 }
 
-static meshsync_status changes_open(struct merge *merge, const char *since, struct changes *changes)
+/* Merges the recorded paths from index `next` up to a difference from the tag, and then that. */
+static meshsync_status merge_difference(struct merge *merge, const meshsync_difference *difference,
+                                        size_t *next)
+{
+    const struct msy_base *base = &merge->base;
+    struct msy_side_path changed;
+    meshsync_status status = MESHSYNC_OK;
+    msy_side_path_decode(&changed, difference->key);
+    for (int order; *next < base->count && (order = msy_side_path_order(&base->records[*next].path,
+                                                                        &changed.path)) <= 0;) {
+        status = merge_path(merge, &base->records[(*next)++]);
+        if (status != MESHSYNC_OK || order == 0) {
+            return status;
+        }
+    }
+    struct msy_base_record first = {.path = changed.path, .summary.reader = &merge->target};
+    const struct msy_side_item item = {
+        .path = &changed.path,
+        .entry = {.value = difference->before, .kind = difference->before_kind},
+        .due_ms = difference->before_due_ms};
+    /* A copy that expired is not a deletion: the target may have renewed the value. */
+    if (difference->type != MESHSYNC_DIFFERENCE_ADDED &&
+        (item.due_ms == 0 || item.due_ms > base->first.now_ms)) {
+        status = msy_side_summarize(&first.summary, &item);
+    }
+    return status == MESHSYNC_OK ? merge_path(merge, &first) : status;
+}
+
+/* Visits, in key order, each path that differs from the tag or has been merged before. */
+static meshsync_status merge_changes(struct merge *merge)
 {
     const meshsync_diff_options options = {
         .size = sizeof options, .collection = merge->branch.name, .expiry = 1};
-    const meshsync_status status = meshsync_diff_open(merge->call.space, since, NULL, &options,
-                                                      &changes->diff, merge->call.error);
-    return status == MESHSYNC_OK ? changes_advance(merge, changes) : status;
-}
-
-static int changes_order(const struct changes *a, const struct changes *b)
-{
-    if (a->diff == NULL || b->diff == NULL) {
-        return a->diff == NULL ? 1 : -1;
+    meshsync_difference difference = {.size = sizeof difference};
+    meshsync_diff *diff = NULL;
+    size_t next = 0;
+    meshsync_status status = meshsync_diff_open(merge->call.space, merge->tags.base, NULL, &options,
+                                                &diff, merge->call.error);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_diff_next(diff, &difference, merge->call.error)) == MESHSYNC_OK) {
+        status = merge_difference(merge, &difference, &next);
     }
-    const meshsync_bytes x = a->next.key, y = b->next.key;
-    const int order = memcmp(x.data, y.data, x.len < y.len ? x.len : y.len);
-    return order != 0 ? order : (x.len > y.len) - (x.len < y.len);
-}
-
-/* Merges, in key order, each path that differs from either base. */
-static meshsync_status merge_changes(struct merge *merge)
-{
-    struct changes all = {.diff = NULL}, recent = {.diff = NULL};
-    meshsync_status status = changes_open(merge, merge->tags.base, &all);
-    if (status == MESHSYNC_OK && merge->previous.snapshot != NULL) {
-        status = changes_open(merge, merge->previous_version, &recent);
+    meshsync_diff_close(diff);
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    while (status == MESHSYNC_OK && next < merge->base.count) {
+        status = merge_path(merge, &merge->base.records[next++]);
     }
-    while (status == MESHSYNC_OK && (all.diff != NULL || recent.diff != NULL)) {
-        const int order = changes_order(&all, &recent);
-        status = merge_difference(merge, order <= 0 ? &all.next : &recent.next, order <= 0);
-        status = status == MESHSYNC_OK && order <= 0 ? changes_advance(merge, &all) : status;
-        status = status == MESHSYNC_OK && order >= 0 ? changes_advance(merge, &recent) : status;
-    }
-    meshsync_diff_close(recent.diff);
-    meshsync_diff_close(all.diff);
-    return status;
+    return status == MESHSYNC_OK ? msy_losses_marks(&merge->losses) : status;
 }
 
 static meshsync_status merge_pass(struct merge *merge)
@@ -461,6 +490,7 @@ static meshsync_status merge_pass(struct merge *merge)
     merge->report = (meshsync_branch_report){.size = sizeof merge->report};
     merge->unit_is_whole = false;
     merge->cleared_len = 0;
+    merge->losses = (struct msy_losses){.base = &merge->base, .batch = &merge->batch};
     const meshsync_status status = merge_changes(merge);
     const uint64_t conflicts = merge->report.conflicts;
     if (status == MESHSYNC_OK && conflicts > 0 && merge->options.prefer == MESHSYNC_PREFER_NONE) {
@@ -480,23 +510,6 @@ static meshsync_status merge_pass(struct merge *merge)
 
 /* ---- The call ---- */
 
-static meshsync_status merge_open_previous(struct merge *merge, const char *name)
-{
-    meshsync_token version;
-    meshsync_status status = msy_branch_last_merge(&merge->call, name, &merge->tags, &version);
-    if (status != MESHSYNC_OK || version.len == 0) {
-        return status;
-    }
-    meshsync_token_format(&version, merge->previous_version);
-    status = msy_side_open(&merge->previous, &merge->call, name, merge->previous_version);
-    merge->previous.now_ms = merge->base.now_ms;
-    if (status == MESHSYNC_E_FORGOTTEN) {
-        msy_side_close(&merge->previous);
-        return MESHSYNC_OK;
-    }
-    return status;
-}
-
 static meshsync_status merge_open(struct merge *merge, const char *name)
 {
     struct msy_branch_call *call = &merge->call;
@@ -508,10 +521,11 @@ static meshsync_status merge_open(struct merge *merge, const char *name)
                         "the branch \"%s\" is incomplete: repeat its creation or its deletion",
                         name);
     }
-    status = status == MESHSYNC_OK ? msy_side_open(&merge->branch, call, name, NULL) : status;
+    /* The target's snapshot has the base, which must not be newer than the branch. */
     status = status == MESHSYNC_OK ? msy_side_open(&merge->target, call, target, NULL) : status;
-    status =
-        status == MESHSYNC_OK ? msy_side_open(&merge->base, call, name, merge->tags.base) : status;
+    status = status == MESHSYNC_OK ? msy_side_open(&merge->branch, call, name, NULL) : status;
+    status = status == MESHSYNC_OK ? msy_side_open(&merge->base.first, call, name, merge->tags.base)
+                                   : status;
     if (status == MESHSYNC_E_CONFLICT) {
         return msy_fail(call->error, MESHSYNC_E_STATE,
                         "two nodes created \"%s\" at the same time, so it has no single base: move "
@@ -524,7 +538,10 @@ static meshsync_status merge_open(struct merge *merge, const char *name)
     status = status == MESHSYNC_OK
                  ? meshsync_collection_get_policy(call->space, target, &theirs, call->error)
                  : status;
-    merge->branch.now_ms = merge->target.now_ms = merge->base.now_ms;
+    merge->branch.now_ms = merge->target.now_ms = merge->base.first.now_ms;
+    merge->base.tags = &merge->tags;
+    merge->base.target = &merge->target;
+    merge->policy = theirs;
     merge->batch = (struct msy_branch_batch){.call = call,
                                              .name = target,
                                              .job = "merge",
@@ -546,8 +563,13 @@ static meshsync_status merge_run(struct merge *merge, const char *name)
             "options: prefer must be an enum meshsync_prefer, and dry_run and mass 0 or 1");
     }
     meshsync_status status = merge_open(merge, name);
-    status = status == MESHSYNC_OK ? merge_open_previous(merge, name) : status;
+    status = status == MESHSYNC_OK ? msy_base_load(&merge->base) : status;
     status = status == MESHSYNC_OK ? merge_pass(merge) : status;
+    if (status == MESHSYNC_OK && options->mass == 0) {
+        /* The node itself applies the guard to a single commit. */
+        const bool in_parts = merge->batch.discarded && options->dry_run == 0;
+        status = msy_losses_check(&merge->losses, in_parts ? &merge->policy : NULL);
+    }
     if (status != MESHSYNC_OK || options->dry_run != 0) {
         return status;
     }
@@ -555,7 +577,8 @@ static meshsync_status merge_run(struct merge *merge, const char *name)
     merge->batch.rehearses = false;
     if (status == MESHSYNC_OK && merge->batch.discarded) {
         msy_branch_batch_abort(&merge->batch);
-        status = merge_pass(merge);
+        status = msy_branch_batch_start(&merge->batch);
+        status = status == MESHSYNC_OK ? merge_pass(merge) : status;
     }
     return status == MESHSYNC_OK ? msy_branch_batch_flush(&merge->batch) : status;
 }
@@ -580,8 +603,7 @@ meshsync_status meshsync_branch_merge(meshsync_space *space, const char *name,
                                           .user = merge.options.user};
     status = merge_run(&merge, name);
     msy_branch_batch_abort(&merge.batch);
-    msy_side_close(&merge.previous);
-    msy_side_close(&merge.base);
+    msy_base_close(&merge.base);
     msy_side_close(&merge.target);
     msy_side_close(&merge.branch);
     merge.report.version = merge.batch.version;

@@ -28,6 +28,7 @@ static meshsync_status registry_read(const struct msy_branch_call *call, const c
            !msy_branch_is_reserved(source);
     if (*has) {
         memcpy(tags->source, source, strlen(source) + 1);
+        tags->hlc = tag.hlc;
     }
     tags->taken = tags->taken || (status == MESHSYNC_OK && !*has);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -96,29 +97,42 @@ static bool registry_is_merge_of(const meshsync_lineage *lineage, const char *na
            strcmp(lineage->job, "merge") == 0;
 }
 
-meshsync_status msy_branch_last_merge(const struct msy_branch_call *call, const char *name,
-                                      const struct msy_branch_tags *tags, meshsync_token *version)
+const char *msy_branch_undo_note(const meshsync_history_change *change)
+{
+    for (size_t i = 0; i < change->lineage->notes_count; i++) {
+        if (strcmp(change->lineage->notes[i].name, "undo") == 0) {
+            return change->lineage->notes[i].text;
+        }
+    }
+    return NULL;
+}
+
+meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const char *name,
+                                     const struct msy_branch_tags *tags,
+                                     meshsync_history_change *merge)
 {
     meshsync_version_position base = {.size = sizeof base};
     meshsync_history_change change = {.size = sizeof change};
     meshsync_history *history = NULL;
-    bool written = false;
-    version->len = 0;
     meshsync_status status =
         meshsync_version_locate(call->space, tags->base, NULL, 0, &base, call->error);
     status = status == MESHSYNC_OK
                  ? meshsync_history_open(call->space, NULL, NULL, &history, call->error)
                  : status;
-    while (status == MESHSYNC_OK && version->len == 0) {
+    while (status == MESHSYNC_OK && merge->lsn == 0) {
         status = meshsync_history_next(history, &change, call->error);
         if (status != MESHSYNC_OK || change.lsn <= base.named) {
             break;
         }
-        if (written && registry_wrote(&change, tags->source) &&
-            registry_is_merge_of(change.lineage, name)) {
-            *version = change.version;
+        if (!registry_wrote(&change, tags->source) || registry_wrote(&change, MSY_BRANCHES)) {
+            continue;
         }
-        written = written || registry_wrote(&change, name);
+        if (msy_branch_undo_note(&change) != NULL && registry_wrote(&change, name)) {
+            break; /* Both sides went back, perhaps to before the merge. */
+        }
+        if (registry_is_merge_of(change.lineage, name)) {
+            *merge = change;
+        }
     }
     meshsync_history_close(history);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;

@@ -15,6 +15,7 @@
 struct msy_branch_tags {
     char base[MESHSYNC_NAME_BYTES_MAX + 1], part[MESHSYNC_NAME_BYTES_MAX + 1];
     char source[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint64_t hlc; /* Of NAME.base. It tells apart branches that had the same name. */
     bool has_base, has_part;
     bool taken; /* True if a tag of another kind has one of the names. */
 };
@@ -29,10 +30,12 @@ meshsync_status msy_branch_tags_find(const struct msy_branch_call *call, const c
                                      struct msy_branch_tags *tags);
 meshsync_status msy_branch_tag_create(const struct msy_branch_call *call, const char *tag,
                                       const char *source);
-/* Gets the version of the last merge after which the branch was written, or an empty token.
- * Later merges do not count, so that repeating an interrupted one gives the same result. */
-meshsync_status msy_branch_last_merge(const struct msy_branch_call *call, const char *name,
-                                      const struct msy_branch_tags *tags, meshsync_token *version);
+/* Returns the text that describes the selection of an undo, or NULL for another change. */
+const char *msy_branch_undo_note(const meshsync_history_change *change);
+/* Gets the last merge of release 0.3, without its pointers. Leaves `merge` alone if there is none. */
+meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const char *name,
+                                     const struct msy_branch_tags *tags,
+                                     meshsync_history_change *merge);
 /* Fails unless this device may tag and has the given rights. */
 meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t rights);
 

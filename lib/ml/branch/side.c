@@ -2,6 +2,7 @@
 /* Reads and compares the items of a collection. See side.h. */
 #include "ml/branch/side.h"
 
+#include <math.h>
 #include <sodium.h>
 #include <string.h>
 #include <time.h>
@@ -37,6 +38,15 @@ bool msy_side_path_starts(const meshsync_path *path, const meshsync_path *start)
         starts = msy_bytes_equal(path->parts[i], start->parts[i]);
     }
     return starts;
+}
+
+int msy_side_path_order(const meshsync_path *a, const meshsync_path *b)
+{
+    int order = 0;
+    for (size_t i = 0; order == 0 && i < a->parts_count && i < b->parts_count; i++) {
+        order = msy_bytes_compare(a->parts[i], b->parts[i]);
+    }
+    return order != 0 ? order : (int)a->parts_count - (int)b->parts_count;
 }
 
 /* ---- Opening ---- */
@@ -94,70 +104,96 @@ void msy_side_close(struct msy_side *side)
 
 /* ---- Digests ---- */
 
-static void digest_number(crypto_generichash_state *state, uint64_t number)
+static uint64_t digest_keyed(uint64_t seed, uint64_t number, meshsync_bytes bytes)
 {
-    (void)crypto_generichash_update(state, (const uint8_t *)&number, sizeof number);
+    uint8_t key[crypto_shorthash_siphash24_KEYBYTES], hash[crypto_shorthash_siphash24_BYTES];
+    msy_put_be64(key, seed);
+    msy_put_be64(key + 8, number);
+    (void)crypto_shorthash_siphash24(hash, bytes.len > 0 ? bytes.data : key, bytes.len, key);
+    return msy_get_be64(hash);
 }
 
-static void digest_bytes(crypto_generichash_state *state, meshsync_bytes bytes)
+static uint64_t digest_number(uint64_t seed, uint64_t number)
 {
-    digest_number(state, bytes.len);
-    if (bytes.len > 0) {
-        (void)crypto_generichash_update(state, bytes.data, bytes.len);
+    return digest_keyed(seed, number, msy_bytes(NULL, 0));
+}
+
+static uint64_t digest_real(uint64_t seed, double real)
+{
+    uint64_t bits = 0;
+    memcpy(&bits, &real, sizeof bits);
+    return digest_number(seed, isnan(real) ? UINT64_MAX : bits);
+}
+
+uint64_t msy_side_hash(uint64_t seed, meshsync_bytes bytes)
+{
+    return digest_keyed(seed, 0, bytes);
+}
+
+uint64_t msy_side_hash_path(const meshsync_path *path)
+{
+    uint64_t hash = 0;
+    for (size_t i = 0; i < path->parts_count; i++) {
+        hash = msy_side_hash(hash, path->parts[i]);
     }
+    return hash;
+}
+
+bool msy_side_is_null(const meshsync_cell *cell)
+{
+    return cell->type.kind == MESHSYNC_KIND_NULL && cell->type.lists == 0;
 }
 
 /* The recursion is limited by MESHSYNC_LISTS_MAX. */
-static void digest_cell(crypto_generichash_state *state, const meshsync_cell *cell)
+uint64_t msy_side_hash_cell(uint64_t seed, const meshsync_cell *cell)
 {
-    const int32_t kind = cell->type.kind;
-    digest_bytes(state, msy_bytes(&cell->type, sizeof cell->type));
+    const uint64_t kind = (uint64_t)cell->type.kind;
+    const int64_t exact_max = INT64_C(1) << 53;
     if (cell->type.lists > 0) {
-        digest_number(state, cell->items_count);
+        seed = digest_number(~seed, cell->items_count);
         for (size_t i = 0; i < cell->items_count; i++) {
-            digest_cell(state, &cell->items[i]);
+            seed = msy_side_hash_cell(seed, &cell->items[i]);
         }
-    } else if (cell->type.dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL ||
-               (kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_JSON)) {
-        digest_bytes(state, cell->bytes);
-    } else if (kind >= MESHSYNC_KIND_F2 && kind <= MESHSYNC_KIND_F8) {
-        digest_bytes(state, msy_bytes(&cell->real, sizeof cell->real));
-    } else if (kind != MESHSYNC_KIND_NULL) {
-        digest_number(state, (uint64_t)cell->integer);
+        return seed;
     }
+    for (size_t i = 0; i < cell->type.dims_count; i++) {
+        seed = digest_number(seed, cell->type.shape[i]);
+    }
+    if (cell->type.dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL ||
+        (kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_JSON)) {
+        return digest_keyed(seed + kind, cell->type.scale, cell->bytes);
+    }
+    if (kind >= MESHSYNC_KIND_F2 && kind <= MESHSYNC_KIND_F8) {
+        return digest_real(seed + MESHSYNC_KIND_F8, cell->real);
+    }
+    if (kind >= MESHSYNC_KIND_I1 && kind <= MESHSYNC_KIND_U8 && cell->integer <= exact_max &&
+        cell->integer >= (kind == MESHSYNC_KIND_U8 ? 0 : -exact_max)) {
+        return digest_real(seed + MESHSYNC_KIND_F8, (double)cell->integer);
+    }
+    return digest_number(seed + kind, kind == MESHSYNC_KIND_NULL ? 0 : (uint64_t)cell->integer);
 }
 
 static void digest_add(struct msy_side_digest *digest, const struct msy_side_item *item,
                        const meshsync_table_row *row)
 {
     const meshsync_value *value = &item->entry.value;
-    crypto_generichash_state state;
-    (void)crypto_generichash_init(&state, NULL, 0, sizeof digest->bytes);
-    digest_bytes(&state, msy_bytes(digest->bytes, sizeof digest->bytes));
-    digest_number(&state, item->path->parts_count);
-    for (size_t i = 0; i < item->path->parts_count; i++) {
-        digest_bytes(&state, item->path->parts[i]);
-    }
-    digest_number(&state, row->is_row != 0 ? UINT64_MAX : (uint64_t)item->entry.kind);
-    if (row->is_row == 0) {
-        digest_number(&state, (uint64_t)value->type);
-        digest_number(&state, (uint64_t)value->integer);
-        digest_bytes(&state, msy_bytes(&value->real, sizeof value->real));
-        digest_bytes(&state, value->bytes);
-    }
+    const uint64_t path = msy_side_hash_path(item->path);
+    uint64_t stored = digest_number(path + (uint64_t)item->entry.kind, (uint64_t)value->type);
+    stored = digest_keyed(digest_real(stored, value->real), (uint64_t)value->integer, value->bytes);
+    digest->stored += stored;
+    digest->meaning += row->is_row != 0 ? path : stored;
     for (size_t i = 0; i < row->cells_count; i++) {
         const meshsync_cell *cell = &row->cells[i];
-        if (cell->type.kind != MESHSYNC_KIND_NULL || cell->type.lists > 0) {
-            digest_bytes(&state, meshsync_bytes_of(cell->name));
-            digest_cell(&state, cell);
+        if (!msy_side_is_null(cell)) {
+            digest->meaning +=
+                msy_side_hash_cell(msy_side_hash(path, meshsync_bytes_of(cell->name)), cell);
         }
     }
-    (void)crypto_generichash_final(&state, digest->bytes, sizeof digest->bytes);
 }
 
 bool msy_side_same(const struct msy_side_digest *a, const struct msy_side_digest *b)
 {
-    return memcmp(a->bytes, b->bytes, sizeof a->bytes) == 0;
+    return a->stored == b->stored || a->meaning == b->meaning;
 }
 
 meshsync_status msy_side_row(struct msy_side *side, const struct msy_side_item *item, bool own,
@@ -205,7 +241,7 @@ static meshsync_status side_lookup(struct msy_side *side, struct msy_side_item *
 static meshsync_status side_lookup_row(struct msy_side *side, struct msy_side_item *item)
 {
     meshsync_table_row row = {.size = sizeof row};
-    struct msy_side_digest shown = {{0}};
+    struct msy_side_digest shown = {0, 0};
     meshsync_status status = meshsync_table_get(side->table, side->snapshot, item->path->parts[0],
                                                 &row, side->call->error);
     if (status == MESHSYNC_OK && row.is_row != 0) {
@@ -216,12 +252,12 @@ static meshsync_status side_lookup_row(struct msy_side *side, struct msy_side_it
     for (uint32_t i = 0;
          i < item->entry.siblings_count && status == MESHSYNC_OK && item->entry.value.reserved == 0;
          i++) {
-        struct msy_side_digest digest = {{0}};
+        struct msy_side_digest digest = {0, 0};
         meshsync_sibling sibling = {.hlc = 0};
         status = meshsync_sibling_at(side->snapshot, i, &sibling, side->call->error);
         other.entry.value = sibling.value;
         status = status == MESHSYNC_OK ? msy_side_digest(side, &other, false, &digest) : status;
-        item->entry.value = msy_side_same(&digest, &shown) ? sibling.value : item->entry.value;
+        item->entry.value = digest.meaning == shown.meaning ? sibling.value : item->entry.value;
     }
     return status;
 }
@@ -301,6 +337,62 @@ meshsync_status msy_side_walk(struct msy_side *side, const meshsync_path *path,
     }
     meshsync_scan_close(scan);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_side_unit(struct msy_side *side, const meshsync_path *path,
+                              msy_side_visit_fn visit, void *user)
+{
+    struct msy_side_item item;
+    if (side->type == MESHSYNC_MAP) {
+        return msy_side_walk(side, path, visit, user);
+    }
+    const meshsync_status status = msy_side_get(side, path, &item);
+    return status == MESHSYNC_OK && item.entry.kind != MSY_SIDE_ABSENT ? visit(user, &item)
+                                                                       : status;
+}
+
+meshsync_status msy_side_records(const struct msy_side *side, const char *branch, const char *group,
+                                 msy_side_visit_fn visit, void *user)
+{
+    const meshsync_bytes parts[] = {meshsync_bytes_of(branch), meshsync_bytes_of(group)};
+    struct msy_side records = {
+        .call = side->call, .name = MSY_BRANCHES, .type = MESHSYNC_MAP, .snapshot = side->snapshot};
+    const meshsync_status status = msy_side_walk(&records, &(meshsync_path){parts, 2}, visit, user);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_side_summarize(void *summary, const struct msy_side_item *item)
+{
+    struct msy_side_summary *sum = summary;
+    sum->due_ms += item->due_ms;
+    sum->kind = item->entry.kind;
+    sum->exists = true;
+    if (item->entry.siblings_count > 1 && item->entry.value.reserved == MESHSYNC_MERGE_MISSING) {
+        sum->digest.stored += sum->own ? 1 : 2; /* An unknown value equals no other. */
+        sum->digest.meaning += sum->own ? 1 : 2;
+    }
+    return msy_side_digest(sum->reader, item, sum->own, &sum->digest);
+}
+
+struct side_leaf {
+    size_t depth;
+    struct msy_side_summary *summary;
+};
+
+static meshsync_status side_add_leaf(void *user, const struct msy_side_item *item)
+{
+    const struct side_leaf *leaf = user;
+    return item->path->parts_count == leaf->depth ? msy_side_summarize(leaf->summary, item)
+                                                  : MESHSYNC_E_END;
+}
+
+meshsync_status msy_side_leaf(struct msy_side *side, const meshsync_path *path,
+                              struct msy_side_summary *summary)
+{
+    return side->type == MESHSYNC_REGISTER
+               ? msy_side_unit(side, path, msy_side_summarize, summary)
+               : msy_side_walk(side, path, side_add_leaf,
+                               &(struct side_leaf){path->parts_count, summary});
 }
 
 meshsync_status msy_side_check(const struct msy_side *side, const struct msy_side_item *item)

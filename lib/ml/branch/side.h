@@ -5,6 +5,7 @@
 
 #include <meshsync/validator.h>
 
+#include "base/branch_records.h"
 #include "ml/common/common.h"
 
 /* What the parts of one call share. */
@@ -26,6 +27,7 @@ struct msy_side_path {
 };
 void msy_side_path_decode(struct msy_side_path *path, meshsync_bytes encoded);
 bool msy_side_path_starts(const meshsync_path *path, const meshsync_path *start);
+int msy_side_path_order(const meshsync_path *a, const meshsync_path *b);
 
 /* The values of meshsync_entry.kind. */
 enum {
@@ -65,12 +67,25 @@ typedef meshsync_status (*msy_side_visit_fn)(void *user, const struct msy_side_i
 /* Visits the items at and below a path in order, or all items if `path` is NULL. */
 meshsync_status msy_side_walk(struct msy_side *side, const meshsync_path *path,
                               msy_side_visit_fn visit, void *user);
+/* Visits the item at a path, and in a map also those below it. */
+meshsync_status msy_side_unit(struct msy_side *side, const meshsync_path *path,
+                              msy_side_visit_fn visit, void *user);
+/* Visits one group of a branch's records in the side's snapshot. */
+meshsync_status msy_side_records(const struct msy_side *side, const char *branch, const char *group,
+                                 msy_side_visit_fn visit, void *user);
 /* Fails for an item that another collection cannot take over. */
 meshsync_status msy_side_check(const struct msy_side *side, const struct msy_side_item *item);
 
-/* Identifies data. It is all zeros for none. */
+/* Merges store these hashes, so they must never change. */
+uint64_t msy_side_hash(uint64_t seed, meshsync_bytes bytes);
+uint64_t msy_side_hash_path(const meshsync_path *path);
+/* A number has one hash in all types, so that a column can be widened. */
+uint64_t msy_side_hash_cell(uint64_t seed, const meshsync_cell *cell);
+bool msy_side_is_null(const meshsync_cell *cell);
+
+/* Identifies data by sums over its items: of their bytes, and of their cells. */
 struct msy_side_digest {
-    uint8_t bytes[16];
+    uint64_t stored, meaning;
 };
 bool msy_side_same(const struct msy_side_digest *a, const struct msy_side_digest *b);
 /* Adds an item of any side to a digest. A row is read with this side's columns, so the layout
@@ -80,5 +95,19 @@ meshsync_status msy_side_digest(struct msy_side *side, const struct msy_side_ite
 /* Reads an item as a row, like msy_side_digest(). Returns E_TYPE if it does not fit the columns. */
 meshsync_status msy_side_row(struct msy_side *side, const struct msy_side_item *item, bool own,
                              meshsync_table_row *row);
+
+/* What one side has at some paths. `reader` and `own` are as in msy_side_digest(). */
+struct msy_side_summary {
+    struct msy_side *reader;
+    struct msy_side_digest digest;
+    uint64_t due_ms; /* The sum of the expiry times. */
+    int32_t kind;    /* Of the last item. */
+    bool own, exists;
+};
+/* A visitor that adds an item to a summary. */
+meshsync_status msy_side_summarize(void *summary, const struct msy_side_item *item);
+/* Adds only the item that is stored at the path itself. */
+meshsync_status msy_side_leaf(struct msy_side *side, const meshsync_path *path,
+                              struct msy_side_summary *summary);
 
 #endif

@@ -1,0 +1,357 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads and advances the base of a branch. See base.h. */
+#include "ml/branch/base.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* The offsets in a record. The parts of the path and then the cells follow its head. */
+enum {
+    RECORD_FORMAT = 0,
+    RECORD_KIND = 1,
+    RECORD_IS_ROW = 2,
+    RECORD_PARTS = 3,
+    RECORD_TAG = 4,
+    RECORD_DUE = 12,
+    RECORD_STORED = 20,
+    RECORD_MEANING = 28,
+    RECORD_HEAD_BYTES = 36
+};
+/* A row with more cells is recorded whole, which keeps a record at about 1 MiB. */
+enum { RECORD_CELL_BYTES = 16, RECORD_CELLS_MAX = 1 << 16 };
+/* The first commit of a merge of release 0.3 covered at least this much. */
+enum { OLD_COMMIT_BYTES = 2 << 20, OLD_OP_BYTES = 128 };
+
+/* ---- Stored records ---- */
+
+struct record_key {
+    struct msy_branches_path at;
+    uint8_t last[9]; /* Its length tells it from the other hashes. */
+};
+
+static const meshsync_path *record_key(struct record_key *key, const struct msy_base *base,
+                                       const meshsync_path *path)
+{
+    msy_branches_path(&key->at, base->first.name, path);
+    key->last[0] = '=';
+    msy_put_be64(key->last + 1, msy_side_hash_path(path));
+    key->at.parts[key->at.path.parts_count++] = msy_bytes(key->last, sizeof key->last);
+    return &key->at.path;
+}
+
+static meshsync_status record_parse(const struct msy_base *base, const meshsync_value *value,
+                                    struct msy_side_path *path, meshsync_bytes *cells)
+{
+    const uint8_t *data = value->bytes.data;
+    const size_t len = value->bytes.len;
+    size_t at = RECORD_HEAD_BYTES, count = 0;
+    bool good = value->type == MESHSYNC_VALUE_BYTES && len >= at && data[RECORD_FORMAT] == 1 &&
+                data[RECORD_KIND] <= MSY_SIDE_CONTAINER + 1 && data[RECORD_PARTS] > 0 &&
+                data[RECORD_PARTS] <= MESHSYNC_PATH_PARTS_MAX;
+    for (; good && count < data[RECORD_PARTS]; count++) {
+        good = len - at >= 2 && msy_get_be16(data + at) <= len - at - 2;
+        path->parts[count] =
+            good ? msy_bytes(data + at + 2, msy_get_be16(data + at)) : msy_bytes(NULL, 0);
+        at += 2 + path->parts[count].len;
+    }
+    if (!good || at > sizeof path->bytes || (len - at) % RECORD_CELL_BYTES != 0) {
+        (void)msy_fail(base->target->call->error, MESHSYNC_E_UNSUPPORTED,
+                       "a record of the merges of \"%s\" has an unknown format: upgrade this node, "
+                       "or move your changes to a new branch",
+                       base->first.name);
+        return MESHSYNC_E_UNSUPPORTED;
+    }
+    path->path = (meshsync_path){path->parts, count};
+    *cells = msy_bytes(data + at, len - at);
+    return MESHSYNC_OK;
+}
+
+static size_t record_encode(uint8_t *out, const struct msy_side_summary *summary,
+                            const struct msy_cells_row *row)
+{
+    const meshsync_path *path = row->item.path;
+    size_t len = RECORD_HEAD_BYTES;
+    out[RECORD_FORMAT] = 1;
+    out[RECORD_KIND] = (uint8_t)(summary->exists ? summary->kind + 1 : 0);
+    out[RECORD_IS_ROW] = row->is_row && row->count <= RECORD_CELLS_MAX;
+    out[RECORD_PARTS] = (uint8_t)path->parts_count;
+    msy_put_be64(out + RECORD_DUE, summary->due_ms);
+    msy_put_be64(out + RECORD_STORED, summary->digest.stored);
+    msy_put_be64(out + RECORD_MEANING, summary->digest.meaning);
+    for (size_t i = 0; i < path->parts_count; i++) {
+        msy_put_be16(out + len, (uint16_t)path->parts[i].len);
+        memcpy(out + len + 2, path->parts[i].data, path->parts[i].len);
+        len += 2 + path->parts[i].len;
+    }
+    for (size_t i = 0; out[RECORD_IS_ROW] != 0 && i < row->count; i++) {
+        msy_put_be64(out + len, row->cells[i].id);
+        msy_put_be64(out + len + 8, row->cells[i].digest);
+        len += row->cells[i].digest != 0 ? RECORD_CELL_BYTES : 0;
+    }
+    return len;
+}
+
+meshsync_status msy_base_advance(const struct msy_base *base, struct msy_side *branch,
+                                 const meshsync_path *path, const struct msy_side_summary *summary,
+                                 struct msy_branch_batch *batch)
+{
+    struct msy_cells_row row = {.count = 0};
+    struct record_key key;
+    meshsync_status status = msy_side_get(branch, path, &row.item);
+    status = status == MESHSYNC_OK ? msy_cells_split(&row, base->target, false) : status;
+    uint8_t *out = msy_ml_arena_alloc(&row.arena, (size_t)2 * MESHSYNC_PATH_BYTES_MAX +
+                                                      row.count * RECORD_CELL_BYTES);
+    status = out != NULL ? status : msy_ml_no_memory(branch->call->error);
+    if (status == MESHSYNC_OK) {
+        msy_put_be64(out + RECORD_TAG, base->tags->hlc);
+        status = msy_branch_batch_record(batch, record_key(&key, base, path),
+                                         msy_bytes(out, record_encode(out, summary, &row)));
+    }
+    msy_ml_arena_fini(&row.arena);
+    return status;
+}
+
+/* ---- Records in memory ---- */
+
+static int base_order(const void *a, const void *b)
+{
+    const struct msy_base_record *left = a, *right = b;
+    return msy_side_path_order(&left->path, &right->path);
+}
+
+static void base_sort(struct msy_base *base)
+{
+    if (base->count > 1) {
+        qsort(base->records, base->count, sizeof *base->records, base_order);
+    }
+}
+
+/* Returns the index of the first of `count` records that is not before the path. */
+static size_t base_seek(const struct msy_base *base, size_t count, const meshsync_path *path)
+{
+    size_t low = 0;
+    while (low < count) {
+        const size_t middle = low + (count - low) / 2;
+        if (msy_side_path_order(&base->records[middle].path, path) < 0) {
+            low = middle + 1;
+        } else {
+            count = middle;
+        }
+    }
+    return low;
+}
+
+static const struct msy_base_record *base_find(const struct msy_base *base, size_t count,
+                                               const meshsync_path *path)
+{
+    const size_t at = base_seek(base, count, path);
+    return at < count && msy_side_path_order(&base->records[at].path, path) == 0
+               ? &base->records[at]
+               : NULL;
+}
+
+static meshsync_status base_append(struct msy_base *base, struct msy_base_record record)
+{
+    meshsync_error *error = base->target->call->error;
+    const meshsync_path path = record.path;
+    size_t bytes = 0;
+    for (size_t i = 0; i < path.parts_count; i++) {
+        bytes += sizeof *path.parts + path.parts[i].len;
+    }
+    meshsync_bytes *parts = msy_ml_arena_alloc(&base->arena, bytes);
+    if (parts == NULL || msy_ml_reserve(&base->records, &base->capacity, base->count + 1,
+                                        sizeof record, error) != MESHSYNC_OK) {
+        return msy_ml_no_memory(error);
+    }
+    uint8_t *at = (uint8_t *)(parts + path.parts_count);
+    for (size_t i = 0; i < path.parts_count; at += path.parts[i++].len) {
+        parts[i] = msy_bytes(memcpy(at, path.parts[i].data, path.parts[i].len), path.parts[i].len);
+    }
+    record.path.parts = parts;
+    base->records[base->count++] = record;
+    return MESHSYNC_OK;
+}
+
+struct loading {
+    struct msy_base *base;
+    meshsync_history_change merge; /* The last one of release 0.3. Its `lsn` is 0 for none. */
+    struct msy_side merged;        /* The target just after it. */
+};
+
+static meshsync_status base_load_one(void *user, const struct msy_side_item *item)
+{
+    const struct loading *loading = user;
+    struct msy_base *base = loading->base;
+    const uint8_t *data = item->entry.value.bytes.data;
+    struct msy_side_path path;
+    meshsync_bytes cells;
+    meshsync_sibling written = {.lsn = 0};
+    meshsync_status status = record_parse(base, &item->entry.value, &path, &cells);
+    if (status != MESHSYNC_OK || msy_get_be64(data + RECORD_TAG) != base->tags->hlc) {
+        return status; /* It may belong to an earlier branch of this name. */
+    }
+    if (loading->merge.lsn != 0) {
+        status = meshsync_sibling_at(base->target->snapshot, item->entry.siblings_count - 1,
+                                     &written, base->target->call->error);
+    }
+    struct msy_base_record record = {.path = path.path,
+                                     .is_recent = written.hlc >= loading->merge.hlc};
+    const uint64_t due_ms = msy_get_be64(data + RECORD_DUE);
+    if (data[RECORD_KIND] != 0 && (due_ms == 0 || due_ms > base->first.now_ms)) {
+        record.summary = (struct msy_side_summary){
+            .digest = {msy_get_be64(data + RECORD_STORED), msy_get_be64(data + RECORD_MEANING)},
+            .due_ms = due_ms,
+            .kind = data[RECORD_KIND] - 1,
+            .exists = true};
+    }
+    return status == MESHSYNC_OK ? base_append(base, record) : status;
+}
+
+/* ---- Merges of release 0.3 ---- */
+
+/* Such a merge may have been interrupted, or its node may have lacked an edit. Unless it is known
+ * to have `seen` the path, it counts only if both sides agreed afterwards. */
+static meshsync_status base_adopt(struct loading *loading, struct msy_base_record *record,
+                                  bool seen)
+{
+    struct msy_base *base = loading->base;
+    struct msy_side_summary ours = {.reader = base->target}, theirs = ours, first = ours;
+    meshsync_status status = msy_side_leaf(&base->old, &record->path, &ours);
+    status =
+        status == MESHSYNC_OK ? msy_side_leaf(&loading->merged, &record->path, &theirs) : status;
+    status = status == MESHSYNC_OK ? msy_side_leaf(&base->first, &record->path, &first) : status;
+    record->is_adopted = msy_side_same(&ours.digest, &theirs.digest) ||
+                         (seen && !msy_side_same(&first.digest, &theirs.digest));
+    record->summary = record->is_adopted ? ours : record->summary;
+    return status == MESHSYNC_OK ? msy_branch_step(base->target->call) : status;
+}
+
+static meshsync_status base_adopt_all(struct loading *loading)
+{
+    struct msy_base *base = loading->base;
+    struct msy_branch_call *call = base->target->call;
+    const meshsync_diff_options options = {
+        .size = sizeof options, .collection = base->first.name, .expiry = 1};
+    const size_t stored = base->count;
+    meshsync_difference next = {.size = sizeof next};
+    meshsync_diff *diff = NULL;
+    uint64_t bytes = 0;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token_format(&loading->merge.version, version);
+    meshsync_status status = msy_side_open(&base->old, call, base->first.name, version);
+    status = status == MESHSYNC_OK
+                 ? msy_side_open(&loading->merged, call, base->target->name, version)
+                 : status;
+    base->old.now_ms = loading->merged.now_ms = base->first.now_ms;
+    for (size_t i = 0; i < stored && status == MESHSYNC_OK; i++) {
+        status =
+            base->records[i].is_recent ? status : base_adopt(loading, &base->records[i], false);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_diff_open(call->space, base->tags->base, version, &options, &diff,
+                                    call->error);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_diff_next(diff, &next, call->error)) == MESHSYNC_OK) {
+        struct msy_side_path path;
+        msy_side_path_decode(&path, next.key);
+        struct msy_base_record record = {.path = path.path};
+        bytes += OLD_OP_BYTES + 2 * next.key.len + next.after.bytes.len;
+        if (base_find(base, stored, &path.path) == NULL) {
+            status =
+                base_adopt(loading, &record, loading->merge.local != 0 && bytes < OLD_COMMIT_BYTES);
+        }
+        status = status == MESHSYNC_OK && record.is_adopted ? base_append(base, record) : status;
+    }
+    meshsync_diff_close(diff);
+    msy_side_close(&loading->merged);
+    base_sort(base);
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+/* ---- Reading ---- */
+
+meshsync_status msy_base_load(struct msy_base *base)
+{
+    struct loading loading = {.base = base};
+    const char *name = base->first.name;
+    meshsync_status status =
+        msy_branch_old_merge(base->target->call, name, base->tags, &loading.merge);
+    if (status == MESHSYNC_OK) {
+        status = msy_side_records(base->target, name, MSY_BRANCHES_BASE, base_load_one, &loading);
+    }
+    base_sort(base);
+    return status == MESHSYNC_OK && loading.merge.lsn != 0 ? base_adopt_all(&loading) : status;
+}
+
+void msy_base_close(struct msy_base *base)
+{
+    msy_side_close(&base->old);
+    msy_side_close(&base->first);
+    msy_ml_arena_fini(&base->arena);
+    free(base->records);
+}
+
+struct summing {
+    const struct msy_base *base;
+    struct msy_side_summary *summary;
+};
+
+static meshsync_status base_add_first(void *user, const struct msy_side_item *item)
+{
+    const struct summing *summing = user;
+    return base_find(summing->base, summing->base->count, item->path) == NULL
+               ? msy_side_summarize(summing->summary, item)
+               : MESHSYNC_OK;
+}
+
+meshsync_status msy_base_summarize(struct msy_base *base, const meshsync_path *path,
+                                   struct msy_side_summary *summary)
+{
+    for (size_t i = base_seek(base, base->count, path);
+         i < base->count && msy_side_path_starts(&base->records[i].path, path); i++) {
+        const struct msy_side_summary *one = &base->records[i].summary;
+        summary->digest.stored += one->digest.stored;
+        summary->digest.meaning += one->digest.meaning;
+        summary->due_ms += one->due_ms;
+    }
+    return msy_side_unit(&base->first, path, base_add_first, &(struct summing){base, summary});
+}
+
+static meshsync_status base_stored_cells(const struct msy_base *base, const meshsync_path *path,
+                                         struct msy_cells_row *row)
+{
+    meshsync_error *error = base->target->call->error;
+    struct record_key key;
+    struct msy_side_path recorded;
+    meshsync_entry entry;
+    meshsync_bytes cells;
+    meshsync_status status = meshsync_get(base->target->snapshot, MSY_BRANCHES,
+                                          record_key(&key, base, path), &entry, error);
+    status = status == MESHSYNC_OK ? record_parse(base, &entry.value, &recorded, &cells) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    row->is_row = entry.value.bytes.data[RECORD_IS_ROW] != 0;
+    row->count = cells.len / RECORD_CELL_BYTES;
+    row->cells = msy_ml_arena_alloc(&row->arena, (row->count + 1) * sizeof *row->cells);
+    for (size_t i = 0; row->cells != NULL && i < row->count; i++) {
+        row->cells[i].id = msy_get_be64(cells.data + i * RECORD_CELL_BYTES);
+        row->cells[i].digest = msy_get_be64(cells.data + i * RECORD_CELL_BYTES + 8);
+    }
+    return row->cells != NULL ? MESHSYNC_OK : msy_ml_no_memory(error);
+}
+
+meshsync_status msy_base_cells(struct msy_base *base, const meshsync_path *path,
+                               struct msy_cells_row *row)
+{
+    const struct msy_base_record *record = base_find(base, base->count, path);
+    if (record != NULL && !record->is_adopted) {
+        row->is_row = true;
+        return record->summary.exists ? base_stored_cells(base, path, row) : MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_side_get(record != NULL ? &base->old : &base->first, path, &row->item);
+    row->is_row = row->item.entry.kind == MSY_SIDE_ABSENT;
+    return status == MESHSYNC_OK ? msy_cells_split(row, base->target, false) : status;
+}

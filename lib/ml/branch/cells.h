@@ -1,0 +1,40 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Splits typed rows, JSON objects and msgpack maps into cells, and merges them cell by cell. */
+#ifndef MSY_ML_BRANCH_CELLS_H
+#define MSY_ML_BRANCH_CELLS_H
+
+#include "ml/branch/batch.h"
+
+struct msy_cells_cell {
+    uint64_t id, digest;             /* Of the name and of the value. */
+    meshsync_bytes name, key, value; /* In an object: the name, and both halves as stored. */
+    bool from_branch;                /* True if the merged row has the branch's cell. */
+};
+
+/* A zeroed struct is empty. It borrows from the item. */
+struct msy_cells_row {
+    struct msy_side_item item;
+    struct msy_cells_cell *cells; /* In order of id. */
+    size_t count;
+    bool is_row, is_object;
+    bool is_beyond_json; /* True if JSON cannot hold one of the cells. */
+    struct msy_ml_arena arena;
+};
+
+/* Reads row->item with the columns of `reader`. For `own`, see msy_side_digest(). */
+meshsync_status msy_cells_split(struct msy_cells_row *row, struct msy_side *reader, bool own);
+
+struct msy_cells_merge {
+    struct msy_side *branch, *target;
+    struct msy_cells_row base, ours, theirs;
+    bool prefers_branch;
+    bool conflicts, takes; /* True if a cell conflicts, and if one comes from the branch. */
+};
+
+/* Chooses a side for each cell. Returns false if the values can only be compared whole. */
+bool msy_cells_choose(struct msy_cells_merge *merge);
+/* Writes the chosen cells over the target's row. */
+meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch_batch *batch,
+                                uint64_t due_ms);
+
+#endif

@@ -1,0 +1,134 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Recognizes an emptied branch, and applies the delete guard to a whole merge. See losses.h. */
+#include "ml/branch/losses.h"
+
+#include <inttypes.h>
+
+/* A history may cost as much as a large commit, so the gaps between samples grow by a quarter. */
+enum { SAMPLE_GROWTH = 4 };
+/* Up to this many deletions of unknown cause pass if the marks of the copy are intact. */
+enum { UNEXPLAINED_KEYS_MAX = 100 };
+
+static meshsync_status losses_mark(void *user, const struct msy_side_item *item)
+{
+    struct msy_losses *losses = user;
+    meshsync_entry entry;
+    meshsync_status status = meshsync_get(losses->base->target->snapshot, MSY_BRANCHES, item->path,
+                                          &entry, losses->batch->call->error);
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    losses->emptied = true;
+    /* In a commit of its own, the mark survives an undo of the merged values. */
+    status = losses->batch->has_values ? msy_branch_batch_flush(losses->batch) : MESHSYNC_OK;
+    return status == MESHSYNC_OK
+               ? msy_branch_batch_record(losses->batch, item->path, msy_bytes(NULL, 0))
+               : status;
+}
+
+static meshsync_status losses_has_marks(void *losses, const struct msy_side_item *item)
+{
+    (void)item;
+    ((struct msy_losses *)losses)->has_marks = true;
+    return MESHSYNC_E_END;
+}
+
+meshsync_status msy_losses_marks(struct msy_losses *losses)
+{
+    struct msy_side *first = &losses->base->first;
+    return msy_side_records(first, first->name, MSY_BRANCHES_COPY, losses_mark, losses);
+}
+
+static bool losses_deletes(const meshsync_history_change *change)
+{
+    bool deletes = false;
+    for (size_t i = 0; i < change->ops_count && change->excluded == 0; i++) {
+        deletes |= change->ops[i].type == MESHSYNC_EVENT_DELETE ||
+                   change->ops[i].type == MESHSYNC_EVENT_CLEAR;
+    }
+    return deletes;
+}
+
+static meshsync_status losses_find_drop(struct msy_losses *losses, const meshsync_token *token)
+{
+    struct msy_side then;
+    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+    meshsync_token_format(token, version);
+    const meshsync_status status =
+        msy_side_open(&then, losses->batch->call, losses->base->first.name, version);
+    msy_side_close(&then);
+    losses->emptied |= status == MESHSYNC_E_NOT_FOUND;
+    losses->unexplained |= status == MESHSYNC_E_FORGOTTEN;
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *path)
+{
+    struct msy_side *first = &losses->base->first;
+    meshsync_error *error = first->call->error;
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    struct msy_side_item copied;
+    bool undone = false, deleted = false;
+    if (losses->keys++ < losses->next_sample || losses->emptied) {
+        return MESHSYNC_OK;
+    }
+    losses->next_sample = losses->keys + losses->keys / SAMPLE_GROWTH;
+    meshsync_status status = msy_side_get(first, path, &copied);
+    if (status == MESHSYNC_OK && losses->keys == 1) {
+        status = msy_side_records(first, first->name, MSY_BRANCHES_COPY, losses_has_marks, losses);
+    }
+    bool unmarked = !losses->has_marks;
+    status = status == MESHSYNC_OK
+                 ? meshsync_history_open(first->call->space, first->name, path, &history, error)
+                 : status;
+    while (status == MESHSYNC_OK && !deleted &&
+           (status = meshsync_history_next(history, &change, error)) == MESHSYNC_OK &&
+           change.hlc > losses->base->tags->hlc) {
+        const char *undo = msy_branch_undo_note(&change);
+        *(undo != NULL ? &undone : &deleted) |= losses_deletes(&change);
+        /* In every release, an undo of the whole space removes the marks with the copy. */
+        unmarked |= undo != NULL &&
+                    (strstr(undo, " collection ") != NULL || strstr(undo, " prefix") != NULL);
+    }
+    meshsync_history_close(history);
+    if (deleted) {
+        return undone ? MESHSYNC_OK : losses_find_drop(losses, &change.version);
+    }
+    losses->emptied = undone && unmarked && copied.entry.kind != MSY_SIDE_ABSENT;
+    losses->unexplained |= !undone;
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_losses_check(const struct msy_losses *losses, const meshsync_policy *policy)
+{
+    const struct msy_side *target = losses->base->target;
+    meshsync_error *error = target->call->error;
+    meshsync_collection_info info = {.size = sizeof info};
+    const meshsync_status status =
+        meshsync_snapshot_collection(target->snapshot, target->name, &info, error);
+    if (status != MESHSYNC_OK || losses->deleted == 0) {
+        return status;
+    }
+    if (losses->emptied || (losses->unexplained && 2 * losses->deleted > info.entries &&
+                            (!losses->has_marks || losses->keys > UNEXPLAINED_KEYS_MAX))) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "an undo or a drop %s \"%s\", so a merge would delete %" PRIu64
+                        " of the target's %" PRIu64 " values: undo that, create a new branch, or "
+                        "merge with the option mass",
+                        losses->emptied ? "emptied" : "may have emptied", losses->base->first.name,
+                        losses->deleted, info.entries);
+    }
+    const uint64_t count =
+        losses->deleted -
+        (losses->files_added < losses->files_deleted ? losses->files_added : losses->files_deleted);
+    if (policy != NULL && policy->guard_keys != 0 && count > policy->guard_keys &&
+        count * 100 > policy->guard_percent * info.entries) {
+        return msy_fail(error, MESHSYNC_E_REFUSED,
+                        "the merge would remove %" PRIu64 " of %" PRIu64
+                        " values of \"%s\", which its delete guard refuses: "
+                        "merge with the option mass",
+                        count, info.entries, target->name);
+    }
+    return MESHSYNC_OK;
+}
