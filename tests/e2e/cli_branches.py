@@ -58,6 +58,8 @@ def rollouts(case, space):
     case.fails(5, "MESHSYNC_E_STATE", "rollout", space, "prod", "--failed", says="--begin")
     checks.equal(rollout("--healthy")["recorded"], False, "a plan that arrived after --begin")
     checks.equal(run("rollout", space, "prod", "--begin").out, "v8\n", "the device's tag")
+    checks.equal(rollout("--begin", "--worker", "b")["current"], "v8", "a second worker")
+    checks.equal(rollout("--healthy", "--worker", "b")["started"], 1, "the first still tries")
     checks.equal(rollout("--healthy")["healthy"], 1, "a healthy device")
     checks.equal(rollout("--failed", "--why", "slow\x1b")["current"], "v7", "a later failure")
     checks.equal(rollout("--failed")["recorded"], False, "a failure of the stable tag")
@@ -65,6 +67,9 @@ def rollouts(case, space):
     checks.that(answer.code == 1 and "van-3 failed" in answer.out and "slow" in answer.out and
                 "\x1b" not in answer.out, "a roll-back", answer)
     checks.equal(rollout("--abort")["state"], "aborted", "an abort")
+    answer = run("tag", space, "edge", "--as", "v8")
+    checks.that(answer.code == 0 and "van-3: slow" in answer.err and "\x1b" not in answer.err,
+                "promoting a version that has failed", answer)
     follow_guide(case, space, "rollouts.md")
 
 

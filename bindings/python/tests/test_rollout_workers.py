@@ -2,6 +2,7 @@
 """Workers share a trial, readers fall back for good, and promoting a failed version warns."""
 
 import contextlib
+import os
 import warnings
 
 import pytest
@@ -57,6 +58,18 @@ def test_a_read_only_process_falls_back_after_a_restart(space, worker, run, tmp_
     space.rollout("prod", "v9", percent=100)
     fail(worker("read_only"))
     assert (load(worker("read_only")), load(space), state(space)) == ("v7", "v7", "failed")
+
+
+@pytest.mark.skipif(os.geteuid() == 0, reason="root can write to any folder")
+def test_a_reader_of_a_protected_folder_remembers_until_it_closes(worker, tmp_path):
+    reader = worker("read_only")
+    (tmp_path / "node").chmod(0o500)
+    try:
+        fail(reader)
+        assert (load(reader), reader.rollout("prod").current) == ("v7", "v7")
+    finally:
+        (tmp_path / "node").chmod(0o700)
+    assert load(worker("read_only")) == "v8"
 
 
 def test_every_promotion_of_a_failed_version_warns(space):
