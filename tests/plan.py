@@ -127,7 +127,7 @@ SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("e
                   "operate/test_operating": ("lib", "ml")}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
-                     "oracle_* round_trips")
+                     "federated_models oracle_* round_trips")
 PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
@@ -144,7 +144,8 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",
         "fault/test_mesh_fails", "fault/test_power_loss", "fault/test_store_fails",
         "fault/test_syscalls", "laws/test_compact_revoke", "laws/test_image", "laws/test_repair",
-        "laws/test_undo", "python/test_erased_copies", "python/test_file_links",
+        "laws/test_undo", "python/test_erased_copies",
+        "python/test_federated_names", "python/test_file_links",
         "python/test_journal", "python/test_local_program", "python/test_many_writers",
         "python/test_misuse", "python/test_signatures", "python/test_stolen_disk",
         "python/test_tag_promise", "sim/test_checkpoints", "sim/test_contents",

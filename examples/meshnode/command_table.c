@@ -457,7 +457,7 @@ static const struct cli_command commands[] = {
      task_submit_details,
      CLI_OPTIONS(CLI_OPT_ROUND, CLI_OPT_WEIGHT, CLI_OPT_PRIVACY_BUDGET, CLI_OPT_TIMEOUT),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_task_submit},
-    {"task result", "SPACE ID ROUND", "Wait for a round, and print its mean as a .npy file", NULL,
+    {"task result", "SPACE ID ROUND", "Wait for a round, and print its mean as .npy or text", NULL,
      CLI_OPTIONS(CLI_OPT_TIMEOUT), CLI_PRINTS | CLI_LONG_RUNNING, 3, 3, cmd_task_result},
     {"task ledger", "SPACE", "List what each device has spent of its privacy budgets", NULL, 0,
      CLI_PRINTS, 1, 1, cmd_task_ledger},

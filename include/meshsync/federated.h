@@ -21,6 +21,8 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_TASK_ID_TEXT_BYTES 65
 /** Maximum length of a task's definition. */
 #define MESHSYNC_TASK_JSON_BYTES_MAX (256u << 10)
+/** Maximum length of a layout. */
+#define MESHSYNC_TASK_LAYOUT_BYTES_MAX (3u << 20)
 /** Maximum number of parameters in a task's vectors. */
 #define MESHSYNC_TASK_PARAMETERS_MAX (1u << 24)
 /** Maximum number of contributors to a task. */
@@ -38,6 +40,7 @@ typedef struct meshsync_task meshsync_task;
  *
  * @param[in]  json  An object with "name", "size", "clip", "rounds", "contributors" and
  *     "aggregators", and optionally "minimum", "wait", "epsilon" and "delta"; see the guide.
+ *     "layout", as for meshsync_task_set_layout(), declares the names and can replace "size".
  * @param[out] id    Receives the hash of the definition, in MESHSYNC_TASK_ID_TEXT_BYTES bytes.
  *
  * @retval MESHSYNC_OK
@@ -84,6 +87,26 @@ MESHSYNC_API void meshsync_task_close(meshsync_task *task);
 MESHSYNC_API const char *meshsync_task_definition(const meshsync_task *task);
 
 /**
+ * Name the values of the rows that are added from now on, and of the results that are read. Rows
+ * and sites are then matched by name, in any order. Unless the task declares a layout, a submission
+ * publishes its own to all members, and noise does not cover it.
+ *
+ * @param[in] json  NULL for no names, or an object such as
+ *     `{"fields": ["loss", ["fc", "weight", [10, 64]]]}`. A field is a name, or a list of nested
+ *     names that may end with a shape. Names are compared after joining them with dots. With
+ *     `"positional": true`, inputs without names are taken to have the same order. "form" may hold
+ *     any value, which is kept for the reader of a result.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID  The layout is malformed, or differs from the task or the added rows.
+ * @threads One at a time per task. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_task_set_layout(meshsync_task *task,
+                                                                         const char *json,
+                                                                         meshsync_error *error);
+
+/**
  * Clip rows, and add them to the next submission. With noise, each person must have at most one
  * row in a submission. After a failure, no row of this call has been added.
  *
@@ -124,11 +147,13 @@ typedef struct meshsync_task_receipt {
 
 /**
  * Charge the budget, and publish the masked sum of the added rows. The rows are discarded even if
- * the call fails, so that none counts twice. The errors below cost nothing.
+ * the call fails, so that none counts twice. The errors below cost nothing. After a success,
+ * check meshsync_task_warning().
  *
  * @param[out] receipt  May be NULL.
  *
  * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID   The names or shapes differ from those of an input that has arrived.
  * @retval MESHSYNC_E_BUSY      The round is not open yet.
  * @retval MESHSYNC_E_STATE     The round is closed.
  * @retval MESHSYNC_E_EXISTS    This device has already submitted to the round.
@@ -158,6 +183,7 @@ typedef struct meshsync_task_outcome {
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_BUSY      The round has not finished.
+ * @retval MESHSYNC_E_INVALID   The inputs differ in their names or shapes. Later rounds proceed.
  * @retval MESHSYNC_E_PROTOCOL  The result is malformed or was deleted.
  * @threads One at a time per task. Reads the store.
  * @since 0.3
@@ -167,6 +193,26 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_task_result(meshsync_ta
                                                                      size_t count,
                                                                      meshsync_task_outcome *outcome,
                                                                      meshsync_error *error);
+
+/**
+ * Return the layout of the mean that meshsync_task_result() last gave, or NULL if it has no names.
+ * That is the first to exist of: the handle's layout, the task's, this device's, and the first
+ * contributor's. The text is valid until the next result or the close.
+ *
+ * @threads One at a time per task. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API const char *meshsync_task_result_layout(const meshsync_task *task);
+
+/**
+ * Return a warning about the handle's last submission or result, or NULL. For example, clipping or
+ * quantization may have destroyed most of an input. The text describes private data, so it must not
+ * be published. It is valid until the next call with the handle.
+ *
+ * @threads One at a time per task. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API const char *meshsync_task_warning(const meshsync_task *task);
 
 /** What the current round waits for. */
 typedef enum meshsync_task_phase {

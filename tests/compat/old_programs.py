@@ -89,6 +89,8 @@ REWORDED = {
         ('shot.profile": lambda w: dict(', 'shot.profile": lambda w: dict(embeddings=["n"], '),
         ("    guard=False),", "    guard=False, reset=False),"),
         ("add_columns=False, ", "add_columns=False, rewrite=False, "),
+        ('"Space.create_task": lambda w: w.task_settings,',
+         '"Space.create_task": lambda w: dict(w.task_settings, like={"a": 0}),'),
         ('"Folder.sync": lambda w: WAIT,',
          '"Folder.sync": lambda w: dict(peers=0, **WAIT), '
          '"salvage": lambda w: dict(NO_SECRET, folder=w.closed_node()),'),

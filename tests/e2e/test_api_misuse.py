@@ -65,6 +65,7 @@ folder_publish:pattern folder_publish:count
 profile_new:options profile_take:options profile_free:profile lineage_open:version
 lineage_close:walk rollout_status:each rollout_report:why list_free:list text_free:text
 txn_text_write:base task_open:budget task_close:task budget_set:spent task_submit:receipt
+task_set_layout:json
 quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
 branch_next:related
 """.split()

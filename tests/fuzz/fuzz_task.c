@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes all that federated tasks read: definitions, records, local files, .npy files and rows. */
+/* Fuzzes all that federated tasks read: definitions, layouts, records, files and rows. */
 #include <math.h>
 #include <stdlib.h>
 
-#include "ml/federated/format.h"
+#include "ml/federated/layout.h"
 #include "ml/npy.h"
+#include "transfer/named.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -95,6 +96,39 @@ static void take_rows(meshsync_bytes bytes)
     }
 }
 
+/* A valid layout can be printed, and a match moves each value to a place of its own. */
+static bool take_layout(meshsync_bytes text)
+{
+    struct msy_fed_layout layout = {0};
+    struct msy_fed_layout other = {0};
+    uint32_t *places = NULL;
+    const bool valid = msy_fed_layout_parse(text, &layout, NULL) == MESHSYNC_OK;
+    must(msy_fed_layout_parse(msy_key_name("{\"fields\":[\"a\",[\"b\",\"c\",[2]]]}"), &other,
+                              NULL) == MESHSYNC_OK);
+    if (msy_fed_layout_match(&layout, "x", &other, "y", &places, NULL) == MESHSYNC_OK) {
+        must(layout.size == 3);
+        must(places == NULL || (places[0] == 1 && places[1] == 2 && places[2] == 0));
+    }
+    if (valid && layout.size <= 3) {
+        json_t *root = json_loads(layout.text, 0, NULL);
+        json_t *named = named_values(root, (const double[3]){0});
+        must(named != NULL);
+        json_decref(named);
+        json_decref(root);
+    }
+    free(places);
+    msy_fed_layout_fini(&layout);
+    msy_fed_layout_fini(&other);
+    return valid;
+}
+
+static bool take_named(void *user, const char *layout, const double *row)
+{
+    (void)user;
+    (void)row;
+    return take_layout(msy_key_name(layout));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const meshsync_bytes bytes = {data, size};
@@ -102,5 +136,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     take_records(bytes);
     take_account(bytes);
     take_rows(bytes);
+    (void)take_layout(bytes);
+    (void)named_read(&(struct named_reader){.take = take_named, .size = 3}, bytes);
     return 0;
 }

@@ -144,10 +144,14 @@ static bool task_add(struct task_call *call, PyObject *batches, uint64_t weight)
     while (call->status == MESHSYNC_OK && !PyErr_Occurred() &&
            (batch = PyIter_Next(iterator)) != NULL) {
         Py_buffer rows;
-        if (PyObject_GetBuffer(batch, &rows, PyBUF_SIMPLE) == 0) {
+        const char *layout = NULL;
+        if (PyArg_ParseTuple(batch, "zy*", &layout, &rows)) {
             PyThreadState *state = core_release_gil(call->space->node);
-            call->status = meshsync_task_add(
-                call->task, rows.buf, (size_t)rows.len / sizeof(double), weight, &call->error);
+            call->status = meshsync_task_set_layout(call->task, layout, &call->error);
+            if (call->status == MESHSYNC_OK) {
+                call->status = meshsync_task_add(
+                    call->task, rows.buf, (size_t)rows.len / sizeof(double), weight, &call->error);
+            }
             core_acquire_gil(call->space->node, state);
             PyBuffer_Release(&rows);
         }
@@ -157,7 +161,14 @@ static bool task_add(struct task_call *call, PyObject *batches, uint64_t weight)
     return !PyErr_Occurred() && core_check(call->space->node) == 0;
 }
 
-/* task_submit(task, round, aligned float64 buffers, weight) -> (rows, clipped) */
+static PyObject *task_text(const char *text)
+{
+    return text != NULL ? PyUnicode_DecodeUTF8(text, (Py_ssize_t)strlen(text), "replace")
+                        : Py_NewRef(Py_None);
+}
+
+/* task_submit(task, round, pairs of a layout and an aligned float64 buffer, weight)
+ * -> (rows, clipped, warning) */
 static PyObject *task_submit(PyObject *module, PyObject *args)
 {
     struct task_call call = {0};
@@ -177,12 +188,18 @@ static PyObject *task_submit(PyObject *module, PyObject *args)
     if (call.status == MESHSYNC_OK) {
         call.status = meshsync_task_submit(call.task, round, &receipt, &call.error);
     }
-    return task_end(&call, state) ? Py_BuildValue("KK", (unsigned long long)receipt.rows,
-                                                  (unsigned long long)receipt.clipped)
-                                  : NULL;
+    core_acquire_gil(call.space->node, state);
+    PyObject *result = call.status == MESHSYNC_OK
+                           ? Py_BuildValue("KKN", (unsigned long long)receipt.rows,
+                                           (unsigned long long)receipt.clipped,
+                                           task_text(meshsync_task_warning(call.task)))
+                           : core_raise(call.status, &call.error);
+    meshsync_task_close(call.task);
+    return result;
 }
 
-/* task_result(task, round, float64 buffer for the mean) -> (count, inputs, included, reason) */
+/* task_result(task, round, float64 buffer for the mean)
+ * -> (count, inputs, included, reason, layout, warning) */
 static PyObject *task_result(PyObject *module, PyObject *args)
 {
     struct task_call call = {0};
@@ -196,11 +213,16 @@ static PyObject *task_result(PyObject *module, PyObject *args)
     PyThreadState *state = core_release_gil(call.space->node);
     call.status = meshsync_task_result(call.task, round, mean.buf,
                                        (size_t)mean.len / sizeof(double), &outcome, &call.error);
-    const bool done = task_end(&call, state);
+    core_acquire_gil(call.space->node, state);
     PyBuffer_Release(&mean);
-    return done ? Py_BuildValue("dIis", outcome.count, outcome.inputs, outcome.included,
-                                outcome.reason)
-                : NULL;
+    PyObject *result =
+        call.status == MESHSYNC_OK
+            ? Py_BuildValue("dIisNN", outcome.count, outcome.inputs, outcome.included,
+                            outcome.reason, task_text(meshsync_task_result_layout(call.task)),
+                            task_text(meshsync_task_warning(call.task)))
+            : core_raise(call.status, &call.error);
+    meshsync_task_close(call.task);
+    return result;
 }
 
 static PyObject *budget_tuple(const meshsync_budget *budget)

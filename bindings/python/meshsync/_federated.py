@@ -7,9 +7,10 @@ import json
 import logging
 import math
 import numbers
+import sys
 import time
 import warnings
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
 from typing import Any, NamedTuple
@@ -18,9 +19,9 @@ from . import _arguments, _core
 from ._arguments import U64_MAX, flag, integer, span, text, texts, warn
 from ._errors import Invalid, NotFound, Refused, Timeout, WrongState
 from ._escape import escaped
+from ._task_forms import batches, layout_of, rebuild
 
 _PHASES = ("starting", "open", "closed", "finished")
-_BATCH_VALUES = 1 << 20  # Bounds the memory of a conversion to float64, and the delay of Ctrl-C.
 
 
 class Budget(NamedTuple):
@@ -67,7 +68,8 @@ class TaskResult:
     """The outcome of a round."""
 
     mean: Any
-    """A float64 array: the sum divided by max(count, 1). It is zero if the round is void."""
+    """The sum divided by max(count, 1), in the form of the inputs. It is zero if the round is void.
+    Tables, Series and named tuples give a float64 array, unless the task has `like`."""
     count: float
     """The total weight, with noise if the task has any."""
     inputs: int
@@ -76,11 +78,26 @@ class TaskResult:
     """Whether this device is one of them."""
     void: str | None
     """Why the round has no sum, or None."""
+    _vector: Any = field(default=None, repr=False)
+    _layout: dict[str, Any] | None = field(default=None, repr=False)
+
+    @property
+    def vector(self) -> Any:
+        """The mean as one float64 array, without rounding to the dtypes of the inputs."""
+        return self.mean if self._vector is None else self._vector
+
+    @property
+    def named(self) -> Any:
+        """The mean with its names, for every form of input, or None if it has no names."""
+        return rebuild(self._layout, self.vector, typed=True) if self._layout else None
 
     @property
     def sum(self) -> Any:
-        """The weighted sum of the clipped rows, with noise if the task has any."""
-        return self.mean * max(self.count, 1)
+        """The weighted sum of the clipped rows, with noise if the task has any, in float64."""
+        total = self.vector * max(self.count, 1)
+        if self._layout is None or self._layout.get("positional"):
+            return total
+        return rebuild(self._layout, total, typed=False)
 
 
 def _real(name: str, value: Any) -> float:
@@ -92,7 +109,10 @@ def _real(name: str, value: Any) -> float:
 
 
 def _notify(message: str) -> None:
-    warnings.warn(escaped(message), RuntimeWarning, stacklevel=3)
+    level = 2
+    while sys._getframe(level - 1).f_back and sys._getframe(level - 1).f_globals is globals():
+        level += 1
+    warnings.warn(escaped(message), RuntimeWarning, stacklevel=level)
 
 
 def _poll(ready: Callable[[], object], timeout: float) -> bool:
@@ -104,42 +124,6 @@ def _poll(ready: Callable[[], object], timeout: float) -> bool:
             return False
         time.sleep(min(0.005 + waited / 10, 0.2))
     return True
-
-
-def _batches(rows: Any, size: int) -> Iterator[Any]:
-    """Convert a vector, a matrix, or an iterable of either to float64 matrices."""
-    import numpy as np
-
-    whole = (hasattr(rows, "__array__") or not isinstance(rows, Iterable)
-             or isinstance(rows, (str, bytes, Mapping)) or hasattr(rows, "tocsr")
-             or (isinstance(rows, (list, tuple)) and len(rows) > 0 and np.ndim(rows[0]) == 0))
-    step = max(1, _BATCH_VALUES // size)
-    for batch in [rows] if whole else rows:
-        if batch is None or isinstance(batch, (str, bytes, Mapping)):
-            raise TypeError(f"rows must be a vector or a matrix, not {type(batch).__name__}: "
-                            "flatten the parameters of each row into one vector")
-        if hasattr(batch, "detach"):  # A PyTorch tensor, whose type NumPy may lack.
-            batch = batch.detach().cpu()
-            batch = batch.double() if batch.is_floating_point() else batch
-        elif hasattr(batch, "iloc"):  # NumPy turns mixed or nullable pandas columns into objects.
-            types = batch.dtypes if batch.ndim == 2 else [batch.dtype]
-            if all(one.kind in "fiub" for one in types):
-                batch = batch.astype(np.float64)
-        is_sparse = hasattr(batch, "tocsr")
-        array = batch if is_sparse else np.asarray(batch)
-        has_gaps = isinstance(batch, np.ma.MaskedArray) and batch.mask.any()
-        if array.dtype.kind not in "fiub" or has_gaps:
-            raise TypeError(f"rows must hold real numbers without missing values, but this "
-                            f"{type(batch).__name__} of {array.dtype} does not: convert it to "
-                            "an array of floats")
-        if array.ndim not in (1, 2) or array.shape[-1] != size:
-            raise Invalid(f"rows has the shape {array.shape}, but the task needs ({size},) or "
-                          f"(n, {size}): flatten the parameters of each row into one vector")
-        matrix: Any = array.reshape(-1, size)
-        matrix = matrix.tocsr() if is_sparse else matrix
-        for at in range(0, matrix.shape[0], step):
-            part = matrix[at:at + step]
-            yield np.require(part.toarray() if is_sparse else part, np.float64, ["C", "A"])
 
 
 @dataclass(frozen=True)
@@ -221,33 +205,48 @@ class Task:
     def submit(self, round: int, rows: Any, *, weight: int = 1) -> Submitted:
         """Clip, mask and publish this device's input to an open round, and charge its budget.
 
+        Warns if clipping or quantization destroys most of the input.
+
         Args:
             round: The round, counting from 1.
-            rows: A vector, a matrix, or an iterable of such batches. Each row is clipped
+            rows: A vector, a matrix, a table, one row as a mapping such as a state_dict or as a
+                list of arrays, or an iterable of these. Names are matched. Each row is clipped
                 separately. With noise, each person must have at most one row.
             weight: How many times each row counts. It must be 1 with noise.
 
         Raises:
+            Invalid: The names or shapes differ from the task's or from another site's.
             Busy: The round is not open yet.
             WrongState: The round is closed.
             Exists: This device has already submitted to it.
             Refused: This device is no contributor, or its budget is missing or spent.
         """
-        return Submitted(*_core.task_submit(
-            self._key, integer("round", round, 1, self._rounds), _batches(rows, self._size),
-            integer("weight", weight, 1, U64_MAX)))
+        count, clipped, warning = _core.task_submit(
+            self._key, integer("round", round, 1, self._rounds), batches(rows, self.definition),
+            integer("weight", weight, 1, U64_MAX))
+        if warning:
+            _notify(warning)
+        return Submitted(count, clipped)
 
     def result(self, round: int, *, timeout: float = math.inf) -> TaskResult:
-        """Wait up to `timeout` seconds for the result of a round. Warns if the round is void."""
+        """Wait up to `timeout` seconds for the result of a round. Warns if the round is void.
+
+        Raises Invalid if the inputs of the round differ in their names or shapes.
+        """
         import numpy as np
 
         number = integer("round", round, 1, self._rounds)
         self._reach(number, "finished", _arguments.timeout("timeout", timeout))
         mean = np.empty(self._size)
-        count, inputs, included, reason = _core.task_result(self._key, number, mean)
+        count, inputs, included, reason, names, warning = _core.task_result(self._key, number, mean)
         if reason:
             _notify(f"round {number} is void, so its mean is zero: {reason}")
-        return TaskResult(mean, count, inputs, bool(included), reason or None)
+        if warning:
+            _notify(warning)
+        layout = json.loads(names) if names else None
+        plain = layout and layout.get("positional")
+        return TaskResult(mean if plain or not layout else rebuild(layout, mean, typed=True), count,
+                          inputs, bool(included), reason or None, mean, layout)
 
     def aggregate(self, *, once: bool = False, timeout: float = math.inf) -> bool:
         """Do this aggregator's work until the task is finished, and return whether it is.
@@ -274,10 +273,11 @@ class Task:
 class FederatedMixin(_core.Space):
     """Adds federated tasks to Space."""
 
-    def create_task(self, name: str, *, size: int, clip: float, rounds: int,
+    def create_task(self, name: str, *, size: int | None = None, clip: float, rounds: int,
                     contributors: Iterable[str], aggregators: Iterable[str],
                     minimum: int | None = None, wait: float | timedelta | str = 600,
-                    epsilon: float | None = None, delta: float | None = None) -> Task:
+                    epsilon: float | None = None, delta: float | None = None,
+                    like: Any = None) -> Task:
         """Publish a task that sums the vectors of several devices, and reveals only the sums.
 
         The same arguments give the same task, so choose a new name for a new run.
@@ -293,12 +293,20 @@ class FederatedMixin(_core.Space):
             wait: How long after its first input a round may close without some contributors.
             epsilon: With `delta`, adds noise for differential privacy over all rounds together.
             delta: It should be well below one divided by the number of people.
+            like: An example input, such as a state_dict, in place of `size`. The task declares its
+                names, shapes and form, but not its values.
         """
-        settings = {"name": text("name", name), "size": integer("size", size, 1),
+        settings = {"name": text("name", name),
                     "clip": _real("clip", clip), "rounds": integer("rounds", rounds, 1),
                     "contributors": texts("contributors", contributors),
                     "aggregators": texts("aggregators", aggregators),
                     "wait": span("wait", wait).total_seconds()}
+        if size is None and like is None:
+            raise TypeError("create_task() needs size, or an example input as like")
+        if size is not None:
+            settings["size"] = integer("size", size, 1)
+        if like is not None:
+            settings["layout"] = layout_of(like)
         if minimum is not None:
             settings["minimum"] = integer("minimum", minimum, 2)
         for key, value in (("epsilon", epsilon), ("delta", delta)):

@@ -192,7 +192,7 @@ class Client(list):
 CALLS = {
     "Node.budget": lambda w: w.task_settings and dict(name="b"),
     "Node.set_budget": lambda w: dict(name="b", epsilon=1.0, delta=1e-6, spent=0.5),
-    "Space.create_task": lambda w: w.task_settings,
+    "Space.create_task": lambda w: dict(w.task_settings, like={"a": 0}),
     "Space.task": lambda w: dict(id=w.Task.id, budget="b", timeout=1),
     "Task.aggregate": lambda w: dict(once=True, timeout=math.inf),
     "Task.result": lambda w: dict(round=1, timeout=0),

@@ -14,6 +14,8 @@
 #include "lookup.h"
 #include "ml/npy.h"
 #include "print.h"
+#include "reader/json_text.h"
+#include "transfer/named.h"
 #include "values/values.h"
 
 enum { TASK_POLL_MS = 50, TASK_TIMEOUT_MS = 30000 };
@@ -28,8 +30,8 @@ const char task_create_details[] =
     "dropouts, and \"epsilon\" and \"delta\" for differential privacy.\n";
 const char task_submit_details[] =
     "FILE, or '-' for standard input, is a .npy file with a vector, or with a matrix\n"
-    "whose rows are clipped separately. A task with noise needs one row per person,\n"
-    "and --budget.\n";
+    "whose rows are clipped separately. JSON objects, and CSV rows under a header, are\n"
+    "matched by name. A task with noise needs one row per person, and --budget.\n";
 
 struct task_call {
     struct cli_context *ctx;
@@ -37,6 +39,7 @@ struct task_call {
     meshsync_task_progress progress;
     uint64_t started_ms, timeout_ms;
     uint32_t round; /* 0 for the current one. */
+    uint64_t weight;
     meshsync_error error;
 };
 
@@ -131,6 +134,10 @@ static void task_print_definition(const struct task_call *call, const json_t *de
         if (value != NULL) {
             io_printf(io, "%-12s %.15g\n", keys[i], json_number_value(value));
         }
+    }
+    const json_t *fields = json_object_get(json_object_get(definition, "layout"), "fields");
+    if (fields != NULL) {
+        io_printf(io, "fields       %zu (--json lists them)\n", json_array_size(fields));
     }
     if (call->progress.noise > 0) {
         io_printf(io, "noise        %.4g (standard deviation in each value of a sum)\n",
@@ -250,9 +257,41 @@ int cmd_task_aggregate(struct cli_context *ctx, int argc, char **argv)
     return task_run(ctx, argv, NULL, task_aggregate);
 }
 
+static void task_warn(const struct task_call *call)
+{
+    const char *warning = meshsync_task_warning(call->task);
+    if (warning != NULL) {
+        cli_warn(call->ctx, "%s", warning);
+    }
+}
+
+static bool task_take(void *user, const char *layout, const double *row)
+{
+    struct task_call *call = user;
+    return meshsync_task_set_layout(call->task, layout, &call->error) == MESHSYNC_OK &&
+           meshsync_task_add(call->task, row, row != NULL ? call->progress.parameters : 0,
+                             call->weight, &call->error) == MESHSYNC_OK;
+}
+
+static int task_add_text(struct task_call *call, meshsync_bytes file)
+{
+    struct named_reader reader = {
+        .take = task_take, .user = call, .size = call->progress.parameters};
+    if (task_take(call, NULL, NULL) && named_read(&reader, file)) {
+        return CLI_EXIT_DONE;
+    }
+    return reader.problem[0] == '\0' ? task_check(call, call->error.status)
+                                     : cli_fail(call->ctx, MESHSYNC_E_INVALID, "'%s' %s",
+                                                call->ctx->args.argv[2], reader.problem);
+}
+
 static int task_add_file(struct task_call *call, meshsync_bytes file, uint64_t weight)
 {
     struct npy npy;
+    call->weight = weight;
+    if (file.len == 0 || file.data[0] != 0x93) {
+        return task_add_text(call, file);
+    }
     const char *name = call->ctx->args.argv[2];
     const char *problem = npy_parse(file, &npy);
     if (problem != NULL) {
@@ -311,6 +350,7 @@ static int task_submit(struct task_call *call)
     code = code == CLI_EXIT_DONE
                ? task_check(call, meshsync_task_submit(call->task, round, &receipt, &call->error))
                : code;
+    task_warn(call);
     if (code == CLI_EXIT_DONE && ctx->json) {
         return json_line(ctx, json_pack("{sisIsI}", "round", (int)round, "rows",
                                         (json_int_t)receipt.rows, "clipped",
@@ -331,8 +371,39 @@ int cmd_task_submit(struct cli_context *ctx, int argc, char **argv)
     return task_run(ctx, argv, cli_text(&ctx->args, CLI_OPT_ROUND), task_submit);
 }
 
+static void task_print_csv(struct io *io, json_t *named, const double *mean)
+{
+    char number[REAL_TEXT_BYTES];
+    const char *before = "\"";
+    for (void *at = json_object_iter(named); at != NULL; at = json_object_iter_next(named, at)) {
+        io_text(io, before);
+        for (const char *name = json_object_iter_key(at); *name != '\0'; name++) {
+            io_out(io, *name == '"' ? "\"\"" : name, *name == '"' ? 2 : 1);
+        }
+        before = "\",\"";
+    }
+    io_text(io, "\"\n");
+    for (size_t i = 0; i < json_object_size(named); i++) {
+        io_printf(io, "%s%s", i > 0 ? "," : "", real_text(mean[i], number));
+    }
+    io_text(io, "\n");
+}
+
+static int task_print_named(const struct task_call *call, const json_t *layout, json_t *named,
+                            const double *mean)
+{
+    struct cli_context *ctx = call->ctx;
+    const char *form = json_string_value(json_object_get(layout, "form"));
+    if (form != NULL && strcmp(form, "csv") == 0 && !ctx->io.out_is_tty &&
+        json_object_size(named) == call->progress.parameters) {
+        task_print_csv(&ctx->io, named, mean);
+        return CLI_EXIT_DONE;
+    }
+    return json_line(ctx, json_incref(named)) ? CLI_EXIT_DONE : no_memory(ctx);
+}
+
 static int task_print_result(const struct task_call *call, const meshsync_task_outcome *outcome,
-                             const double *mean)
+                             const double *mean, const json_t *layout, json_t *named)
 {
     struct cli_context *ctx = call->ctx;
     const size_t count = call->progress.parameters;
@@ -345,14 +416,18 @@ static int task_print_result(const struct task_call *call, const meshsync_task_o
                 return no_memory(ctx);
             }
         }
-        return json_line(ctx, json_pack("{sisisbsfss?so}", "round", (int)call->round, "inputs",
-                                        (int)outcome->inputs, "included", outcome->included,
-                                        "count", outcome->count, "void", reason, "mean", values))
+        return json_line(ctx,
+                         json_pack("{sisisbsfss?sosO*}", "round", (int)call->round, "inputs",
+                                   (int)outcome->inputs, "included", outcome->included, "count",
+                                   outcome->count, "void", reason, "mean", values, "named", named))
                    ? CLI_EXIT_DONE
                    : no_memory(ctx);
     }
     if (reason != NULL) {
         cli_warn(ctx, "round %u is void, so its mean is zero: %s", call->round, reason);
+    }
+    if (named != NULL && !json_is_true(json_object_get(layout, "positional"))) {
+        return task_print_named(call, layout, named, mean);
     }
     if (!ctx->io.out_is_tty) {
         npy_write(&ctx->io, mean, count);
@@ -381,7 +456,17 @@ static int task_result(struct task_call *call)
                                       &outcome, &call->error);
         code = status == MESHSYNC_E_BUSY ? task_pause(call) : task_check(call, status);
     }
-    code = code == CLI_EXIT_DONE ? task_print_result(call, &outcome, mean) : code;
+    if (code == CLI_EXIT_DONE) {
+        const char *text = meshsync_task_result_layout(call->task);
+        json_t *layout = text != NULL ? json_loads(text, 0, NULL) : NULL;
+        json_t *named = layout != NULL ? named_values(layout, mean) : NULL;
+        task_warn(call);
+        code = text == NULL || named != NULL
+                   ? task_print_result(call, &outcome, mean, layout, named)
+                   : no_memory(call->ctx);
+        json_decref(named);
+        json_decref(layout);
+    }
     free(mean);
     return code;
 }

@@ -26,6 +26,9 @@ struct aggregate {
     struct msy_fed_listed list[MESHSYNC_TASK_CONTRIBUTORS_MAX];
     size_t list_count; /* 0 if the published list is invalid. */
     uint8_t list_hash[MSY_FED_HASH_BYTES];
+    struct msy_fed_agreement names; /* Of the listed inputs. */
+    bool mismatch;
+    uint64_t *term; /* An input or its mask, on its way to the order of the sum. */
     bool published, finished;
     meshsync_status status;
 };
@@ -73,11 +76,14 @@ static meshsync_status aggregate_save(const struct aggregate *at)
 static meshsync_status aggregate_publish(struct aggregate *at, enum msy_fed_step step,
                                          struct msy_fed_verdict verdict, meshsync_bytes body)
 {
-    const struct msy_fed_draft draft = {.step = step,
-                                        .index = at->view.task->aggregator,
-                                        .verdict = verdict,
-                                        .body = body,
-                                        .vector = at->vector};
+    const struct msy_fed_draft draft = {
+        .step = step,
+        .index = at->view.task->aggregator,
+        .verdict = verdict,
+        .body = body,
+        .vector = at->vector,
+        .layout = step == MSY_FED_RESULT && verdict.reason == MSY_FED_VALID ? at->names.layout.text
+                                                                            : NULL};
     at->published = true;
     return msy_fed_put(&at->view, &draft);
 }
@@ -102,6 +108,27 @@ static meshsync_status aggregate_begin(struct aggregate *at)
                                    msy_bytes(at->vault->public_key, sizeof at->vault->public_key));
 }
 
+/* Compares the layouts of the listed inputs. If values must move, the hash of the list also covers
+ * the layouts, so that a share counts only if its aggregator moved the masks in the same way. */
+static meshsync_status aggregate_agree(struct aggregate *at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    msy_fed_layout_fini(&at->names.layout);
+    at->names = (struct msy_fed_agreement){0};
+    memcpy(at->names.hashes[0], at->list_hash, sizeof at->list_hash);
+    for (size_t i = 0; i < at->list_count && status == MESHSYNC_OK; i++) {
+        status = msy_fed_agree(&at->view, msy_get_be16(at->list[i].contributor), &at->names);
+    }
+    at->mismatch = status == MESHSYNC_E_INVALID;
+    if (status == MESHSYNC_OK && at->names.reordered) {
+        memcpy(at->list_hash, at->names.hashes[0], sizeof at->list_hash);
+        at->term =
+            at->term != NULL ? at->term : calloc(msy_fed_words(at->definition), sizeof *at->term);
+        status = at->term != NULL ? MESHSYNC_OK : msy_ml_no_memory(at->view.error);
+    }
+    return at->mismatch ? MESHSYNC_OK : status;
+}
+
 /* The leader lists the inputs once all have come, or enough have and the wait is over. */
 static meshsync_status aggregate_close(struct aggregate *at)
 {
@@ -119,6 +146,17 @@ static meshsync_status aggregate_close(struct aggregate *at)
         } else if (!msy_fed_unusable(status)) {
             return status;
         }
+    }
+    /* No further input could match all of these, so the round would wait forever. */
+    at->list_count = count;
+    const meshsync_status compared = aggregate_agree(at);
+    if (compared != MESHSYNC_OK) {
+        return compared;
+    }
+    if (at->mismatch) {
+        return aggregate_publish(at, MSY_FED_RESULT,
+                                 msy_fed_blame(MSY_FED_BAD_NAMES, at->names.blamed),
+                                 (meshsync_bytes){0});
     }
     (void)clock_gettime(CLOCK_REALTIME, &now);
     const uint64_t now_ms = (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
@@ -158,13 +196,37 @@ static meshsync_status aggregate_get_input(struct aggregate *at,
                : status;
 }
 
+/* Adds a contributor's input, or else the mask of `seed`, in the order of the sum. */
+static meshsync_status aggregate_add(struct aggregate *at, uint32_t index,
+                                     const struct msy_fed_record *input, const uint8_t *seed)
+{
+    const size_t words = msy_fed_words(at->definition);
+    uint32_t *places = NULL;
+    meshsync_status status =
+        at->names.reordered ? msy_fed_places(&at->view, index, &at->names, &places) : MESHSYNC_OK;
+    uint64_t *target = places != NULL ? at->term : at->vector;
+    if (status == MESHSYNC_OK && input != NULL) {
+        status = msy_fed_combine(&at->view, MSY_FED_INPUT, index, input, target);
+    } else if (status == MESHSYNC_OK) {
+        msy_fed_mask(target, words, seed);
+    }
+    if (places != NULL) {
+        for (size_t i = 0; i < words; i++) {
+            msy_fed_add(&at->vector[places[i]], le64toh(target[i]));
+        }
+        sodium_memzero(target, words * sizeof *target);
+    }
+    free(places);
+    return status;
+}
+
 static meshsync_status aggregate_add_mask(struct aggregate *at, const struct msy_fed_listed *listed)
 {
     const uint32_t index = msy_get_be16(listed->contributor);
     const struct msy_fed_seed expected = msy_fed_seed_context(&at->view, index);
     struct msy_fed_seed seed;
     struct msy_fed_record input;
-    const meshsync_status status = aggregate_get_input(at, listed, &input);
+    meshsync_status status = aggregate_get_input(at, listed, &input);
     if (status != MESHSYNC_OK) {
         return aggregate_blame(at, status, MSY_FED_BAD_INPUT, index);
     }
@@ -172,18 +234,19 @@ static meshsync_status aggregate_add_mask(struct aggregate *at, const struct msy
     if (crypto_box_seal_open((uint8_t *)&seed, box, MSY_FED_BOX_BYTES, at->vault->public_key,
                              at->vault->secret_key) == 0 &&
         memcmp(&seed, &expected, offsetof(struct msy_fed_seed, seed)) == 0) {
-        msy_fed_mask(at->vector, msy_fed_words(at->definition), seed.seed);
+        status = aggregate_add(at, index, NULL, seed.seed);
     } else {
         at->vault->verdict = msy_fed_blame(MSY_FED_BAD_SEED, index);
     }
     sodium_memzero(&seed, sizeof seed);
-    return MESHSYNC_OK;
+    return status;
 }
 
 /* Gets this aggregator's only answer of the round into at->vault and at->vector. */
 static meshsync_status aggregate_answer(struct aggregate *at)
 {
     meshsync_status status = aggregate_load(at);
+    status = status == MESHSYNC_OK ? aggregate_agree(at) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -197,6 +260,8 @@ static meshsync_status aggregate_answer(struct aggregate *at)
         return MESHSYNC_OK;
     } else if (at->list_count == 0) {
         vault->verdict = msy_fed_blame(MSY_FED_BAD_LIST, 0);
+    } else if (at->mismatch) {
+        vault->verdict = msy_fed_blame(MSY_FED_BAD_NAMES, at->names.blamed);
     }
     memset(at->vector, 0, msy_fed_words(at->definition) * sizeof *at->vector);
     for (size_t i = 0; i < at->list_count && aggregate_is_valid(at, status); i++) {
@@ -242,7 +307,7 @@ static meshsync_status aggregate_finish(struct aggregate *at)
     }
     meshsync_status status = aggregate_answer(at);
     if (aggregate_is_valid(at, status) &&
-        memcmp(at->vault->list, at->list_hash, sizeof at->list_hash) != 0) {
+        (at->mismatch || memcmp(at->vault->list, at->list_hash, sizeof at->list_hash) != 0)) {
         at->vault->verdict = msy_fed_blame(MSY_FED_BAD_LIST, 0);
     }
     for (size_t i = 0; i < msy_fed_words(at->definition) && aggregate_is_valid(at, status); i++) {
@@ -256,9 +321,7 @@ static meshsync_status aggregate_finish(struct aggregate *at)
         const uint32_t index = msy_get_be16(at->list[i].contributor);
         memcpy(included[i], at->list[i].contributor, sizeof included[i]);
         status = aggregate_get_input(at, &at->list[i], &record);
-        status = status == MESHSYNC_OK
-                     ? msy_fed_combine(&at->view, MSY_FED_INPUT, index, &record, at->vector)
-                     : status;
+        status = status == MESHSYNC_OK ? aggregate_add(at, index, &record, NULL) : status;
         status = aggregate_blame(at, status, MSY_FED_BAD_INPUT, index);
     }
     return status != MESHSYNC_OK
@@ -344,6 +407,8 @@ meshsync_status meshsync_task_aggregate(meshsync_task *task, int32_t *finished,
     if (at->vault != NULL) {
         sodium_memzero(at->vault, at->vault_capacity);
     }
+    msy_fed_layout_fini(&at->names.layout);
+    free(at->term);
     free(at->vault);
     free(at);
     return msy_fed_report(status, &why, error);

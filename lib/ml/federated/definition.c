@@ -5,18 +5,18 @@
 #include <stdlib.h>
 #include <strings.h>
 
-#include "ml/federated/format.h"
+#include "ml/federated/layout.h"
 
 enum {
     DEFINITION_WAIT_S = 600,
     DEFINITION_WAIT_S_MAX = 366 * 86400,
     DEFINITION_PREFIX_CHARS = 4, /* The shortest abbreviation of a device id. */
-    DEFINITION_USER_KEYS = 10,
-    DEFINITION_KEYS = 13
+    DEFINITION_USER_KEYS = 11,
+    DEFINITION_KEYS = 14
 };
 static const char *const definition_keys[DEFINITION_KEYS] = {
     "name", "size",    "clip",  "rounds", "contributors", "aggregators", "minimum",
-    "wait", "epsilon", "delta", "format", "space",        "sigma"};
+    "wait", "epsilon", "delta", "layout", "format",       "space",       "sigma"};
 
 /* The caller releases *root, also after a failure. */
 static meshsync_status definition_load(meshsync_bytes text, size_t keys_count, json_t **root,
@@ -45,10 +45,11 @@ static meshsync_status definition_load(meshsync_bytes text, size_t keys_count, j
             i++;
         }
         if (i == keys_count) {
-            return msy_fail(error, MESHSYNC_E_INVALID,
-                            "a task has no setting \"%.64s\"; use name, size, clip, rounds, "
-                            "contributors, aggregators, minimum, wait, epsilon and delta",
-                            json_object_iter_key(at));
+            return msy_fail(
+                error, MESHSYNC_E_INVALID,
+                "a task has no setting \"%.64s\"; use name, size, layout, clip, rounds, "
+                "contributors, aggregators, minimum, wait, epsilon and delta",
+                json_object_iter_key(at));
         }
     }
     return MESHSYNC_OK;
@@ -109,6 +110,23 @@ static bool definition_has_noise(const json_t *root)
 {
     return json_object_get(root, "epsilon") != NULL || json_object_get(root, "delta") != NULL ||
            json_object_get(root, "sigma") != NULL;
+}
+
+/* Checks the layout, if there is one, and derives a missing size from it. */
+static meshsync_status definition_layout(json_t *root, meshsync_error *error)
+{
+    struct msy_fed_layout layout = {0};
+    meshsync_status status = msy_fed_layout_declared(root, &layout, error);
+    if (layout.text != NULL && json_object_get(root, "size") == NULL) {
+        status = json_object_set_new(root, "size", json_integer(layout.size)) == 0
+                     ? MESHSYNC_OK
+                     : msy_ml_no_memory(error);
+    } else if (layout.text != NULL && fabs(definition_number(root, "size") - layout.size) > 0) {
+        status = msy_fail(error, MESHSYNC_E_INVALID,
+                          "\"size\" differs from the layout's %u values; omit it", layout.size);
+    }
+    msy_fed_layout_fini(&layout);
+    return status;
 }
 
 /* Reads the settings that a user gives. */
@@ -172,6 +190,7 @@ meshsync_status msy_fed_definition_parse(meshsync_bytes text, struct msy_fed_def
     json_t *root = NULL;
     meshsync_status status = definition_load(text, DEFINITION_KEYS, &root, error);
     status = status == MESHSYNC_OK ? definition_read(root, out, error) : status;
+    status = status == MESHSYNC_OK ? definition_layout(root, error) : status;
     const char *space = json_string_value(json_object_get(root, "space"));
     if (status == MESHSYNC_OK &&
         (space == NULL ||
@@ -287,7 +306,13 @@ meshsync_status msy_fed_definition_make(meshsync_bytes json, const uint8_t *spac
             status = definition_resolve(json_array_get(list, i), members, members_count, error);
         }
     }
+    status = status == MESHSYNC_OK ? definition_layout(root, error) : status;
     status = status == MESHSYNC_OK ? definition_complete(root, space, text, error) : status;
+    if (status == MESHSYNC_OK) { /* Whole device ids can take the text over its limit. */
+        json_decref(root);
+        root = NULL;
+        status = definition_load(meshsync_bytes_of(*text), DEFINITION_KEYS, &root, error);
+    }
     json_decref(root);
     return status;
 }

@@ -25,7 +25,7 @@ static bool format_verdict_valid(const struct msy_fed_definition *definition,
 {
     const uint32_t devices = verdict.reason >= MSY_FED_BAD_INPUT ? definition->contributors_count
                                                                  : definition->aggregators_count;
-    return verdict.reason <= MSY_FED_BAD_SEED && msy_get_be16(verdict.blame) < devices;
+    return verdict.reason <= MSY_FED_BAD_NAMES && msy_get_be16(verdict.blame) < devices;
 }
 
 /* Checks entries that begin with a contributor. Their ascending order rules out duplicates. */

@@ -47,14 +47,15 @@ meshsync_status msy_fed_definition_parse(meshsync_bytes text, struct msy_fed_def
 
 enum msy_fed_step { MSY_FED_KEY, MSY_FED_INPUT, MSY_FED_LIST, MSY_FED_SHARE, MSY_FED_RESULT };
 
-/* Why a round is void. The last two blame a contributor, and the others an aggregator. */
+/* Why a round is void. The last three blame a contributor, and the others an aggregator. */
 enum msy_fed_void {
     MSY_FED_VALID,
     MSY_FED_NO_KEY,
     MSY_FED_BAD_LIST,
     MSY_FED_BAD_SHARE,
     MSY_FED_BAD_INPUT,
-    MSY_FED_BAD_SEED
+    MSY_FED_BAD_SEED,
+    MSY_FED_BAD_NAMES
 };
 
 struct msy_fed_verdict {

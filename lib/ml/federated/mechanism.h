@@ -24,9 +24,9 @@ static inline void msy_fed_add(uint64_t *word, uint64_t term)
     *word = htole64(le64toh(*word) + term);
 }
 
-/* Converts a finite row to integers whose L2 norm is at most MSY_FED_SCALE. Returns true if the
- * row's norm exceeded `clip`. */
-bool msy_fed_clip(const double *row, size_t size, double clip, int32_t *out);
+/* Converts a finite row to integers whose L2 norm is at most MSY_FED_SCALE. Returns the row's
+ * own norm, which may be infinite. */
+double msy_fed_clip(const double *row, size_t size, double clip, int32_t *out);
 /* Adds the ChaCha20 stream of a seed. */
 void msy_fed_mask(uint64_t *vector, size_t words, const uint8_t seed[MSY_FED_SEED_BYTES]);
 /* Adds discrete Gaussian noise. The seed must be fresh and secret. */

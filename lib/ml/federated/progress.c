@@ -124,6 +124,8 @@ meshsync_status msy_fed_check_round(const meshsync_task *task, uint32_t round,
 static meshsync_status progress_read(struct msy_fed_view *view, uint32_t round,
                                      struct msy_fed_record *record)
 {
+    view->task->warning[0] = '\0';
+    msy_fed_layout_fini(&view->task->shown);
     meshsync_status status = msy_fed_check_round(view->task, round, view->error);
     status = status == MESHSYNC_OK ? msy_fed_view_open(view) : status;
     if (status == MESHSYNC_OK && round >= view->round) {
@@ -148,6 +150,7 @@ static meshsync_status progress_decode(const struct msy_fed_view *view,
         [MSY_FED_BAD_SHARE] = "has a malformed share",
         [MSY_FED_BAD_INPUT] = "has a listed input that is missing, malformed or replaced",
         [MSY_FED_BAD_SEED] = "sent a seed that is not its own, or not for this round's key",
+        [MSY_FED_BAD_NAMES] = "submitted other names or shapes",
     };
     const meshsync_task *task = view->task;
     const uint8_t reason = record->verdict.reason;
@@ -163,16 +166,19 @@ static meshsync_status progress_decode(const struct msy_fed_view *view,
         outcome->included |= msy_get_be16(record->body.data + at) == task->contributor;
     }
     uint64_t *sum = calloc(msy_fed_words(&task->definition), sizeof *sum);
-    const meshsync_status status = sum != NULL
-                                       ? msy_fed_combine(view, MSY_FED_RESULT, 0, record, sum)
-                                       : msy_ml_no_memory(view->error);
+    uint32_t *places = NULL;
+    meshsync_status status =
+        sum != NULL ? msy_fed_name_result(view, record, &places) : msy_ml_no_memory(view->error);
+    status = status == MESHSYNC_OK ? msy_fed_combine(view, MSY_FED_RESULT, 0, record, sum) : status;
     if (status == MESHSYNC_OK) {
         outcome->count = (double)(int64_t)le64toh(sum[task->definition.size]) / MSY_FED_ONE;
         const double divisor = fmax(outcome->count, 1) * MSY_FED_SCALE;
         for (size_t i = 0; i < task->definition.size; i++) {
-            mean[i] = (double)(int64_t)le64toh(sum[i]) * task->definition.clip / divisor;
+            mean[places != NULL ? places[i] : i] =
+                (double)(int64_t)le64toh(sum[i]) * task->definition.clip / divisor;
         }
     }
+    free(places);
     free(sum);
     return status;
 }

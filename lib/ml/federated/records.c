@@ -324,6 +324,9 @@ meshsync_status msy_fed_put(const struct msy_fed_view *view, const struct msy_fe
     status =
         status == MESHSYNC_OK ? records_put_head(view, draft, msy_bytes(header, len), txn) : status;
     free(header);
+    if (status == MESHSYNC_OK && draft->layout != NULL) {
+        status = msy_fed_put_layout(view, draft, txn);
+    }
     if (status != MESHSYNC_OK) {
         meshsync_txn_abort(txn);
         return status;

@@ -25,6 +25,126 @@ void msy_fed_discard_rows(meshsync_task *task)
     }
     task->sum = NULL;
     task->weight = task->rows = task->clipped = 0;
+    task->loss = (struct msy_fed_loss){0};
+    task->placed = false;
+    msy_fed_layout_fini(&task->order);
+}
+
+static const struct msy_fed_layout *submit_order(const meshsync_task *task)
+{
+    return task->declared.text != NULL ? &task->declared : &task->order;
+}
+
+/* Finds where the values of a layout go in the sum. */
+static meshsync_status submit_match(meshsync_task *task, const struct msy_fed_layout *layout,
+                                    meshsync_error *error)
+{
+    const bool declared = task->declared.text != NULL;
+    free(task->places);
+    task->places = NULL;
+    task->placed = false;
+    if (declared ? layout->text == NULL : task->rows == 0) {
+        return MESHSYNC_OK;
+    }
+    return msy_fed_layout_match(layout, "the input", submit_order(task),
+                                declared ? "the task" : "an earlier row", &task->places, error);
+}
+
+meshsync_status meshsync_task_set_layout(meshsync_task *task, const char *json,
+                                         meshsync_error *error)
+{
+    struct msy_fed_layout layout = {0};
+    meshsync_status status = msy_ml_given(task, "task", error);
+    if (status != MESHSYNC_OK ||
+        (json != NULL && task->given.text != NULL && strcmp(json, task->given.text) == 0)) {
+        return status;
+    }
+    status = json != NULL ? msy_fed_layout_parse(meshsync_bytes_of(json), &layout, error) : status;
+    status = status == MESHSYNC_OK ? submit_match(task, &layout, error) : status;
+    if (status == MESHSYNC_OK && json != NULL && layout.size != task->definition.size) {
+        status = msy_fail(error, MESHSYNC_E_INVALID,
+                          "the fields of a row hold %u values, but the task's size is %u; submit "
+                          "the fields that the task was created for",
+                          layout.size, task->definition.size);
+    }
+    msy_fed_layout_fini(status == MESHSYNC_OK ? &task->given : &layout);
+    if (status == MESHSYNC_OK) {
+        task->given = layout;
+    }
+    return status;
+}
+
+/* Unless the task declares a layout, the first named row sets the order of the sum. */
+static meshsync_status submit_place(meshsync_task *task, meshsync_error *error)
+{
+    meshsync_status status = submit_match(task, &task->given, error);
+    if (status == MESHSYNC_OK && task->declared.text == NULL &&
+        (task->rows == 0 || task->order.text == NULL)) {
+        status = msy_fed_layout_copy(&task->given, &task->order, error);
+    }
+    task->placed = status == MESHSYNC_OK;
+    return status;
+}
+
+static void submit_add_row(meshsync_task *task, const double *row, uint64_t weight, int32_t *fixed)
+{
+    const size_t size = task->definition.size;
+    const uint32_t *places = task->places;
+    const double norm = msy_fed_clip(row, size, task->definition.clip, fixed);
+    const double negligible = norm * 0x1p-40; /* Rounding errors, and tails of distributions. */
+    struct msy_fed_loss loss = task->loss;
+    for (size_t i = 0; i < size; i++) {
+        const uint64_t matters = fabs(row[i]) > negligible;
+        loss.values += matters;
+        loss.zeroed += matters & (fixed[i] == 0);
+        msy_fed_add(&task->sum[places != NULL ? places[i] : i],
+                    (uint64_t)(int64_t)fixed[i] * weight);
+    }
+    loss.rows += norm > 0;
+    if (norm > task->definition.clip) {
+        task->clipped += 1;
+        loss.removed += 1 - task->definition.clip / norm;
+    }
+    if (norm > fmax(task->definition.clip, loss.norm)) {
+        size_t peak = 0;
+        for (size_t i = 1; i < size; i++) {
+            peak = fabs(row[i]) > fabs(row[peak]) ? i : peak;
+        }
+        loss.norm = norm;
+        loss.peak = places != NULL ? places[peak] : peak;
+    }
+    msy_fed_add(&task->sum[size], MSY_FED_ONE * weight);
+    task->loss = loss;
+    task->weight += weight;
+    task->rows += 1;
+}
+
+static void submit_warn(meshsync_task *task)
+{
+    const struct msy_fed_loss *loss = &task->loss;
+    const double clip = task->definition.clip;
+    if (2 * loss->removed > (double)loss->rows) {
+        char position[32];
+        const char *name = msy_fed_layout_name(submit_order(task), loss->peak);
+        (void)snprintf(position, sizeof position, "position %zu", loss->peak);
+        msy_fed_warn(task,
+                     "clipping removed %.0f%% of this input: the task's clip is %g, but a row has "
+                     "the norm %.4g, with its largest value at %.96s; use a task with a larger "
+                     "clip, or leave out counters and other large values",
+                     100 * loss->removed / (double)loss->rows, clip, loss->norm,
+                     name != NULL ? name : position);
+    }
+    if (2 * loss->zeroed > loss->values) {
+        msy_fed_warn(task,
+                     "quantization turned %.0f%% of this input's values into zero: a clip of %g "
+                     "truncates them to multiples of %.3g; use a task with a clip near the norm "
+                     "of a row, or scale the small values up",
+                     100 * (double)loss->zeroed / (double)loss->values, clip, clip / MSY_FED_SCALE);
+    }
+    if (task->definition.sigma != 0 && task->order.text != NULL) {
+        msy_fed_warn(task, "all members can read the names in this input and their order, which "
+                           "noise does not cover; declare the names when creating the task");
+    }
 }
 
 static bool submit_allocate(meshsync_task *task)
@@ -58,6 +178,12 @@ static meshsync_status submit_check_rows(const meshsync_task *task, const double
                         weight_max);
     }
     for (size_t i = 0; i < count; i++) {
+        if (!isfinite(rows[i]) && task->given.text != NULL) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "\"%.96s\" in row %" PRIu64
+                            " (counting from 0) is NaN or infinite; submit finite numbers",
+                            msy_fed_layout_name(&task->given, i % size), task->rows + i / size);
+        }
         if (!isfinite(rows[i])) {
             return msy_fail(error, MESHSYNC_E_INVALID,
                             "value %zu of row %" PRIu64
@@ -74,6 +200,7 @@ meshsync_status meshsync_task_add(meshsync_task *task, const double *rows, size_
     meshsync_status status = msy_ml_given(task, "task", error);
     status = status == MESHSYNC_OK && count > 0 ? msy_ml_given(rows, "rows", error) : status;
     status = status == MESHSYNC_OK ? submit_check_rows(task, rows, count, weight, error) : status;
+    status = status == MESHSYNC_OK && !task->placed ? submit_place(task, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -83,13 +210,7 @@ meshsync_status meshsync_task_add(meshsync_task *task, const double *rows, size_
         return msy_ml_no_memory(error);
     }
     for (size_t at = 0; at < count; at += size) {
-        task->clipped += msy_fed_clip(rows + at, size, task->definition.clip, row);
-        for (size_t i = 0; i < size; i++) {
-            msy_fed_add(&task->sum[i], (uint64_t)(int64_t)row[i] * weight);
-        }
-        msy_fed_add(&task->sum[size], MSY_FED_ONE * weight);
-        task->weight += weight;
-        task->rows += 1;
+        submit_add_row(task, rows + at, weight, row);
     }
     sodium_memzero(row, size * sizeof *row);
     free(row);
@@ -212,13 +333,15 @@ static void submit_locked(void *user)
 {
     struct submit *at = user;
     const meshsync_task *task = at->view.task;
-    const struct msy_fed_draft draft = {
+    struct msy_fed_draft draft = {
         .step = MSY_FED_INPUT,
         .index = task->contributor,
         .body = msy_bytes(at->boxes, task->definition.aggregators_count * sizeof at->boxes[0]),
         .vector = task->sum};
     meshsync_status status = msy_fed_view_open(&at->view);
     status = status == MESHSYNC_OK ? submit_read_keys(at) : status;
+    status = status == MESHSYNC_OK ? msy_fed_check_names(&at->view) : status;
+    draft.layout = task->order.text;
     meshsync_snapshot_close(at->view.snapshot);
     status = status == MESHSYNC_OK ? submit_check_pin(at) : status;
     status = status == MESHSYNC_OK ? submit_mask(at) : status;
@@ -255,6 +378,10 @@ meshsync_status meshsync_task_submit(meshsync_task *task, uint32_t round,
                  ? meshsync_private_locked(task->node, at.file, submit_locked, &at, &why)
                  : status;
     status = status == MESHSYNC_OK ? at.status : status;
+    task->warning[0] = '\0';
+    if (status == MESHSYNC_OK) {
+        submit_warn(task);
+    }
     msy_fed_discard_rows(task);
     return status == MESHSYNC_OK && receipt != NULL
                ? msy_check_write_sized(receipt, &full, sizeof full, "receipt", error)

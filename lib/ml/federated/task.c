@@ -2,6 +2,7 @@
 /* Creates, lists and opens federated tasks. */
 #include "ml/federated/task.h"
 
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -152,7 +153,10 @@ static meshsync_status task_load(meshsync_task *task, const char *id, meshsync_e
         status == MESHSYNC_OK ? msy_fed_definition_parse(text, &task->definition, error) : status;
     if (status == MESHSYNC_OK) {
         task->text = strndup((const char *)text.data, text.len);
-        status = task->text != NULL ? MESHSYNC_OK : msy_ml_no_memory(error);
+        json_t *root = json_loads(task->text, 0, NULL);
+        status = root != NULL ? msy_fed_layout_declared(root, &task->declared, error)
+                              : msy_ml_no_memory(error);
+        json_decref(root);
     }
     meshsync_snapshot_close(snapshot);
     if (status == MESHSYNC_OK && memcmp(info.id, task->definition.space, sizeof info.id) != 0) {
@@ -217,9 +221,36 @@ void meshsync_task_close(meshsync_task *task)
 {
     if (task != NULL) {
         msy_fed_discard_rows(task);
+        msy_fed_layout_fini(&task->declared);
+        msy_fed_layout_fini(&task->given);
+        msy_fed_layout_fini(&task->shown);
+        free(task->places);
         free(task->text);
         free(task);
     }
+}
+
+void msy_fed_warn(meshsync_task *task, const char *format, ...)
+{
+    va_list arguments;
+    size_t len = strlen(task->warning);
+    if (len > 0 && len + 2 < sizeof task->warning) {
+        task->warning[len++] = ';';
+        task->warning[len++] = ' ';
+    }
+    va_start(arguments, format);
+    (void)vsnprintf(task->warning + len, sizeof task->warning - len, format, arguments);
+    va_end(arguments);
+}
+
+const char *meshsync_task_warning(const meshsync_task *task)
+{
+    return task != NULL && task->warning[0] != '\0' ? task->warning : NULL;
+}
+
+const char *meshsync_task_result_layout(const meshsync_task *task)
+{
+    return task != NULL ? task->shown.text : NULL;
 }
 
 const char *meshsync_task_definition(const meshsync_task *task)

@@ -5,12 +5,21 @@
 
 #include <meshsync/private.h>
 
-#include "ml/federated/format.h"
+#include "ml/federated/layout.h"
 
 #define MSY_FED_TASKS "meshsync.tasks"
 #define MSY_FED_LEDGER "meshsync.budgets"
 #define MSY_FED_NOBODY UINT32_MAX
 enum { MSY_FED_FILE_NAME_BYTES = 96 };
+
+/* What clipping and quantization have done to the added rows. It never leaves the process. */
+struct msy_fed_loss {
+    uint64_t rows;           /* Rows that are not zero. */
+    double removed;          /* The sum of the shares that clipping took from them. */
+    double norm;             /* The largest norm of a clipped row. */
+    size_t peak;             /* The place of that row's largest value. */
+    uint64_t values, zeroed; /* Values that matter, and those of them that became zero. */
+};
 
 struct meshsync_task {
     meshsync_space *space;
@@ -22,6 +31,14 @@ struct meshsync_task {
     uint32_t contributor, aggregator; /* This device's indexes, or MSY_FED_NOBODY. */
     uint64_t *sum;                    /* Of the added rows, or NULL. */
     uint64_t weight, rows, clipped;
+    struct msy_fed_loss loss;
+    struct msy_fed_layout declared; /* By the definition. */
+    struct msy_fed_layout given;    /* By meshsync_task_set_layout(). */
+    struct msy_fed_layout order;    /* Of `sum`, unless one is declared. */
+    struct msy_fed_layout shown;    /* Of the last result. */
+    uint32_t *places;               /* Where the given layout's values go in `sum`, or NULL. */
+    bool placed;                    /* Whether `places` is up to date. */
+    char warning[768];
     struct msy_fed_definition definition;
 };
 
@@ -81,10 +98,41 @@ struct msy_fed_draft {
     meshsync_bytes body;    /* Unused if the verdict is void. */
     const uint64_t *vector; /* Likewise. */
     meshsync_bytes account; /* The ledger entry to commit with the header, if any. */
+    const char *layout;     /* Likewise, the layout of the vector. */
 };
 meshsync_status msy_fed_put(const struct msy_fed_view *view, const struct msy_fed_draft *draft);
 /* Deletes all but the results of the rounds before the view's. */
 meshsync_status msy_fed_sweep(const struct msy_fed_view *view);
+
+/* ---- names.c ---- */
+
+/* What the layouts of some inputs have in common. It starts zeroed, and the caller frees `layout`. */
+struct msy_fed_agreement {
+    struct msy_fed_layout layout;    /* Of the first named input, and so of the sum. */
+    uint32_t first, unnamed, blamed; /* Contributors. */
+    bool has_unnamed, needs_names, reordered, summed_by_name;
+    uint8_t hashes[2][MSY_FED_HASH_BYTES]; /* The first is a chain over all layouts. */
+};
+
+meshsync_status msy_fed_put_layout(const struct msy_fed_view *view,
+                                   const struct msy_fed_draft *draft, meshsync_txn *txn);
+/* Adds a contributor's input to `all`. Here and below, a mismatch is E_INVALID. */
+meshsync_status msy_fed_agree(const struct msy_fed_view *view, uint32_t index,
+                              struct msy_fed_agreement *all);
+/* Gets the places of an input's words in the sum, as msy_fed_layout_match() does. */
+meshsync_status msy_fed_places(const struct msy_fed_view *view, uint32_t index,
+                               const struct msy_fed_agreement *all, uint32_t **places);
+/* Compares the added rows with the inputs that have arrived. */
+meshsync_status msy_fed_check_names(const struct msy_fed_view *view);
+/* Sets the task's `shown`, and gets the places of a result's words in it. */
+meshsync_status msy_fed_name_result(const struct msy_fed_view *view,
+                                    const struct msy_fed_record *result, uint32_t **places);
+
+/* ---- task.c ---- */
+
+/* Appends to the task's warning. */
+__attribute__((format(printf, 2, 3))) void msy_fed_warn(meshsync_task *task, const char *format,
+                                                        ...);
 
 /* ---- budget.c ---- */
 

@@ -29,7 +29,7 @@ static bool vector_truncate(const double *row, size_t size, double factor, int32
     return squares <= (msy_fed_wide)MSY_FED_SCALE * MSY_FED_SCALE;
 }
 
-bool msy_fed_clip(const double *row, size_t size, double clip, int32_t *out)
+double msy_fed_clip(const double *row, size_t size, double clip, int32_t *out)
 {
     const double norm = vector_norm(row, size, 1);
     double factor = isfinite(norm) ? MSY_FED_SCALE / fmax(norm, clip)
@@ -38,7 +38,7 @@ bool msy_fed_clip(const double *row, size_t size, double clip, int32_t *out)
     for (int exponent = -40; !vector_truncate(row, size, factor, out); exponent += 4) {
         factor *= 1 - ldexp(1, exponent);
     }
-    return norm > clip;
+    return norm;
 }
 
 void msy_fed_mask(uint64_t *vector, size_t words, const uint8_t seed[MSY_FED_SEED_BYTES])

@@ -341,6 +341,40 @@ static void bad_arguments_change_nothing(void **state)
     check_sum();
 }
 
+static void values_are_matched_by_name(void **state)
+{
+    (void)state;
+    static const char *const layouts[] = {"{\"fields\":[\"x\",\"y\"]}",
+                                          "{\"fields\":[\"y\",\"x\"]}"};
+    static const char *const bad[] = {
+        "[]", "{\"fields\":[\"x\"]}", "{\"fields\":[\"x\",[\"x\",\"y\"]]}",
+        "{\"fields\":[[\"x\",[-1,-2]]]}", "{\"fields\":[\"x\",\"y\"],\"more\":1}"};
+    meshsync_task_outcome outcome = {.size = sizeof outcome};
+    double row[SIZE] = {-1, 4};
+    begin("\"rounds\":2", NULL);
+    aggregate_both();
+    API_OK(meshsync_task_set_layout(tasks[1], layouts[0], &error));
+    API_OK(meshsync_task_set_layout(tasks[2], layouts[1], &error));
+    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+        API_FAILS(MESHSYNC_E_INVALID, meshsync_task_set_layout(tasks[2], bad[i], &error));
+    }
+    API_OK(submit(1));
+    API_OK(meshsync_task_add(tasks[2], row, SIZE, 1, &error));
+    API_OK(meshsync_task_submit(tasks[2], 1, NULL, &error));
+    assert_null(meshsync_task_warning(tasks[2]));
+    aggregate_both();
+    check_sum();
+    assert_string_equal(meshsync_task_result_layout(tasks[0]), layouts[0]);
+    API_OK(meshsync_task_set_layout(tasks[0], layouts[1], &error));
+    API_OK(meshsync_task_result(tasks[0], 1, row, SIZE, &outcome, &error));
+    assert_true((int)row[0] == -1 && (int)row[1] == 3);
+    aggregate_both();
+    row[1] = 1e6;
+    API_OK(meshsync_task_add(tasks[2], row, SIZE, 1, &error));
+    API_OK(meshsync_task_submit(tasks[2], 2, NULL, &error));
+    assert_non_null(strstr(meshsync_task_warning(tasks[2]), "largest value at x"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -348,6 +382,7 @@ int main(void)
         cmocka_unit_test_teardown(no_input_is_published_before_it_is_paid_for, end),
         cmocka_unit_test_teardown(keys_and_budgets_survive_a_killed_conversion, end),
         cmocka_unit_test_teardown(malformed_records_are_reported, end),
+        cmocka_unit_test_teardown(values_are_matched_by_name, end),
         cmocka_unit_test_teardown(bad_arguments_change_nothing, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
