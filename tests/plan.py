@@ -146,6 +146,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "fault/test_syscalls", "laws/test_compact_revoke", "laws/test_image", "laws/test_repair",
         "laws/test_undo", "python/test_erased_copies",
         "python/test_federated_names", "python/test_file_links",
+        "python/test_branch_history",
         "python/test_journal", "python/test_local_program", "python/test_many_writers",
         "python/test_misuse", "python/test_signatures", "python/test_stolen_disk",
         "python/test_tag_promise", "sim/test_checkpoints", "sim/test_contents",
@@ -393,7 +394,7 @@ def released_integrations(make, release):
 
 def compatibility(make):
     jobs = [with_release("files_with_release", "0.2"), released_tests("0.2", "python"),
-            released_integrations(make, "0.2")]
+            released_integrations(make, "0.2"), with_release("branches_with_release", "0.3")]
     for release in RELEASES:
         jobs += [*(with_release(name, release)
                    for name in ("mixed_mesh", "rolling_upgrade", "undo_with_release")),

@@ -81,8 +81,8 @@ typedef struct meshsync_branch_report {
 
 /**
  * Apply the changes of a branch to its target, with its new and widened columns. The target keeps
- * its rules and policy. Conflicts, types and rules are checked before the first write. A later
- * merge can correct or revert what the previous one wrote, until compaction discards that version.
+ * its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are
+ * checked before the first write. The merged state of the branch is the base of the next merge.
  *
  * @param[in]  options  The options, or NULL.
  * @param[out] report   Also written if the merge fails.
@@ -92,8 +92,8 @@ typedef struct meshsync_branch_report {
  * @retval MESHSYNC_E_BUSY       A value in the target changed during the merge. Merge again.
  * @retval MESHSYNC_E_NOT_FOUND  The branch or its target does not exist.
  * @retval MESHSYNC_E_TYPE       The columns or keys do not agree, or the branch has counters.
- * @retval MESHSYNC_E_REFUSED    A value breaks the target's rules, this device lacks a right, or
- *                               the delete guard refused a commit.
+ * @retval MESHSYNC_E_REFUSED    A value breaks the target's rules, this device lacks a right, the
+ *     delete guard refused, or an undo or a drop emptied the branch. `mass` overrides the last two.
  * @threads Any. Blocks on the disk, for a time that grows with the writes since the copy.
  * @since 0.3
  */

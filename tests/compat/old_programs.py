@@ -48,6 +48,13 @@ PYTHON_CORRECTED = (
 # (released fragment, current fragment). The current fragment is substituted, so that the rest of
 # the test still applies.
 REWORDED = {
+    # Rows merge cell by cell, and the base of a further merge is the previous one.
+    ("0.3", "bindings/python/tests/test_branch.py"): [
+        ('kind in ("maps", "columns"), conflicts)',
+         'True, conflicts); conflicts = conflicts if kind != "rows" else '
+         'sorted({c[0] if isinstance(c, tuple) else c for c in conflicts})'),
+        ('conflicts == ["b", "d"]', 'conflicts == ["a", "b"]'),
+        ('conflicts == ["b"]', 'conflicts == ["a", "b"]')],
     # The history hides an erased value at once, so only `erase` shows whether it is redacted.
     **{(release, "tests/e2e/test_erase.py"): [
         ('[op["op"] for', '["put" if op["op"] == "erased" and node.run("erase", "home").code '
