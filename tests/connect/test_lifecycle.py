@@ -455,22 +455,40 @@ def rotated_repeats(checks, place):
     repeats_without_history(checks, place, "rotate")
 
 
-def repeat_lost_messages(checks, place, name, while_lost=lambda node: None):
-    """Returns a restored source that has counted to 1111, of which 110 are in a lost bundle too."""
+def repeat_lost_messages(checks, place, name, while_lost=lambda node: None, loss="restore"):
+    """Returns a source that has counted to 1111, of which 110 are in a lost bundle too."""
     b, a, holder = mesh(place, name, 3)
     outside = Outside(place, name)
     for sender, receiver in ((a, b), (holder, b), (b, a)):
         carry(place, sender, receiver)
     count(checks, b.configure(outside.section("source", "in")).start(), outside, 1)
     b.must("backup", b.folder + ".backup")
+    ticket = b.must("space", "invite", "s").one()["ticket"]
+    carry(place, b, a)
     count(checks, b, outside, 10, 100)
     b.stop()
     while_lost(b)
     b.must("bundle", "create", "s", b.folder + ".lost")
-    restore(b)
+    if loss == "restore":
+        restore(b)
+    else:
+        if loss == "repair":
+            Path(b.folder, "data.mdb").write_bytes(b"x" * 65536)
+            b.must("repair")
+        else:
+            b.must("space", "leave", "s", "--erase")
+        b.must("space", "join", "-", data=ticket)
     carry(place, a, b)
     count(checks, b.start(), outside, 1000)
     return b, outside
+
+
+def stale_member_after_joining(checks, place):
+    for loss in ("repair", "rejoin"):
+        b, _ = repeat_lost_messages(checks, place, f"stale-{loss}", loss=loss)
+        b.must("bundle", "apply", b.folder + ".lost")
+        expect_alarms(checks, b, "increments count once", 1)
+        checks.equal(b.values("sums"), {"n": 1111}, loss)
 
 
 def undone_correction(checks, place):
@@ -610,7 +628,7 @@ def test(checks):
             intermittent_link, listening_founder, late_under_another_key,
             late_after_a_second_rotation, isolated_standby,
             compacted_repeats, undone_repeats, rotated_repeats, undone_correction,
-            both_records_deleted,
+            both_records_deleted, stale_member_after_joining,
             deleted_lost_record, erased_lost_record, dropped_lost_record, compacted_lost_record,
             erased_position, metered_owner, relay_outage, erased_and_repaired,
             deleted_and_repaired, dropped_and_repaired, repeats_after_stale_member,
