@@ -413,6 +413,7 @@ def compatibility(make):
                  with_release("tokens_with_release", release),
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
+    jobs.append(with_release("dialects_with_release", "0.3"))
     return jobs
 
 
