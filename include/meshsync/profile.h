@@ -244,7 +244,8 @@ typedef struct meshsync_drift {
     uint64_t counts[2];    /**< The numbers of compared values. */
     double null_shares[2]; /**< The shares of rows without a value, or NaN without rows. */
     double distance;       /**< Total variation for categories, the normalized energy distance for
-                                embeddings, and otherwise Kolmogorov-Smirnov. NaN if no values were compared. */
+                                embeddings, and otherwise Kolmogorov-Smirnov. NaN if
+                                no values were compared. */
     double margin;         /**< The distance that sampling alone can explain, or NaN. */
     double psi;            /**< The population stability index over the bins, or NaN. */
     size_t bins_count;     /**< Number of bins. */

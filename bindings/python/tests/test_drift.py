@@ -77,7 +77,7 @@ def test_many_categories():
     assert compare(*([f"{p}{i}" for i in range(3000)] for p in "ab")).verdict == "too_few_rows"
 
 
-@pytest.mark.parametrize("form", ["{}", " +{:06} ", ".{:04}", "-{}E-3", "{}.",
+@pytest.mark.parametrize("form", ["{}", " +{:06} ", ".{:04}", "-{}E-3", "{}.", "{},5",
                                   "2026-07-01T00:00:00.{:06}Z"])
 def test_numbers_as_text(form):
     def column(start):
@@ -93,6 +93,14 @@ def test_codes_and_spellings():
     even, odd = ([str(i % 50 * 2 + k) for i in range(1000)] for k in (0, 1))
     assert compare(even, odd).distance == pytest.approx(1)
     assert compare(even, [f"{code}.0" for code in even]).verdict == "stable"
+
+
+def test_numbers_among_many_words():
+    def column(start, word):
+        return [f"{start + i}.5" if i % 3 else word for i in range(1800)]
+
+    assert compare(column(0, "a"), column(2000, "a")).drifted
+    assert compare(column(0, "a"), column(0, "b")).verdict != "stable"
 
 
 def test_the_rarer_type_of_a_column_counts():

@@ -118,15 +118,19 @@ static bool drift_measure_type(const struct drift *drift, const struct drift_pai
         return false;
     }
     /* Whole numbers may be codes, which others from the same range can replace. */
-    if (numerals && parsed[0]->type == MESHSYNC_PROFILE_NUMBER &&
-        ((parsed[0]->flags | parsed[1]->flags) & MSY_SUMMARY_FRACTIONS) == 0 &&
-        !msy_distance_exceeds(distance, tolerance)) {
+    const bool whole = numerals && parsed[0]->type == MESHSYNC_PROFILE_NUMBER &&
+                       ((parsed[0]->flags | parsed[1]->flags) & MSY_SUMMARY_FRACTIONS) == 0;
+    /* The numbers cannot vouch for a column that has many other strings. */
+    const bool wordy = numerals && fmin((double)parsed[0]->count / (double)(a->count - a->blanks),
+                                        (double)parsed[1]->count / (double)(b->count - b->blanks)) <
+                                       1 - tolerance->threshold;
+    if ((whole || wordy) && !msy_distance_exceeds(distance, tolerance)) {
         struct msy_distance codes;
         msy_sides_init(&sides, a, b);
         if (!msy_distance_measure(&sides, tolerance, &codes)) {
             return false;
         }
-        if (msy_distance_exceeds(&codes, tolerance)) {
+        if (wordy || msy_distance_exceeds(&codes, tolerance)) {
             *distance = codes;
         } else {
             msy_sides_init(&sides, parsed[0], parsed[1]);

@@ -34,6 +34,9 @@ static bool numeral_number(meshsync_bytes text, meshsync_cell *cell)
     memcpy(copy, text.data, text.len);
     char *digits = copy + (copy[0] == '-' || copy[0] == '+');
     char *point = digits + strspn(digits, "0123456789");
+    if (*point == ',' && strlen(point + 1) != 3) { /* In "1,234", it may separate thousands. */
+        *point = '.';
+    }
     const size_t places = *point == '.' ? strspn(point + 1, "0123456789") : 0;
     char *end = point + (*point == '.') + places;
     const long exponent =

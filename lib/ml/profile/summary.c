@@ -296,7 +296,7 @@ const struct msy_summary *msy_summary_parsed(const struct msy_summary *summary)
     uint64_t known = summary->blanks + summary->words;
     for (size_t i = 0; i < 2; i++) {
         const uint64_t count = summary->parsed[i] == NULL ? 0 : summary->parsed[i]->count;
-        found = 10 * count > 9 * (summary->count - summary->blanks) ? summary->parsed[i] : found;
+        found = 2 * count > summary->count - summary->blanks ? summary->parsed[i] : found;
         known += count;
     }
     return known == summary->count ? found : NULL;

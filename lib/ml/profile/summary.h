@@ -79,7 +79,7 @@ void msy_summary_observe(struct msy_summary *summary, uint64_t key);
 uint64_t msy_summary_distinct(const struct msy_summary *summary);
 /* Returns the count of a string if it is known, and otherwise a lower bound. */
 uint64_t msy_summary_occurrences(const struct msy_summary *summary, uint64_t hash);
-/* Returns the numbers or times that nearly all strings spell, or NULL. */
+/* Returns the numbers or times that most strings spell, or NULL. */
 const struct msy_summary *msy_summary_parsed(const struct msy_summary *summary);
 /* Returns the range of the values in a bucket. */
 meshsync_quantile msy_summary_bounds(const struct msy_summary *summary,
