@@ -175,7 +175,7 @@ static void distance_kolmogorov(const struct msy_sides *sides, struct distance_w
             distance->high = fmax(distance->high, msy_distance_gap(second, walk.sizes));
         }
     }
-    if (rounded && (msy_summary_less(a->max, b->min) || msy_summary_less(b->max, a->min))) {
+    if (rounded && (msy_summary_less(a->max, b->min) != msy_summary_less(b->max, a->min))) {
         distance->low = 1;
     }
     distance->high = fmax(distance->high, distance->low);
