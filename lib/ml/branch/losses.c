@@ -6,8 +6,9 @@
 
 /* A history may cost as much as a large commit, so the gaps between samples grow by a quarter. */
 enum { SAMPLE_GROWTH = 4 };
-/* Up to this many deletions of unknown cause pass if the marks of the copy are intact. */
-enum { UNEXPLAINED_KEYS_MAX = 100 };
+/* Up to this many deletions of unknown cause pass if the marks of the copy are intact, and fewer
+ * if they leave nothing. */
+enum { UNEXPLAINED_KEYS_MAX = 100, UNEXPLAINED_ALL_KEYS_MAX = 3 };
 
 static meshsync_status losses_mark(void *user, const struct msy_side_item *item)
 {
@@ -49,17 +50,37 @@ static bool losses_deletes(const meshsync_history_change *change)
     return deletes;
 }
 
-static meshsync_status losses_find_drop(struct msy_losses *losses, const meshsync_token *token)
+/* Finds the control record with which a drop ends (docs/internals/format.md). */
+static meshsync_status losses_find_drop(struct msy_losses *losses)
 {
-    struct msy_side then;
-    char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    meshsync_token_format(token, version);
-    const meshsync_status status =
-        msy_side_open(&then, losses->batch->call, losses->base->first.name, version);
-    msy_side_close(&then);
-    losses->emptied |= status == MESHSYNC_E_NOT_FOUND;
-    losses->unexplained |= status == MESHSYNC_E_FORGOTTEN;
-    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+    const struct msy_side *first = &losses->base->first;
+    meshsync_error *error = first->call->error;
+    const meshsync_bytes parts[] = {meshsync_bytes_of("layout"), meshsync_bytes_of(first->name)};
+    meshsync_feed_options options = {
+        .size = sizeof options, .collection = "meshsync.none", .control = 1};
+    meshsync_event event = {.size = sizeof event};
+    meshsync_feed *feed = NULL;
+    meshsync_status status = meshsync_snapshot_cursor(first->snapshot, &options.from, error);
+    status = status == MESHSYNC_OK ? meshsync_feed_open(first->call->space, &options, &feed, error)
+                                   : status;
+    if (status != MESHSYNC_OK) { /* Compaction has passed the tag. */
+        memset(&options.from, 0, sizeof options.from);
+        status = meshsync_feed_open(first->call->space, &options, &feed, error);
+    }
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_feed_next(feed, 0, &event, error)) == MESHSYNC_OK) {
+        struct msy_side_path path;
+        msy_side_path_decode(&path, event.key);
+        if (event.type == MESHSYNC_EVENT_CONTROL && event.hlc > losses->base->tags->hlc &&
+            msy_side_path_order(&path.path, &(meshsync_path){parts, 2}) == 0) {
+            losses->drop_lsn = event.lsn;
+        }
+    }
+    meshsync_feed_close(feed);
+    return status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_END ||
+                   status == MESHSYNC_E_FORGOTTEN
+               ? MESHSYNC_OK
+               : status;
 }
 
 meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *path)
@@ -77,6 +98,7 @@ meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *p
     meshsync_status status = msy_side_get(first, path, &copied);
     if (status == MESHSYNC_OK && losses->keys == 1) {
         status = msy_side_records(first, first->name, MSY_BRANCHES_COPY, losses_has_marks, losses);
+        status = status == MESHSYNC_OK ? losses_find_drop(losses) : status;
     }
     bool unmarked = !losses->has_marks;
     status = status == MESHSYNC_OK
@@ -92,11 +114,15 @@ meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *p
                     (strstr(undo, " collection ") != NULL || strstr(undo, " prefix") != NULL);
     }
     meshsync_history_close(history);
-    if (deleted) {
-        return undone ? MESHSYNC_OK : losses_find_drop(losses, &change.version);
+    if (undone) {
+        losses->emptied = !deleted && unmarked && copied.entry.kind != MSY_SIDE_ABSENT;
+    } else if (deleted) { /* A large drop deletes rows before its last commit. */
+        losses->emptied = change.lsn == losses->drop_lsn ||
+                          (change.lsn < losses->drop_lsn && losses->keys > UNEXPLAINED_KEYS_MAX);
+    } else {
+        losses->emptied = unmarked && losses->drop_lsn != 0;
+        losses->unexplained = true;
     }
-    losses->emptied = undone && unmarked && copied.entry.kind != MSY_SIDE_ABSENT;
-    losses->unexplained |= !undone;
     return status == MESHSYNC_E_END || status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
 }
 
@@ -110,8 +136,10 @@ meshsync_status msy_losses_check(const struct msy_losses *losses, const meshsync
     if (status != MESHSYNC_OK || losses->deleted == 0) {
         return status;
     }
+    const uint64_t keys_max =
+        losses->deleted < info.entries ? UNEXPLAINED_KEYS_MAX : UNEXPLAINED_ALL_KEYS_MAX;
     if (losses->emptied || (losses->unexplained && 2 * losses->deleted > info.entries &&
-                            (!losses->has_marks || losses->keys > UNEXPLAINED_KEYS_MAX))) {
+                            (!losses->has_marks || losses->keys > keys_max))) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "an undo or a drop %s \"%s\", so a merge would delete %" PRIu64
                         " of the target's %" PRIu64 " values: undo that, create a new branch, or "
