@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The lineage of a tag is the same before and after compaction, or the result says that it is not."""
+"""Compaction keeps the lineage of a tag, or the result says that steps may be missing."""
 
 import random
 

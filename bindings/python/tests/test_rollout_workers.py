@@ -1,8 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Workers share a trial, readers fall back for good, and promoting a failed version warns."""
+"""Workers share a trial, readers fall back, and promoting a failed version warns."""
 
 import contextlib
-import os
 import warnings
 
 import pytest
@@ -60,15 +59,18 @@ def test_a_read_only_process_falls_back_after_a_restart(space, worker, run, tmp_
     assert (load(worker("read_only")), load(space), state(space)) == ("v7", "v7", "failed")
 
 
-@pytest.mark.skipif(os.geteuid() == 0, reason="root can write to any folder")
-def test_a_reader_of_a_protected_folder_remembers_until_it_closes(worker, tmp_path):
-    reader = worker("read_only")
-    (tmp_path / "node").chmod(0o500)
-    try:
-        fail(reader)
-        assert (load(reader), reader.rollout("prod").current) == ("v7", "v7")
-    finally:
-        (tmp_path / "node").chmod(0o700)
+def test_a_reader_of_a_protected_folder_remembers_until_it_closes(worker, run, tmp_path):
+    assert run("""
+        import contextlib, os, sys, meshsync as ms
+        space, user = ms.open(sys.argv[1], read_only=True).space("lab"), os.geteuid()
+        os.chmod(sys.argv[1], 0o555)
+        os.seteuid(user or 65534)
+        for _ in range(2):
+            with contextlib.suppress(KeyError), space.trial("prod") as at:
+                print(at.tag, space.rollout("prod").current)
+                raise KeyError
+        os.seteuid(user)
+        os.chmod(sys.argv[1], 0o700)""", tmp_path / "node") == "v8 v8\nv7 v7\n"
     assert load(worker("read_only")) == "v8"
 
 

@@ -11,7 +11,7 @@
 #include "ml/common/common.h"
 #include "ml/rollout/evaluate.h"
 
-/* So many workers fit in a private state. */
+/* The file must fit in a private state of 64 KiB. */
 enum { TRIAL_WORKERS_MAX = 2048, TRIAL_FORMAT = 1, TRIAL_NAME_BYTES = 128 };
 
 /* A worker that has begun, and has no result yet. */
@@ -26,7 +26,7 @@ struct trial_worker {
 struct trial_file {
     uint32_t format, count;
     uint8_t plan[MSY_PLAN_ID_BYTES];
-    uint64_t serving;  /* The opening of the worker that last succeeded. */
+    uint64_t serving;  /* The opening of the worker that last succeeded, 1 if it is named, or 0. */
     uint32_t result;   /* enum meshsync_trial_state: the outcome of the workers that have ended. */
     uint32_t is_local; /* 1 for a failure that peers are not to hear of. */
     char why[MESHSYNC_ROLLOUT_WHY_BYTES_MAX + 1];
@@ -131,7 +131,7 @@ static bool trial_is_self(const struct trial *at, const struct trial_worker *wor
 }
 
 /* Removes the workers that have crashed, and returns whether one that can report is left. A reader
- * of release 0.3 had no reason to give a result, so its silence must not roll back other devices. */
+ * of release 0.3 had no reason to give a result, so its silence must not roll back peers. */
 static bool trial_sweep(struct trial *at)
 {
     bool is_running = false;
@@ -162,7 +162,7 @@ static struct trial_worker *trial_find(struct trial *at)
         }
         found = worker->opening != 0 && worker->opening == at->self.opening ? worker : found;
     }
-    /* One program may begin and the next report, but a server must not vouch for a crashed worker. */
+    /* One program may begin and the next report, but no server vouches for a crashed worker. */
     const bool is_alone = file->count == 1 && (at->self.opening != 0 || at->self.id == 0) &&
                           (file->workers->opening != 0 || file->workers->id == 0);
     return is_alone && !trial_is_open(at, file->workers->opening) &&
@@ -232,10 +232,8 @@ static void trial_report(struct trial *at)
     }
     struct trial_worker *worker = trial_find(at);
     /* After a roll-back, a device that was healthy may be reporting on the stable tag. */
-    const bool serves =
-        rollout->info.state == MESHSYNC_ROLLOUT_ACTIVE &&
-        (rollout->own == MESHSYNC_TRIAL_HEALTHY || file->result == MESHSYNC_TRIAL_HEALTHY ||
-         trial_is_open(at, file->serving));
+    const bool serves = rollout->info.state == MESHSYNC_ROLLOUT_ACTIVE &&
+                        (rollout->own == MESHSYNC_TRIAL_HEALTHY || file->serving != 0);
     const bool tries =
         worker != NULL ? worker->is_late == 0 : serves || rollout->own == MESHSYNC_TRIAL_STARTED;
     if (worker != NULL) {
@@ -248,8 +246,9 @@ static void trial_report(struct trial *at)
         trial_fail(file, why, false);
     } else if (file->result != MESHSYNC_TRIAL_FAILED &&
                (at->step.state == MESHSYNC_TRIAL_HEALTHY || worker == NULL)) {
+        const uint64_t opening = at->self.opening != 0 ? at->self.opening : 1;
         file->result = (uint32_t)at->step.state;
-        file->serving = file->result == MESHSYNC_TRIAL_HEALTHY ? at->self.opening : 0;
+        file->serving = file->result == MESHSYNC_TRIAL_HEALTHY ? opening : 0;
     }
     const bool is_running = trial_sweep(at);
     if (!trial_publish_failure(at) && !is_running) {
