@@ -376,6 +376,36 @@ static meshsync_status compact_rounds(struct compact_job *job, struct compact_pl
                : status;
 }
 
+static meshsync_status compact_keep_lineage(const struct compact_job *job,
+                                            struct compact_plan *plan, meshsync_error *error)
+{
+    struct msy_answer answer;
+    struct msy_work *work = msy_work_new(job->space->node);
+    if (work == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    work->request.explicit_txn = true;
+    work->event.type = MSY_REPLICA_COMMIT;
+    work->event.space = job->space->number;
+    work->event.request = &work->request;
+    meshsync_status status =
+        msy_keep_lineage(job->space, job->requested ? 0 : plan->from, &work->request, error);
+    if (status != MESHSYNC_OK || work->request.bytes.len == 0) {
+        work->release(work);
+    } else if ((status = msy_writer_call(&job->space->node->writer, work, &answer)) ==
+               MESHSYNC_OK) {
+        plan->retained.lsn = 0; /* The new plan can discard the deleted records. */
+        return compact_plan(job->space, plan, error);
+    }
+    /* A device that may not tag, or whose store is full, must still be able to compact. Lineage
+     * queries report what is then missing. */
+    return status == MESHSYNC_E_NO_MEMORY || status == MESHSYNC_E_CANCELLED ||
+                   status == MESHSYNC_E_IO
+               ? msy_fail(error, status, "the lineage of the tags cannot be kept: %s",
+                          meshsync_strerror(status))
+               : MESHSYNC_OK;
+}
+
 static meshsync_status compact_to_watermark(struct compact_job *job, struct compact_plan *plan,
                                             meshsync_error *error)
 {
@@ -388,13 +418,8 @@ static meshsync_status compact_to_watermark(struct compact_job *job, struct comp
     const uint64_t from = plan->from;
     if (status == MESHSYNC_OK && job->options.dry_run == 0 && !job->kept_lineage &&
         (job->requested || plan->looked_at > 0)) {
-        bool wrote = false;
         job->kept_lineage = true;
-        status = msy_keep_lineage(job->space, job->requested ? 0 : from, &wrote, error);
-        if (status == MESHSYNC_OK && wrote) { /* The new plan can discard the deleted records. */
-            plan->retained.lsn = 0;
-            status = compact_plan(job->space, plan, error);
-        }
+        status = compact_keep_lineage(job, plan, error);
     }
     report->looked_at = status == MESHSYNC_OK && job->options.dry_run != 0 ? plan->looked_at : 0;
     if (status == MESHSYNC_OK && job->options.dry_run == 0) {

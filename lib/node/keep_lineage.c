@@ -2,10 +2,12 @@
 /* Brings the lineage records of a space in line with its tags. */
 #include "node/keep_lineage.h"
 
-#include "node/control_write.h"
+#include "wire/value.h"
 
 /* Tagging stays fast in a space without lineage. The next compaction examines all changes. */
 enum { KEEP_PROBES = 1024 };
+/* This keeps the change small. The next compaction deletes the rest. */
+enum { KEEP_DELETES_MAX = 16384 };
 
 meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsync_bytes tips,
                                struct msy_buf *array)
@@ -47,35 +49,44 @@ static meshsync_status keep_plan(struct msy_kept *kept, uint64_t from, struct ms
         has_work = has_work || (status == MESHSYNC_OK && tag.lsn >= from);
         status = status == MESHSYNC_OK ? msy_kept_want(kept, tag.tips) : status;
     }
-    return status == MESHSYNC_E_END && has_work ? msy_kept_draft(kept, UINT64_MAX, array) : status;
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    return status == MESHSYNC_OK && has_work ? msy_kept_draft(kept, UINT64_MAX, array) : status;
 }
 
-static meshsync_status keep_commit(meshsync_space *space, const struct msy_kept *kept,
-                                   meshsync_bytes array, meshsync_token *last)
+static meshsync_status keep_request(const struct msy_kept *kept, const struct msy_buf *array,
+                                    struct msy_request *request)
 {
     const struct msy_kept_record *records = (void *)kept->records.data;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t deletes = 0;
     meshsync_status status = MESHSYNC_OK;
-    if (array.len > 0) {
-        const struct msy_intent put = msy_keep_intent(array, path);
-        status = msy_admin_write(space, &put, last, NULL);
+    if (array->len > 0) {
+        struct msy_intent put = msy_keep_intent(msy_buf_bytes(array), path);
+        const meshsync_value value = {.bytes = put.payload, .type = MESHSYNC_VALUE_MSGPACK};
+        struct msy_buf payload;
+        msy_buf_init(&payload, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
+        status = msy_value_encode(&value, &payload, NULL);
+        put.payload = msy_buf_bytes(&payload);
+        status = status == MESHSYNC_OK ? msy_request_add(request, &put) : status;
+        msy_buf_fini(&payload);
     }
     for (size_t i = 0; i < kept->records.len / sizeof *records && status == MESHSYNC_OK; i++) {
         const struct msy_intent drop = {
             .type = MSY_INTENT_DELETE,
             .path = {path, msy_kept_path(path, msy_bytes(records[i].id, sizeof records[i].id))}};
-        status = records[i].is_needed ? status : msy_admin_write(space, &drop, last, NULL);
+        if (!records[i].is_needed && deletes++ < KEEP_DELETES_MAX) {
+            status = msy_request_add(request, &drop);
+        }
     }
     return status;
 }
 
-meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote,
+meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, struct msy_request *request,
                                  meshsync_error *error)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_kept kept;
     struct msy_buf array;
-    meshsync_token last = {.len = 0};
     meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -85,16 +96,8 @@ meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wro
     status = msy_kept_load(&kept, txn, msy_space_in(txn, space->number));
     status = status == MESHSYNC_OK ? keep_plan(&kept, from, &array) : status;
     msy_node_end_read(txn);
-    status =
-        status == MESHSYNC_OK ? keep_commit(space, &kept, msy_buf_bytes(&array), &last) : status;
-    *wrote = last.len > 0;
+    status = status == MESHSYNC_OK ? keep_request(&kept, &array, request) : status;
     msy_buf_fini(&array);
     msy_kept_fini(&kept);
-    /* A device that may not tag, or whose store is full, must still be able to compact. Lineage
-     * queries report what is then missing. */
-    return status == MESHSYNC_E_NO_MEMORY || status == MESHSYNC_E_CANCELLED ||
-                   status == MESHSYNC_E_IO
-               ? msy_fail(error, status, "the lineage of the tags cannot be kept: %s",
-                          meshsync_strerror(status))
-               : MESHSYNC_OK;
+    return status;
 }

@@ -11,9 +11,9 @@ meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsy
                                struct msy_buf *array);
 /* Returns the write of a record, which borrows both arguments. */
 struct msy_intent msy_keep_intent(meshsync_bytes array, uint8_t path[MESHSYNC_PATH_BYTES_MAX]);
-/* Before a compaction: describes the tagged commits that have no record, and deletes the records
- * that no tag needs. `from` is the LSN before which tags are known to need no first record. */
-meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, bool *wrote,
+/* Requests a record for the tagged commits that have none, and the deletion of the records that no
+ * tag needs. The tags before the LSN `from` are known to need no first record. */
+meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, struct msy_request *request,
                                  meshsync_error *error);
 
 #endif

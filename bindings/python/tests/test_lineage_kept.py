@@ -81,3 +81,15 @@ def test_a_busy_collection_neither_fills_the_record_nor_hides_the_model(space):
     assert space.upstream("models", at="v1").compacted is None
     steps = space.upstream("models", at="v2")
     assert runs(steps) == ["2", "1"] and steps.compacted is not None
+
+
+@pytest.mark.filterwarnings("ignore:many single writes")
+def test_compaction_keeps_the_lineage_of_a_tag_that_has_no_record(space):
+    write(space, "models", "1", key="k")
+    models = space.table("models")
+    for count in range(1030):  # Tagging looks no further back for the first lineage.
+        models["k"] = count
+    space.tag("v1")
+    assert space.compact().changes > 1000
+    steps = space.upstream("models", at="v1")
+    assert runs(steps)[1:] == ["1"] and steps.compacted is None
