@@ -147,6 +147,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "laws/test_undo", "python/test_erased_copies",
         "python/test_federated_names", "python/test_file_links",
         "python/test_branch_history",
+        "python/test_lineage_kept",
         "python/test_journal", "python/test_local_program", "python/test_many_writers",
         "python/test_misuse", "python/test_signatures", "python/test_stolen_disk",
         "python/test_tag_promise", "sim/test_checkpoints", "sim/test_contents",
