@@ -48,7 +48,7 @@ def test_a_device_that_submitted_nothing_gets_the_form(sites, declared):
     for number, row in enumerate([
             OrderedDict(z={"w": half, "steps": np.array(3)}), [half, np.ones(1, "?")],
             ({"w": half}, {"w": 3.0}), Counter(a=1.0, b=2.0, c=3.0), {"a": [[1.0], [2.0]], 2: 3.0},
-            [(half,), (np.int32(3),)], np.array((1, [2, 3]), [("b", "f8"), ("a", "f8", 2)])]):
+            [(half,), np.int32(3)], np.array((1, [2, 3]), [("b", "f8"), ("a", "f8", 2)])]):
         sites.create(str(number), **{"size": None, "like": row} if declared else {"size": 3})
         assert repr(sites.run(1, {0: row, 1: [row, row]}).mean) == repr(row)
 
