@@ -45,6 +45,7 @@ PACKAGE_LAYERS = (
     ("_access", "_conflicts", "_counters_sets_maps", "_file_parts", "_frozen", "_text"),
     ("_bundles", "_compaction", "_diff", "_freeze", "_tags", "_undo"),
     ("_files",),
+    ("_task_forms",),
     ("_federated",),
     ("_rollout",),
     ("_branch",),

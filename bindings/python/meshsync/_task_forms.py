@@ -179,7 +179,8 @@ def _flatten(value: Any, task: dict[str, Any]) -> tuple[dict[str, Any] | None, A
             parts = [_numbers(value[key], repr(key)) for key in keys]
             fields = [[key, part.shape[1:]] if part.ndim > 1 else key
                       for key, part in zip(keys, parts, strict=True)]
-            array = np.hstack([part.reshape(len(part), math.prod(part.shape[1:])) for part in parts])
+            array = np.hstack([part.reshape(len(part), math.prod(part.shape[1:]))
+                               for part in parts])
         return {"fields": fields, "form": [kind, None if keys == fields else keys, None],
                 "positional": kind != "structured"}, array
     if _is_record(value) or _is_layers(value, task):
