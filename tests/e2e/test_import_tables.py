@@ -55,7 +55,8 @@ def typed_rows(checks, files):
 
 def rows_by_position(checks, files):
     node, name = files.node, files.fresh()
-    node.run("import", "s", name, "-", "--format", "csv", "--infer-types", data="key,x,n\na,1.5,1\n")
+    node.run("import", "s", name, "-", "--format", "csv", "--infer-types",
+             data="key,x,n\na,1.5,1\n")
     for cells, fits in (([2.5, 7], True), ([2.5, 0.5], False), ([2.5, 7, 1], False)):
         value = {"row": cells, "version": len(cells)}
         line = {"op": "put", "collection": name, "key": "a", "type": "row", "value": value}

@@ -41,7 +41,7 @@ bool row_write_is_typed(struct tables *tables, const struct row_write *write)
 meshsync_status row_value_check(struct tables *tables, const char *collection,
                                 const meshsync_path *path, const meshsync_value *value)
 {
-    const bool packed = value->type == MESHSYNC_VALUE_ROW || value->type == MESHSYNC_VALUE_MSGPACK;
+    const bool packed = value->type == MESHSYNC_VALUE_ROW;
     const struct open_table *table = packed ? tables_find(tables, collection) : NULL;
     meshsync_table_row row = {.size = sizeof row};
     return table == NULL || !table->typed || !table->has_columns || path->parts_count != 1

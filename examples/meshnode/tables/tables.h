@@ -117,7 +117,7 @@ struct row_write {
 };
 /* Returns true if the write goes to declared columns, and so needs row_write_apply(). */
 bool row_write_is_typed(struct tables *tables, const struct row_write *write);
-/* Fails with tables->error if a row that is stored as given could not be read with its columns. */
+/* Fails with tables->error if a ROW value does not fit the table's columns. */
 meshsync_status row_value_check(struct tables *tables, const char *collection,
                                 const meshsync_path *path, const meshsync_value *value);
 meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
