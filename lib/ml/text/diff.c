@@ -14,41 +14,73 @@ enum {
 };
 #define HASH_PRIME UINT64_C(0x100000001b3)
 
+size_t msy_newline_length(meshsync_bytes text, size_t at)
+{
+    const size_t len = at < text.len && text.data[at] == '\r' ? 2 : 1;
+    return at + len <= text.len && text.data[at + len - 1] == '\n' ? len : 0;
+}
+
+/* Returns true for a symbol, or a character of a script that is written without spaces. */
+static bool diff_stands_alone(meshsync_bytes text, size_t at)
+{
+    if (text.data[at] < WIDE_LEAD || at + 1 == text.len) {
+        return false;
+    }
+    const int block = (text.data[at] - WIDE_LEAD) << 12 | (text.data[at + 1] & 0x3f) << 6;
+    return (block >= 0x0e00 && block < 0x10c0) ||                   /* Thai to Myanmar. */
+           (block >= 0x1780 && block < 0x1800) ||                   /* Khmer. */
+           (block >= 0x2180 && (block < 0xac00 || block > 0xd7ff)); /* All but Hangul. */
+}
+
+bool msy_is_letter(meshsync_bytes text, size_t at)
+{
+    return !msy_is_blank(text.data[at]) && !diff_stands_alone(text, at);
+}
+
 size_t msy_word_length(meshsync_bytes text)
 {
-    bool letters = false;
-    size_t len = 0;
-    for (; len < text.len; len++) {
+    size_t len = msy_newline_length(text, 0);
+    if (len > 0 || text.len == 0) {
+        return len;
+    }
+    const bool alone = diff_stands_alone(text, 0);
+    for (len = 1; len < text.len; len++) {
         const uint8_t c = text.data[len];
-        const bool blank = c == ' ' || (c >= '\t' && c <= '\r');
-        if (len > 0 && (c & 0xc0) != 0x80 &&
-            ((blank && letters) || c >= WIDE_LEAD || text.data[0] >= WIDE_LEAD ||
-             len >= WORD_BYTES_MAX)) {
+        const bool ends =
+            msy_is_blank(c) ? !msy_is_blank(text.data[len - 1]) || msy_newline_length(text, len) > 0
+                            : diff_stands_alone(text, len);
+        if ((c & 0xc0) != 0x80 && (ends || alone || len >= WORD_BYTES_MAX)) {
             break;
         }
-        letters = !blank;
     }
     return len;
+}
+
+meshsync_status msy_words_push(struct msy_words *words, meshsync_bytes text, size_t item,
+                               meshsync_error *error)
+{
+    struct msy_word word = {.bytes = text, .hash = 1, .item = (uint32_t)item};
+    const meshsync_status status =
+        msy_ml_reserve(&words->at, &words->capacity, words->count + 1, sizeof word, error);
+    for (size_t i = 0; i < text.len; i++) {
+        word.hash = (word.hash ^ text.data[i]) * HASH_PRIME;
+    }
+    if (status == MESHSYNC_OK) {
+        words->at[words->count++] = word;
+    }
+    return status;
 }
 
 meshsync_status msy_words_add(struct msy_words *words, meshsync_bytes text, size_t item,
                               meshsync_error *error)
 {
-    while (text.len > 0) {
-        struct msy_word word = {
-            .bytes = {text.data, msy_word_length(text)}, .hash = 1, .item = (uint32_t)item};
-        const meshsync_status status =
-            msy_ml_reserve(&words->at, &words->capacity, words->count + 1, sizeof word, error);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        for (size_t i = 0; i < word.bytes.len; i++) {
-            word.hash = (word.hash ^ text.data[i]) * HASH_PRIME;
-        }
-        words->at[words->count++] = word;
-        text = msy_bytes(text.data + word.bytes.len, text.len - word.bytes.len);
+    meshsync_status status = MESHSYNC_OK;
+    while (text.len > 0 && status == MESHSYNC_OK) {
+        const size_t len = msy_word_length(text);
+        status = msy_words_push(words, msy_bytes(text.data, len), item, error);
+        text = msy_bytes(text.data + len, text.len - len);
     }
-    return MESHSYNC_OK;
+    return status;
 }
 
 /* The n words of `a` and the m words of `b` that remain to be compared. */
@@ -140,32 +172,33 @@ static int diff_compare_phrases(const void *left, const void *right)
 }
 
 static size_t diff_phrases(const struct msy_word *words, int32_t count, int32_t offset,
-                           struct phrase *out)
+                           int32_t length, struct phrase *out)
 {
     int32_t i = 0;
-    for (; i + DIFF_PHRASE_WORDS <= count; i++) {
+    for (; i + length <= count; i++) {
         out[i] = (struct phrase){.at = offset + i};
-        for (int32_t k = 0; k < DIFF_PHRASE_WORDS; k++) {
+        for (int32_t k = 0; k < length; k++) {
             out[i].hash = (out[i].hash ^ words[i + k].hash) * HASH_PRIME;
         }
     }
     return (size_t)i;
 }
 
-/* Sets partner[x] to y, or to -1. A phrase that is equally frequent in both texts is paired in
- * order. A hash collision only makes the diff longer. */
-static void diff_pair(const struct diff *diff, struct phrase *phrases, int32_t *partner)
+/* Sets partner[x] to y. A phrase that is equally frequent in both texts is paired in order, but a
+ * single word only if it is unique. A hash collision only makes the diff longer. */
+static void diff_pair(const struct diff *diff, int32_t length, struct phrase *phrases,
+                      int32_t *partner)
 {
-    size_t count = diff_phrases(diff->a, diff->n, 0, phrases);
-    count += diff_phrases(diff->b, diff->m, diff->n, phrases + count);
+    size_t count = diff_phrases(diff->a, diff->n, 0, length, phrases);
+    count += diff_phrases(diff->b, diff->m, diff->n, length, phrases + count);
     qsort(phrases, count, sizeof *phrases, diff_compare_phrases);
-    memset(partner, 0xff, (size_t)diff->n * sizeof *partner);
     for (size_t start = 0, end = 0; start < count; start = end) {
         size_t old = 0;
         for (; end < count && phrases[end].hash == phrases[start].hash; end++) {
             old += phrases[end].at < diff->n ? 1 : 0;
         }
-        for (size_t i = start; 2 * old == end - start && i < start + old; i++) {
+        const bool paired = 2 * old == end - start && (length > 1 || old == 1);
+        for (size_t i = start; paired && i < start + old; i++) {
             partner[phrases[i].at] = phrases[i + old].at - diff->n;
         }
     }
@@ -212,6 +245,9 @@ meshsync_status msy_words_diff(struct msy_words *before, struct msy_words *after
     if (total > INT32_MAX / 4) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "the stored text is too long to edit: delete it");
     }
+    for (size_t i = 0; i < total; i++) {
+        (i < before->count ? &before->at[i] : &after->at[i - before->count])->common = false;
+    }
     struct diff diff = {before->at, after->at, (int32_t)before->count, (int32_t)after->count,
                         malloc(rows * (rows + 1) / 2 * sizeof(int32_t))};
     bool done = diff.trace != NULL;
@@ -220,7 +256,9 @@ meshsync_status msy_words_diff(struct msy_words *before, struct msy_words *after
         int32_t *partner = calloc(3 * (size_t)diff.n, sizeof *partner);
         done = phrases != NULL && partner != NULL;
         if (done) {
-            diff_pair(&diff, phrases, partner);
+            memset(partner, 0xff, (size_t)diff.n * sizeof *partner);
+            diff_pair(&diff, DIFF_PHRASE_WORDS, phrases, partner);
+            diff_pair(&diff, 1, phrases, partner);
             diff_between_pairs(diff, partner);
         }
         free(partner);

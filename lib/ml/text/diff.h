@@ -8,7 +8,7 @@
 struct msy_word {
     meshsync_bytes bytes; /* Borrowed. */
     uint64_t hash;
-    uint32_t item; /* The stored item that holds the word. */
+    uint32_t item; /* For the use of the caller. */
     bool common;
 };
 
@@ -18,8 +18,25 @@ struct msy_words {
     size_t count, capacity;
 };
 
-/* Returns the length of the first word, with the whitespace before it. */
+static inline bool msy_is_blank(uint8_t c)
+{
+    return c == ' ' || (c >= '\t' && c <= '\r');
+}
+
+static inline bool msy_ends_line(meshsync_bytes text)
+{
+    return text.len > 0 && text.data[text.len - 1] == '\n';
+}
+
+/* Returns the length of the line ending at an offset, or 0. */
+size_t msy_newline_length(meshsync_bytes text, size_t at);
+/* Returns true if the character at an offset is part of a word that only whitespace ends. */
+bool msy_is_letter(meshsync_bytes text, size_t at);
+/* Returns the length of the first word, with the whitespace before it. A line ending is a word. */
 size_t msy_word_length(meshsync_bytes text);
+/* Adds one entry, whereas msy_words_add() splits the text. */
+meshsync_status msy_words_push(struct msy_words *words, meshsync_bytes text, size_t item,
+                               meshsync_error *error);
 meshsync_status msy_words_add(struct msy_words *words, meshsync_bytes text, size_t item,
                               meshsync_error *error);
 /* Marks a common subsequence. It is the longest one if at most 1,024 words differ. */

@@ -46,7 +46,8 @@ static void edit_move(struct msy_items *items, struct run run)
     }
 }
 
-void msy_edit_split_fields(struct msy_items *items)
+/* A field is written as a whole. If one of its items changes, this makes the others move. */
+static void edit_split_fields(struct msy_items *items)
 {
     for (struct run field = {0, 0}; field.start < items->count; field.start = field.end) {
         const meshsync_bytes position = items->at[field.start].position;
@@ -107,15 +108,15 @@ static bool edit_place_over(struct msy_edit *edit, struct run run)
     return true;
 }
 
-/* Gives the added items new positions after `left`. Returns E_END if one exceeds bytes_max. With
- * `unique`, they differ from those of every other transaction. */
+/* Gives the added items new positions after `left`. Returns E_END if one exceeds bytes_max. They
+ * differ from those of every other transaction. */
 static meshsync_status edit_place_after(struct msy_edit *edit, struct run run, meshsync_bytes left,
-                                        size_t bytes_max, bool unique)
+                                        size_t bytes_max)
 {
     struct msy_items *items = &edit->items;
     const meshsync_bytes right =
         run.end < items->count ? items->at[run.end].position : msy_bytes(NULL, 0);
-    const uint32_t nonce = unique ? randombytes_random() : 0;
+    const uint32_t nonce = randombytes_random();
     meshsync_status status = MESHSYNC_OK;
     int64_t added = 0;
     for (size_t i = run.start; i < run.end && status == MESHSYNC_OK; i++) {
@@ -128,15 +129,12 @@ static meshsync_status edit_place_after(struct msy_edit *edit, struct run run, m
         if (!msy_position_between(&edit->author, left, right, &position)) {
             return MESHSYNC_E_END;
         }
-        if (unique) {
-            msy_position_add_nonce(&position, nonce, added++);
-        }
+        msy_position_add_nonce(&position, nonce, added++);
         if (position.len > bytes_max) {
             return MESHSYNC_E_END;
         }
         item->target = msy_position_bytes(&position);
         status = msy_items_copy(items, &item->target, edit->sequence.error);
-        left = unique ? left : item->target;
     }
     return status;
 }
@@ -160,35 +158,124 @@ static meshsync_status edit_rebalance(struct msy_edit *edit, struct run *run)
         bytes_max = bytes_max > EDIT_SHORT_BYTES + step ? bytes_max - step : EDIT_SHORT_BYTES;
         edit_extend(items, run);
         edit_move(items, *run);
-        status = edit_place_after(edit, *run, edit_left(items, *run), bytes_max, true);
+        status = edit_place_after(edit, *run, edit_left(items, *run), bytes_max);
     }
     return status;
 }
 
-static meshsync_status edit_place_run(struct msy_edit *edit, struct run *run)
+/* Derives the tag of a passage from its bytes and the field before it, so that devices that make
+ * the same edit write the same fields. */
+static void edit_name_passage(const struct msy_edit *edit, struct run passage,
+                              const struct msy_item *left, struct msy_position_author *author)
 {
-    const struct msy_sequence *sequence = &edit->sequence;
-    /* Threads must be able to append to a list without conflicts. A text needs the longer positions
-     * only to avoid those that this transaction has freed. */
-    const bool unique =
-        sequence->kind == MSY_POSITION_LIST || sequence->basis.first_len > 0 || edit->clears;
-    if (edit_place_over(edit, *run)) {
+    const struct msy_item *at = edit->items.at;
+    uint8_t digest[crypto_generichash_BYTES_MIN] = {0};
+    crypto_generichash_state hash;
+    if (edit->sequence.basis.first_len > 0 || edit->clears) {
+        randombytes_buf(digest, sizeof digest); /* Avoids the fields that the transaction freed. */
+    } else if (passage.end - passage.start == edit->items.count) {
+        *author = edit->author; /* Field names outlive an erasure, so a new text gets no hash. */
+        return;
+    } else {
+        (void)crypto_generichash_init(&hash, NULL, 0, sizeof digest);
+        if (left != NULL && at[passage.start].rank != MSY_RANK_PREFIX) {
+            (void)crypto_generichash_update(&hash, left->value.bytes.data, left->value.bytes.len);
+        }
+        for (size_t i = passage.start; i < passage.end; i++) {
+            (void)crypto_generichash_update(&hash, (const uint8_t *)"\xff", 1);
+            (void)crypto_generichash_update(&hash, at[i].value.bytes.data, at[i].value.bytes.len);
+        }
+        (void)crypto_generichash_final(&hash, digest, sizeof digest);
+    }
+    msy_position_author_init(author, MSY_POSITION_TEXT, digest);
+}
+
+/* `left` is the last stored field before the passage, or NULL. */
+static meshsync_status edit_place_passage(struct msy_edit *edit, struct run passage,
+                                          const struct msy_item *left, meshsync_bytes right)
+{
+    struct msy_item *at = edit->items.at;
+    const size_t bytes_max = edit->sequence.position_bytes_max;
+    const uint8_t rank = at[passage.start].rank;
+    const meshsync_bytes none = {NULL, 0};
+    const meshsync_bytes previous = passage.start > 0 ? at[passage.start - 1].target : none;
+    struct msy_position_author author;
+    struct msy_position position;
+    edit_name_passage(edit, passage, left, &author);
+    const meshsync_bytes anchor = rank == MSY_RANK_REPLACEMENT && previous.len > 0 ? previous
+                                  : left != NULL                                   ? left->position
+                                                                                   : none;
+    if (!msy_position_of_passage(&author, rank, anchor, right, bytes_max, &position) ||
+        (msy_bytes_compare(msy_position_bytes(&position), previous) <= 0 &&
+         !msy_position_of_passage(&author, rank, previous, right, bytes_max, &position))) {
+        return MESHSYNC_E_END;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = passage.start, len = position.len; i < passage.end && status == MESHSYNC_OK;
+         i++) {
+        position.len = len;
+        msy_position_add_counter(&position, (int64_t)(i - passage.start));
+        meshsync_bytes target = msy_position_bytes(&position);
+        status = target.len > bytes_max
+                     ? MESHSYNC_E_END
+                     : msy_items_copy(&edit->items, &target, edit->sequence.error);
+        at[i].target = status == MESHSYNC_OK ? target : none;
+    }
+    return status;
+}
+
+/* A stored field of a text that is removed and added gets a new value in its place. */
+static meshsync_status edit_place_text(struct msy_edit *edit, struct run run)
+{
+    struct msy_item *at = edit->items.at;
+    const size_t count = edit->items.count;
+    const struct msy_item *left = run.start > 0 ? &at[run.start - 1] : NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = run.start, end = i + 1, right = i; i < run.end && status == MESHSYNC_OK;
+         i = end++) {
+        if (at[i].position.len > 0) {
+            at[i].target = at[i].position;
+            at[i].overwrites = at[i].overwritten = at[i].change == MSY_ITEM_MOVE;
+            left = &at[i];
+            continue;
+        }
+        while (end < run.end && at[end].continues) {
+            end++;
+        }
+        while (right < end || (right < count && at[right].position.len == 0)) {
+            right++;
+        }
+        status = edit_place_passage(edit, (struct run){i, end}, left,
+                                    right < count ? at[right].position : msy_bytes(NULL, 0));
+    }
+    return status;
+}
+
+static meshsync_status edit_place_list(struct msy_edit *edit, struct run run)
+{
+    if (edit_place_over(edit, run)) {
         return MESHSYNC_OK;
     }
     /* Following the removed items keeps concurrent replacements of adjacent items in order. */
-    meshsync_bytes left = edit_left(&edit->items, *run);
-    for (size_t i = run->start; i < run->end; i++) {
+    meshsync_bytes left = edit_left(&edit->items, run);
+    for (size_t i = run.start; i < run.end; i++) {
         left = edit->items.at[i].position.len > 0 ? edit->items.at[i].position : left;
     }
-    const meshsync_status status =
-        edit_place_after(edit, *run, left, sequence->position_bytes_max, unique);
+    return edit_place_after(edit, run, left, edit->sequence.position_bytes_max);
+}
+
+static meshsync_status edit_place_run(struct msy_edit *edit, struct run *run)
+{
+    const meshsync_status status = edit->sequence.kind == MSY_POSITION_TEXT
+                                       ? edit_place_text(edit, *run)
+                                       : edit_place_list(edit, *run);
     return status == MESHSYNC_E_END && !edit->partial ? edit_rebalance(edit, run) : status;
 }
 
 meshsync_status msy_edit_place(struct msy_edit *edit)
 {
     meshsync_status status = MESHSYNC_OK;
-    msy_edit_split_fields(&edit->items);
+    edit_split_fields(&edit->items);
     for (struct run run = {0, 0}; run.start < edit->items.count && status == MESHSYNC_OK;
          run.start = run.end) {
         run.end = run.start + 1;

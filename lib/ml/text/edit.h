@@ -20,8 +20,6 @@ struct msy_edit {
 
 /* The caller has set `txn` and the names in `sequence`. */
 meshsync_status msy_edit_open(struct msy_edit *edit);
-/* A field is written as a whole. If one of its items changes, this makes the others move. */
-void msy_edit_split_fields(struct msy_items *items);
 /* Chooses the positions. Returns E_END if that needs more than the partial list. */
 meshsync_status msy_edit_place(struct msy_edit *edit);
 /* Returns true if the placed edit fits in the transaction. */

@@ -28,6 +28,8 @@ struct msy_item {
     meshsync_bytes target;   /* The position at which it will be added. */
     meshsync_value value;
     uint8_t change;
+    uint8_t rank;                 /* Of a new item of a text. */
+    bool continues;               /* True if it belongs to the same passage as the previous item. */
     bool overwrites, overwritten; /* An added item takes over the field of a removed one. */
 };
 

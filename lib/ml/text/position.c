@@ -203,6 +203,65 @@ bool msy_position_between(const struct msy_position_author *author, meshsync_byt
     }
 }
 
+/* Returns the position that precedes `right` in its run, unless `left` is closer. */
+static meshsync_bytes position_before(meshsync_bytes left, meshsync_bytes right,
+                                      struct msy_position *out)
+{
+    struct segment last = {.end = 1};
+    bool valid = right.len > 1;
+    while (valid && last.end < right.len) {
+        valid = position_segment(right, &last);
+    }
+    if (!valid || last.counter == ~INTEGER_MAX) {
+        return left;
+    }
+    out->len = right.len - 1 - (size_t)position_width(position_lead(last.counter));
+    memcpy(out->bytes, right.data, out->len);
+    position_put_integer(out, last.counter - 1);
+    return msy_bytes_compare(left, msy_position_bytes(out)) < 0 ? msy_position_bytes(out) : left;
+}
+
+bool msy_position_of_passage(const struct msy_position_author *author, uint8_t rank,
+                             meshsync_bytes left, meshsync_bytes right, size_t bytes_max,
+                             struct msy_position *out)
+{
+    /* Extending `left` keeps successive edits together, but lengthens positions, so it stops at
+     * this part of the limit. A higher rank stops earlier, which preserves the order of ranks. */
+    static const size_t parts[MSY_RANKS] = {3, 6, 8, 8};
+    struct msy_position before;
+    struct segment low = {.end = 1};
+    int64_t slot = (int64_t)rank * (SMALL_MAX / (MSY_RANKS - 1));
+    if (rank == MSY_RANK_PREFIX) {
+        left = position_before(left, right, &before);
+    }
+    const bool shortens = left.len > bytes_max / parts[rank];
+    for (struct segment high = {.end = 1};;) {
+        const bool bounded = position_segment(right, &high);
+        if (!position_segment(left, &low)) {
+            const int64_t most = high.slot - MSY_RANKS + rank;
+            slot = bounded && most < slot ? most : slot;
+            break;
+        }
+        if (shortens && (!bounded || low.slot + MSY_RANKS < high.slot)) {
+            slot = low.slot + 1 + rank;
+            break;
+        }
+        if (!bounded || low.end != high.end || memcmp(left.data, right.data, low.end) != 0) {
+            right.len = 0;
+        }
+    }
+    if (!position_branch(author, left, &low, slot, 0, out)) {
+        return false;
+    }
+    out->len--;
+    return true;
+}
+
+void msy_position_add_counter(struct msy_position *position, int64_t counter)
+{
+    position_put_integer(position, counter);
+}
+
 void msy_position_add_nonce(struct msy_position *position, uint64_t nonce, int64_t counter)
 {
     uint8_t tag[MSY_POSITION_TAG_BYTES] = {NONCE_MARK};

@@ -10,6 +10,15 @@
 enum { MSY_POSITION_LIST = '+', MSY_POSITION_TEXT = ',' };
 enum { MSY_POSITION_TAG_BYTES = 5, MSY_POSITION_SEGMENT_BYTES_MAX = 27 };
 
+/* The order of the passages that devices concurrently put between two fields of a text. */
+enum {
+    MSY_RANK_REPLACEMENT, /* Replaces the left field. */
+    MSY_RANK_WORDS,       /* Continues the left field's line. */
+    MSY_RANK_LINES,
+    MSY_RANK_PREFIX, /* Starts the right field's line. */
+    MSY_RANKS
+};
+
 /* Has space for two segments more than a path holds, so that callers can check the length last. */
 struct msy_position {
     size_t len;
@@ -36,6 +45,12 @@ bool msy_position_is_own(const struct msy_position_author *author, meshsync_byte
  * valid or empty. Returns false if the integers are exhausted. */
 bool msy_position_between(const struct msy_position_author *author, meshsync_bytes left,
                           meshsync_bytes right, struct msy_position *out);
+/* Like msy_position_between() for a passage of a text, but leaves the last counter to
+ * msy_position_add_counter(). Where possible, the result depends on only one neighbour. */
+bool msy_position_of_passage(const struct msy_position_author *author, uint8_t rank,
+                             meshsync_bytes left, meshsync_bytes right, size_t bytes_max,
+                             struct msy_position *out);
+void msy_position_add_counter(struct msy_position *position, int64_t counter);
 /* Appends a segment that tells apart the transactions of one device. */
 void msy_position_add_nonce(struct msy_position *position, uint64_t nonce, int64_t counter);
 

@@ -1,37 +1,51 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the texts of meshsync/text.h. A write compares the new text with its base, and applies
- * the differences to the current words, which it matches by position. */
+/* Implements the texts of meshsync/text.h. A write merges the new text with the edits since its base,
+ * and stores the differences between the result and the current text. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "ml/text/diff.h"
-#include "ml/text/edit.h"
-
-/* An edit that is too large for a transaction stores up to this many words per field. */
-enum { TEXT_GROUP_WORDS_MAX = 1024 };
-
-/* One version of a text. */
-struct text_state {
-    struct msy_items fields;
-    struct msy_words words;
-};
+#include "ml/text/patch.h"
 
 struct text_write {
     struct msy_edit edit;
-    struct text_state current, earlier, wanted;
-    struct text_state *base; /* `current` or `earlier`. */
-    struct msy_items merged; /* One item per word. */
-    size_t next;             /* The first current word that is not in `merged`. */
+    struct msy_stored_text current, earlier, wanted;
+    bool stale; /* True if the base is `earlier`, and differs from `current`. */
 };
 
-static meshsync_status text_load(const struct msy_sequence *sequence, struct text_state *state)
+/* Joins the concurrent values of a field, because a write replaces them all. */
+static meshsync_status text_load(const struct msy_sequence *sequence, struct msy_stored_text *state)
 {
     struct msy_window all = {.end = UINT64_MAX};
-    meshsync_status status = msy_sequence_read(sequence, &all, &state->fields);
-    for (size_t i = 0; i < state->fields.count && status == MESHSYNC_OK; i++) {
-        status = msy_words_add(&state->words, state->fields.at[i].value.bytes, i, sequence->error);
+    struct msy_items *fields = &state->fields;
+    const meshsync_status status = msy_sequence_read(sequence, &all, fields);
+    const size_t count = fields->count;
+    if (status != MESHSYNC_OK || count == 0) {
+        return status;
     }
-    return status;
+    for (size_t i = 0; i < count; i++) {
+        state->bytes.len += fields->at[i].value.bytes.len;
+    }
+    if (state->bytes.len > INT32_MAX / 4) {
+        return msy_fail(sequence->error, MESHSYNC_E_LIMIT,
+                        "the stored text is too long to edit: delete it");
+    }
+    uint8_t *end = msy_ml_arena_alloc(&fields->arena, state->bytes.len);
+    if (end == NULL) {
+        return msy_ml_no_memory(sequence->error);
+    }
+    state->bytes.data = end;
+    fields->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct msy_item item = fields->at[i];
+        item.value.bytes.data = memcpy(end, item.value.bytes.data, item.value.bytes.len);
+        end += item.value.bytes.len;
+        if (i > 0 && fields->at[fields->count - 1].position.data == item.position.data) {
+            fields->at[fields->count - 1].value.bytes.len += item.value.bytes.len;
+        } else {
+            fields->at[fields->count++] = item;
+        }
+    }
+    return MESHSYNC_OK;
 }
 
 static meshsync_status text_load_base(struct text_write *write, const char *base)
@@ -40,10 +54,8 @@ static meshsync_status text_load_base(struct text_write *write, const char *base
     char current[2 * MESHSYNC_TOKEN_BYTES_MAX];
     meshsync_token_format(&past.basis.version, current);
     if (base == NULL || (strcmp(base, current) == 0 && past.basis.first_len == 0)) {
-        write->base = &write->current;
         return MESHSYNC_OK;
     }
-    write->base = &write->earlier;
     meshsync_status status =
         meshsync_snapshot_open_at(past.basis.space, base, &past.snapshot, past.error);
     if (status == MESHSYNC_E_FORGOTTEN) {
@@ -54,14 +66,15 @@ static meshsync_status text_load_base(struct text_write *write, const char *base
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = text_load(&past, write->base);
+    status = text_load(&past, &write->earlier);
+    write->stale =
+        status == MESHSYNC_E_NOT_FOUND ||
+        (status == MESHSYNC_OK && !msy_bytes_equal(write->earlier.bytes, write->current.bytes));
     meshsync_snapshot_close(past.snapshot);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The collection is newer. */
 }
 
-/* A leading space makes the first word like any other, so that it survives a prepend. */
-static meshsync_status text_split(struct text_state *wanted, meshsync_bytes text,
-                                  meshsync_error *error)
+static meshsync_status text_check(meshsync_bytes text, meshsync_error *error)
 {
     if (text.len > MESHSYNC_TEXT_BYTES_MAX) {
         return msy_fail(error, MESHSYNC_E_LIMIT,
@@ -74,6 +87,12 @@ static meshsync_status text_split(struct text_state *wanted, meshsync_bytes text
     if (!msy_utf8_valid(text)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the text is not valid UTF-8: convert it first");
     }
+    return MESHSYNC_OK;
+}
+
+static meshsync_status text_set(struct msy_stored_text *wanted, meshsync_bytes text,
+                                meshsync_error *error)
+{
     uint8_t *copy = msy_ml_arena_alloc(&wanted->fields.arena, text.len + 1);
     if (copy == NULL) {
         return msy_ml_no_memory(error);
@@ -82,168 +101,51 @@ static meshsync_status text_split(struct text_state *wanted, meshsync_bytes text
     if (text.len > 0) {
         memcpy(copy + 1, text.data, text.len);
     }
-    return msy_words_add(&wanted->words, msy_bytes(copy, text.len + 1), 0, error);
+    wanted->bytes = msy_bytes(copy, text.len + 1);
+    return MESHSYNC_OK;
 }
 
-/* ---- Merging ---- */
-
-static meshsync_bytes text_position(const struct text_state *state, size_t word)
+static bool text_has_crlf(meshsync_bytes text)
 {
-    return state->fields.at[state->words.at[word].item].position;
+    const uint8_t *end = text.len > 1 ? memchr(text.data + 1, '\n', text.len - 1) : NULL;
+    return end != NULL && end[-1] == '\r';
 }
 
-static meshsync_status text_emit(struct text_write *write, meshsync_bytes position,
-                                 meshsync_bytes word, uint8_t change)
+static meshsync_status text_split(struct msy_stored_text *state, meshsync_bytes ending,
+                                  meshsync_error *error)
 {
-    const struct msy_item item = {.position = position,
-                                  .value = {.type = MESHSYNC_VALUE_STRING, .bytes = word},
-                                  .change = change};
-    return msy_items_add(&write->merged, &item, write->edit.sequence.error);
-}
-
-static meshsync_status text_emit_current(struct text_write *write, uint8_t change)
-{
-    const size_t word = write->next++;
-    return text_emit(write, text_position(&write->current, word),
-                     write->current.words.at[word].bytes, change);
-}
-
-/* Keeps the current words that precede a word of the base, or its end. */
-static meshsync_status text_advance(struct text_write *write, size_t word)
-{
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK && write->next < write->current.words.count &&
-           (word == write->base->words.count ||
-            msy_bytes_compare(text_position(&write->current, write->next),
-                              text_position(write->base, word)) < 0)) {
-        status = text_emit_current(write, MSY_ITEM_KEEP);
+    meshsync_bytes text = state->bytes;
+    if (text.len > 0 && text.data[0] == ' ') {
+        text = msy_bytes(text.data + 1, text.len - 1);
     }
-    return status;
+    msy_draft_fini(&state->draft);
+    return msy_draft_init(&state->draft, text, ending, error);
 }
 
-static bool text_is_next(const struct text_write *write, size_t word)
+/* Splits the texts, and adds the edits since the base to the wanted one. */
+static meshsync_status text_merge(struct text_write *write, meshsync_error *error)
 {
-    return write->next < write->current.words.count &&
-           msy_bytes_equal(text_position(&write->current, write->next),
-                           text_position(write->base, word)) &&
-           msy_bytes_equal(write->current.words.at[write->next].bytes,
-                           write->base->words.at[word].bytes);
-}
-
-/* A merge can leave words that a split would divide differently. Returns true if that is the only
- * difference from words x and y up to the next common word. Two devices that both rewrote such
- * words would duplicate them. */
-static bool text_same_bytes(const struct msy_words *base, size_t x, const struct msy_words *wanted,
-                            size_t y)
-{
-    meshsync_bytes rest = msy_bytes(y < wanted->count ? wanted->at[y].bytes.data : NULL, 0);
-    for (; y < wanted->count && !wanted->at[y].common; y++) {
-        rest.len += wanted->at[y].bytes.len;
+    struct msy_stored_text *wanted = &write->wanted;
+    const bool crlf = text_has_crlf(write->current.bytes) || text_has_crlf(wanted->bytes) ||
+                      text_has_crlf(write->earlier.bytes);
+    const meshsync_bytes ending = meshsync_bytes_of(crlf ? "\r\n" : "\n");
+    meshsync_bytes merged = {NULL, 0};
+    meshsync_status status = text_split(&write->current, ending, error);
+    if (status == MESHSYNC_OK) {
+        status = text_split(wanted, ending, error);
     }
-    for (; x < base->count && !base->at[x].common; x++) {
-        const meshsync_bytes word = base->at[x].bytes;
-        if (word.len > rest.len || !msy_bytes_equal(word, msy_bytes(rest.data, word.len))) {
-            return false;
-        }
-        rest = msy_bytes(rest.data + word.len, rest.len - word.len);
+    if (status != MESHSYNC_OK || !write->stale) {
+        return status;
     }
-    return rest.len == 0;
-}
-
-static meshsync_status text_merge(struct text_write *write)
-{
-    const struct msy_words *base = &write->base->words;
-    const struct msy_words *wanted = &write->wanted.words;
-    meshsync_status status = MESHSYNC_OK;
-    bool same = false;
-    for (size_t x = 0, y = 0; x <= base->count && status == MESHSYNC_OK; x++) {
-        const bool stays = x == base->count || base->at[x].common;
-        same = x == 0 || base->at[x - 1].common ? text_same_bytes(base, x, wanted, y) : same;
-        status = text_advance(write, x);
-        for (; stays && y < wanted->count && !wanted->at[y].common && status == MESHSYNC_OK; y++) {
-            status = same ? status
-                          : text_emit(write, msy_bytes(NULL, 0), wanted->at[y].bytes, MSY_ITEM_ADD);
-        }
-        y += stays ? 1 : 0;
-        if (status == MESHSYNC_OK && x < base->count && text_is_next(write, x)) {
-            status = text_emit_current(write, stays || same ? MSY_ITEM_KEEP : MSY_ITEM_REMOVE);
-        }
+    status = text_split(&write->earlier, ending, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_draft_merge(&write->earlier.draft, &write->current.draft, &wanted->draft,
+                                 &wanted->fields.arena, &merged, error);
     }
-    msy_edit_split_fields(&write->merged);
-    return status;
-}
-
-/* ---- Fitting an edit into one transaction ---- */
-
-/* Fills the edit from the merged words, with up to `group` new words per field. */
-static meshsync_status text_group(struct text_write *write, size_t group)
-{
-    struct msy_edit *edit = &write->edit;
-    struct msy_items *out = &edit->items;
-    const uint8_t *field = NULL;
-    size_t len = 0;
-    size_t open = 0;
-    size_t words = group; /* The number of words in out->at[open]. */
-    for (size_t i = 0; i < write->merged.count; i++) {
-        len += write->merged.at[i].value.bytes.len;
+    if (status == MESHSYNC_OK) {
+        status = text_set(wanted, merged, error);
     }
-    msy_items_fini(out);
-    uint8_t *end = msy_ml_arena_alloc(&out->arena, len);
-    meshsync_status status = end != NULL ? MESHSYNC_OK : msy_ml_no_memory(edit->sequence.error);
-    for (size_t i = 0; i < write->merged.count && status == MESHSYNC_OK; i++) {
-        struct msy_item item = write->merged.at[i];
-        const meshsync_bytes word = item.value.bytes;
-        const bool stays = item.change == MSY_ITEM_KEEP && !edit->clears;
-        const bool adds = !stays && item.change != MSY_ITEM_REMOVE;
-        if (stays && item.position.data == field &&
-            out->at[out->count - 1].value.bytes.data + out->at[out->count - 1].value.bytes.len ==
-                word.data) {
-            out->at[out->count - 1].value.bytes.len += word.len;
-        } else if (stays ||
-                   (!edit->clears && item.position.len > 0 && item.position.data != field)) {
-            field = item.position.data;
-            item.change &= MSY_ITEM_REMOVE;
-            status = msy_items_add(out, &item, edit->sequence.error);
-        }
-        words = stays ? group : words;
-        if (adds && words == group && status == MESHSYNC_OK) {
-            item = (struct msy_item){.value = {.type = MESHSYNC_VALUE_STRING, .bytes = {end, 0}},
-                                     .change = MSY_ITEM_ADD};
-            open = out->count;
-            words = 0;
-            status = msy_items_add(out, &item, edit->sequence.error);
-        }
-        if (adds && status == MESHSYNC_OK) {
-            memcpy(end, word.data, word.len);
-            end += word.len;
-            out->at[open].value.bytes.len += word.len;
-            words++;
-        }
-    }
-    return status;
-}
-
-/* Finds the smallest groups that fit. Returns E_END if none do. */
-static meshsync_status text_plan(struct text_write *write)
-{
-    size_t added = 0;
-    for (size_t i = 0; i < write->merged.count; i++) {
-        const uint8_t change = write->merged.at[i].change;
-        added +=
-            change != MSY_ITEM_REMOVE && (change != MSY_ITEM_KEEP || write->edit.clears) ? 1 : 0;
-    }
-    for (size_t group = 1 + added / MESHSYNC_TXN_OPS_MAX;; group *= 2) {
-        meshsync_status status = text_group(write, group);
-        if (status == MESHSYNC_OK) {
-            status = msy_edit_place(&write->edit);
-        }
-        if (status != MESHSYNC_OK || msy_edit_fits(&write->edit)) {
-            return status;
-        }
-        if (2 * group > TEXT_GROUP_WORDS_MAX) {
-            return MESHSYNC_E_END;
-        }
-    }
+    return status == MESHSYNC_OK ? text_split(wanted, ending, error) : status;
 }
 
 static meshsync_status text_apply(struct text_write *write, const char *base)
@@ -254,27 +156,28 @@ static meshsync_status text_apply(struct text_write *write, const char *base)
         status = text_load_base(write, base);
     }
     if (status == MESHSYNC_OK) {
-        status = msy_words_diff(&write->base->words, &write->wanted.words, edit->sequence.error);
+        status = text_merge(write, edit->sequence.error);
+    }
+    if (write->earlier.fields.count > 0 && write->current.fields.count == 0 &&
+        write->wanted.draft.text.len == 0) {
+        return status; /* The text was deleted, and this write adds nothing. */
     }
     if (status == MESHSYNC_OK) {
-        status = text_merge(write);
-    }
-    if (status == MESHSYNC_OK) {
-        status = text_plan(write);
+        status = msy_patch_plan(edit, &write->current, &write->wanted);
     }
     /* Deleting the key takes one write, but merges worse. A smaller transaction is the better
      * remedy if other writes have filled this one. */
     if (status == MESHSYNC_E_END && edit->sequence.basis.writes < MESHSYNC_TXN_OPS_MAX / 2) {
         edit->clears = true;
-        status = text_plan(write);
+        status = msy_patch_plan(edit, &write->current, &write->wanted);
     }
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
 }
 
-static void text_state_fini(struct text_state *state)
+static void text_state_fini(struct msy_stored_text *state)
 {
     msy_items_fini(&state->fields);
-    free(state->words.at);
+    msy_draft_fini(&state->draft);
 }
 
 meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collection,
@@ -286,7 +189,10 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
                                                      .key = key,
                                                      .kind = MSY_POSITION_TEXT,
                                                      .error = error}}};
-    meshsync_status status = text_split(&write.wanted, text, error);
+    meshsync_status status = text_check(text, error);
+    if (status == MESHSYNC_OK) {
+        status = text_set(&write.wanted, text, error);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_edit_open(&write.edit);
     }
@@ -296,7 +202,6 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
     text_state_fini(&write.current);
     text_state_fini(&write.earlier);
     text_state_fini(&write.wanted);
-    msy_items_fini(&write.merged);
     msy_items_fini(&write.edit.items);
     return status;
 }

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The three-way merge for a write whose base is no longer the current text. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "ml/text/compare.h"
+
+/* Bounds the search for one edit within another, per word of the longer one. */
+enum { MERGE_SEARCH_STEPS = 16 };
+
+struct merge_side {
+    struct msy_draft *draft;
+    struct msy_hunks hunks;
+    size_t next;
+};
+
+struct merge_output {
+    uint8_t *bytes;
+    size_t len;
+    bool in_line;
+};
+
+/* Returns true if `outer` adds all that `inner` adds, in the same place. */
+static bool merge_includes(const struct msy_draft *a, const struct msy_hunk *outer,
+                           const struct msy_draft *b, const struct msy_hunk *inner)
+{
+    const size_t count = inner->y_end - inner->y;
+    const size_t added = outer->y_end - outer->y;
+    const bool same_place = inner->x < inner->x_end
+                                ? inner->x < outer->x_end && outer->x < inner->x_end
+                                : added >= count + (outer->x_end - outer->x);
+    if (!same_place || count == 0 || outer->lines != inner->lines) {
+        return false;
+    }
+    for (size_t y = outer->y, steps = 0;
+         y + count <= outer->y_end && steps < MERGE_SEARCH_STEPS * added; y++) {
+        size_t same = 0;
+        while (same < count &&
+               msy_bytes_equal(a->words.at[y + same].bytes, b->words.at[inner->y + same].bytes)) {
+            same++;
+        }
+        if (same == count && (!inner->lines || msy_draft_starts_line(a, y))) {
+            return true;
+        }
+        steps += same;
+    }
+    return false;
+}
+
+/* Returns true if `edit` adds words to the line that `removal` removes. */
+static bool merge_needs_line(const struct msy_hunk *edit, const struct msy_hunk *removal)
+{
+    return removal->lines && !edit->lines && edit->y < edit->y_end && removal->x <= edit->x &&
+           edit->x_end < removal->x_end;
+}
+
+/* Drops the parts of one side's hunks that the other side repeats or overrules. */
+static void merge_reduce(struct merge_side *side, const struct merge_side *other)
+{
+    const struct msy_hunks *others = &other->hunks;
+    for (size_t i = 0, first = 0; i < side->hunks.count; i++) {
+        struct msy_hunk *hunk = &side->hunks.at[i];
+        while (first < others->count && others->at[first].x_end < hunk->x) {
+            first++;
+        }
+        for (size_t k = first; k < others->count && others->at[k].x <= hunk->x_end; k++) {
+            const struct msy_hunk *near = &others->at[k];
+            /* Words in the middle of a rewritten passage match only by chance. */
+            const bool close = hunk->x <= near->x + MERGE_SEARCH_STEPS ||
+                               near->x_end <= hunk->x_end + MERGE_SEARCH_STEPS;
+            if (merge_needs_line(near, hunk)) {
+                hunk->x_end = hunk->x;
+            } else if (close && merge_includes(other->draft, near, side->draft, hunk)) {
+                hunk->y_end = hunk->y;
+            }
+        }
+    }
+}
+
+/* Copies words without the padding before each line. */
+static void merge_copy(struct merge_output *out, const struct msy_draft *draft, size_t start,
+                       size_t end)
+{
+    for (size_t i = start; i < end; i++) {
+        const meshsync_bytes word = draft->words.at[i].bytes;
+        const size_t padding = !out->in_line && word.data[0] == ' ' ? 1 : 0;
+        memcpy(out->bytes + out->len, word.data + padding, word.len - padding);
+        out->len += word.len - padding;
+        out->in_line = !msy_ends_line(word);
+    }
+}
+
+/* Orders the hunks that end before word x: replacements, new lines, new words, and then none. */
+enum { MERGE_REPLACEMENT, MERGE_LINES, MERGE_WORDS, MERGE_NONE };
+
+static int merge_rank(const struct merge_side *side, size_t x)
+{
+    if (side->next == side->hunks.count || side->hunks.at[side->next].x_end != x) {
+        return MERGE_NONE;
+    }
+    const struct msy_hunk *hunk = &side->hunks.at[side->next];
+    return hunk->x < x ? MERGE_REPLACEMENT : hunk->lines ? MERGE_LINES : MERGE_WORDS;
+}
+
+static bool merge_keeps(const struct merge_side *side, size_t x)
+{
+    return side->next == side->hunks.count || x < side->hunks.at[side->next].x;
+}
+
+static void merge_join(const struct msy_draft *base, struct merge_side *sides,
+                       struct merge_output *out)
+{
+    for (size_t x = 0; x <= base->words.count;) {
+        struct merge_side *side = &sides[merge_rank(&sides[1], x) < merge_rank(&sides[0], x)];
+        if (merge_rank(side, x) != MERGE_NONE) {
+            const struct msy_hunk *hunk = &side->hunks.at[side->next++];
+            merge_copy(out, side->draft, hunk->y, hunk->y_end);
+            continue;
+        }
+        if (x < base->words.count && merge_keeps(&sides[0], x) && merge_keeps(&sides[1], x)) {
+            merge_copy(out, base, x, x + 1);
+        }
+        x++;
+    }
+    for (size_t i = base->ending.len;
+         i > 0 && out->len > 0 && out->bytes[out->len - 1] == base->ending.data[i - 1]; i--) {
+        out->len--;
+    }
+}
+
+meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlier,
+                                struct msy_draft *later, struct msy_ml_arena *arena,
+                                meshsync_bytes *merged, meshsync_error *error)
+{
+    struct merge_side sides[] = {{.draft = earlier}, {.draft = later}};
+    meshsync_status status = MESHSYNC_OK;
+    size_t capacity = 0;
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        capacity += sides[i].draft->text.len + sides[i].draft->lines.count + base->ending.len;
+        status = msy_draft_compare(base, sides[i].draft, &sides[i].hunks, error);
+    }
+    struct merge_output out = {.bytes = msy_ml_arena_alloc(arena, capacity)};
+    if (out.bytes == NULL) {
+        status = msy_ml_no_memory(error);
+    } else if (status == MESHSYNC_OK) {
+        merge_reduce(&sides[1], &sides[0]);
+        merge_reduce(&sides[0], &sides[1]);
+        merge_join(base, sides, &out);
+        *merged = msy_bytes(out.bytes, out.len);
+    }
+    free(sides[0].hunks.at);
+    free(sides[1].hunks.at);
+    return status;
+}
