@@ -46,7 +46,7 @@ static bool unchanged_bytes(const meshsync_cell *a, const meshsync_cell *b)
     return same;
 }
 
-/* Some sources cannot express every value. If cell i is what such a source makes of the stored cell,
+/* Some sources cannot express every value. If cell i is their version of the stored cell,
  * the write takes the stored cell instead. */
 static meshsync_status unchanged_restore(const struct msy_row_write *write, uint32_t i,
                                          const meshsync_cell *stored)
