@@ -115,7 +115,7 @@ static bool named_json_row(struct named_row *row, json_t *object)
 
 static meshsync_bytes named_skip(meshsync_bytes text, size_t len)
 {
-    while (len < text.len && memchr(" \t\r\n", text.data[len], 4) != NULL) {
+    while (len < text.len && text.data[len] != 0 && strchr(" \t\r\n", text.data[len]) != NULL) {
         len++;
     }
     return (meshsync_bytes){text.data + len, text.len - len};

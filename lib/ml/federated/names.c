@@ -1,106 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Publishes the layouts of inputs, and checks that those of a round agree. Each input keeps its
+/* Checks that the layouts of a round agree, and names its result. Each input keeps its
  * site's order, because offline sites cannot agree on one, and release 0.3 knows only positions. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "ml/federated/task.h"
-
-/* ID/round/step/device has the hash of the text at ID/layouts/device/hash, which rounds share. */
-struct names_paths {
-    meshsync_bytes pointer[4], text[4];
-    char round[12], device[2 * MESHSYNC_NODE_ID_BYTES + 1], hash[2 * MSY_FED_HASH_BYTES + 1];
-};
-
-static void names_paths(const struct msy_fed_view *view, enum msy_fed_step step, uint32_t index,
-                        struct names_paths *out)
-{
-    (void)snprintf(out->round, sizeof out->round, "%06u", view->round);
-    meshsync_hex_format(msy_fed_device(view->task, step, index), MESHSYNC_NODE_ID_BYTES,
-                        out->device);
-    out->pointer[0] = out->text[0] = meshsync_bytes_of(view->task->id);
-    out->pointer[1] = meshsync_bytes_of(out->round);
-    out->pointer[2] = meshsync_bytes_of(step == MSY_FED_INPUT ? "layout" : "order");
-    out->pointer[3] = out->text[2] = meshsync_bytes_of(out->device);
-    out->text[1] = meshsync_bytes_of("layouts");
-    out->text[3] = msy_bytes(out->hash, sizeof out->hash - 1);
-}
-
-meshsync_status msy_fed_put_layout(const struct msy_fed_view *view,
-                                   const struct msy_fed_draft *draft, meshsync_txn *txn)
-{
-    struct names_paths paths = {0};
-    uint8_t hash[MSY_FED_HASH_BYTES];
-    meshsync_value value = meshsync_value_string(draft->layout);
-    names_paths(view, draft->step, draft->index, &paths);
-    msy_fed_hash(value.bytes, hash);
-    meshsync_hex_format(hash, sizeof hash, paths.hash);
-    meshsync_status status = meshsync_txn_put(txn, MSY_FED_TASKS, &(meshsync_path){paths.text, 4},
-                                              &value, NULL, view->error);
-    value = meshsync_value_bytes(hash, sizeof hash);
-    for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
-        status = meshsync_txn_put(txn, MSY_FED_TASKS, &(meshsync_path){paths.pointer, 4}, &value,
-                                  NULL, view->error);
-        paths.pointer[1] = meshsync_bytes_of("000000"); /* Round 0 stands for the latest. */
-    }
-    return status;
-}
-
-static meshsync_status names_read(const struct msy_fed_view *view, const meshsync_bytes *parts,
-                                  const uint8_t *device, meshsync_sibling *sibling)
-{
-    meshsync_entry entry;
-    uint32_t next = 0;
-    meshsync_snapshot_release(view->snapshot);
-    const meshsync_status status = meshsync_get(view->snapshot, MSY_FED_TASKS,
-                                                &(meshsync_path){parts, 4}, &entry, view->error);
-    return status == MESHSYNC_OK ? msy_fed_signed(view->task->space, view->snapshot, device, &next,
-                                                  sibling, view->error)
-                                 : status;
-}
-
-/* Replaces *layout by that of an input or a result, which may have none. */
-static meshsync_status names_get(const struct msy_fed_view *view, enum msy_fed_step step,
-                                 uint32_t index, struct msy_fed_layout *layout)
-{
-    const uint8_t *device = msy_fed_device(view->task, step, index);
-    struct names_paths paths = {0};
-    meshsync_sibling sibling = {0};
-    meshsync_access access;
-    msy_fed_layout_fini(layout);
-    if (view->task->declared.text != NULL) {
-        return MESHSYNC_OK;
-    }
-    names_paths(view, step, index, &paths);
-    meshsync_status status = names_read(view, paths.pointer, device, &sibling);
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-    }
-    if (sibling.value.type == MESHSYNC_VALUE_BYTES &&
-        sibling.value.bytes.len == MSY_FED_HASH_BYTES) {
-        meshsync_hex_format(sibling.value.bytes.data, MSY_FED_HASH_BYTES, paths.hash);
-        status = names_read(view, paths.text, device, &sibling);
-        if (status == MESHSYNC_OK && sibling.value.type == MESHSYNC_VALUE_STRING) {
-            status = msy_fed_layout_parse(sibling.value.bytes, layout, view->error);
-        }
-    }
-    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID ||
-        (status == MESHSYNC_OK && layout->size != view->task->definition.size)) {
-        msy_fed_layout_fini(layout);
-        return msy_fail(
-            view->error, MESHSYNC_E_INVALID,
-            "the names of %s are missing or malformed; check who changed " MSY_FED_TASKS,
-            msy_fed_name(view->task->space, device, &access));
-    }
-    return status;
-}
 
 static meshsync_status names_latest(const struct msy_fed_view *view, enum msy_fed_step step,
                                     uint32_t index, struct msy_fed_layout *layout)
 {
     struct msy_fed_view latest = *view;
     latest.round = 0;
-    return layout->text == NULL ? names_get(&latest, step, index, layout) : MESHSYNC_OK;
+    return layout->text == NULL ? msy_fed_get_layout(&latest, step, index, layout) : MESHSYNC_OK;
 }
 
 static const char *names_site(const meshsync_task *task, uint32_t index, meshsync_access *access)
@@ -147,7 +57,7 @@ meshsync_status msy_fed_agree(const struct msy_fed_view *view, uint32_t index,
 {
     struct msy_fed_layout layout = {0};
     all->blamed = index;
-    meshsync_status status = names_get(view, MSY_FED_INPUT, index, &layout);
+    meshsync_status status = msy_fed_get_layout(view, MSY_FED_INPUT, index, &layout);
     status = status == MESHSYNC_OK ? names_join(view, index, &layout, all) : status;
     msy_fed_layout_fini(&layout);
     return status;
@@ -157,7 +67,7 @@ meshsync_status msy_fed_places(const struct msy_fed_view *view, uint32_t index,
                                const struct msy_fed_agreement *all, uint32_t **places)
 {
     struct msy_fed_layout layout = {0};
-    meshsync_status status = names_get(view, MSY_FED_INPUT, index, &layout);
+    meshsync_status status = msy_fed_get_layout(view, MSY_FED_INPUT, index, &layout);
     if (status == MESHSYNC_OK) {
         status =
             msy_fed_layout_match(&layout, "an input", &all->layout, "the sum", places, view->error);
@@ -201,7 +111,7 @@ static meshsync_status names_of_void(const struct msy_fed_view *view,
     struct msy_fed_layout layout = {0};
     for (uint32_t i = 0; i < view->task->definition.contributors_count && status == MESHSYNC_OK;
          i++) {
-        status = names_get(view, MSY_FED_INPUT, i, &layout);
+        status = msy_fed_get_layout(view, MSY_FED_INPUT, i, &layout);
         if (layout.text != NULL || (mismatch && i == msy_get_be16(verdict.blame))) {
             status = status == MESHSYNC_OK ? names_join(view, i, &layout, all) : status;
         }
@@ -222,7 +132,7 @@ static meshsync_status names_of_sum(const struct msy_fed_view *view,
     uint8_t listed[MESHSYNC_TASK_CONTRIBUTORS_MAX][2];
     struct msy_fed_layout stored = {0};
     memcpy(listed, result->body.data, result->body.len);
-    meshsync_status status = names_get(view, MSY_FED_RESULT, 0, &stored);
+    meshsync_status status = msy_fed_get_layout(view, MSY_FED_RESULT, 0, &stored);
     for (size_t i = 0; i < result->body.len / 2 && status == MESHSYNC_OK; i++) {
         status = msy_fed_agree(view, msy_get_be16(listed[i]), all);
     }
@@ -248,7 +158,7 @@ static meshsync_status names_choose(const struct msy_fed_view *view,
     meshsync_status status = msy_fed_layout_copy(&task->given, &task->shown, view->error);
     if (status == MESHSYNC_OK && task->given.text == NULL && stored->text != NULL &&
         task->contributor != MSY_FED_NOBODY) {
-        status = names_get(view, MSY_FED_INPUT, task->contributor, &task->shown);
+        status = msy_fed_get_layout(view, MSY_FED_INPUT, task->contributor, &task->shown);
         if (status == MESHSYNC_OK && !all->has_unnamed) {
             status = names_latest(view, MSY_FED_INPUT, task->contributor, &task->shown);
         }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads and writes the replicated records of a task. Any writer can put anything at their paths, so
  * a header counts only if its device signed it, and a part only if the header has its hash. */
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -36,6 +37,19 @@ meshsync_status msy_fed_report(meshsync_status status, const meshsync_error *why
         *error = *why;
     }
     return status;
+}
+
+void msy_fed_warn(meshsync_task *task, const char *format, ...)
+{
+    va_list arguments;
+    size_t len = strlen(task->warning);
+    if (len > 0 && len + 2 < sizeof task->warning) {
+        task->warning[len++] = ';';
+        task->warning[len++] = ' ';
+    }
+    va_start(arguments, format);
+    (void)vsnprintf(task->warning + len, sizeof task->warning - len, format, arguments);
+    va_end(arguments);
 }
 
 const char *msy_fed_name(meshsync_space *space, const uint8_t *device, meshsync_access *access)
@@ -240,6 +254,95 @@ meshsync_status msy_fed_combine(const struct msy_fed_view *view, enum msy_fed_st
     return MESHSYNC_OK;
 }
 
+/* ID/round/step/device has the hash of the text at ID/layouts/device/hash, which rounds share. */
+struct records_layout_paths {
+    meshsync_bytes pointer[4], text[4];
+    char round[12], device[2 * MESHSYNC_NODE_ID_BYTES + 1], hash[2 * MSY_FED_HASH_BYTES + 1];
+};
+
+static void records_layout_paths(const struct msy_fed_view *view, enum msy_fed_step step,
+                                 uint32_t index, struct records_layout_paths *out)
+{
+    (void)snprintf(out->round, sizeof out->round, "%06u", view->round);
+    meshsync_hex_format(msy_fed_device(view->task, step, index), MESHSYNC_NODE_ID_BYTES,
+                        out->device);
+    out->pointer[0] = out->text[0] = meshsync_bytes_of(view->task->id);
+    out->pointer[1] = meshsync_bytes_of(out->round);
+    out->pointer[2] = meshsync_bytes_of(step == MSY_FED_INPUT ? "layout" : "order");
+    out->pointer[3] = out->text[2] = meshsync_bytes_of(out->device);
+    out->text[1] = meshsync_bytes_of("layouts");
+    out->text[3] = msy_bytes(out->hash, sizeof out->hash - 1);
+}
+
+static meshsync_status records_put_layout(const struct msy_fed_view *view,
+                                          const struct msy_fed_draft *draft, meshsync_txn *txn)
+{
+    struct records_layout_paths paths = {0};
+    uint8_t hash[MSY_FED_HASH_BYTES];
+    meshsync_value value = meshsync_value_string(draft->layout);
+    records_layout_paths(view, draft->step, draft->index, &paths);
+    msy_fed_hash(value.bytes, hash);
+    meshsync_hex_format(hash, sizeof hash, paths.hash);
+    meshsync_status status = meshsync_txn_put(txn, MSY_FED_TASKS, &(meshsync_path){paths.text, 4},
+                                              &value, NULL, view->error);
+    value = meshsync_value_bytes(hash, sizeof hash);
+    for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        status = meshsync_txn_put(txn, MSY_FED_TASKS, &(meshsync_path){paths.pointer, 4}, &value,
+                                  NULL, view->error);
+        paths.pointer[1] = meshsync_bytes_of("000000"); /* Round 0 stands for the latest. */
+    }
+    return status;
+}
+
+static meshsync_status records_read_signed(const struct msy_fed_view *view,
+                                           const meshsync_bytes *parts, const uint8_t *device,
+                                           meshsync_sibling *sibling)
+{
+    meshsync_entry entry;
+    uint32_t next = 0;
+    meshsync_snapshot_release(view->snapshot);
+    const meshsync_status status = meshsync_get(view->snapshot, MSY_FED_TASKS,
+                                                &(meshsync_path){parts, 4}, &entry, view->error);
+    return status == MESHSYNC_OK ? msy_fed_signed(view->task->space, view->snapshot, device, &next,
+                                                  sibling, view->error)
+                                 : status;
+}
+
+meshsync_status msy_fed_get_layout(const struct msy_fed_view *view, enum msy_fed_step step,
+                                   uint32_t index, struct msy_fed_layout *layout)
+{
+    const uint8_t *device = msy_fed_device(view->task, step, index);
+    struct records_layout_paths paths = {0};
+    meshsync_sibling sibling = {0};
+    meshsync_access access;
+    msy_fed_layout_fini(layout);
+    if (view->task->declared.text != NULL) {
+        return MESHSYNC_OK;
+    }
+    records_layout_paths(view, step, index, &paths);
+    meshsync_status status = records_read_signed(view, paths.pointer, device, &sibling);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    if (sibling.value.type == MESHSYNC_VALUE_BYTES &&
+        sibling.value.bytes.len == MSY_FED_HASH_BYTES) {
+        meshsync_hex_format(sibling.value.bytes.data, MSY_FED_HASH_BYTES, paths.hash);
+        status = records_read_signed(view, paths.text, device, &sibling);
+        if (status == MESHSYNC_OK && sibling.value.type == MESHSYNC_VALUE_STRING) {
+            status = msy_fed_layout_parse(sibling.value.bytes, layout, view->error);
+        }
+    }
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_INVALID ||
+        (status == MESHSYNC_OK && layout->size != view->task->definition.size)) {
+        msy_fed_layout_fini(layout);
+        return msy_fail(
+            view->error, MESHSYNC_E_INVALID,
+            "the names of %s are missing or malformed; check who changed " MSY_FED_TASKS,
+            msy_fed_name(view->task->space, device, &access));
+    }
+    return status;
+}
+
 /* Commits *txn, if there is one, and begins the next. */
 static meshsync_status records_next_txn(const struct msy_fed_view *view, meshsync_txn **txn)
 {
@@ -325,7 +428,7 @@ meshsync_status msy_fed_put(const struct msy_fed_view *view, const struct msy_fe
         status == MESHSYNC_OK ? records_put_head(view, draft, msy_bytes(header, len), txn) : status;
     free(header);
     if (status == MESHSYNC_OK && draft->layout != NULL) {
-        status = msy_fed_put_layout(view, draft, txn);
+        status = records_put_layout(view, draft, txn);
     }
     if (status != MESHSYNC_OK) {
         meshsync_txn_abort(txn);

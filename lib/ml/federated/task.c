@@ -2,7 +2,6 @@
 /* Creates, lists and opens federated tasks. */
 #include "ml/federated/task.h"
 
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -228,19 +227,6 @@ void meshsync_task_close(meshsync_task *task)
         free(task->text);
         free(task);
     }
-}
-
-void msy_fed_warn(meshsync_task *task, const char *format, ...)
-{
-    va_list arguments;
-    size_t len = strlen(task->warning);
-    if (len > 0 && len + 2 < sizeof task->warning) {
-        task->warning[len++] = ';';
-        task->warning[len++] = ' ';
-    }
-    va_start(arguments, format);
-    (void)vsnprintf(task->warning + len, sizeof task->warning - len, format, arguments);
-    va_end(arguments);
 }
 
 const char *meshsync_task_warning(const meshsync_task *task)

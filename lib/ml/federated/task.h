@@ -68,6 +68,9 @@ meshsync_status msy_fed_init(meshsync_error *error);
 /* Passes on an error, as a public function writes the caller's struct only if it fails. */
 meshsync_status msy_fed_report(meshsync_status status, const meshsync_error *why,
                                meshsync_error *error);
+/* Appends to the task's warning. */
+__attribute__((format(printf, 2, 3))) void msy_fed_warn(meshsync_task *task, const char *format,
+                                                        ...);
 /* Returns the name or the abbreviated id of a device, which is stored in `access`. */
 const char *msy_fed_name(meshsync_space *space, const uint8_t *device, meshsync_access *access);
 /* Finds a device, or a key that it had before a rotation, in consecutive ids. Otherwise *index is
@@ -87,6 +90,9 @@ const uint8_t *msy_fed_device(const meshsync_task *task, enum msy_fed_step step,
  * is valid until the next msy_fed_combine(). */
 meshsync_status msy_fed_get(const struct msy_fed_view *view, enum msy_fed_step step, uint32_t index,
                             struct msy_fed_record *record);
+/* Replaces *layout by that of an input or a result, which may have none. */
+meshsync_status msy_fed_get_layout(const struct msy_fed_view *view, enum msy_fed_step step,
+                                   uint32_t index, struct msy_fed_layout *layout);
 /* Adds a record's vector to `sum`, or subtracts it if it is a share. */
 meshsync_status msy_fed_combine(const struct msy_fed_view *view, enum msy_fed_step step,
                                 uint32_t index, const struct msy_fed_record *record, uint64_t *sum);
@@ -106,7 +112,7 @@ meshsync_status msy_fed_sweep(const struct msy_fed_view *view);
 
 /* ---- names.c ---- */
 
-/* What the layouts of some inputs have in common. It starts zeroed, and the caller frees `layout`. */
+/* What the layouts of some inputs share. It starts zeroed, and the caller frees `layout`. */
 struct msy_fed_agreement {
     struct msy_fed_layout layout;    /* Of the first named input, and so of the sum. */
     uint32_t first, unnamed, blamed; /* Contributors. */
@@ -114,8 +120,6 @@ struct msy_fed_agreement {
     uint8_t hashes[2][MSY_FED_HASH_BYTES]; /* The first is a chain over all layouts. */
 };
 
-meshsync_status msy_fed_put_layout(const struct msy_fed_view *view,
-                                   const struct msy_fed_draft *draft, meshsync_txn *txn);
 /* Adds a contributor's input to `all`. Here and below, a mismatch is E_INVALID. */
 meshsync_status msy_fed_agree(const struct msy_fed_view *view, uint32_t index,
                               struct msy_fed_agreement *all);
@@ -127,12 +131,6 @@ meshsync_status msy_fed_check_names(const struct msy_fed_view *view);
 /* Sets the task's `shown`, and gets the places of a result's words in it. */
 meshsync_status msy_fed_name_result(const struct msy_fed_view *view,
                                     const struct msy_fed_record *result, uint32_t **places);
-
-/* ---- task.c ---- */
-
-/* Appends to the task's warning. */
-__attribute__((format(printf, 2, 3))) void msy_fed_warn(meshsync_task *task, const char *format,
-                                                        ...);
 
 /* ---- budget.c ---- */
 
