@@ -39,7 +39,8 @@ static bool sample_put(struct msy_sample *sample, const void *item, uint64_t tim
     if (sample->count + copies > sample->capacity) {
         const size_t doubled = 2 * (sample->count + copies);
         sample->capacity = doubled < most ? doubled : most;
-        uint64_t *words = realloc(sample->words, sample->capacity * bytes);
+        const size_t size = sample->capacity * bytes;
+        uint64_t *words = size == 0 ? NULL : realloc(sample->words, size);
         if (words == NULL) {
             msy_sample_clear(sample);
             return false;
