@@ -25,10 +25,6 @@ MESHSYNC_BEGIN_DECLS
 /** The register collection that holds the rules of the other collections. */
 #define MESHSYNC_RULES_COLLECTION "meshsync.rules"
 
-/** The `items_count` of a candidate's missing value that was written as null, and is not merely an
- * empty cell of a typed table. */
-#define MESHSYNC_NULL_GIVEN 1
-
 /** What the cells of a meshsync_candidate are. */
 typedef enum meshsync_candidate_form {
     MESHSYNC_CANDIDATE_VALUE = 0,  /**< One cell: a plain value, or the value of a map field. */
@@ -45,7 +41,7 @@ typedef struct meshsync_candidate {
     meshsync_path fields;       /**< In a map, the parts of the path after the key. */
     const uint8_t *device;      /**< The id of the writer. Set only for `compare`. */
     int32_t form;               /**< enum meshsync_candidate_form. */
-    int32_t reserved;           /**< Always 0. */
+    int32_t reserved;           /**< 1 if the collection has no columns (since 0.4). */
 } meshsync_candidate;
 
 /**
@@ -88,8 +84,7 @@ typedef struct meshsync_validator {
     meshsync_checker_compare_fn compare;   /**< Ranks siblings. May be NULL. */
     void (*close)(void *checker);          /**< Frees a checker. */
     meshsync_checker_unlisted_fn unlisted; /**< May be NULL. Since 0.4. */
-    double
-        nan_as; /**< Replaces NaN in a value that is checked as JSON, such as a nested dict. 0 selects null. Since 0.4. */
+    double nan_as;                         /**< NaN inside JSON cells; 0: null. Since 0.4. */
 } meshsync_validator;
 
 /**

@@ -11,7 +11,7 @@
 #include "state/rules_filter.h"
 
 /* One step may pass over any number of keys, such as all that were written after a tag. It polls
- * the interrupt handler at this interval, and at each step of a quarantine scan, which counts use. */
+ * the interrupt handler at this interval, and at each step of a quarantine scan. */
 enum { SCAN_SKIPS_PER_POLL = 1024 };
 
 bool msy_key_after(uint8_t *key, size_t *len)

@@ -249,14 +249,7 @@ static meshsync_status checker_decode_exact(struct checker_slot *slot, struct ms
     } else if (status == MESHSYNC_OK) {
         status = checker_decode_cell(slot, &value->value, reason);
     }
-    if (status == MESHSYNC_OK && reader->catalog->slots_count == 0) {
-        meshsync_cell *cells =
-            slot->candidate.form == MESHSYNC_CANDIDATE_ROW ? reader->cells : &slot->cell;
-        for (size_t i = 0; i < slot->candidate.cells_count; i++) {
-            cells[i].items_count =
-                msy_cell_is_null(&cells[i]) ? MESHSYNC_NULL_GIVEN : cells[i].items_count;
-        }
-    }
+    slot->candidate.reserved = reader->catalog->slots_count == 0;
     checker_set_key(slot, key, slot->parts[0]);
     return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT ? MESHSYNC_E_REFUSED : status;
 }

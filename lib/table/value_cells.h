@@ -39,8 +39,9 @@ meshsync_status msy_cells_from_array(meshsync_bytes msgpack, struct msy_arena *a
 meshsync_status msy_cell_from_value(const meshsync_value *value, struct msy_arena *arena,
                                     meshsync_cell *cell, meshsync_error *error);
 
-/* Gets the nearest JSON of a msgpack value, for checking rules. NaN becomes `nan_as` (0: null), an infinity the
- * largest float, and a part that is no cell {}. Other cells have the form of msy_cell_json(). */
+/* Gets the nearest JSON of a msgpack value, for checking rules. NaN becomes `nan_as` (0: null), an
+ * infinity the largest float, and a part that is no cell {}. Other cells have the form of
+ * msy_cell_json(). */
 meshsync_status msy_msgpack_nearest_json(meshsync_bytes msgpack, double nan_as,
                                          struct msy_arena *arena, meshsync_bytes *json);
 

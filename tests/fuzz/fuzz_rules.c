@@ -30,7 +30,11 @@ static void check_all(struct msy_ruleset *stored, struct msy_ruleset *strict, me
         meshsync_cell_float("d", real),
         meshsync_cell_vector("e", (meshsync_kind)(MESHSYNC_KIND_I1 + raw[0] % 11), raw, 2)};
     const meshsync_candidate forms[] = {
-        {.cells = cells, .cells_count = 5, .device = device, .form = MESHSYNC_CANDIDATE_ROW},
+        {.cells = cells,
+         .cells_count = 5,
+         .device = device,
+         .form = MESHSYNC_CANDIDATE_ROW,
+         .reserved = raw[2] & 1},
         {.cells = cells + 1,
          .cells_count = 2,
          .device = device,

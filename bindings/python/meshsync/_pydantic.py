@@ -36,8 +36,6 @@ def schema_of(model: type) -> dict[str, Any]:
         if kind == "float":
             if not field.get("allow_inf_nan", self._config.allow_inf_nan):
                 schema["x-finite"] = True
-        elif kind == "default":
-            schema.pop("default", None)  # It may be NaN, which JSON lacks.
         elif kind == "dict":
             if "patternProperties" in schema:
                 schema["additionalProperties"] = False
@@ -49,7 +47,7 @@ def schema_of(model: type) -> dict[str, Any]:
                        if field.get(name) is not None}
         return schema
 
-    kinds = "decimal", "float", "default", "dict", "url", "date", "datetime", "time", "timedelta"
+    kinds = "decimal", "float", "dict", "url", "date", "datetime", "time", "timedelta"
     generator = type("Generator", (base,), {f"{kind}_schema": generate for kind in kinds})
     adapter = importlib.import_module("pydantic").TypeAdapter(model)
     return {"x-finite": False, **adapter.json_schema(schema_generator=generator)}

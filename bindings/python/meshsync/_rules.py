@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import difflib
 import json
+import math
 import os
 from collections.abc import Mapping
 from contextlib import closing
@@ -49,13 +50,21 @@ def _plain(value: Any) -> Any:
     raise TypeError(f"rules must consist of JSON values, not {value!r}")
 
 
+def _with_finite_defaults(part: Any) -> Any:
+    """Drop the defaults that JSON lacks, as in the schema of `best: float = math.inf`."""
+    if not isinstance(part, dict):
+        return part
+    return {name: _with_finite_defaults(one) for name, one in part.items()
+            if name != "default" or not isinstance(one, float) or math.isfinite(one)}
+
+
 def _text(rules: object) -> str:
     if isinstance(rules, type) and hasattr(rules, "__pydantic_core_schema__"):
         rules = schema_of(rules)
     if rules is None or isinstance(rules, Mapping):
         try:
-            return json.dumps(rules or {}, ensure_ascii=False, allow_nan=False,
-                              separators=(",", ":"), default=_plain)
+            return json.dumps(_with_finite_defaults(rules or {}), ensure_ascii=False,
+                              allow_nan=False, separators=(",", ":"), default=_plain)
         except (ValueError, RecursionError) as error:
             raise Invalid(f"rules must be JSON, without NaN, infinity or cycles: {error}") from None
     if isinstance(rules, os.PathLike):

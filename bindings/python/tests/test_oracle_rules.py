@@ -20,7 +20,8 @@ COLUMNS = {"a": "i8", "b": "str", "c": "f8"}
 
 def make_schema(rng, depth, refers=True, new=False):
     def child():
-        return make_schema(rng, depth - 1, refers, new) if rng.random() < .95 else rng.random() < 0.5
+        return (make_schema(rng, depth - 1, refers, new) if rng.random() < 0.95
+                else rng.random() < 0.5)
 
     makers = {"type": lambda: rng.choice([rng.choice(TYPES), rng.sample(TYPES, 4)]),
               "enum": lambda: rng.sample(SCALARS, 12), "const": lambda: rng.choice(SCALARS),

@@ -355,6 +355,18 @@ def test_keys_and_empty_cells_are_not_additional(space, by_column):
     assert list(rows) == [1]
 
 
+def test_a_typed_row_may_omit_a_nullable_column(space):
+    nullable = {"type": ["number", "null"], "default": float("inf")}
+    space.set_rules("rows", {"required": ["x"], "properties": {"x": nullable}})
+    rows = space.table("rows")
+    with pytest.raises(ms.Refused, match="x is required"):
+        rows["dict"] = {"n": 1}
+    rows.load([{"id": "1", "n": 1, "x": None}], key="id")
+    rows.load([{"id": "2", "n": 1}], key="id", mode="replace")
+    space.table("rows", {"n": int})["3"] = {"n": 1}
+    assert list(rows) == ["1", "2", "3"]
+
+
 def test_the_cost_of_a_check_is_bounded(space):
     rows = space.table("rows")
     parts = {str(i): {"anyOf": [{"$ref": f"#/$defs/{i + 1}"}] * 9} for i in range(14)}

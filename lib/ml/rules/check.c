@@ -15,6 +15,9 @@ enum {
     CHECK_STEPS_PER_BYTE = 64
 };
 
+/* Keeps a rarer check out of the frame that every value and every level of nesting pays for. */
+#define CHECK_APART __attribute__((noinline))
+
 struct check {
     struct msy_ruleset *set;
     meshsync_error *reason; /* May be NULL. */
@@ -151,8 +154,8 @@ static meshsync_status check_number(const struct check *at, const struct msy_val
                : check_refuse(at, datum, "is not a multiple of", &rule->multiple);
 }
 
-static meshsync_status check_pattern(struct check *at, const struct msy_value_rule *rule,
-                                     const struct msy_datum *datum)
+static inline meshsync_status check_pattern(struct check *at, const struct msy_value_rule *rule,
+                                            const struct msy_datum *datum)
 {
     const meshsync_bytes text = datum->text.len > 0 ? datum->text : msy_bytes("", 0);
     uint64_t packed =
@@ -184,8 +187,9 @@ static meshsync_status check_pattern(struct check *at, const struct msy_value_ru
                               &pattern);
 }
 
-static meshsync_status check_moment(const struct check *at, const struct msy_value_rule *rule,
-                                    const struct msy_datum *datum)
+CHECK_APART static meshsync_status check_moment(const struct check *at,
+                                                const struct msy_value_rule *rule,
+                                                const struct msy_datum *datum)
 {
     struct msy_moment moment;
     const bool parsed = msy_moment_parse(datum->text, &moment);
@@ -203,8 +207,8 @@ static meshsync_status check_moment(const struct check *at, const struct msy_val
     return MESHSYNC_OK;
 }
 
-static meshsync_status check_format(struct check *at, const struct msy_value_rule *rule,
-                                    const struct msy_datum *datum)
+CHECK_APART static meshsync_status check_format(struct check *at, const struct msy_value_rule *rule,
+                                                const struct msy_datum *datum)
 {
     const struct msy_datum name = {.type = MSY_JSON_STRING,
                                    .text = meshsync_bytes_of(rule->format_name)};
@@ -230,8 +234,8 @@ static meshsync_status check_format(struct check *at, const struct msy_value_rul
                                         : status;
 }
 
-static meshsync_status check_string(struct check *at, const struct msy_value_rule *rule,
-                                    const struct msy_datum *datum)
+static inline meshsync_status check_string(struct check *at, const struct msy_value_rule *rule,
+                                           const struct msy_datum *datum)
 {
     uint64_t length = datum->text.len;
     at->steps_left -= (int64_t)(length / 8);
@@ -315,7 +319,7 @@ static meshsync_status check_null(struct check *at, const struct msy_member_rule
         return check_datum(at, rule, datum);
     }
     if (member->required) {
-        return rule != NULL && rule->names_null && (child->cell != NULL || child->json != NULL)
+        return rule != NULL && rule->names_null && (child->typed || msy_child_is_given(child))
                    ? check_datum(at, rule, datum)
                    : check_refuse(at, NULL,
                                   nan && rule != NULL ? "is required, but is NaN" : "is required",
@@ -359,7 +363,7 @@ static meshsync_status check_walked(struct check *at, const struct msy_value_rul
     return status;
 }
 
-static meshsync_status check_finite(struct check *at, const struct msy_datum *datum)
+CHECK_APART static meshsync_status check_finite(struct check *at, const struct msy_datum *datum)
 {
     static const struct msy_value_rule finite = {.types = MSY_JSON_ANY,
                                                  .length_max = UINT64_MAX,
@@ -378,8 +382,22 @@ static meshsync_status check_finite(struct check *at, const struct msy_datum *da
     return status;
 }
 
-static meshsync_status check_array(struct check *at, const struct msy_value_rule *rule,
-                                   const struct msy_datum *datum)
+/* A shortcut for the commonest cells. False means that the full check decides. */
+static inline bool check_is_in_range(const struct msy_value_rule *rule, const meshsync_cell *cell)
+{
+    const bool is_integer =
+        cell->type.kind >= MESHSYNC_KIND_I1 && cell->type.kind <= MESHSYNC_KIND_U4;
+    const double real = is_integer ? (double)cell->integer : cell->real;
+    const bool is_exact =
+        cell->type.kind == MESHSYNC_KIND_F8 ||
+        (cell->type.kind == MESHSYNC_KIND_F4 && rule != NULL && rule->bounds_set == 0);
+    return (is_integer || is_exact) && cell->type.lists == 0 && cell->type.dims_count == 0 &&
+           rule != NULL && (rule->types & (is_integer ? MSY_JSON_INTEGER : MSY_JSON_NUMBER)) != 0 &&
+           real > rule->above && real < rule->below;
+}
+
+CHECK_APART static meshsync_status check_array(struct check *at, const struct msy_value_rule *rule,
+                                               const struct msy_datum *datum)
 {
     const size_t count = msy_datum_length(datum);
     struct msy_walk walk = {.parent = datum};
@@ -389,8 +407,12 @@ static meshsync_status check_array(struct check *at, const struct msy_value_rule
     for (size_t i = 0; status == MESHSYNC_OK && (i < rule->prefix.count || rule->items != NULL) &&
                        msy_walk_next(&walk);
          i++) {
-        status =
-            check_walked(at, i < rule->prefix.count ? rule->prefix.rules[i] : rule->items, &walk);
+        const struct msy_value_rule *own =
+            i < rule->prefix.count ? rule->prefix.rules[i] : rule->items;
+        at->steps_left -= 1;
+        if (walk.child.cell == NULL || !check_is_in_range(own, walk.child.cell)) {
+            status = check_walked(at, own, &walk);
+        }
     }
     if (status != MESHSYNC_OK || !rule->unique) {
         return status;
@@ -425,8 +447,9 @@ static meshsync_status check_any_member(struct check *at, const struct msy_value
                : check_walked(at, rule->additional, walk);
 }
 
-static meshsync_status check_all_members(struct check *at, const struct msy_value_rule *rule,
-                                         const struct msy_datum *datum)
+CHECK_APART static meshsync_status check_all_members(struct check *at,
+                                                     const struct msy_value_rule *rule,
+                                                     const struct msy_datum *datum)
 {
     meshsync_status status = MESHSYNC_OK;
     uint64_t count = 0;
@@ -443,32 +466,31 @@ static meshsync_status check_all_members(struct check *at, const struct msy_valu
                : status;
 }
 
-/* A shortcut for the commonest cells. False means that the full check decides. */
-static inline bool check_is_in_range(const struct msy_value_rule *rule, const meshsync_cell *cell)
-{
-    const bool is_integer =
-        cell->type.kind >= MESHSYNC_KIND_I1 && cell->type.kind <= MESHSYNC_KIND_U4;
-    const double real = is_integer ? (double)cell->integer : cell->real;
-    return (is_integer || cell->type.kind == MESHSYNC_KIND_F8) && cell->type.lists == 0 &&
-           cell->type.dims_count == 0 && rule != NULL &&
-           (rule->types & (is_integer ? MSY_JSON_INTEGER : MSY_JSON_NUMBER)) != 0 &&
-           real > rule->above && real < rule->below;
-}
-
 static meshsync_status check_object(struct check *at, const struct msy_value_rule *rule,
                                     const struct msy_datum *datum)
 {
     meshsync_status status = MESHSYNC_OK;
+    const meshsync_candidate *row = datum->level == 0 ? datum->row : NULL;
     const uint32_t depth = at->depth++;
     at->path[depth].index = CHECK_TEXT_BYTES;
     at->steps_left -= (int64_t)(rule->members_count / 8);
     for (size_t i = 0; i < rule->members_count && status == MESHSYNC_OK; i++) {
         struct msy_member_rule *member = &rule->members[i];
-        const struct msy_child child = msy_child_find(datum, member->name, &member->place);
-        if (child.cell != NULL && check_is_in_range(member->rule, child.cell)) {
+        const struct msy_value_rule *own = member->rule;
+        const meshsync_cell *cell =
+            row != NULL ? msy_datum_column(row, member->name, &member->place) : NULL;
+        if (cell != NULL && check_is_in_range(own, cell)) {
             continue;
         }
         at->path[depth].name = member->name;
+        if (cell != NULL && cell->type.kind == MESHSYNC_KIND_STR && cell->type.lists == 0 &&
+            own != NULL && !own->combines) { /* The next commonest. */
+            const struct msy_datum text = {.type = MSY_JSON_STRING, .text = cell->bytes};
+            status = check_kind(at, own, &text);
+            status = status == MESHSYNC_OK ? check_string(at, own, &text) : status;
+            continue;
+        }
+        const struct msy_child child = msy_child_find(datum, member->name, &member->place);
         if (child.map != NULL && member->rule != NULL) { /* A field is never required. */
             status = check_child(at, member->rule, &(struct msy_member_rule){.rule = member->rule},
                                  &child);
@@ -553,8 +575,8 @@ static meshsync_status check_union(struct check *at, const struct msy_rule_list 
                                        NULL);
 }
 
-static meshsync_status check_applied(struct check *at, const struct msy_rule_list *applied,
-                                     const struct msy_datum *datum)
+CHECK_APART static meshsync_status
+check_applied(struct check *at, const struct msy_rule_list *applied, const struct msy_datum *datum)
 {
     /* The unknown members of a row may still break a rule that the known ones satisfy. */
     const bool whole = !msy_datum_is_partial(datum);
@@ -637,7 +659,7 @@ meshsync_status msy_ruleset_check(struct msy_ruleset *set, const meshsync_candid
                                   meshsync_error *reason)
 {
     const bool plain = value->form == MESHSYNC_CANDIDATE_VALUE && value->fields.parts_count == 0;
-    const struct msy_child child = {.cell = plain ? value->cells : NULL, .map = value};
+    const struct msy_datum row = {.type = MSY_JSON_OBJECT, .row = value};
     struct check at;
     at.set = set;
     at.reason = reason;
@@ -648,7 +670,9 @@ meshsync_status msy_ruleset_check(struct msy_ruleset *set, const meshsync_candid
     if (reason != NULL) {
         reason->message[0] = '\0';
     }
-    const meshsync_status status = check_child(&at, set->root, NULL, &child);
+    const meshsync_status status =
+        plain ? check_child(&at, set->root, NULL, &(struct msy_child){.cell = value->cells})
+              : check_datum(&at, set->root, &row);
     return at.undecided && status != MESHSYNC_E_NO_MEMORY &&
                    (reason == NULL || reason->message[0] == '\0')
                ? check_refuse(&at, NULL,

@@ -307,34 +307,15 @@ static meshsync_cell cell_item(const meshsync_cell *cell, size_t index)
     return item;
 }
 
-const meshsync_cell *msy_datum_column(const meshsync_candidate *row, const char *name,
-                                      size_t *place)
-{
-    const size_t count = row->form != MESHSYNC_CANDIDATE_VALUE ? row->cells_count : 0;
-    for (size_t i = 0; i < row->key_count; i++) {
-        if (strcmp(row->key[i].name, name) == 0) {
-            return &row->key[i];
-        }
-    }
-    if (*place < count && strcmp(row->cells[*place].name, name) == 0) {
-        return &row->cells[*place];
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (strcmp(row->cells[i].name, name) == 0) {
-            *place = i;
-            return &row->cells[i];
-        }
-    }
-    return NULL;
-}
-
 /* ---- Children ---- */
 
 static struct msy_child child_field(const struct msy_datum *map)
 {
     const bool last = map->level + 1 == map->row->fields.parts_count;
-    return (struct msy_child){
-        .cell = last ? map->row->cells : NULL, .map = map->row, .level = map->level + 1};
+    return (struct msy_child){.cell = last ? map->row->cells : NULL,
+                              .map = map->row,
+                              .level = map->level + 1,
+                              .typed = map->row->reserved == 0};
 }
 
 struct msy_child msy_child_find(const struct msy_datum *object, const char *name, size_t *place)
@@ -347,15 +328,15 @@ struct msy_child msy_child_find(const struct msy_datum *object, const char *name
     return cell == NULL && object->level < row->fields.parts_count &&
                    msy_bytes_equal(row->fields.parts[object->level], meshsync_bytes_of(name))
                ? child_field(object)
-               : (struct msy_child){.cell = cell};
+               : (struct msy_child){.cell = cell, .typed = row->reserved == 0};
 }
 
 bool msy_child_is_given(const struct msy_child *child)
 {
     const meshsync_cell *cell = child->cell;
-    return cell == NULL ? child->json != NULL || child->map != NULL
-                        : cell->type.kind != MESHSYNC_KIND_NULL || cell->type.lists > 0 ||
-                              cell->items_count == MESHSYNC_NULL_GIVEN;
+    return cell == NULL
+               ? child->json != NULL || child->map != NULL
+               : cell->type.kind != MESHSYNC_KIND_NULL || cell->type.lists > 0 || !child->typed;
 }
 
 meshsync_status msy_child_read(const struct msy_child *child, struct msy_cell_memory *memory,
@@ -379,7 +360,8 @@ static bool walk_row(struct msy_walk *walk, const meshsync_candidate *row)
     while (walk->next < row->cells_count) {
         const meshsync_cell *cell = &row->cells[walk->next++];
         const bool field = row->form == MESHSYNC_CANDIDATE_VALUE;
-        walk->child = field ? child_field(walk->parent) : (struct msy_child){.cell = cell};
+        walk->child = field ? child_field(walk->parent)
+                            : (struct msy_child){.cell = cell, .typed = row->reserved == 0};
         walk->name = field ? row->fields.parts[walk->parent->level] : meshsync_bytes_of(cell->name);
         if (msy_child_is_given(&walk->child)) {
             return true;

@@ -5,6 +5,7 @@
 
 #include <jansson.h>
 #include <meshsync/rules.h>
+#include <string.h>
 
 #include "ml/common/common.h"
 
@@ -47,18 +48,37 @@ bool msy_datum_is_finite_vector(const struct msy_datum *datum);
 /* True for an object of which only some members are known. */
 bool msy_datum_is_partial(const struct msy_datum *datum);
 size_t msy_datum_length(const struct msy_datum *array);
-/* Returns E_EXISTS for equal items, or E_REFUSED if it cannot tell. Subtracts its work from *steps. */
+/* Returns E_EXISTS for equal items, or E_REFUSED if it cannot tell. Spends *steps. */
 meshsync_status msy_datum_check_unique(const struct msy_datum *array, int64_t *steps);
 /* Finds a column of a row or of its key. *place is where to look first, and is updated. */
-const meshsync_cell *msy_datum_column(const meshsync_candidate *row, const char *name,
-                                      size_t *place);
+static inline const meshsync_cell *msy_datum_column(const meshsync_candidate *row, const char *name,
+                                                    size_t *place)
+{
+    const size_t count = row->form != MESHSYNC_CANDIDATE_VALUE ? row->cells_count : 0;
+    for (size_t i = 0; i < row->key_count; i++) {
+        if (strcmp(row->key[i].name, name) == 0) {
+            return &row->key[i];
+        }
+    }
+    if (*place < count && strcmp(row->cells[*place].name, name) == 0) {
+        return &row->cells[*place];
+    }
+    for (size_t i = 0; i < count; i++) {
+        if (strcmp(row->cells[i].name, name) == 0) {
+            *place = i;
+            return &row->cells[i];
+        }
+    }
+    return NULL;
+}
 
-/* A member or an item that has not been read yet. An absent one is all zeros. */
+/* A member or an item that has not been read yet. An absent one has no pointers. */
 struct msy_child {
     const meshsync_cell *cell;
     const json_t *json;
     const meshsync_candidate *map; /* Set for each part of a field's path. The last has a cell. */
     size_t level;
+    bool typed; /* It belongs to a typed row, where null and absent are the same. */
 };
 /* The memory that the datum of a cell points to. */
 struct msy_cell_memory {

@@ -9,7 +9,7 @@
 #include "ml/rules/schema.h"
 
 enum {
-    /* Dialect 1 expands each $ref, so these bound the work for a schema that references parts repeatedly:
+    /* Dialect 1 expands each $ref, so these bound the work for a schema that repeats parts:
      * the total of keywords, list items and pattern bytes, and the nesting of schemas. */
     SCHEMA_PARTS_MAX = 4 * MESHSYNC_RULES_BYTES_MAX,
     SCHEMA_NESTING_MAX = 4 * MESHSYNC_RULES_DEPTH_MAX,

@@ -8,8 +8,9 @@
 
 enum { REVIEW_NUMBERS = MSY_JSON_INTEGER | MSY_JSON_NUMBER, REVIEW_NAME_BYTES = 80 };
 enum {
-    REVIEW_STEPS_MAX = 100000, /* Shared definitions can be reached in very many ways. */
-    REVIEW_ROWS_MAX = 1000     /* The rows that stand in for the columns of an untyped table. */
+    REVIEW_STEPS_MAX = 100000,   /* Shared definitions can be reached in very many ways. */
+    REVIEW_ROW_BYTES = 16 << 10, /* A larger row counts as several. */
+    REVIEW_ROWS_MAX = 1000       /* The rows that stand in for the columns of an untyped table. */
 };
 
 struct review {
@@ -173,10 +174,11 @@ static meshsync_status review_sample(struct review *at, meshsync_error *error)
     status = status == MESHSYNC_OK
                  ? meshsync_scan_open(at->snapshot, at->collection, NULL, &scan, error)
                  : status;
-    for (int rows = 0; rows < REVIEW_ROWS_MAX && status == MESHSYNC_OK; rows++) {
+    for (size_t rows = 0; rows < REVIEW_ROWS_MAX && status == MESHSYNC_OK; rows++) {
         meshsync_table_row row = {.size = sizeof row};
         status = meshsync_table_next(at->table, scan, &row, error);
         for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {
+            rows += row.cells[i].bytes.len / REVIEW_ROW_BYTES;
             status = json_object_set_new_nocheck(at->sampled, row.cells[i].name, json_false()) == 0
                          ? MESHSYNC_OK
                          : msy_ml_no_memory(error);
@@ -356,16 +358,19 @@ meshsync_status meshsync_rules_get_status(meshsync_space *space, const char *col
 {
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_error inner;
-    if (result == NULL || result->size < sizeof *result || (count != 0 && count != 1)) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "result is NULL or lacks its size, or count is neither 0 nor 1");
+    char unused[MESHSYNC_RULES_REVIEW_BYTES_MAX];
+    const bool valid =
+        result != NULL && result->size >= sizeof *result && (count == 0 || count == 1);
+    struct review at = {.collection = collection, .out = valid ? result->warnings : unused};
+    meshsync_status status = review_open(&at, space, &inner); /* A bad handle is reported first. */
+    if (!valid && at.snapshot != NULL) {
+        status = msy_fail(&inner, MESHSYNC_E_INVALID,
+                          "result is NULL or lacks its size, or count is neither 0 nor 1");
     }
-    struct review at = {.collection = collection, .out = result->warnings};
-    meshsync_status status = review_open(&at, space, &inner);
     status = status == MESHSYNC_OK
                  ? meshsync_snapshot_collection(at.snapshot, collection, &info, &inner)
                  : status;
-    if (status == MESHSYNC_OK && count == 1) {
+    if (status == MESHSYNC_OK && valid && count == 1) {
         review_mix(&at, info.digest, sizeof info.digest);
         status = review_count(&at, result, &inner);
     }

@@ -36,7 +36,7 @@ static meshsync_status schema_parse(meshsync_bytes text, json_t **json, meshsync
             : "expected JSON, with double quotes and without comments or trailing commas");
 }
 
-/* Passes the traits of alternatives upwards, and cuts references that never reach an inner value. */
+/* Passes the traits of alternatives upwards, and cuts references that reach no inner value. */
 static meshsync_status schema_link(struct compiler *at, struct msy_value_rule *rule)
 {
     meshsync_status status = MESHSYNC_OK;
