@@ -87,7 +87,7 @@ static meshsync_status compare_add(struct compare *compare, struct msy_hunk hunk
     return status;
 }
 
-/* If a difference ends with a copy of the next common entry, this makes that copy the common one. */
+/* If a difference ends with a copy of the next common entry, that copy becomes common instead. */
 static void compare_prefer_first(struct msy_word *entries, size_t *end)
 {
     if (msy_bytes_equal(entries[*end - 1].bytes, entries[*end].bytes)) {

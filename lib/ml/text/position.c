@@ -227,7 +227,7 @@ bool msy_position_of_passage(const struct msy_position_author *author, uint8_t r
 {
     /* Extending `left` keeps successive edits together, but lengthens positions, so it stops at
      * this part of the limit. A higher rank stops earlier, which preserves the order of ranks. */
-    static const size_t parts[MSY_RANKS] = {3, 6, 8, 8};
+    static const size_t parts[MSY_RANKS] = {12, 16, 24, 24};
     struct msy_position before;
     struct segment low = {.end = 1};
     int64_t slot = (int64_t)rank * (SMALL_MAX / (MSY_RANKS - 1));

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Implements the texts of meshsync/text.h. A write merges the new text with the edits since its base,
- * and stores the differences between the result and the current text. */
+/* Implements the texts of meshsync/text.h. A write merges the new text with the edits since its
+ * base, and stores the differences between the result and the current text. */
 #include <stdlib.h>
 #include <string.h>
 
