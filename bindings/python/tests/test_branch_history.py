@@ -170,6 +170,17 @@ def test_columns_change_between_merges(space):
     assert space.table("t")["k"] == {"n": 0.5, "s": "b"}
 
 
+@pytest.mark.parametrize("value", (0.5, []))
+@pytest.mark.parametrize("sides", ("tb", "bt"))
+def test_a_new_column_merges_with_an_edit(space, sides, value):
+    space.table("t").load([{"id": "k", "n": 1}], key="id")
+    space.branch("t", "b")
+    space.table(sides[0]).load([{"id": "k", "new": value}], key="id", add_columns=True)
+    space.table(sides[1]).patch("k", {"n": 2})
+    space.merge("b")
+    assert space.table("t")["k"] == {"n": 2, "new": value}
+
+
 @pytest.mark.parametrize("schema", (None, {"n": int, "m": int}))
 def test_rules_apply_to_the_merged_row(space, schema):
     space.table("t", schema)["k"] = {"n": -1, "m": 0}

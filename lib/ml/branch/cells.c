@@ -378,6 +378,14 @@ meshsync_status msy_cells_write(struct msy_cells_merge *merge, struct msy_branch
     item.entry.value.bytes.len += merge->ours.item.entry.value.bytes.len; /* An upper bound. */
     meshsync_status status = cells_collect(merge, true, cells, &row.cells_count);
     status = status == MESHSYNC_OK ? cells_collect(merge, false, cells, &row.cells_count) : status;
+    /* The target gets the branch's tentative columns only after the rehearsal. */
+    for (size_t i = row.cells_count; batch->rehearses && !merge->ours.is_object && i-- > 0;) {
+        if (cells_find(&merge->theirs, msy_side_hash(0, meshsync_bytes_of(cells[i].name))) ==
+            NULL) {
+            cells[i] = cells[--row.cells_count];
+            batch->discarded = true;
+        }
+    }
     status = status == MESHSYNC_OK ? msy_branch_batch_prepare(batch, &item) : status;
     return status == MESHSYNC_OK ? meshsync_table_put(merge->target->table, batch->txn, &row, error)
                                  : status;
