@@ -20,8 +20,8 @@ struct msy_losses {
 
 /* Looks for the marks of the copy, and adds the missing ones to the batch. */
 meshsync_status msy_losses_marks(struct msy_losses *losses);
-/* Notes a key or a set element that the merge deletes. Release 0.3 leaves the marks alone, so this reads the
- * histories of a sample. */
+/* Notes a key or a set element that the merge deletes. Release 0.3 leaves the marks alone, so this
+ * reads the histories of a sample. */
 meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *path);
 /* Returns E_REFUSED for deletions from an emptied branch, or beyond the guard of `policy`. */
 meshsync_status msy_losses_check(const struct msy_losses *losses, const meshsync_policy *policy);

@@ -32,7 +32,7 @@ meshsync_status msy_branch_tag_create(const struct msy_branch_call *call, const 
                                       const char *source);
 /* Returns the text that describes the selection of an undo, or NULL for another change. */
 const char *msy_branch_undo_note(const meshsync_history_change *change);
-/* Gets the last merge of release 0.3, without its pointers. Leaves `merge` alone if there is none. */
+/* Gets the last merge of release 0.3, if there is one. Its pointers are not valid. */
 meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const char *name,
                                      const struct msy_branch_tags *tags,
                                      meshsync_history_change *merge);
