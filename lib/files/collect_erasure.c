@@ -30,7 +30,6 @@ struct msy_eraser {
     struct eraser_round {
         enum eraser_phase phase;
         uint8_t id[ERASER_ID_BYTES];
-        uint64_t began_ms; /* Unix time. */
         bool has_fresh_tags, is_deferred;
         struct msy_content_root position;
     } round;
@@ -229,7 +228,6 @@ static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store
         if (round.phase == ERASER_CHECK && erased.done) {
             round.phase = ERASER_SWEEP;
             memcpy(round.id, id, sizeof id);
-            round.began_ms = msy_node_unix_ms(own->files->node);
         }
         if (round.phase == ERASER_CHECK) {
             check_at_ms = own->files->now_ms + ERASER_POLL_MS;
@@ -326,8 +324,8 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
                                      const struct msy_cstore_info *info)
 {
     const struct msy_content_root *root = &info->root;
-    /* A folder also adds stale files, so its adds from before the round protect nothing. */
-    uint64_t replaced_ms = info->is_tentative ? own->eraser->round.began_ms : 0;
+    /* A folder also adds stale files, so its adds protect nothing. It repeats a lost add. */
+    uint64_t replaced_ms = info->is_tentative ? UINT64_MAX : 0;
     bool is_marked = false;
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
         return info->disk_bytes > 0 ? msy_cstore_remove(own->store, root) : MESHSYNC_OK;

@@ -378,7 +378,7 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
         *result = live_observe_for_tag(folder, seen);
         return true;
     }
-    /* Other files, such as recordings and memory maps, may stay open for ever. */
+    /* Other files, such as recordings and memory maps, may never be closed. */
     const bool must_close =
         is_open && !seen->is_database && live_has_ending(seen->found.local, LIVE_CHECKPOINTS);
     const bool is_idle =
