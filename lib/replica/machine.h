@@ -17,8 +17,6 @@ enum {
     MSY_REF_CACHE_SLOTS = 4096, /* Must be a power of two. */
     MSY_DEVICE_CACHE_SLOTS = 1024,
     MSY_COLLECTION_CACHE_SLOTS = 1024,
-    /* Number of leaves that a batch keeps in memory before an intermediate flush. */
-    MSY_WRITESET_LEAVES_MAX = 100000,
     /* Limits for state repair. One pass over the log keeps at most MSY_REPAIR_PASS_MAX leaves in
      * memory, and each leaf takes at least 150 bytes. One tick processes at most
      * MSY_REPAIR_SLICE_MAX ops, dots and leaves, which takes about 20 ms. */

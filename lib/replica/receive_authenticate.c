@@ -344,7 +344,8 @@ static meshsync_status receive_apply(struct msy_replica *replica, struct msy_spa
                                      const struct receive_item *item, bool *good)
 {
     const struct msy_change *change = &replica->change;
-    meshsync_status status = receive_hash_ops(replica, good);
+    meshsync_status status = msy_writeset_make_room(&replica->set);
+    status = status == MESHSYNC_OK ? receive_hash_ops(replica, good) : status;
     status = status == MESHSYNC_OK && *good ? receive_check_ops(replica, space, good) : status;
     if (status != MESHSYNC_OK || !*good) {
         return status;

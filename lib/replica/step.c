@@ -408,10 +408,7 @@ static meshsync_status replica_batch(struct msy_replica *replica,
         uint32_t taken = 1;
         status = replica_event(replica, &events[i], count - i, &taken);
         i += taken;
-        if (status == MESHSYNC_OK && replica->set.count > MSY_WRITESET_LEAVES_MAX) {
-            status = msy_writeset_flush_leaves(&replica->set);
-            msy_writeset_drop_leaves(&replica->set);
-        }
+        status = status == MESHSYNC_OK ? msy_writeset_make_room(&replica->set) : status;
     }
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
         if (replica->spaces[i].control_dirty) { /* A local commit may have admitted a device, so

@@ -9,7 +9,6 @@
 #include "replica/common.h"
 #include "replica/step_limit.h"
 #include "replica/tag_job.h"
-#include "state/erasure_list.h"
 
 enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
 enum { PIN_UNIT_TAGS = 16 };     /* Tags, aliases and excluded changes in one unit of a pass. */

@@ -662,6 +662,16 @@ meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)
     return status == MESHSYNC_OK ? writeset_write_leaves(set) : status;
 }
 
+meshsync_status msy_writeset_make_room(struct msy_writeset *set)
+{
+    if (set->count + MSY_CHANGE_OPS_MAX < MSY_WS_POOL_ROWS * MSY_WS_POOL_LEAVES) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_writeset_flush_leaves(set);
+    msy_writeset_drop_leaves(set);
+    return status;
+}
+
 /* ---- Digests ---- */
 
 /* Returns true if the batch has few enough digest updates to store them as a list of deltas.

@@ -114,6 +114,8 @@ meshsync_status msy_writeset_put(struct msy_writeset *set, meshsync_bytes key,
 /* Discards all leaves, which must have been flushed, but keeps the digests. Call before freeing
  * payloads that the leaves borrow, or to bound memory. */
 void msy_writeset_drop_leaves(struct msy_writeset *set);
+/* Flushes and discards the leaves if those of another change might not fit. */
+meshsync_status msy_writeset_make_room(struct msy_writeset *set);
 /* Copies `bytes` into the batch's arena. The result's data is NULL if out of memory. */
 meshsync_bytes msy_writeset_keep(struct msy_writeset *set, meshsync_bytes bytes);
 /* Writes every modified leaf in key order; the leaves remain usable. Call before a range scan of

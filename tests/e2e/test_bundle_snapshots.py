@@ -102,6 +102,16 @@ def erased_tag(checks, place, compacts_first):
     checks.that(until(has_arrived, 20), f"the tag is readable, {compacts_first=}")
 
 
+def many_small_rows(checks, place):
+    """One batch of this bundle has more keys than the replica holds in memory."""
+    a, b, _ = three_members(place, "rows")
+    rows = "".join(f'{{"key":"{key:x}","value":1}}\n' for key in range(150_000))
+    run(a, "import", "s", "r", place.write("rows.jsonl", rows.encode()))
+    send(a, b)
+    first, second = digests([a, b], "s")
+    checks.that(first is not None and first == second, "all small rows arrive")
+
+
 def kept(checks, place):
     with tarfile.open(KEPT) as archive:
         ticket, bundle = (archive.extractfile(name).read() for name in ("ticket", "bundle"))
@@ -121,6 +131,7 @@ def test(checks):
         revoked_tag(checks, place)
         erased_tag(checks, place, False)
         erased_tag(checks, place, True)
+        many_small_rows(checks, place)
         kept(checks, place)
 
 
