@@ -461,15 +461,15 @@ static meshsync_status select_whole_collections(struct selector *at)
         meshsync_bytes prefix = msy_bytes(at->prefix, at->prefix_len);
         const meshsync_bytes only = at->choice->collection;
         const bool is_record = msy_bytes_equal(name, msy_key_name(MSY_BRANCHES));
-        if (schema.collection == 0 ||
-            (is_record ? only.len == 0 && prefix.len > 0 : !msy_collection_matches(name, only))) {
+        if (schema.collection == 0 || !(is_record || msy_collection_matches(name, only))) {
             continue;
         }
-        if (is_record && only.len > 0) { /* See select_branch_record(). */
+        if (is_record) { /* See select_branch_record(). */
+            undo->marks_only = only.len + prefix.len > 0;
             prefix = (meshsync_bytes){marks, 0};
+        }
+        if (is_record && only.len > 0) {
             (void)msy_path_append(marks, &prefix.len, sizeof marks, only);
-            (void)msy_path_append(marks, &prefix.len, sizeof marks,
-                                  msy_key_name(MSY_BRANCHES_COPY));
         }
         status = select_add_range(undo, msy_key_state(key, undo->space, schema.collection, prefix),
                                   true);

@@ -245,6 +245,14 @@ static meshsync_status undo_defer(struct msy_undo_path *at, meshsync_status stat
     return MESHSYNC_E_END;
 }
 
+static bool undo_is_mark(meshsync_bytes path)
+{
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    meshsync_bytes branch, group;
+    return msy_path_next(&path, scratch, &branch) && msy_path_next(&path, scratch, &group) &&
+           msy_bytes_equal(group, msy_key_name(MSY_BRANCHES_COPY));
+}
+
 static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, meshsync_bytes value,
                                  struct msy_undo_report *report)
 {
@@ -259,6 +267,9 @@ static meshsync_status undo_path(struct msy_undo_path *at, meshsync_bytes key, m
     }
     struct msy_undo_report hidden = {.changes = 0};
     report = strcmp(at->schema.name, MSY_BRANCHES) == 0 ? &hidden : report;
+    if (report == &hidden && at->undo->marks_only && !undo_is_mark(at->path)) {
+        return MESHSYNC_OK;
+    }
     if (at->undo->pinned != NULL) {
         return undo_defer(at, undo_path_pinned(at, value, report), bytes);
     }

@@ -102,6 +102,7 @@ struct msy_undo {
     /* Borrowed. If not NULL, the cut of a pinned tag whose values are restored directly. No change
      * is then selected, and `last` is the end of the tag. */
     const struct msy_cut *pinned;
+    bool marks_only; /* True if the undo is limited by path, and so spares the bases of branches. */
     struct msy_buf flags; /* One byte of msy_undo_flag per LSN, in pages. */
     struct msy_undo_page
         *pages; /* Owned; descending. Only ranges with a marked change have a page, so holes in the

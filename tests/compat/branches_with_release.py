@@ -44,6 +44,23 @@ def test(checks):
         do(new, "space compact s --force")
         do(new, "merge s x1", "merge s x2", "merge s y1", "merge s y2", code=5)
 
+        do(old, "tag s z", "branch s t z1", "undo s --to z --prefix a", "space compact s --force")
+        do(new, "merge s z1", code=5)
+        do(new, "merge s z1 --mass")
+
+        # Compaction trims the merge if one of its values is live, and otherwise discards it.
+        for name, live in (("trimmed", ["put s trimmed live 1"]), ("discarded", [])):
+            do(old, f"branch s t {name}", f"put s {name} b 7", f"put s {name} added 7", *live,
+               f'put s {name} row {{"m":7,"n":2}} --json-value', f"merge s {name}", "put s t b 2",
+               "del s t added", f'put s t row {{"m":1,"n":2,"{name}":1}} --json-value',
+               f"put s {name} c {name}", f"put s {name} {name} 1", "space compact s --force")
+            before = do(new, "get s t row")
+            do(new, f"merge s {name}", code=1)
+            do(new, f"merge s {name} --prefer target", f"merge s {name}")
+            checks.equal([do(new, f"get s t {key}") for key in ("b", "row", "c", name)],
+                         ["2", before, name, "1"], f"only new edits follow a {name} merge")
+            do(new, "get s t added", code=1)
+
 
 if __name__ == "__main__":
     main(test)

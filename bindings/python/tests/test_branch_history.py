@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Each merge advances the base, through compaction, undo, drops and erasure."""
 
+import contextlib
 import copy
 import os
 import random
@@ -113,7 +114,7 @@ def test_writers_merge_concurrently(space, tmp_path, exchange):
     assert read(space, "t") == {"a": 0, "b": 0, "c": 0, "unseen": 1}
 
 
-@pytest.mark.parametrize("compacts", ("never", "before", "after"))
+@pytest.mark.parametrize("compacts", ("never", "before", "after", "both"))
 @pytest.mark.parametrize("scope", ({}, {"table": "b"}, {"prefix": "c"},
                                    {"table": "b", "prefix": "c"}), ids=str)
 def test_an_undone_copy_deletes_nothing(space, scope, compacts):
@@ -121,12 +122,12 @@ def test_an_undone_copy_deletes_nothing(space, scope, compacts):
     space.tag("early")
     space.table("t")["a"] = 1
     space.branch("t", "b")
-    if compacts == "before":
+    if compacts in ("before", "both"):
         space.compact(force=True)
     undone = space.undo(to="early", **scope)
     assert undone.changed == (1 if "prefix" in scope else 5 if scope else 6)
     space.table("b")["new"] = 1
-    if compacts == "after":
+    if compacts in ("after", "both"):
         space.compact(force=True)
     with pytest.raises(ms.Refused, match=r"emptied.*mass=True"):
         space.merge("b", prefer="branch")
@@ -134,6 +135,18 @@ def test_an_undone_copy_deletes_nothing(space, scope, compacts):
         space.undo(undone.version)
         del space.table("b")["e"]
         assert space.merge("b").changes == 2
+
+
+def test_an_undo_of_a_prefix_keeps_the_base(space):
+    space.table("t")["a"] = 0
+    space.branch("t", "b")
+    space.table("b")["a"] = 1
+    space.merge("b")
+    space.table("t").update(a=0, z=0)
+    space.compact(force=True)
+    space.undo(to="b.base", prefix="z")
+    space.merge("b")
+    assert read(space, "t") == {"a": 0}
 
 
 def test_the_guard_judges_all_commits_first(space):
@@ -237,3 +250,20 @@ def test_damaged_records_never_crash_a_merge(space):
             except ms.Error as error:
                 refused += "unknown format" in str(error)
     assert refused >= len(good)
+
+
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_random_histories_on_several_nodes(space, tmp_path, exchange, seed):
+    rng, sites = random.Random(seed), [space]
+    history = History(space, ("rows", "columns", "dicts", "maps")[seed % 4], rng)
+    with contextlib.ExitStack() as stack:
+        for turn in range(6):
+            if turn in (0, 4):
+                node = stack.enter_context(ms.open(tmp_path / str(turn), network=False))
+                sites.append(node.join(space.invite()))
+                exchange(*sites)
+                space.grant(node.id, "admin")
+            exchange(*sites)
+            history.space = rng.choice(sites)
+            for _ in range(6):
+                history.step()

@@ -21,6 +21,7 @@ enum {
 enum { RECORD_CELL_BYTES = 16, RECORD_CELLS_MAX = 1 << 16 };
 /* The first commit of a merge of release 0.3 covered at least this much. */
 enum { OLD_COMMIT_BYTES = 2 << 20, OLD_OP_BYTES = 128 };
+enum { HLC_COUNTER_BITS = 16 };
 
 /* ---- Stored records ---- */
 
@@ -174,6 +175,7 @@ static meshsync_status base_append(struct msy_base *base, struct msy_base_record
 
 struct loading {
     struct msy_base *base;
+    struct msy_side *branch;
     meshsync_history_change merge; /* The last one of release 0.3. Its `lsn` is 0 for none. */
     struct msy_side merged;        /* The target just after it. */
 };
@@ -266,14 +268,111 @@ static meshsync_status base_adopt_all(struct loading *loading)
     meshsync_diff_close(diff);
     msy_side_close(&loading->merged);
     base_sort(base);
-    return status == MESHSYNC_E_END || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* The first and the last write of a unit's values. Their `hlc` is 0 if there are none. */
+struct writes {
+    struct msy_side *side;
+    meshsync_sibling first, last;
+};
+
+static meshsync_status base_note_writes(void *user, const struct msy_side_item *item)
+{
+    struct writes *writes = user;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < item->entry.siblings_count && status == MESHSYNC_OK; i++) {
+        meshsync_sibling one = {.hlc = 0};
+        status = meshsync_sibling_at(writes->side->snapshot, i, &one, writes->side->call->error);
+        writes->first = writes->first.hlc == 0 || one.hlc < writes->first.hlc ? one : writes->first;
+        writes->last = one.hlc > writes->last.hlc ? one : writes->last;
+    }
+    return status;
+}
+
+static meshsync_status base_writes(const meshsync_path *path, struct writes *ours,
+                                   struct writes *theirs)
+{
+    const meshsync_status status = msy_side_unit(ours->side, path, base_note_writes, ours);
+    return status == MESHSYNC_OK ? msy_side_unit(theirs->side, path, base_note_writes, theirs)
+                                 : status;
+}
+
+/* An edit was never merged if the target still has the very value that was copied. */
+static meshsync_status base_note_unmerged(void *user, const struct msy_side_item *item)
+{
+    const struct loading *loading = user;
+    struct msy_base *base = loading->base;
+    struct writes ours = {.side = loading->branch}, theirs = {.side = base->target};
+    struct msy_side_summary edited = {.reader = base->target}, first = edited, kept = edited;
+    meshsync_status status = base_note_writes(&ours, item);
+    const uint64_t hlc = ours.last.hlc;
+    if (status != MESHSYNC_OK || hlc <= base->tags->hlc || hlc <= loading->merge.hlc ||
+        hlc >= base->unmerged.hlc) {
+        return status;
+    }
+    status = msy_side_summarize(&edited, item);
+    status = status == MESHSYNC_OK ? msy_side_leaf(&base->first, item->path, &first) : status;
+    status = status == MESHSYNC_OK ? msy_side_leaf(base->target, item->path, &kept) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_side_unit(base->target, item->path, base_note_writes, &theirs)
+                 : status;
+    if (kept.exists && theirs.last.hlc < base->tags->hlc &&
+        msy_side_same(&first.digest, &kept.digest) &&
+        !msy_side_same(&first.digest, &edited.digest)) {
+        base->unmerged = ours.last;
+    }
+    return status;
+}
+
+static meshsync_status base_find_hidden(struct loading *loading)
+{
+    struct msy_base *base = loading->base;
+    const struct msy_branch_call *call = base->target->call;
+    meshsync_space_info info = {.size = sizeof info};
+    for (size_t i = 0; i < base->count; i++) {
+        if (base->records[i].is_recent) {
+            return MESHSYNC_OK; /* A later merge has settled the base. */
+        }
+    }
+    const meshsync_status status = meshsync_space_get_info(call->space, &info, call->error);
+    if (status != MESHSYNC_OK || info.readable_ms < base->tags->hlc >> HLC_COUNTER_BITS) {
+        return status;
+    }
+    base->hidden_hlc = base->unmerged.hlc = (info.readable_ms + 1) << HLC_COUNTER_BITS;
+    return msy_side_walk(loading->branch, NULL, base_note_unmerged, loading);
+}
+
+meshsync_status msy_base_is_unknown(const struct msy_base *base, struct msy_side *branch,
+                                    const meshsync_path *path, bool *unknown)
+{
+    struct writes ours = {.side = branch}, theirs = {.side = base->target};
+    *unknown = false;
+    if (base->hidden_hlc == 0) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = base_writes(path, &ours, &theirs);
+    /* A merge that saw a device's write also saw its earlier ones. */
+    const bool ordered =
+        memcmp(ours.first.device, base->unmerged.device, sizeof ours.first.device) == 0;
+    *unknown = theirs.last.hlc != 0
+                   ? theirs.last.hlc > base->tags->hlc
+                   : ours.first.hlc < (ordered ? base->unmerged.hlc : base->hidden_hlc);
+    return status;
 }
 
 /* ---- Reading ---- */
 
-meshsync_status msy_base_load(struct msy_base *base)
+static meshsync_status base_note_mark(void *base, const struct msy_side_item *item)
 {
-    struct loading loading = {.base = base};
+    (void)item;
+    ((struct msy_base *)base)->has_marks = true;
+    return MESHSYNC_E_END;
+}
+
+meshsync_status msy_base_load(struct msy_base *base, struct msy_side *branch)
+{
+    struct loading loading = {.base = base, .branch = branch};
     const char *name = base->first.name;
     meshsync_status status =
         msy_branch_old_merge(base->target->call, name, base->tags, &loading.merge);
@@ -281,7 +380,14 @@ meshsync_status msy_base_load(struct msy_base *base)
         status = msy_side_records(base->target, name, MSY_BRANCHES_BASE, base_load_one, &loading);
     }
     base_sort(base);
-    return status == MESHSYNC_OK && loading.merge.lsn != 0 ? base_adopt_all(&loading) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_side_records(&base->first, name, MSY_BRANCHES_COPY, base_note_mark, base);
+    }
+    if (status == MESHSYNC_OK && loading.merge.lsn != 0) {
+        status = base_adopt_all(&loading);
+        return status == MESHSYNC_E_FORGOTTEN ? base_find_hidden(&loading) : status;
+    }
+    return status == MESHSYNC_OK && !base->has_marks ? base_find_hidden(&loading) : status;
 }
 
 void msy_base_close(struct msy_base *base)

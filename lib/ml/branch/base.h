@@ -24,10 +24,14 @@ struct msy_base {
     struct msy_base_record *records; /* In order of path. */
     size_t count, capacity;
     struct msy_ml_arena arena;
+    bool has_marks; /* False if release 0.3 made the copy. */
+    /* Compaction may hide a merge of release 0.3 before this time. It is 0 if there is none. */
+    uint64_t hidden_hlc;
+    meshsync_sibling unmerged; /* The first edit that no such merge took. Its value is invalid. */
 };
 
 /* Reads the records from the target's snapshot. Set the first three members before. */
-meshsync_status msy_base_load(struct msy_base *base);
+meshsync_status msy_base_load(struct msy_base *base, struct msy_side *branch);
 void msy_base_close(struct msy_base *base);
 /* Adds the items of a unit to a summary. */
 meshsync_status msy_base_summarize(struct msy_base *base, const meshsync_path *path,
@@ -35,6 +39,10 @@ meshsync_status msy_base_summarize(struct msy_base *base, const meshsync_path *p
 /* Gets the cells of a key. An absent key is a row without cells. */
 meshsync_status msy_base_cells(struct msy_base *base, const meshsync_path *path,
                                struct msy_cells_row *row);
+/* Sets `unknown` if a compacted merge of release 0.3 may have covered a unit, and the target may
+ * have changed it afterwards. */
+meshsync_status msy_base_is_unknown(const struct msy_base *base, struct msy_side *branch,
+                                    const meshsync_path *path, bool *unknown);
 /* Records that the branch's item at a path, which has this summary, has been merged. */
 meshsync_status msy_base_advance(const struct msy_base *base, struct msy_side *branch,
                                  const meshsync_path *path, const struct msy_side_summary *summary,

@@ -27,13 +27,6 @@ static meshsync_status losses_mark(void *user, const struct msy_side_item *item)
                : status;
 }
 
-static meshsync_status losses_has_marks(void *losses, const struct msy_side_item *item)
-{
-    (void)item;
-    ((struct msy_losses *)losses)->has_marks = true;
-    return MESHSYNC_E_END;
-}
-
 meshsync_status msy_losses_marks(struct msy_losses *losses)
 {
     struct msy_side *first = &losses->base->first;
@@ -97,10 +90,9 @@ meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *p
     losses->next_sample = losses->keys + losses->keys / SAMPLE_GROWTH;
     meshsync_status status = msy_side_get(first, path, &copied);
     if (status == MESHSYNC_OK && losses->keys == 1) {
-        status = msy_side_records(first, first->name, MSY_BRANCHES_COPY, losses_has_marks, losses);
-        status = status == MESHSYNC_OK ? losses_find_drop(losses) : status;
+        status = losses_find_drop(losses);
     }
-    bool unmarked = !losses->has_marks;
+    bool unmarked = !losses->base->has_marks;
     status = status == MESHSYNC_OK
                  ? meshsync_history_open(first->call->space, first->name, path, &history, error)
                  : status;
@@ -122,6 +114,7 @@ meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *p
     } else {
         losses->emptied = unmarked && losses->drop_lsn != 0;
         losses->unexplained = true;
+        losses->suspect |= !losses->base->has_marks && copied.entry.kind != MSY_SIDE_ABSENT;
     }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
 }
@@ -138,8 +131,9 @@ meshsync_status msy_losses_check(const struct msy_losses *losses, const meshsync
     }
     const uint64_t keys_max =
         losses->deleted < info.entries ? UNEXPLAINED_KEYS_MAX : UNEXPLAINED_ALL_KEYS_MAX;
-    if (losses->emptied || (losses->unexplained && 2 * losses->deleted > info.entries &&
-                            (!losses->has_marks || losses->keys > keys_max))) {
+    if (losses->emptied || losses->suspect ||
+        (losses->unexplained && 2 * losses->deleted > info.entries &&
+         (!losses->base->has_marks || losses->keys > keys_max))) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
                         "an undo or a drop %s \"%s\", so a merge would delete %" PRIu64
                         " of the target's %" PRIu64 " values: undo that, create a new branch, or "

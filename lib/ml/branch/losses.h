@@ -13,9 +13,9 @@ struct msy_losses {
     uint64_t files_deleted, files_added; /* A pair of these counts as a rename. */
     uint64_t keys, next_sample;
     uint64_t drop_lsn; /* Of the branch's last drop, or 0. */
-    bool has_marks;
-    bool emptied;     /* True if an undo or a drop removed copied data from the branch. */
-    bool unexplained; /* True if compaction has discarded the cause of a deletion. */
+    bool emptied;      /* True if an undo or a drop removed copied data from the branch. */
+    bool unexplained;  /* True if compaction has discarded the cause of a deletion. */
+    bool suspect;      /* True if that key was copied, and the copy has no marks. */
 };
 
 /* Looks for the marks of the copy, and adds the missing ones to the batch. */

@@ -30,6 +30,7 @@ struct merge {
     struct msy_branch_batch batch;
     struct msy_side_path unit; /* The unit that was merged last. */
     bool unit_is_whole;        /* True if it covers the paths below it. */
+    bool unit_is_unknown;      /* True if its base is unknown, so that any write is a conflict. */
     bool replaces;             /* True if the transaction has deleted the target's unit. */
 
     uint8_t cleared[2 * MESHSYNC_PATH_BYTES_MAX]; /* The key that clash_at() deleted last. */
@@ -169,6 +170,10 @@ static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf,
     status = status == MESHSYNC_OK ? merge_split(merge, &merge->branch, &rows.ours) : status;
     status = status == MESHSYNC_OK ? merge_split(merge, &merge->target, &rows.theirs) : status;
     *done = status == MESHSYNC_OK && msy_cells_choose(&rows);
+    if (merge->unit_is_unknown && rows.takes) {
+        rows.conflicts = true;
+        rows.takes = rows.prefers_branch;
+    }
     if (*done && rows.conflicts) {
         status = merge_conflict(merge);
     } else if (*done) {
@@ -332,6 +337,10 @@ static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
         merge->report.skipped += 1;
         return MESHSYNC_OK;
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_base_is_unknown(&merge->base, &merge->branch, &merge->unit.path,
+                                     &merge->unit_is_unknown);
+    }
     if (status == MESHSYNC_OK && verdict == VERDICT_CONFLICT &&
         merge->target.type == MESHSYNC_REGISTER) {
         status = merge_cells(merge, leaf, &done);
@@ -340,7 +349,7 @@ static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
     if (status != MESHSYNC_OK || done) {
         return status;
     }
-    if (clashes || verdict == VERDICT_CONFLICT) {
+    if (clashes || merge->unit_is_unknown || verdict == VERDICT_CONFLICT) {
         status = merge_conflict(merge);
         return status == MESHSYNC_OK && merge->options.prefer == MESHSYNC_PREFER_BRANCH
                    ? merge_write(merge)
@@ -497,10 +506,13 @@ static meshsync_status merge_pass(struct merge *merge)
         return merge->batch.rehearses
                    ? msy_fail(merge->call.error, MESHSYNC_E_CONFLICT,
                               "\"%s\" has %" PRIu64
-                              " conflict%s with \"%s\", so nothing was written: make the values "
+                              " conflict%s with \"%s\"%s, so nothing was written: make the values "
                               "equal, or prefer one side",
                               merge->branch.name, conflicts, conflicts == 1 ? "" : "s",
-                              merge->target.name)
+                              merge->target.name,
+                              merge->base.hidden_hlc != 0
+                                  ? " (compaction may hide a merge by release 0.3)"
+                                  : "")
                    : msy_fail(merge->call.error, MESHSYNC_E_BUSY,
                               "\"%s\" was written at the same time: repeat the merge",
                               merge->branch.name);
@@ -563,7 +575,7 @@ static meshsync_status merge_run(struct merge *merge, const char *name)
             "options: prefer must be an enum meshsync_prefer, and dry_run and mass 0 or 1");
     }
     meshsync_status status = merge_open(merge, name);
-    status = status == MESHSYNC_OK ? msy_base_load(&merge->base) : status;
+    status = status == MESHSYNC_OK ? msy_base_load(&merge->base, &merge->branch) : status;
     status = status == MESHSYNC_OK ? merge_pass(merge) : status;
     if (status == MESHSYNC_OK && options->mass == 0) {
         /* The node itself applies the guard to a single commit. */
