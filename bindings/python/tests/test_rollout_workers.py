@@ -2,6 +2,12 @@
 """Workers share a trial, readers fall back, and promoting a failed version warns."""
 
 import contextlib
+import os
+import signal
+import socket
+import subprocess
+import sys
+import time
 import warnings
 
 import pytest
@@ -14,6 +20,18 @@ KILLED = """
     with ms.open(sys.argv[1], **{sys.argv[2]: True}).space("lab").trial("prod"):
         os.kill(os.getpid(), 9)
     """
+SERVER = """
+import os, pathlib, time, meshsync as ms
+space, here = ms.open("node", client=True, busy_wait_ms="2min").space("lab"), pathlib.Path()
+with space.trial("prod") as at:
+    (here / f"{at.tag}.{os.getpid()}").touch()
+    while at.tag == "v8" and len(list(here.glob("v8.*"))) < 2:  # The trials overlap.
+        time.sleep(0.01)
+    if at.tag == "v9":
+        os.kill(os.getpid(), 9)
+(here / f"serves-{at.tag}.{os.getpid()}").touch()
+app = print
+"""
 FAILURE = "rolled back.*ValueError: low accuracy"
 
 
@@ -104,3 +122,49 @@ def test_widening_after_a_tolerated_failure_warns(space):
     fail(space)
     with pytest.warns(Warning, match='"v8" failed on 1 device .*low accuracy'):
         space.rollout("prod", "v8", percent=50)
+
+
+def test_a_failure_that_arrives_after_its_plan_was_replaced_warns(space, exchange, tmp_path):
+    with ms.open(tmp_path / "van", network=False) as node:
+        van = node.join(space.invite(role="writer"))
+        publish(space).rollout("prod", "v8", percent=100)
+        exchange(space, van)
+        van.name_device("van")
+        fail(van)
+        space.rollout("prod", "v9", percent=100)
+        exchange(space, van)
+        assert load(van) == "v9"
+        exchange(space, van)
+    space.compact(force=True)
+    with pytest.warns(Warning, match=FAILURE):
+        space.alias("prod", "v8")
+
+
+def test_gunicorn_workers_share_a_trial_and_leave_a_crash_loop(space, tmp_path):
+    pytest.importorskip("gunicorn")
+    publish(space).rollout("prod", "v8", percent=100)
+    (tmp_path / "web.py").write_text(SERVER)
+    path = os.pathsep.join(map(os.path.abspath, sys.path))
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        server = subprocess.Popen(
+            [sys.executable, "-m", "gunicorn", "--workers", "2", "--timeout", "120",
+             "--bind", f"fd://{listener.fileno()}", "web:app"],
+            cwd=tmp_path, pass_fds=[listener.fileno()], start_new_session=True,
+            env={**os.environ, "PYTHONPATH": path, "HOME": str(tmp_path)})
+
+    def state_when_serving(tag):
+        deadline = time.monotonic() + 120
+        while len(list(tmp_path.glob(f"serves-{tag}.*"))) < 2:
+            assert server.poll() is None and time.monotonic() < deadline
+            time.sleep(0.02)
+        return state(space)
+
+    try:
+        assert state_when_serving("v8") == "healthy"
+        space.rollout("prod", "v9", percent=100)
+        for mark in tmp_path.glob("serves-v8.*"):
+            os.kill(int(mark.suffix[1:]), signal.SIGKILL)
+        assert state_when_serving("v7") == "failed"
+    finally:
+        os.killpg(server.pid, signal.SIGKILL)
+        server.wait(120)

@@ -44,6 +44,19 @@ struct trial {
 
 static const char trial_crashed[] = "the previous trial ended without a result";
 
+/* The plan may have been replaced elsewhere, and the device's next report replaces this one. */
+static meshsync_status trial_remember(const struct msy_rollout *before)
+{
+    struct msy_rollout now = {.space = before->space,
+                              .alias = before->alias,
+                              .error = before->error,
+                              .may_lack_alias = true};
+    meshsync_status status = msy_rollout_open(&now);
+    status = status == MESHSYNC_OK ? msy_rollout_remember(&now) : status;
+    msy_rollout_close(&now);
+    return status;
+}
+
 static meshsync_status trial_record(struct msy_rollout *rollout, meshsync_trial_state state,
                                     const char *why)
 {
@@ -59,7 +72,10 @@ static meshsync_status trial_record(struct msy_rollout *rollout, meshsync_trial_
         rollout->own = state;
         msy_rollout_decide(rollout);
     }
-    return status;
+    return status == MESHSYNC_OK && state == MESHSYNC_TRIAL_FAILED &&
+                   rollout->info.counts[state] == 1
+               ? trial_remember(rollout)
+               : status;
 }
 
 /* ---- The workers ---- */
