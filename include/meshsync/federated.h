@@ -89,7 +89,8 @@ MESHSYNC_API const char *meshsync_task_definition(const meshsync_task *task);
 /**
  * Name the values of the rows that are added from now on, and of the results that are read. Rows
  * and sites are then matched by name, in any order. Unless the task declares a layout, a submission
- * publishes its own to all members, and noise does not cover it.
+ * publishes its own to all members. With noise it publishes none, so meshsync_task_add() then
+ * refuses a layout that is not positional.
  *
  * @param[in] json  NULL for no names, or an object such as
  *     `{"fields": ["loss", ["fc", "weight", [10, 64]]]}`. A field is a name, or a list of nested

@@ -17,6 +17,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from ._arguments import warn
 from ._errors import Invalid
 
 _BATCH_VALUES = 1 << 20  # Bounds the memory of a conversion to float64, and the delay of Ctrl-C.
@@ -56,6 +57,8 @@ def _key(key: Any) -> Any:
     """Return a label as JSON can hold it. Equal numbers give the same label."""
     if isinstance(key, (str, bool)) or key is None:
         return key
+    if getattr(key, "dtype", None) == "bool":
+        return bool(key)
     if isinstance(key, tuple):
         return tuple(map(_key, key))
     if isinstance(key, numbers.Real) and abs(float(key)) < 2**53:
@@ -67,9 +70,17 @@ def _is_scalar(value: Any) -> bool:
     return isinstance(value, numbers.Number) or getattr(value, "ndim", None) == 0
 
 
+def _row_names(value: Any) -> Any:
+    """Return the names of a named tuple or of a database driver's row, or else None."""
+    if not isinstance(value, Sequence):
+        return None
+    names = getattr(value, "_fields", getattr(value, "__fields__", None))
+    return getattr(value, "keys", lambda: None)() if names is None else names
+
+
 def _is_record(value: Any) -> bool:
     return (isinstance(value, Mapping) or dataclasses.is_dataclass(value)
-            or (isinstance(value, tuple) and hasattr(value, "_fields")))
+            or _row_names(value) is not None)
 
 
 def _is_plain(value: Any) -> bool:
@@ -110,9 +121,6 @@ class _Row:
 
     def complete(self, counts: Any, path: list[str]) -> list[tuple[Any, Any]]:
         """A Counter's keys and their order come from the data, and a missing key means zero."""
-        if "epsilon" in self.task and "layout" not in self.task:
-            raise Invalid("the keys of a Counter depend on the data, and noise would not cover "
-                          "them: list all possible keys with create_task(like=)")
         declared = {name[-1] for name, _ in _fields(self.task.get("layout", {"fields": []}))
                     if name[:-1] == path}
         missing = dict.fromkeys(declared - {str(_key(key)) for key in counts}, 0)
@@ -126,7 +134,11 @@ class _Row:
         if dataclasses.is_dataclass(value):
             return "record", [(f.name, getattr(value, f.name)) for f in dataclasses.fields(value)]
         if _is_record(value):
-            return "record", zip(value._fields, value, strict=True)
+            names = list(_row_names(value))
+            if sum(name == f"_{at}" for at, name in enumerate(names)) > 1:
+                warn("this named tuple has lost some names, as in itertuples(), so those values "
+                     "are matched by position: submit the table itself, or dicts")
+            return "record", zip(names, value, strict=True)
         if isinstance(value, (list, tuple)) and not _is_plain(value):
             return "list" if isinstance(value, list) else "tuple", enumerate(value)
         if hasattr(value, "iloc"):
@@ -185,7 +197,7 @@ def _flatten(value: Any, task: dict[str, Any]) -> tuple[dict[str, Any] | None, A
                 "positional": kind != "structured"}, array
     if _is_record(value) or _is_layers(value, task):
         row = _Row(value, task)
-        flat = isinstance(value, tuple) and all(map(_is_scalar, value))
+        flat = isinstance(value, Sequence) and all(map(_is_scalar, value))
         return ({"fields": row.fields, "form": row.form, "positional": flat},
                 np.concatenate([np.zeros(0), *row.values]))
     return None, _numbers(value, "rows")
@@ -261,7 +273,7 @@ def batches(rows: Any, task: dict[str, Any]) -> Iterator[tuple[str | None, Any]]
             yield text, np.require(part.toarray() if is_sparse else part, np.float64, ["C", "A"])
 
 
-def _leaf(form: list[Any], array: Any, typed: bool) -> Any:
+def _leaf(form: list[Any], name: str, array: Any, typed: bool) -> Any:
     import numpy as np
 
     if not form:
@@ -269,7 +281,12 @@ def _leaf(form: list[Any], array: Any, typed: bool) -> Any:
     dtype = form[1] if typed else "float64"
     if "float" not in dtype:
         low, high = (0, 1) if dtype == "bool" else (np.iinfo(dtype).min, np.iinfo(dtype).max)
-        array = np.asarray(np.clip(np.rint(array), float(low), float(high))).astype(dtype)
+        whole = np.asarray(np.clip(np.rint(array), float(low), float(high)))
+        # A scalar is a model's step counter, which is meant to be rounded.
+        if array.ndim and np.linalg.norm(whole - array) > 0.1 * np.linalg.norm(array):
+            warn(f"rounding the mean of {name!r} to integers changes it by over 10%: give the "
+                 "field a float dtype, or divide result.sum by result.count")
+        array = whole.astype(dtype)
     if form[0] == "torch":
         with suppress(ImportError):
             import torch
@@ -286,7 +303,8 @@ def _container(kind: str, items: dict[Any, Any]) -> Any:
         return list(items.values()) if kind == "list" else tuple(items.values())
     if kind == "record":
         make: Any = namedtuple
-        return make("Record", list(items), rename=True)(*items.values())
+        with suppress(ValueError):  # A name such as "count(*)" needs a dict.
+            return make("Record", list(items))(*items.values())
     if kind == "structured":
         return np.array(tuple(items.values()),
                         [(key, "f8", np.shape(item)) for key, item in items.items()])
@@ -320,11 +338,11 @@ def rebuild(layout: dict[str, Any], vector: Any, *, typed: bool) -> Any:
     ends = itertools.accumulate(math.prod(shape) for _, shape in fields)
     arrays = {".".join(path): vector[end - math.prod(shape):end].reshape(shape).copy()
               for (path, shape), end in zip(fields, ends, strict=True)}
-    left = iter(arrays.values())
+    left = iter(arrays.items())
 
     def build(form: list[Any]) -> Any:
         if len(form) < 3:
-            return _leaf(form, next(left), typed)
+            return _leaf(form, *next(left), typed)
         keys = list(arrays) if form[1] is None else form[1]
         return _container(form[0], {_label(key): build(child) for key, child
                                     in zip(keys, form[2] or [[]] * len(keys), strict=True)})

@@ -3,10 +3,11 @@
 
 import json
 import random
+import sqlite3
 import subprocess
 import tarfile
-import warnings
 from collections import Counter, OrderedDict, namedtuple
+from contextlib import closing
 
 import pytest
 from federated_kit import NOISE, ROOT, Sites
@@ -77,25 +78,49 @@ def test_forms_that_were_arrays_still_mix_with_arrays(sites):
     ({"v": [1, 2]}, 'b has "v", but a does not'), ([1, 2], "b has none"),
     ({"w": [[1], [2]]}, r"shape \[2, 1\], but a has \[2\]")])
 def test_a_mismatch_is_an_error(sites, other, problem):
-    warnings.filterwarnings("ignore", "all members can read")
-    sites.create(minimum=3, **NOISE)
+    sites.create(minimum=3)
     with pytest.raises(ms.Invalid, match="round 1 failed.*" + problem):
         sites.run(1, {0: {"w": [1, 2]}, 1: other})
     assert list(sites.records(2)["result"][sites.ids[0]]) == ["head"]  # No sum was revealed.
-    with pytest.warns(RuntimeWarning, match="noise does not cover"):
-        sites.task(0).submit(2, {"w": [1, 2]})
+    sites.task(0).submit(2, {"w": [1, 2]})
     sites.sync()
-    before = sites.nodes[1].budget("people")
     with pytest.raises(ms.Invalid, match=problem):
         sites.task(1).submit(2, other)
-    assert sites.nodes[1].budget("people") == before
     assert sites.run(2, {1: {"w": [1, 2]}, 2: []}).inputs == 3
 
 
+def test_an_input_to_a_task_with_noise_publishes_no_names(sites):
+    sites.create(clip=1, **NOISE)
+    for row in (Counter(flu=1, rare=1), {"flu": 1, "rare": 0}):
+        with pytest.raises(ms.Invalid, match="noise would not cover"):
+            sites.task(0).submit(1, row)
+    assert sites.nodes[0].budget("people").spent == 0
+    with pytest.warns(RuntimeWarning, match="added by position"):
+        result = sites.run(1, {0: [XY(1, 0)] * 200, 1: [], 2: XY(0, 0)})
+    assert list(result.sum) == pytest.approx([200, 0], abs=50) and result.named is None
+    assert "layouts" not in sites[2].maps("meshsync.tasks")[sites.id]
+
+
+def test_database_rows_are_matched_by_name_and_lost_names_warn(sites):
+    sites.create()
+    with closing(sqlite3.connect(":memory:")) as db:
+        db.row_factory = sqlite3.Row
+        result = sites.run(1, {0: db.execute("select count(*), 10 b"),
+                               2: db.execute("select 30 b, count(*)").fetchall()})
+    assert result.named == {"count(*)": 1, "b": 20} and list(result.mean) == [20, 1]
+    with pytest.warns(Warning, match="lost some names"):
+        sites.task(0).submit(2, namedtuple("Row", ["a x", "b x"], rename=True)(1, 2))
+
+
+def test_boolean_keys_return_and_coarse_rounding_warns(sites):
+    sites.create()
+    with pytest.warns(Warning, match="rounding the mean of 'True'"):
+        result = sites.run(1, {site: {np.True_: np.array([site]), np.False_: np.ones(1)}
+                               for site in (0, 1)})
+    assert result.sum[True] / result.count == 0.5
+
+
 def test_declared_names_are_checked_offline_and_inputs_publish_none(sites):
-    sites.create(**NOISE)
-    with pytest.raises(ms.Invalid, match="keys of a Counter"):
-        sites.task(0).submit(1, Counter(flu=1, rare=1))
     sites.create(like={"flu": 0, "cold": 0}, clip=1, **NOISE)
     for bad, problem in [(Counter(rare=1), '"rare"'), ({"flu": 1}, '"cold"'),
                          ({"cold": np.nan, "flu": 0}, '"cold" in row 0')]:

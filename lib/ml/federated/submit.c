@@ -77,6 +77,12 @@ meshsync_status meshsync_task_set_layout(meshsync_task *task, const char *json,
 /* Unless the task declares a layout, the first named row sets the order of the sum. */
 static meshsync_status submit_place(meshsync_task *task, meshsync_error *error)
 {
+    if (task->definition.sigma != 0 && task->declared.text == NULL && task->given.text != NULL &&
+        !task->given.positional) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "noise would not cover the names in this input, which can be private; "
+                        "declare them in a new task, with like= in Python or \"layout\" in JSON");
+    }
     meshsync_status status = submit_match(task, &task->given, error);
     if (status == MESHSYNC_OK && task->declared.text == NULL &&
         (task->rows == 0 || task->order.text == NULL)) {
@@ -142,8 +148,9 @@ static void submit_warn(meshsync_task *task)
                      100 * (double)loss->zeroed / (double)loss->values, clip, clip / MSY_FED_SCALE);
     }
     if (task->definition.sigma != 0 && task->order.text != NULL) {
-        msy_fed_warn(task, "all members can read the names in this input and their order, which "
-                           "noise does not cover; declare the names when creating the task");
+        msy_fed_warn(task, "noise would not cover the names in this input, so they stay private "
+                           "and the sites' values are added by position; to match names, declare "
+                           "them in the task, with like= in Python or \"layout\" in JSON");
     }
 }
 
@@ -340,8 +347,11 @@ static void submit_locked(void *user)
         .vector = task->sum};
     meshsync_status status = msy_fed_view_open(&at->view);
     status = status == MESHSYNC_OK ? submit_read_keys(at) : status;
-    status = status == MESHSYNC_OK ? msy_fed_check_names(&at->view) : status;
-    draft.layout = task->order.text;
+    /* Names and their order can depend on one person's data, and so would a hash of them. */
+    if (status == MESHSYNC_OK && task->definition.sigma == 0) {
+        status = msy_fed_check_names(&at->view);
+        draft.layout = task->order.text;
+    }
     meshsync_snapshot_close(at->view.snapshot);
     status = status == MESHSYNC_OK ? submit_check_pin(at) : status;
     status = status == MESHSYNC_OK ? submit_mask(at) : status;
