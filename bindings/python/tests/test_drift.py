@@ -68,6 +68,16 @@ def test_rare_classes(classes):
     assert compare(labels(30), labels(180), threshold=0.5).verdict == "stable"
 
 
+@pytest.mark.parametrize("kind", [int, float])
+def test_many_numeric_labels(kind):
+    def verdict(labels, scale=1):
+        return compare(*([kind(i) * scale for i in side] * 80
+                         for side in (range(0, 60, 2), labels))).verdict
+
+    assert verdict(range(0, 58, 2)) == verdict(range(1, 61, 2)) == "drift"
+    assert verdict(range(2, 62, 2)) == verdict(range(0, 58, 2), 0.1) == "stable"
+
+
 def test_many_categories():
     def tailed(prefix):
         return [f"{prefix}{i}" if i < 100 else "common" for i in range(3000)]
@@ -126,6 +136,22 @@ def test_keys_are_not_features(space):
             assert report.passed and not report.unjudged and report["id"].verdict == "key"
     assert ms.drift(space.profile("old"), space.profile("new"), columns="id").drifted
     assert ms.drift(space.profile("old"), space.profile("moved")).drifted == ["id"]
+
+
+@pytest.mark.parametrize("key", ["id", "order_id", "PassengerId"])
+def test_a_key_whose_name_is_not_recorded(space, key):
+    def drifted(*sides, **options):
+        return ms.drift(*sides, threshold=0.5, **options).drifted
+
+    old, new = ([{"paid": at - i, "shop_id": at, key: at + i} for i in range(50)] for at in (0, 50))
+    space.table("loaded").load(old, key=key)
+    space.table("dicts").update({str(row[key]): row for row in old})
+    frame = ms.Profile.from_rows(new)
+    for table in map(space.profile, ("loaded", "dicts")):
+        for sides in ((table, frame), (frame, stored(table)), (stored(table), stored(frame))):
+            assert drifted(*sides) == ["paid", "shop_id"]
+            assert drifted(*sides, columns=key) == [key]
+    assert key in drifted(stored(table), ms.Profile.from_rows(new * 2))
 
 
 @pytest.mark.parametrize("rows", [[], [{}], [{"x": 1}], [{"x": None}] * 900, [{"x": b"a"}] * 900])

@@ -181,6 +181,42 @@ static void distance_kolmogorov(const struct msy_sides *sides, struct distance_w
     distance->high = fmax(distance->high, distance->low);
 }
 
+/* Returns true if the values may be labels, and drops those from the walk that are not. In many
+ * strings, single ones come and go all the time. */
+static bool distance_keep_classes(const struct msy_summary *summary, struct distance_walk *walk)
+{
+    const size_t most = walk->lengths[walk->lengths[1] > walk->lengths[0]];
+    uint64_t least[2], greatest[2];
+    if (most > MESHSYNC_PROFILE_BUCKETS_MAX || summary->type > MESHSYNC_PROFILE_BOOL) {
+        return most <= MESHSYNC_PROFILE_BUCKETS_MAX && !msy_summary_is_ordered(summary);
+    }
+    if (most <= MESHSYNC_PROFILE_BINS_MAX || walk->lengths[0] == 0 || walk->lengths[1] == 0) {
+        return true;
+    }
+    for (size_t side = 0; side < 2; side++) {
+        for (size_t i = 0; i < walk->lengths[side]; i++) {
+            const double number = msy_histogram_number(walk->items[side][i].key);
+            if (floor(number) < number) {
+                return false;
+            }
+        }
+        least[side] = walk->items[side][0].key;
+        greatest[side] = walk->items[side][walk->lengths[side] - 1].key;
+    }
+    /* A quantity that shifts a little loses values at one end, and gains some at the other. */
+    const size_t low = least[1] < least[0], high = 1 - low;
+    if (least[low] < least[high] && least[high] <= greatest[low] &&
+        greatest[low] < greatest[high]) {
+        while (walk->items[low][walk->at[low]].key < least[high]) {
+            walk->at[low]++;
+        }
+        while (walk->items[high][walk->lengths[high] - 1].key > greatest[low]) {
+            walk->lengths[high]--;
+        }
+    }
+    return true;
+}
+
 /* `coarse` says that the walk is over the histograms, and that they have merged values. */
 static struct msy_distance distance_of(const struct msy_sides *sides, struct distance_walk walk,
                                        bool coarse, const struct msy_tolerance *tolerance)
@@ -195,10 +231,7 @@ static struct msy_distance distance_of(const struct msy_sides *sides, struct dis
     if (!ordered && coarse) {
         distance.high = 1 - distance_overlap(sides->summaries[0], sides->summaries[1]);
     }
-    /* A few numbers are labels. In many strings, single ones come and go all the time. */
-    const size_t classes = ordered ? MESHSYNC_PROFILE_BINS_MAX : MESHSYNC_PROFILE_BUCKETS_MAX;
-    distance.class_changed = !coarse && walk.lengths[0] <= classes && walk.lengths[1] <= classes &&
-                             (!ordered || sides->summaries[0]->type <= MESHSYNC_PROFILE_BOOL) &&
+    distance.class_changed = !coarse && distance_keep_classes(sides->summaries[0], &walk) &&
                              distance_class_changed(walk, tolerance);
     return distance;
 }

@@ -3,11 +3,17 @@
  * equally (the Bonferroni correction). */
 #include "ml/profile/profile.h"
 
+#include <ctype.h>
+#include <strings.h>
+
 #define DRIFT_FALSE_ALARM_RATE 0.01
+/* Four standard errors of the estimated number of distinct values. */
+#define DRIFT_DISTINCT_ERROR 0.065
 
 struct drift {
     const meshsync_profile *profiles[2];
     struct msy_tolerance tolerance;
+    const char *identifier; /* The column that stands for a key of unknown name, or NULL. */
 };
 
 /* A column in both profiles. */
@@ -70,6 +76,74 @@ static bool drift_is_key(const struct drift *drift, const struct drift_pair *pai
         }
     }
     return repeats[0] && repeats[1];
+}
+
+/* Matches names such as "id", "order_id", "PassengerId" and "row key". */
+static bool drift_names_identifier(const char *name)
+{
+    static const char *const words[] = {"id", "key", "uuid", "guid"};
+    const size_t len = strlen(name);
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        const size_t at = len > strlen(words[i]) ? len - strlen(words[i]) : 0;
+        if (strcasecmp(name + at, words[i]) == 0 &&
+            (at == 0 || strchr("_-. ", name[at - 1]) != NULL ||
+             (islower((unsigned char)name[at - 1]) && isupper((unsigned char)name[at])))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns true if each row has its own integer or string. */
+static bool drift_is_unique(const struct msy_profile_column *column, uint64_t rows)
+{
+    const int32_t type = msy_profile_commonest_type(column);
+    const struct msy_summary *summary = column->summaries[type];
+    return (type == MESHSYNC_PROFILE_NUMBER || type == MESHSYNC_PROFILE_STRING) &&
+           summary->count == rows && (summary->flags & MSY_SUMMARY_FRACTIONS) == 0 &&
+           (double)msy_summary_distinct(summary) >=
+               (double)rows * (msy_summary_is_exact(summary) ? 1 : 1 - DRIFT_DISTINCT_ERROR);
+}
+
+/* Neither a stored profile nor a table with a plain key records the name of the key. */
+static bool drift_may_be_key(const struct drift *drift, const struct drift_pair *pair)
+{
+    bool unknown = false;
+    for (size_t side = 0; side < 2; side++) {
+        const meshsync_profile *profile = drift->profiles[side];
+        const struct msy_profile_column *column = pair->columns[side];
+        if (profile->selected.count > 0 ||
+            (column != NULL &&
+             !(drift_names_identifier(column->name) && drift_is_unique(column, profile->rows)))) {
+            return false;
+        }
+        unknown =
+            unknown || profile->unpacked ||
+            (profile->keyed && profile->keys.count == 0 && !drift->profiles[1 - side]->keyed &&
+             (column == NULL || column->key_cells == profile->rows));
+    }
+    return unknown;
+}
+
+/* A load removes the key from the columns, so a column that one side lacks comes first. */
+static const char *drift_find_identifier(const struct drift *drift, size_t count)
+{
+    const char *names[2] = {NULL, NULL};
+    struct drift_pair pair;
+    for (size_t i = 0; i < count; i++) {
+        if (!drift_pair(drift, i, &pair)) {
+            continue;
+        }
+        if (drift_is_key(drift, &pair)) {
+            return NULL;
+        }
+        const size_t shared = pair.columns[0] != NULL && pair.columns[1] != NULL;
+        const struct msy_profile_column *column = pair.columns[pair.columns[0] == NULL];
+        if (names[shared] == NULL && column != NULL && drift_may_be_key(drift, &pair)) {
+            names[shared] = column->name;
+        }
+    }
+    return names[names[0] == NULL];
 }
 
 static bool drift_share_changed(const struct drift *drift, const uint64_t counts[2],
@@ -264,7 +338,7 @@ static void drift_decide(const struct drift *drift, const struct drift_pair *pai
 static meshsync_status drift_column(const struct drift *drift, struct drift_pair *pair,
                                     meshsync_drift *result, meshsync_error *error)
 {
-    const bool is_key = drift_is_key(drift, pair);
+    bool identifies = false;
     meshsync_status status = MESHSYNC_OK;
     *result = (meshsync_drift){.psi = (double)NAN};
     pair->distance = (struct msy_distance){.low = (double)NAN, .margin = (double)NAN};
@@ -272,10 +346,12 @@ static meshsync_status drift_column(const struct drift *drift, struct drift_pair
         const struct msy_profile_column *column = pair->columns[side];
         if (column != NULL) {
             result->name = column->name;
+            identifies = identifies || column->name == drift->identifier;
             result->types[side] = meshsync_profile_type_name(msy_profile_commonest_type(column));
         }
         result->counts[side] = msy_profile_count(column, pair->type);
     }
+    const bool is_key = identifies || drift_is_key(drift, pair);
     if (!is_key && pair->columns[0] != NULL && pair->columns[1] != NULL &&
         pair->type != MESHSYNC_PROFILE_NULL) {
         if (pair->columns[0]->embedding.wanted || pair->columns[1]->embedding.wanted) {
@@ -292,7 +368,8 @@ static meshsync_status drift_column(const struct drift *drift, struct drift_pair
     result->distance = pair->distance.low;
     result->margin = pair->distance.margin;
     if (is_key) {
-        drift_conclude(result, false, "key", "key, not compared");
+        drift_conclude(result, false, "key",
+                       identifies ? "identifier, not compared" : "key, not compared");
     } else {
         drift_decide(drift, pair, result);
     }
@@ -314,7 +391,7 @@ meshsync_status meshsync_profile_drift(const meshsync_profile *before,
                                        const meshsync_profile *after, double threshold,
                                        meshsync_drift_fn report, void *user, meshsync_error *error)
 {
-    struct drift drift = {{before, after}, {threshold, 0}};
+    struct drift drift = {{before, after}, {threshold, 0}, NULL};
     double tests = 0;
     struct drift_pair pair;
     meshsync_drift result;
@@ -331,6 +408,7 @@ meshsync_status meshsync_profile_drift(const meshsync_profile *before,
             tests += drift_count_tests(&pair);
         }
     }
+    drift.identifier = drift_find_identifier(&drift, count);
     drift.tolerance.rate = DRIFT_FALSE_ALARM_RATE / fmax(tests, 1);
     for (size_t i = 0; i < count; i++) {
         if (!drift_pair(&drift, i, &pair)) {
