@@ -23,6 +23,7 @@ def test(checks):
             api.txn(400, {"op": "put", "collection": name, "key": "8", "value": {"n": -4}})
             api.expect(404, "GET", f"{keys}/7")
             checks.equal([line["key"] for line in api.get(keys).lines()], ["1"], "a scan")
+            checks.equal(api.get("/v1/status").json()["spaces"][0]["quarantined"], 1, "the count")
             api.expect(412, "PUT", f"{keys}/7", GOOD, {**JSON, "If-None-Match": "*"})
             api.expect(200, "DELETE", f"{keys}/7")
             checks.equal(do(api.node, "quarantine", "s", name), [], "a delete ends the quarantine")

@@ -9,9 +9,9 @@
 #include "print.h"
 
 enum {
-    QUARANTINE_SCAN_MS_MAX = 2000,        /* For one space. Enough for several million rows. */
-    QUARANTINE_SLOW_ENTRIES_MIN = 500000, /* A smaller collection is counted after any change. */
-    QUARANTINE_REST_FACTOR = 50,          /* Counts of a larger one take at most 2% of the time. */
+    QUARANTINE_SCAN_MS_MAX = 2000, /* For one space. Enough for several million rows. */
+    QUARANTINE_REST_FACTOR = 50,   /* Counts of a collection take at most 2% of the time... */
+    QUARANTINE_CREDIT_MS = 50000,  /* ...after a second's worth of them. */
     QUARANTINE_CACHED_MAX = 256
 };
 
@@ -58,8 +58,8 @@ static meshsync_status quarantine_get(meshsync_space *space, const uint8_t *id,
     struct quarantine_count known = *quarantine_slot(id, info);
     (void)pthread_mutex_unlock(&quarantine_lock);
     const uint64_t begin_ms = monotonic_ms();
-    const bool rests = info->entries >= QUARANTINE_SLOW_ENTRIES_MIN &&
-                       (begin_ms < known.rest_until_ms || begin_ms > deadline_ms);
+    const bool rests =
+        begin_ms + QUARANTINE_CREDIT_MS < known.rest_until_ms || begin_ms > deadline_ms;
     result->quarantined = known.rows;
     memcpy(result->basis, known.basis, sizeof known.basis);
     deadline_ms = rests ? 0 : deadline_ms;
@@ -68,9 +68,12 @@ static meshsync_status quarantine_get(meshsync_space *space, const uint8_t *id,
     meshsync_set_interrupt(NULL, NULL);
     if (rests && status == MESHSYNC_E_CANCELLED) {
         result->quarantined = known.rows;
-    } else if (!rests && (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED)) {
+    } else if (status == MESHSYNC_E_CANCELLED ||
+               (status == MESHSYNC_OK &&
+                memcmp(known.basis, result->basis, sizeof known.basis) != 0)) {
         known.rows = result->quarantined;
-        known.rest_until_ms = begin_ms + (monotonic_ms() - begin_ms) * QUARANTINE_REST_FACTOR;
+        known.rest_until_ms = (known.rest_until_ms > begin_ms ? known.rest_until_ms : begin_ms) +
+                              (monotonic_ms() - begin_ms) * QUARANTINE_REST_FACTOR;
         memcpy(known.basis, result->basis, sizeof known.basis);
         (void)pthread_mutex_lock(&quarantine_lock);
         *quarantine_slot(id, info) = known;
