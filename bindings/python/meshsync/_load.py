@@ -43,6 +43,12 @@ class Target:
     """Issued if the load succeeds."""
     node: str
     """The node's folder."""
+    forbids_nan: Callable[[str], bool]
+
+    def shows_nan(self, name: str, series: Any) -> bool:
+        """Return whether the rules must see a pandas column's NaN, which is otherwise missing."""
+        return bool(isinstance(series.dtype, sys.modules["numpy"].dtype) and
+                    series.dtype.kind == "f" and name not in self.key and self.forbids_nan(name))
 
     def spool(self) -> IO[bytes]:
         """Return a temporary file that lasts as long as the load."""
@@ -205,7 +211,8 @@ def from_pandas(frame: Any, target: Target) -> Source:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
-    readers = {name: _pandas_reader(series) for name, series in frame.items()}
+    readers = {name: series.to_numpy().__getitem__ if target.shows_nan(name, series) else
+               _pandas_reader(series) for name, series in frame.items()}
     if any(frame.index.names):
         index = frame.iloc[:, :0].reset_index()
         for name in index.columns.intersection(frame.columns):  # As after set_index(drop=False).
@@ -231,7 +238,9 @@ def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
     if len(set(lengths.values())) > 1:
         raise Invalid(f"the columns have different lengths, {lengths}: pad them with None")
     total = next(iter(lengths.values()), 0)
-    columns = {name: column if is_array(column) or hasattr(column, "iloc") else
+    columns = {name: column.to_numpy()
+               if hasattr(column, "iloc") and target.shows_nan(name, column) else
+               column if is_array(column) or hasattr(column, "iloc") else
                column.to_pylist() if hasattr(column, "to_pylist") else
                column.to_list() if hasattr(column, "to_list") else
                column.__array__() if hasattr(column, "__array__") else

@@ -39,6 +39,8 @@ def schema_of(model: type) -> dict[str, Any]:
         elif kind == "dict":
             if "patternProperties" in schema:
                 schema["additionalProperties"] = False
+            if field.get("keys_schema", {}).get("type") == "int":
+                schema["propertyNames"] = {"pattern": "^[-+]?[0-9]+$"}
         elif kind == "url":
             if schemes := field.get("allowed_schemes"):
                 schema["pattern"] = f"(?i)^({'|'.join(map(re.escape, schemes))}):"

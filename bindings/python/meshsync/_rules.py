@@ -7,10 +7,11 @@ import difflib
 import json
 import math
 import os
-from collections.abc import Mapping
-from contextlib import closing
+import re
+from collections.abc import Callable, Mapping
+from contextlib import closing, suppress
 from datetime import date, datetime, time
-from functools import cached_property
+from functools import cache, cached_property, reduce
 from typing import Any, NamedTuple, cast
 
 from . import _core
@@ -88,6 +89,33 @@ def _rules(snapshot: _core.Snapshot, table: str) -> dict[str, Any] | None:
     return None if stored is None else cast("dict[str, Any]", json.loads(stored))
 
 
+def _names_finite(rules: Any, column: str) -> bool:
+    """Return whether "x-finite" may apply to a column. The library gives the verdict."""
+    def member(part: Any, name: str) -> Any:
+        return part.get(name) if isinstance(part, dict) else None
+
+    parts, seen = [(rules, True)], set()
+    for part, is_row in parts:
+        if not isinstance(part, dict) or (id(part), is_row) in seen:
+            continue
+        if part.get("x-finite") is True:
+            return True
+        seen.add((id(part), is_row))
+        inner = [part.get("then"), part.get("else")]
+        for name in ("allOf", "anyOf", "oneOf"):
+            inner += part[name] if isinstance(part.get(name), list) else []
+        if isinstance(part.get("$ref"), str):
+            inner.append(reduce(member, part["$ref"].split("/")[1:], rules))
+        parts += [(one, is_row) for one in inner]
+        if is_row:
+            own = member(part.get("properties"), column)
+            parts.append((part.get("additionalProperties") if own is None else own, False))
+            with suppress(AttributeError, re.error):
+                parts += [(one, False) for pattern, one in part.get("patternProperties", {}).items()
+                          if re.search(pattern, column)]
+    return False
+
+
 def _quarantine(table: _core.Table) -> list[Quarantined]:
     return [Quarantined(table._unpack(key), reason, value, device, from_us((hlc >> 16) * 1000))
             for key, reason, value, device, hlc in _core.quarantine(table)]
@@ -122,6 +150,14 @@ class RulesMixin(SpaceBase):
                     self._rules_warned.add((table.name, line))
                     warn(f"rules of {table.name!r}: {line}")
 
+    def _forbids_nan(self, table: str) -> Callable[[str], bool]:
+        @cache
+        def rules() -> Any:
+            with suppress(json.JSONDecodeError, RecursionError, Limit):  # These have no effect.
+                return self.rules(table)
+            return None
+        return lambda column: _names_finite(rules(), column)
+
     def rules_status(self) -> dict[str, dict[str, Any]]:
         """Return {"quarantined": rows, "warnings": [text]} for each table that has rules.
 
@@ -155,7 +191,10 @@ class RulesMixin(SpaceBase):
         """
         if self._in_txn():
             raise WrongState("set_rules() commits by itself: call it outside `with space.txn()`")
-        warnings = _core.rules_set(self, text("table", table), _text(rules), flag("force", force))
+        # rules() shows old rules with their dialect, so a text without one is new even if it equals
+        # the stored text. A byte order mark makes it differ.
+        marked = "\ufeff" + _text(rules).removeprefix("\ufeff")
+        warnings = _core.rules_set(self, text("table", table), marked, flag("force", force))
         for line in warnings.splitlines():
             warn(line)
             self._rules_warned.add((table, line))

@@ -119,6 +119,8 @@ def _explain(error: Error, frame: Any) -> None:
     """Name the file in a library error, and make a number that is too large an OverflowError."""
     if _is_file(frame) and name_of(frame) and error.args:
         error.args = (f"{name_of(frame)}: {error.args[0]}",)
+    if "NaN is not finite" in str(error) and _hides_nan(frame):
+        error.add_note('to load a column\'s NaN as empty cells, convert it with astype("Float64")')
     if type(error) in (WrongType, Invalid) and "out of range" in str(error):
         error.__class__ = Overflow
 
@@ -145,7 +147,7 @@ class LoadMixin(_core.Table):
         return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
                       key is None or names == tuple(name for name, _ in typed), [],
-                      table.space.node.path)
+                      table.space.node.path, table.space._forbids_nan(self.name))
 
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
              mode: Literal["update", "replace"] = "update",

@@ -329,6 +329,35 @@ def test_forbidding_nan(space, kind):
                     rows["bad"] = row
 
 
+def test_forbidding_the_nan_of_pandas(space):
+    frame = pytest.importorskip("pandas").DataFrame({"key": ["a", "b"], "x": [0.5, float("nan")]})
+    rows, finite = space.table("rows", {"x": float, "y": float}), {"x-finite": True}
+    optional = {"anyOf": [{"$ref": "#/$defs/f"}, {"type": "null"}]}
+    for rules in (finite, {"properties": {"x": optional}, "$defs": {"f": finite}},
+                  {"additionalProperties": finite}, {"patternProperties": {"^x": finite}}):
+        space.set_rules("rows", rules)
+        for source in (frame, dict(frame.items()), frame[1:]):
+            with pytest.raises(ms.Refused, match="x NaN is not finite"):
+                rows.load(source)
+        assert rows.load(frame.astype({"x": "Float64"})) == 2
+    space.set_rules("rows", {"properties": {"y": finite}})
+    assert rows.load(frame, rewrite=True) == 2 and rows["b"]["x"] is None
+
+
+def test_addresses_and_integer_keys_in_a_model(space):
+    rows = space.table("rows")
+    for rule, good, bad in [
+            ({"format": "ipv6"}, ["::", "1:2:3:4:5:6:7:F", "::ffff:1.2.3.4", "fe80::1%eth0"],
+             ["", "1.2.3.4", "1::2::3", "1:2:3:4::5:6:7:8", "::12345"]),
+            ({"format": "ipvanyaddress"}, ["::1", "1.2.3.4"], ["host", "1.2.3.256"]),
+            ({"propertyNames": {"enum": [0, -1]}}, [{"0": 1, "-1": 1}], [{"1": 1}, {"": 1}])]:
+        space.set_rules("rows", {"title": "Model", "properties": {"x": rule}}, force=True)
+        rows.update({str(i): {"x": x} for i, x in enumerate(good)})
+        for x in bad:
+            with pytest.raises(ms.Refused):
+                rows["bad"] = {"x": x}
+
+
 @pytest.mark.filterwarnings("error::meshsync.ArgumentWarning")
 def test_date_bounds(space):
     noon = datetime(2025, 1, 1, 12, tzinfo=UTC)

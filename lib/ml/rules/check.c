@@ -424,6 +424,25 @@ CHECK_APART static meshsync_status check_array(struct check *at, const struct ms
                : status;
 }
 
+/* JSON spells the integer keys of a model's dict as strings, but their schema has integers. */
+static meshsync_status check_name(struct check *at, const struct msy_value_rule *rule,
+                                  const struct msy_datum *name)
+{
+    const meshsync_type integer = {.kind = MESHSYNC_KIND_I8};
+    const meshsync_status status = check_quietly(at, rule, name);
+    meshsync_cell cell;
+    uint8_t digits[16];
+    if (status != MESHSYNC_E_REFUSED || !at->set->model || rule == NULL ||
+        rule->applied[MSY_APPLY_REF].count + rule->choices_count == 0 ||
+        meshsync_cell_parse(name->text, &integer, digits, &cell, NULL) != MESHSYNC_OK ||
+        cell.type.kind != MESHSYNC_KIND_I8) {
+        return status;
+    }
+    const struct msy_datum number = {
+        .type = MSY_JSON_INTEGER, .integer = cell.integer, .real = (double)cell.integer};
+    return check_quietly(at, rule, &number);
+}
+
 /* Applies the keywords for members of any name to one member. */
 static meshsync_status check_any_member(struct check *at, const struct msy_value_rule *rule,
                                         const struct msy_walk *walk)
@@ -431,7 +450,7 @@ static meshsync_status check_any_member(struct check *at, const struct msy_value
     const struct msy_datum name = {.type = MSY_JSON_STRING, .text = walk->name};
     bool listed = json_object_getn(json_object_get(rule->source, "properties"),
                                    (const char *)walk->name.data, walk->name.len) != NULL;
-    meshsync_status status = check_quietly(at, rule->names, &name);
+    meshsync_status status = check_name(at, rule->names, &name);
     if (status == MESHSYNC_E_REFUSED) {
         return check_refuse(at, NULL, "breaks propertyNames with the name", &name);
     }

@@ -46,6 +46,14 @@ pcre2_code *msy_pattern_compile(const char *text, bool model, int *code, PCRE2_S
     "(?i)^(?:urn:uuid:|\\{)?[0-9a-f]{8}(-?)[0-9a-f]{4}\\1" version                                 \
     "[0-9a-f]{3}\\1[0-9a-f]{4}\\1[0-9a-f]{12}\\}?$"
 
+/* An IPv4 address, which may also end an IPv6 address in place of two groups. */
+#define PATTERN_IPV4 "(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\\.(?-1)){3}"
+/* Eight groups, or fewer around one "::", and then an optional zone. */
+#define PATTERN_IPV6                                                                               \
+    "(?:((?<h>[0-9a-fA-F]{1,4}):){6}(?:(?&h):(?&h)|(?<v4>" PATTERN_IPV4 "))|"                      \
+    "(?!(?::*+[^:%.]++){7}(?:\\.|:++[^%]))(?:(?&h)(?::(?&h))*)?::"                                 \
+    "(?:(?:(?&h):)*(?:(?&v4)|(?&h)))?)(?:%[^%/]++)?"
+
 const char *msy_pattern_of_format(const char *name)
 {
     static const char *const formats[][2] = {
@@ -57,7 +65,9 @@ const char *msy_pattern_of_format(const char *name)
         {"uuid7", PATTERN_UUID("7")},
         {"email", "^([^\\s@.,;<>()]++)(?:\\.(?1))*@[-\\w]++(?:\\.[-\\w]++)+$"},
         {"uri", "(?i)^(?:https?:/*+[^\\s/?#]++(?:[/?#]|$)|(?!https?:)[a-z][-a-z0-9+.]*:)"},
-        {"ipv4", "^(25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])(?:\\.(?1)){3}$"},
+        {"ipv4", "^" PATTERN_IPV4 "$"},
+        {"ipv6", "^" PATTERN_IPV6 "$"},
+        {"ipvanyaddress", "^(?:" PATTERN_IPV4 "|" PATTERN_IPV6 ")$"},
         {"time",
          "^([01][0-9]|2[0-3])(:[0-5][0-9])((?2)(\\.[0-9]+)?)?([Zz]|[-+](?1):?[0-5][0-9])?$"},
         {"duration", "^[-+]?P(?=.)([0-9.]+[YMWD])*(T([0-9.]+[HMS])+)?$"}};

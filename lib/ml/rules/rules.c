@@ -158,6 +158,24 @@ static meshsync_status rules_too_large(meshsync_error *error)
                     MESHSYNC_RULES_BYTES_MAX);
 }
 
+/* The result of meshsync_rules_get() keeps its meaning, so the stored text gains no dialect. */
+static meshsync_status rules_choose_dialect(meshsync_space *space, const char *collection,
+                                            const char *json, const char **dialect,
+                                            meshsync_error *error)
+{
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_bytes stored = {NULL, 0};
+    meshsync_error inner;
+    meshsync_status status = meshsync_snapshot_open(space, &snapshot, &inner);
+    status =
+        status == MESHSYNC_OK ? meshsync_rules_get(snapshot, collection, &stored, &inner) : status;
+    *dialect = msy_bytes_equal(stored, meshsync_bytes_of(json)) ? "{" : rules_dialect_2;
+    meshsync_snapshot_close(snapshot);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "%s", inner.message);
+}
+
 meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection, const char *json,
                                    int32_t force, meshsync_error *error)
 {
@@ -178,6 +196,10 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "\"%s\" belongs to meshsync and cannot have rules", collection);
     }
+    const char *dialect = NULL;
+    if ((status = rules_choose_dialect(space, collection, json, &dialect, error)) != MESHSYNC_OK) {
+        return status;
+    }
     json += strncmp(json, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* A byte order mark. */
     status = msy_ruleset_new(
         meshsync_bytes_of(json),
@@ -194,7 +216,7 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
         return status == MESHSYNC_OK ? rules_store(space, collection, rules_none, error) : status;
     }
     char *text = malloc(MESHSYNC_RULES_COPY_BYTES_MAX);
-    status = text != NULL ? rules_label(meshsync_bytes_of(json), rules_dialect_2, text, error)
+    status = text != NULL ? rules_label(meshsync_bytes_of(json), dialect, text, error)
                           : msy_ml_no_memory(error);
     if (status == MESHSYNC_OK && strlen(text) > MESHSYNC_RULES_BYTES_MAX) {
         status = rules_too_large(error);

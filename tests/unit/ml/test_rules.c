@@ -209,6 +209,15 @@ static void test_status_and_copy(void **state)
     meshsync_bytes stored;
     API_OK(meshsync_rules_get(snapshot, "r", &stored, &error));
     assert_memory_equal(stored.data, "{\"x-dialect\":2,\"multipleOf\":2}", stored.len);
+    /* Setting the stored rules of release 0.3 again keeps their dialect. */
+    const char *old = "{\"required\":[\"a\"],\"properties\":{\"a\":{\"type\":\"null\"}}}";
+    meshsync_snapshot_close(snapshot);
+    API_OK(put(MESHSYNC_RULES_COLLECTION, "r", old, MESHSYNC_RULES_APPLY, NULL));
+    API_OK(meshsync_rules_set(space, "r", old, 0, &error));
+    API_FAILS(MESHSYNC_E_REFUSED, put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
+    (void)snprintf(text, sizeof text, "\xef\xbb\xbf%s", old);
+    API_OK(meshsync_rules_set(space, "r", text, 0, &error));
+    API_OK(put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
 }
 
 /* A validator that counts its checkers, and fails for the rules "0". */
