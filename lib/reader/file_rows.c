@@ -177,10 +177,10 @@ static const char *rows_member(struct file_rows *rows, const char *name, const j
         sink.text->len = 0;
         json_write(value, JSON_ONE_LINE, rows_sink, &sink);
         *field = (struct field){sink.text->data, sink.text->len,
-                                json_is_numeric(value)   ? FIELD_NUMBER
-                                : json_is_boolean(value) ? FIELD_BOOL
-                                : json_is_array(value)   ? FIELD_ARRAY
-                                                         : FIELD_OBJECT,
+                                json_is_numeric(value)                            ? FIELD_NUMBER
+                                : json_is_boolean(value)                          ? FIELD_BOOL
+                                : sink.text->len > 0 && sink.text->data[0] == '[' ? FIELD_ARRAY
+                                                                                  : FIELD_OBJECT,
                                 true, false};
     }
     return sink.failed ? rows_no_memory : NULL;

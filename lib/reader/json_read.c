@@ -13,6 +13,9 @@
  * in UTF-8. */
 #define JSON_NUMBER_MARK '\xff'
 
+/* The depth of the cells in an exported row, {"key": ..., "value": {...}}. */
+enum { JSON_CELL_DEPTH = 2 };
+
 struct json_in {
     const char *begin, *at, *end;
     int depth;
@@ -164,9 +167,24 @@ static json_t *read_word(struct json_in *in)
 
 static json_t *read_value(struct json_in *in);
 
-/* Parses one member of an object. */
-static bool read_member(struct json_in *in, json_t *object)
+/* A "json" cell may have what a tree cannot: an unpaired surrogate, or a name that is repeated or
+ * has a zero byte. Such a cell is kept as text. `rest` starts at the , or { before its name. */
+static json_t *read_cell(struct json_in *in, struct msy_json_span rest)
 {
+    struct msy_json_span name, cell;
+    json_t *json = read_value(in);
+    if (json != NULL || !msy_json_next(&rest, &name, &cell) ||
+        !msy_json_valid(&cell, MSY_JSON_DEPTH_MAX - JSON_CELL_DEPTH)) {
+        return json;
+    }
+    in->at = cell.at + cell.len;
+    return json_verbatim(cell.at, cell.len);
+}
+
+/* Parses one member of an object. */
+static bool read_member(struct json_in *in, const char *opening, json_t *object)
+{
+    const struct msy_json_span rest = {opening, (size_t)(in->end - opening)};
     if (read_peek(in) != '"') {
         (void)read_error(in, "a name in quotes is missing (one comma too many?)");
         return false;
@@ -183,7 +201,8 @@ static bool read_member(struct json_in *in, json_t *object)
     } else if (name != NULL && !read_take(in, ':')) {
         (void)read_error(in, "a colon is missing");
     } else if (name != NULL) {
-        value = read_value(in);
+        value =
+            in->nonfinite && in->depth == JSON_CELL_DEPTH ? read_cell(in, rest) : read_value(in);
     }
     bool good = value != NULL && json_object_set_new(object, text, value) == 0;
     json_decref(name);
@@ -194,16 +213,18 @@ static bool read_member(struct json_in *in, json_t *object)
 static json_t *read_container(struct json_in *in, char closing)
 {
     json_t *json = closing == '}' ? json_object() : json_array();
+    const char *opening = in->at - 1;
     bool good = json != NULL;
     bool more = good && !read_take(in, closing);
     while (more) {
         if (closing == '}') {
-            good = read_member(in, json);
+            good = read_member(in, opening, json);
         } else {
             json_t *item = read_value(in);
             good = item != NULL && json_array_append_new(json, item) == 0;
         }
         more = good && read_take(in, ',');
+        opening = in->at - 1;
         if (good && !more && !read_take(in, closing)) {
             (void)read_error(in, closing == '}' ? "a comma or } is missing"
                                                 : "a comma or ] is missing");
@@ -303,5 +324,6 @@ bool json_is_text(const json_t *json)
 
 bool json_is_numeric(const json_t *json)
 {
-    return json_is_number(json) || json_number_text(json) != NULL;
+    const char *text = json_number_text(json);
+    return json_is_number(json) || (text != NULL && strchr("\"[{", text[0]) == NULL);
 }

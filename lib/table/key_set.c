@@ -5,11 +5,12 @@
 #include "base/dynamic_array.h"
 #include "secure/crypto.h"
 
-enum { SET_ID_BYTES = 16, SET_POSITION_BYTES = 7, SET_SLOTS_MIN = 1024, SET_KEYS_MAX = INT32_MAX };
+enum { SET_ID_BYTES = 16, SET_POSITION_BYTES = 6, SET_SLOTS_MIN = 1024, SET_KEYS_MAX = INT32_MAX };
 
 struct msy_key_entry {
     uint8_t id[SET_ID_BYTES + 1]; /* The key or its hash, and then its length, at most 17. */
     uint8_t position[SET_POSITION_BYTES];
+    bool marked;
 };
 
 void msy_key_set_fini(struct msy_key_set *set)
@@ -46,28 +47,45 @@ static bool set_grow(struct msy_key_set *set)
     return true;
 }
 
-meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position)
+static struct msy_key_entry set_entry(meshsync_bytes key)
 {
     struct msy_key_entry entry = {.id = {0}};
-    uint8_t number[sizeof *position] = {0};
-    if (set->count == SET_KEYS_MAX || (set->count >= set->slots_count / 2 && !set_grow(set)) ||
-        !msy_array_grow(set->alloc, &set->entries, &set->cap, set->count + 1, sizeof entry)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
     if (key.len > SET_ID_BYTES) {
         msy_hash(entry.id, SET_ID_BYTES, &key, 1);
     } else if (key.len > 0) {
         memcpy(entry.id, key.data, key.len);
     }
     entry.id[SET_ID_BYTES] = (uint8_t)(key.len > SET_ID_BYTES ? SET_ID_BYTES + 1 : key.len);
+    return entry;
+}
+
+bool msy_key_set_mark(struct msy_key_set *set, meshsync_bytes key)
+{
+    const struct msy_key_entry entry = set_entry(key);
+    const uint32_t slot = set->count > 0 ? *set_slot(set, &entry) : 0;
+    if (slot == 0 || set->entries[slot - 1].marked) {
+        return false;
+    }
+    set->entries[slot - 1].marked = true;
+    return true;
+}
+
+meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position)
+{
+    struct msy_key_entry entry = set_entry(key);
+    uint8_t number[sizeof *position] = {0};
+    if (set->count == SET_KEYS_MAX || (set->count >= set->slots_count / 2 && !set_grow(set)) ||
+        !msy_array_grow(set->alloc, &set->entries, &set->cap, set->count + 1, sizeof entry)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
     uint32_t *slot = set_slot(set, &entry);
     if (*slot != 0) {
-        memcpy(number + 1, set->entries[*slot - 1].position, SET_POSITION_BYTES);
+        memcpy(number + 2, set->entries[*slot - 1].position, SET_POSITION_BYTES);
         *position = msy_get_be64(number);
         return MESHSYNC_E_EXISTS;
     }
     msy_put_be64(number, *position);
-    memcpy(entry.position, number + 1, SET_POSITION_BYTES);
+    memcpy(entry.position, number + 2, SET_POSITION_BYTES);
     set->entries[set->count] = entry;
     *slot = ++set->count;
     return MESHSYNC_OK;

@@ -39,6 +39,9 @@ static meshsync_status load_read(struct msy_load *load, struct msy_load_place at
 uint64_t msy_load_position(struct msy_load *load, struct msy_load_place at)
 {
     meshsync_cell line;
+    if (at.batch == NULL) {
+        return load->carried.items[at.index].position;
+    }
     return load->line_input != MSY_NAME_ABSENT &&
                    load_read(load, at, load->line_input, &line) == MESHSYNC_OK
                ? (uint64_t)line.integer
@@ -243,6 +246,10 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
 meshsync_status msy_load_cell(struct msy_load *load, struct msy_load_place at, uint32_t i)
 {
     meshsync_cell *cell = &load->cells[i];
+    if (at.batch == NULL) {
+        *cell = load->carried.items[at.index].cells[i];
+        return MESHSYNC_OK;
+    }
     meshsync_status status = load_read(load, at, load->sources[i].input, cell);
     if (status == MESHSYNC_OK && !load->sources[i].safe) {
         status =
@@ -421,11 +428,32 @@ static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place
         (struct msy_load_row){.key = key,
                               .key_len = (uint16_t)load->key.len,
                               .row = row,
-                              .batch = (load->batches_count - 1) & 0x3FFFu};
+                              .batch = (load->batches_count - 1) & 0x1FFFu};
     return MESHSYNC_OK;
 }
 
 /* ---- Groups and batches ---- */
+
+static void load_free_copies(struct msy_load *load, struct msy_load_copies *copies)
+{
+    msy_arena_fini(&copies->arena);
+    msy_free(load->alloc, copies->items, copies->cap * sizeof *copies->items);
+}
+
+/* Starts a group with the rows that the last one deferred. They fit, because it held them too. */
+static void load_carry(struct msy_load *load)
+{
+    load_free_copies(load, &load->carried);
+    load->carried = load->deferred;
+    load->deferred = (struct msy_load_copies){.count = 0};
+    msy_arena_init(&load->deferred.arena, load->alloc);
+    for (uint32_t i = 0; i < load->carried.count; i++) {
+        const meshsync_bytes key = load->carried.items[i].key;
+        load->rows[i] =
+            (struct msy_load_row){.key = key.data, .key_len = (uint16_t)key.len, .row = i};
+    }
+    load->batches[0].row = load->rows_count = load->rows_read = load->carried.count;
+}
 
 /* Writes the group, and starts the next one at this index of the newest batch. */
 static meshsync_status load_next_group(struct msy_load *load, int64_t index)
@@ -437,10 +465,8 @@ static meshsync_status load_next_group(struct msy_load *load, int64_t index)
     }
     load->batches[0] = load->batches[load->batches_count - 1];
     load->batches[0].first = index;
-    load->batches[0].row = 0;
     load->batches_count = 1;
-    load->rows_count = 0;
-    load->rows_read = 0;
+    load_carry(load);
     load->key_bytes = 0;
     load->cell_bytes = 0;
     msy_arena_reset(&load->keys);
@@ -557,6 +583,8 @@ static void load_init(struct msy_load *load, meshsync_space *space)
     entropy->fill(entropy->user, load->earlier.seed, sizeof load->earlier.seed);
     msy_arena_init(&load->plan, load->alloc);
     msy_arena_init(&load->keys, load->alloc);
+    msy_arena_init(&load->carried.arena, load->alloc);
+    msy_arena_init(&load->deferred.arena, load->alloc);
     msy_arrow_reader_init(&load->reader, load->alloc, &load->error);
     msy_buf_init(&load->key, load->alloc, (size_t)2 * MESHSYNC_PATH_BYTES_MAX);
     if (load->options.txn == NULL || !msy_load_id_of(load->options.txn, load->report.id)) {
@@ -578,6 +606,8 @@ static void load_fini(struct msy_load *load)
     msy_key_set_fini(&load->earlier);
     msy_buf_fini(&load->key);
     msy_arrow_reader_fini(&load->reader);
+    load_free_copies(load, &load->carried);
+    load_free_copies(load, &load->deferred);
     msy_arena_fini(&load->keys);
     msy_arena_fini(&load->plan);
 }

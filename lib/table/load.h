@@ -31,7 +31,8 @@ struct msy_load_row {
     const uint8_t *key;
     uint32_t row; /* Number within the group. */
     uint16_t key_len;
-    unsigned batch : 14;
+    unsigned batch : 13;
+    unsigned deferred : 1;  /* 1 if the row has moved to the next group. */
     unsigned unchanged : 1; /* 1 if the row needed no write. */
     unsigned rewrites : 1;  /* 1 if an earlier group wrote this key. */
 };
@@ -40,6 +41,21 @@ static inline meshsync_bytes msy_load_key(const struct msy_load_row *row)
 {
     return msy_bytes(row->key, row->key_len);
 }
+
+/* If the last row of a key wins, a later group may bring the stored row back. Rows that differ from
+ * it are therefore copied, and become the first rows of the next group. */
+struct msy_load_copy {
+    meshsync_bytes key;
+    const meshsync_cell *cells;
+    uint64_t position;
+};
+
+struct msy_load_copies {
+    struct msy_arena arena;
+    struct msy_load_copy *items;
+    uint32_t count, cap;
+    size_t bytes;
+};
 
 struct msy_load {
     meshsync_load_options options;
@@ -76,6 +92,7 @@ struct msy_load {
     uint32_t rows_read; /* Includes the rows that have no key. */
     struct msy_arena keys;
     size_t key_bytes, cell_bytes;
+    struct msy_load_copies carried, deferred; /* From the last group, and for the next. */
 
     struct msy_key_set earlier; /* The keys of earlier groups. */
     struct msy_arrow_reader reader;
@@ -86,7 +103,7 @@ struct msy_load {
 
 /* One row of the input. */
 struct msy_load_place {
-    const struct msy_load_batch *batch;
+    const struct msy_load_batch *batch; /* NULL for a carried row. */
     int64_t index;
 };
 

@@ -2,6 +2,7 @@
 /* Sorts a group of a load's rows by key, resolves repeated keys, and writes the rows in
  * transactions. */
 #include "api/check_arguments.h"
+#include "base/dynamic_array.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/load.h"
@@ -14,10 +15,15 @@ enum { WRITE_TXN_OPS = 16384, WRITE_TXN_BYTES = 4 << 20 };
 enum { WRITE_BULK_BYTES = 256 << 10 };
 /* Rows are prefetched in blocks of this many, so that their cache misses overlap. */
 enum { WRITE_PREFETCH_ROWS = 64 };
+/* Rows beyond this much memory are written at once. It holds far fewer rows than a group. */
+enum { WRITE_DEFERRED_BYTES_MAX = 48 << 20 };
 
 static struct msy_load_place load_place(const struct msy_load *load, const struct msy_load_row *row)
 {
     const struct msy_load_batch *batch = &load->batches[row->batch];
+    if (row->row < load->carried.count) {
+        return (struct msy_load_place){NULL, row->row};
+    }
     return (struct msy_load_place){batch, batch->first + (row->row - batch->row)};
 }
 
@@ -50,7 +56,7 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
             return status;
         }
         const bool earlier = status == MESHSYNC_E_EXISTS;
-        const uint32_t second = earlier ? from : from + 1;
+        const uint32_t second = earlier && rows[from].row >= load->carried.count ? from : from + 1;
         if (second < to && (repeat->second.key == NULL || rows[second].row < repeat->second.row)) {
             *repeat = (struct write_repeat){rows[second], first};
         }
@@ -64,6 +70,61 @@ static meshsync_status write_unique(struct msy_load *load, bool last, struct wri
     return MESHSYNC_OK;
 }
 
+static bool write_copy_bytes(struct msy_load_copies *copies, meshsync_bytes *bytes)
+{
+    copies->bytes += bytes->len;
+    return bytes->data == NULL ||
+           (bytes->data = (const uint8_t *)msy_arena_text(&copies->arena, *bytes)) != NULL;
+}
+
+/* Returns NULL if memory runs out. The recursion is limited by MESHSYNC_LISTS_MAX. */
+static const meshsync_cell *write_copy_cells(struct msy_load_copies *copies,
+                                             const meshsync_cell *cells, size_t count)
+{
+    meshsync_cell *copy = msy_arena_take(&copies->arena, count * sizeof *copy);
+    copies->bytes += count * sizeof *copy;
+    for (size_t i = 0; copy != NULL && i < count; i++) {
+        copy[i] = cells[i];
+        const size_t items = cells[i].items_count;
+        copy[i].items = items > 0 ? write_copy_cells(copies, cells[i].items, items) : NULL;
+        if ((items > 0 && copy[i].items == NULL) || !write_copy_bytes(copies, &copy[i].bytes)) {
+            return NULL;
+        }
+    }
+    return copy;
+}
+
+static meshsync_status write_read_cells(struct msy_load *load, struct msy_load_place at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    msy_arrow_reader_reset(&load->reader);
+    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
+        status = msy_load_cell(load, at, i);
+    }
+    return status;
+}
+
+static meshsync_status write_defer(struct msy_load *load, struct msy_load_row *row)
+{
+    struct msy_load_copies *copies = &load->deferred;
+    const struct msy_load_place at = load_place(load, row);
+    struct msy_load_copy copy = {msy_load_key(row), NULL, msy_load_position(load, at)};
+    const meshsync_status status = write_read_cells(load, at); /* A put may alter them. */
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    copy.cells = write_copy_cells(copies, load->cells, load->columns_count);
+    if (copy.cells == NULL || !write_copy_bytes(copies, &copy.key) ||
+        !msy_array_grow(load->alloc, &copies->items, &copies->cap, copies->count + 1,
+                        sizeof copy)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    copies->items[copies->count++] = copy;
+    copies->bytes += sizeof copy;
+    row->deferred = 1;
+    return MESHSYNC_OK;
+}
+
 /* ---- Transactions ---- */
 
 struct write_run {
@@ -73,6 +134,7 @@ struct write_run {
     uint32_t started; /* The rows before this one are committed or in the running commit. */
     uint32_t done;    /* The rows before this one are committed. */
     bool direct;      /* True if the next transaction must not be committed in the background. */
+    bool defers;      /* True if a later group may replace a row of this one. */
     struct msy_load_commit commit;
     struct msy_typed_cells typed;
 };
@@ -95,6 +157,9 @@ static const uint8_t *write_address(const struct msy_load *load, const struct ms
 {
     const int64_t width = load->input.children[input].width;
     const struct msy_load_place at = load_place(load, row);
+    if (at.batch == NULL) {
+        return NULL;
+    }
     const struct ArrowArray *array = at.batch->array.children[input];
     const int64_t index = at.batch->array.offset + at.index;
     if (msy_arrow_is_null(array, index)) {
@@ -162,18 +227,20 @@ static meshsync_status write_row(struct write_run *run, meshsync_txn *txn)
                                         .cells_count = load->columns_count,
                                         .mode = load->columns_count > 0 ? MESHSYNC_ROW_REPLACE
                                                                         : MESHSYNC_ROW_UPDATE};
-    meshsync_status status = MESHSYNC_OK;
+    if (row->deferred) { /* Its transaction is being repeated. */
+        run->next += 1;
+        return MESHSYNC_OK;
+    }
     if (run->next % WRITE_PREFETCH_ROWS == 0) {
         write_prefetch(load, run->next);
     }
-    msy_arrow_reader_reset(&load->reader);
-    run->typed.unchanged = false;
-    for (uint32_t i = 0; i < load->columns_count && status == MESHSYNC_OK; i++) {
-        status = msy_load_cell(load, at, i);
-    }
+    run->typed.unchanged = run->typed.deferred = false;
+    run->typed.may_defer = run->defers && load->deferred.bytes < WRITE_DEFERRED_BYTES_MAX;
+    meshsync_status status = write_read_cells(load, at);
     status = status == MESHSYNC_OK
                  ? msy_table_put(run->table, txn, &write, &run->typed, &load->error)
                  : status;
+    status = status == MESHSYNC_OK && run->typed.deferred ? write_defer(load, row) : status;
     row->unchanged = run->typed.unchanged;
     run->next += status == MESHSYNC_OK ? 1 : 0;
     if (status == MESHSYNC_OK && run->table->untyped != NULL) {
@@ -189,11 +256,13 @@ static void write_count(struct write_run *run, uint32_t to)
     meshsync_load_report *report = &run->load->report;
     for (; run->done < to; run->done++) {
         const struct msy_load_row *row = &run->load->rows[run->done];
+        const bool first_write = !row->unchanged && (run->defers || row->rewrites) &&
+                                 msy_key_set_mark(&run->load->earlier, msy_load_key(row));
         if (!row->rewrites) {
             report->rows += 1;
             report->unchanged += row->unchanged;
-        } else if (!row->unchanged && report->unchanged > 0) {
-            report->unchanged -= 1; /* An earlier group may have counted the key. */
+        } else if (first_write) {
+            report->unchanged -= 1; /* An earlier group counted the key. */
         }
     }
 }
@@ -341,6 +410,7 @@ static meshsync_status write_in_transaction(struct write_run *run)
 meshsync_status msy_load_write(struct msy_load *load, bool last)
 {
     struct write_run run = {.load = load,
+                            .defers = !last && load->options.duplicates == MESHSYNC_DUPLICATES_LAST,
                             .typed = {.columns = {load->columns, load->columns_count},
                                       .cells = load->cells,
                                       .quoted = load->quoted,

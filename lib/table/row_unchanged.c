@@ -86,6 +86,7 @@ meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const st
     *same = !write->typed->rewrite && stored->is_row && !view->hid && entry->siblings_count <= 1 &&
             !stored->conflicts && !stored->expires && view->expiry_ms == 0 &&
             !msy_row_write_expires(write);
+    const bool may_defer = *same && write->typed->may_defer;
     for (uint32_t i = 0; i < write->count && status == MESHSYNC_OK; i++) {
         const meshsync_cell *cell = &write->cells[i];
         uint32_t place = i;
@@ -100,6 +101,8 @@ meshsync_status msy_row_is_unchanged(const struct msy_row_write *write, const st
                 status == MESHSYNC_OK && *same ? unchanged_cell(write, place, cell, same) : status;
         }
     }
+    write->typed->deferred = status == MESHSYNC_OK && may_defer && !*same;
+    *same = *same || write->typed->deferred;
     return status == MESHSYNC_OK ? status : msy_row_fail(stored, NULL, status, NULL, error);
 }
 

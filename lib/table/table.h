@@ -46,6 +46,8 @@ struct msy_typed_cells {
     uint8_t id[MSY_LAYOUT_ID_BYTES]; /* The last layout that was found to have these columns. */
     const bool *quoted;     /* For each column, true if it is "json" but the input is text. */
     bool rewrite, keep_nan; /* As in meshsync_load_options. */
+    bool may_defer;         /* True to leave a stored row alone even if it differs. */
+    bool deferred;          /* Output: true if the last row is `unchanged` only for that reason. */
     bool unchanged;         /* Output: true if the last row needed no write. */
 };
 

@@ -67,6 +67,21 @@ def rows_by_position(checks, files):
     checks.equal(node.json("get", "s", name, "a").one().get("row"), {"x": 2.5, "n": 7}, "names")
 
 
+def unusual_json(checks, files):
+    node, name = files.node, files.fresh()
+    node.run("collection", "s", name, "--columns", "v:json,text:str")
+    cells = (r'"\ud800"', r'["\udc00"]', r'{"a":{"b\u0000":1}}', r'{"\ud800":1}', '{"a":1,"a":2}')
+    lines = "".join(f'{{"key":"{i}","value":{{ "v": {cell}}}}}\n' for i, cell in enumerate(cells))
+    for unchanged in (None, len(cells)):
+        answer = node.json("import", "s", name, "-", data=lines)
+        checks.equal((answer.code, answer.one().get("unchanged")), (0, unchanged), "any JSON")
+        lines = node.run("export", "s", name).out
+        checks.that(all(cell in lines for cell in cells), "it is exported as it was", lines)
+    for row in (r'{"text":"\ud800"}', r'{"key":"\ud800"}', '{"v":[1,]}'):
+        answer = node.run("import", "s", name, "-", data=f'{{"key":"k","value":{row}}}\n')
+        checks.that(answer.code == 2, f"{row} is refused", answer)
+
+
 def plain_values(checks, files):
     node, name = files.node, files.fresh()
     lines = "".join(f'{{"key":"k{i}","value":1,"note":2}}\n' for i in range(1500))
@@ -83,6 +98,7 @@ def test(checks):
         files = Files(checks, place)
         typed_rows(checks, files)
         rows_by_position(checks, files)
+        unusual_json(checks, files)
         plain_values(checks, files)
 
 

@@ -3,6 +3,8 @@
 
 import io
 import math
+import tarfile
+from pathlib import Path
 
 import pytest
 
@@ -67,6 +69,28 @@ def test_an_identical_load_records_its_lineage(space, table, other, exchange):
     other.wait(result.version, timeout=20)
     space.undo(load=result)
     assert len(table) == 3 and writes(table) == [1, 1, 1]
+
+
+def test_a_load_record_of_release_0_4(tmp_path):
+    """The sample's second load changed no row."""
+    with tarfile.open(Path(__file__).parents[3] / "tests/vectors/load-record-1.tar.gz") as archive:
+        archive.extraction_filter = lambda member, _: member
+        archive.extractall(tmp_path)
+    with ms.open(tmp_path / "node", network=False) as node:
+        space = node.space("lab")
+        assert {step.job for step in space.upstream("t")} == {"first", "again"}
+        assert space.table("t").load(ROWS).unchanged == 3
+
+
+def test_only_the_last_row_of_a_key_counts_across_groups(table):
+    pa = pytest.importorskip("pyarrow")
+    early = [{**row, "label": "dog", "tags": ["x", "", None]} for row in ROWS[:2]]
+    # A group ends after 4,096 batches.
+    frame = pa.Table.from_pylist([*early, {"key": "d", "n": 1}, *ROWS[2:] * 8200, ROWS[0],
+                                  {"key": "d", "n": 2}])
+    result = table.load(frame.to_reader(max_chunksize=1), duplicates="last", add_columns=True)
+    assert (result, result.unchanged, result.skipped) == (4, 2, 8201)
+    assert writes(table) == [1, 2, 1] and {"key": "b", **table["b"]} == early[1]
 
 
 def test_rewrites_and_expiring_rows_are_written(table):
