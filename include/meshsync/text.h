@@ -128,6 +128,22 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_text_read(meshsync_snap
                                                                    meshsync_text **text,
                                                                    meshsync_error *error);
 
+/**
+ * Check whether concurrent edits of a text conflict. They do if the text differs from a three-way
+ * merge of the versions that the devices wrote. The next edit of the text ends the conflict.
+ * Earlier versions, uncommitted edits and compacted edits are not checked.
+ *
+ * @param[out] merged  Receives that merge, to review and write, or NULL if no conflict was found.
+ *                     Free it with meshsync_text_free().
+ * @threads One at a time per snapshot. Reads the text's recent history.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_text_review(meshsync_snapshot *snapshot,
+                                                                     const char *collection,
+                                                                     meshsync_bytes key,
+                                                                     meshsync_text **merged,
+                                                                     meshsync_error *error);
+
 /** Free the result of meshsync_text_read(). Accepts NULL. @threads Any. @since 0.3 */
 MESHSYNC_API void meshsync_text_free(meshsync_text *text);
 

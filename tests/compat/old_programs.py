@@ -98,6 +98,7 @@ REWORDED = {
         ("add_columns=False, ", "add_columns=False, rewrite=False, "),
         ('"Space.create_task": lambda w: w.task_settings,',
          '"Space.create_task": lambda w: dict(w.task_settings, like={"a": 0}),'),
+        ('"Texts.read":', '"Texts.review": lambda w: dict(key="k"), "Texts.read":'),
         ('"Folder.sync": lambda w: WAIT,',
          '"Folder.sync": lambda w: dict(peers=0, **WAIT), '
          '"salvage": lambda w: dict(NO_SECRET, folder=w.closed_node()),'),

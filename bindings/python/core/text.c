@@ -166,6 +166,28 @@ static PyObject *text_read(PyObject *module, PyObject *args)
     return result;
 }
 
+/* text_review(table, key) -> (text, version) or None */
+static PyObject *text_review(PyObject *module, PyObject *args)
+{
+    struct text_call call = {0};
+    meshsync_text *text = NULL;
+    PyObject *result = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!O", core.table, &call.table, &call.key_object) ||
+        text_begin(&call, false) != 0) {
+        return NULL;
+    }
+    const meshsync_status status =
+        meshsync_text_review(call.snapshot->handle, call.table->name, call.key, &text, &call.error);
+    if (text_end(&call, status, 0) == 0) {
+        result = text != NULL
+                     ? Py_BuildValue("s#z", text->text, (Py_ssize_t)text->len, text->version)
+                     : Py_BuildValue("");
+    }
+    meshsync_text_free(text);
+    return result;
+}
+
 /* text_write(table, key, text, base or None) */
 static PyObject *text_write(PyObject *module, PyObject *args)
 {
@@ -191,6 +213,7 @@ static PyMethodDef text_methods[] = {
     {"list_length", text_list_length, METH_VARARGS, NULL},
     {"list_splice", text_list_splice, METH_VARARGS, NULL},
     {"text_read", text_read, METH_VARARGS, NULL},
+    {"text_review", text_review, METH_VARARGS, NULL},
     {"text_write", text_write, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMappin
 from typing import Any, NamedTuple, Self, SupportsIndex, TypeVar
 
 from . import _core
-from ._arguments import flag
+from ._arguments import flag, warn
 from ._errors import Conflict, Limit
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
@@ -20,6 +20,9 @@ _END, _ALL = 2**63 - 1, 2**64 - 1
 _ATTEMPTS_MAX = 1000  # An attempt fails only if another writer has succeeded.
 _BATCH_ITEMS = 60_000  # Somewhat fewer than the ops of a transaction.
 _MISSING: Any = object()
+_REVIEWED_MAX = 4096
+# Spares repeated reads the review: by the hash of a key, that of its text and whether it conflicts.
+_REVIEWED: dict[int, tuple[int, bool]] = {}
 _T = TypeVar("_T")
 
 
@@ -276,9 +279,30 @@ class Text(NamedTuple):
 class Texts(_Sequences, MutableMapping[str, str]):
     """A mapping from keys to texts, in which concurrent edits are merged word by word."""
 
+    def _slot(self, key: str | bytes) -> int:
+        if len(_REVIEWED) > _REVIEWED_MAX:
+            _REVIEWED.clear()
+        return hash((id(self.space), self.name, repr(key)))
+
+    def _read(self, key: str | bytes) -> tuple[str, str | None, int]:
+        text, version, items = _core.text_read(self, key)
+        if items and version:
+            known = _REVIEWED.get(slot := self._slot(key))
+            if known is None or known[0] != hash(text):
+                known = _REVIEWED[slot] = hash(text), self.review(key) is not None
+            if known[1]:
+                warn(f"concurrent edits of the text {key!r} in {self.name!r} conflict: "
+                     f"correct the text, or write the merge that review({key!r}) proposes")
+        return text, version, items
+
+    def review(self, key: str | bytes) -> Text | None:
+        """Return a proposed merge if concurrent edits of a text conflict, otherwise None."""
+        merged = _core.text_review(self, key)
+        return None if merged is None else Text(*merged)
+
     def read(self, key: str | bytes) -> Text:
         """Return a text with its version. A key that does not exist gives an empty text."""
-        text, version, _ = _core.text_read(self, key)
+        text, version, _ = self._read(key)
         if version is None and self._snapshot is not None:
             version = self._snapshot.tag or self._snapshot.version
         return Text(text, version)
@@ -298,11 +322,13 @@ class Texts(_Sequences, MutableMapping[str, str]):
             raise TypeError(f"text must be a str, not {type(text).__name__}")
         if not isinstance(base, (str, type(None))):
             raise TypeError(f"base must be the version from read(), not {type(base).__name__}")
-        return self._edit(lambda: _core.text_write(self, key, text, base))[1]
+        version = self._edit(lambda: _core.text_write(self, key, text, base))[1]
+        _REVIEWED[self._slot(key)] = hash(text), False
+        return version
 
     def get(self, key: Any, default: Any = None) -> Any:
         """Return the text at a key, or `default` if the key does not exist."""
-        text, _, items = _core.text_read(self, key)
+        text, _, items = self._read(key)
         return text if items else default
 
     def __getitem__(self, key: str | bytes) -> str:

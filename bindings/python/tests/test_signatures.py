@@ -334,6 +334,7 @@ CALLS = {
     "List.sort": lambda w: dict(key=abs, reverse=False),
     "Texts.get": lambda w: dict(key="k", default=None),
     "Texts.read": lambda w: dict(key="k"),
+    "Texts.review": lambda w: dict(key="k"),
     "Texts.write": lambda w: dict(key="k", text="t", base="v1"),
     "Elements.add": lambda w: dict(value="e"),
     "Elements.discard": lambda w: dict(value="e"),

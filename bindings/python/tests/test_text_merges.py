@@ -124,6 +124,7 @@ def test_clean_merges_equal_gits(merge, tmp_path):
     assert wrong_merges(merge, cases) == []
 
 
+@pytest.mark.filterwarnings("ignore:concurrent edits")
 def test_edits_that_meet(merge):
     cases = [
         ("No tips.\n", "No jokes.\nNo tips.\n", "Give tips.\n", "No jokes.\nGive tips.\n"),
@@ -149,6 +150,7 @@ def test_edits_that_meet(merge):
     assert wrong_merges(merge, cases + [(a, c, b, d) for a, b, c, d in cases]) == []
 
 
+@pytest.mark.filterwarnings("ignore:concurrent edits")
 def test_a_removed_line_leaves_its_neighbours_alone(merge):
     (text,) = merge([("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n")])
     assert text in ("a\nb C d\ne\n", "a\n C\ne\n")
@@ -215,3 +217,41 @@ def test_a_change_of_every_line_of_a_long_text(merge):
     ours = base.replace("Do not say 300 now\n", "").replace("say", "tell")
     theirs = base.replace("not say 301", "say 301")
     assert merge([(base, ours, theirs)]) == [ours.replace("not tell 301", "tell 301")]
+
+
+@pytest.mark.parametrize("kind", ["unterminated", "shared"])
+@pytest.mark.filterwarnings("ignore:concurrent edits")
+def test_a_merge_is_right_or_its_review_is(merge, space, kind):
+    rng = random.Random(7)
+    cases = [random_case(rng) for _ in range(PAIRS // 5)]
+    cases = [(case[0], case[1], case[3], case[3]) if kind == "shared"
+             else tuple(text.rstrip() for text in case) for case in cases]
+    cases.append(("a b\nc\n", "a b\na x\nc\n", "a x\nc\n", "a x\nc\n"))
+    for key, text in enumerate(merge([case[:-1] for case in cases])):
+        proposed = space.texts("t").review(str(key))
+        assert (proposed.text if proposed else text) == cases[key][-1]
+
+
+@pytest.mark.parametrize("old_fields", [False, True])
+def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, old_fields):
+    texts = [site.texts("t") for site in sites]
+    if old_fields:
+        words = [" a", " b", " c", "\nd", " e", "\nf", "\n"]
+        sites[0].maps("t")["k"].update({f",9AAAAA{chr(65 + n)}": w for n, w in enumerate(words)})
+    else:
+        texts[0]["k"] = "a b c\nd e\nf\n"
+    exchange(*sites)
+    texts[0]["k"] = "d e\nf\n"
+    texts[1]["k"] = "a B c\nd e\nf\n"
+    texts[1]["k"] = "a B c\nd E\nf\n"
+    texts[2]["k"] = "a b c\nd e\nf g\n"
+    exchange(*sites)
+    wanted = "a B c\nd E\nf g\n"
+    for one in texts:
+        with pytest.warns(Warning, match="concurrent edits of the text 'k'"):
+            assert one["k"] != wanted
+        assert one.review("k").text == wanted
+    for one in texts[:2]:
+        one.write("k", wanted, base=one.review("k").version)
+    exchange(*sites)
+    assert [(one["k"], one.review("k")) for one in texts] == [(wanted, None)] * 3

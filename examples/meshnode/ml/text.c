@@ -267,15 +267,22 @@ static void text_print_lines(struct io *io, const meshsync_text *text)
     }
 }
 
-static int text_show(struct cli_context *ctx, const meshsync_text *text, char **argv)
+static int text_show(struct cli_context *ctx, const meshsync_text *text,
+                     const meshsync_text *merged, char **argv)
 {
     if (text->items == 0) {
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
                         "there is no text '%s' in '%s'; write one with --file", argv[2], argv[1]);
     }
+    if (merged != NULL) {
+        cli_warn(ctx, "concurrent edits of this text conflict: correct it, or write the merge "
+                      "that --json gives as \"proposed\"");
+    }
     if (ctx->json) {
-        return json_line(ctx, json_pack("{s:s%,s:s*}", "text", text->text, text->len, "version",
-                                        text->version))
+        json_t *proposed = merged != NULL ? json_stringn(merged->text, merged->len) : NULL;
+        return (merged == NULL || proposed != NULL) &&
+                       json_line(ctx, json_pack("{s:s%,s:s*,s:o*}", "text", text->text, text->len,
+                                                "version", text->version, "proposed", proposed))
                    ? CLI_EXIT_DONE
                    : no_memory(ctx);
     }
@@ -291,14 +298,20 @@ static int text_print(struct cli_context *ctx, char **argv)
 {
     struct reading reading;
     meshsync_text *text = NULL;
+    meshsync_text *merged = NULL;
     int code = reading_open(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
-        const meshsync_status status = meshsync_text_read(
-            reading.snapshot, argv[1], cli_bytes(&ctx->args, argv[2]), &text, &reading.error);
+        const meshsync_bytes key = cli_bytes(&ctx->args, argv[2]);
+        meshsync_status status =
+            meshsync_text_read(reading.snapshot, argv[1], key, &text, &reading.error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_text_review(reading.snapshot, argv[1], key, &merged, &reading.error);
+        }
         code = status == MESHSYNC_OK ? code : reading_fail(&reading, status);
     }
     reading_close(&reading);
-    code = text != NULL ? text_show(ctx, text, argv) : code;
+    code = code == CLI_EXIT_DONE && text != NULL ? text_show(ctx, text, merged, argv) : code;
+    meshsync_text_free(merged);
     meshsync_text_free(text);
     return code;
 }

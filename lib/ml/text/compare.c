@@ -28,6 +28,18 @@ static meshsync_status draft_add_line(struct msy_draft *draft, meshsync_bytes li
     return status == MESHSYNC_OK ? msy_words_push(&draft->lines, line, first, error) : status;
 }
 
+static bool draft_has_crlf(meshsync_bytes text)
+{
+    const uint8_t *end = text.len > 1 ? memchr(text.data + 1, '\n', text.len - 1) : NULL;
+    return end != NULL && end[-1] == '\r';
+}
+
+meshsync_bytes msy_draft_ending(meshsync_bytes a, meshsync_bytes b, meshsync_bytes c)
+{
+    const bool crlf = draft_has_crlf(a) || draft_has_crlf(b) || draft_has_crlf(c);
+    return meshsync_bytes_of(crlf ? "\r\n" : "\n");
+}
+
 meshsync_status msy_draft_init(struct msy_draft *draft, meshsync_bytes text, meshsync_bytes ending,
                                meshsync_error *error)
 {

@@ -32,6 +32,8 @@ static inline bool msy_draft_starts_line(const struct msy_draft *draft, size_t w
     return word == 0 || msy_ends_line(draft->words.at[word - 1].bytes);
 }
 
+/* Returns the line ending for the drafts of three texts. */
+meshsync_bytes msy_draft_ending(meshsync_bytes a, meshsync_bytes b, meshsync_bytes c);
 /* Drafts that are compared need the same `ending`. */
 meshsync_status msy_draft_init(struct msy_draft *draft, meshsync_bytes text, meshsync_bytes ending,
                                meshsync_error *error);

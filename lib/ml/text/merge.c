@@ -77,6 +77,45 @@ static void merge_reduce(struct merge_side *side, const struct merge_side *other
     }
 }
 
+/* Returns the line that holds a word. */
+static const struct msy_word *merge_line_of(const struct msy_draft *draft, size_t word)
+{
+    size_t low = 0;
+    for (size_t high = draft->lines.count; low + 1 < high;) {
+        const size_t middle = low + (high - low) / 2;
+        *(draft->lines.at[middle].item <= word ? &low : &high) = middle;
+    }
+    return &draft->lines.at[low];
+}
+
+/* Drops an inserted line if the other side has rewritten the adjacent line to the same text. */
+static void merge_drop_rewritten(const struct msy_draft *base, struct merge_side *side,
+                                 const struct merge_side *other)
+{
+    for (size_t i = 0, next = 0; i < side->hunks.count; i++) {
+        struct msy_hunk *hunk = &side->hunks.at[i];
+        while (next < other->hunks.count && other->hunks.at[next].x < hunk->x) {
+            next++;
+        }
+        for (size_t k = next > 0 ? next - 1 : 0;
+             k <= next && k < other->hunks.count && hunk->lines && hunk->y < hunk->y_end; k++) {
+            const struct msy_hunk *near = &other->hunks.at[k];
+            const struct msy_word *old = merge_line_of(base, near->x);
+            const struct msy_word *line =
+                merge_line_of(side->draft, k < next ? hunk->y : hunk->y_end - 1);
+            if (near->lines || old[k < next ? 1 : 0].item != hunk->x ||
+                !msy_bytes_equal(line->bytes, merge_line_of(other->draft, near->y)->bytes)) {
+                continue;
+            }
+            /* A side that has the line twice wants it twice. */
+            const bool alone = k < next ? hunk->y == 0 : hunk->y_end == side->draft->words.count;
+            if (alone || !msy_bytes_equal(line->bytes, line[k < next ? -1 : 1].bytes)) {
+                *(k < next ? &hunk->y : &hunk->y_end) = line[k < next ? 1 : 0].item;
+            }
+        }
+    }
+}
+
 /* Copies words without the padding before each line. */
 static void merge_copy(struct merge_output *out, const struct msy_draft *draft, size_t start,
                        size_t end)
@@ -143,6 +182,8 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
     if (out.bytes == NULL) {
         status = msy_ml_no_memory(error);
     } else if (status == MESHSYNC_OK) {
+        merge_drop_rewritten(base, &sides[0], &sides[1]);
+        merge_drop_rewritten(base, &sides[1], &sides[0]);
         merge_reduce(&sides[1], &sides[0]);
         merge_reduce(&sides[0], &sides[1]);
         merge_join(base, sides, &out);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "ml/text/patch.h"
+#include "ml/text/review.h"
 
 struct text_write {
     struct msy_edit edit;
@@ -105,12 +106,6 @@ static meshsync_status text_set(struct msy_stored_text *wanted, meshsync_bytes t
     return MESHSYNC_OK;
 }
 
-static bool text_has_crlf(meshsync_bytes text)
-{
-    const uint8_t *end = text.len > 1 ? memchr(text.data + 1, '\n', text.len - 1) : NULL;
-    return end != NULL && end[-1] == '\r';
-}
-
 static meshsync_status text_split(struct msy_stored_text *state, meshsync_bytes ending,
                                   meshsync_error *error)
 {
@@ -126,9 +121,8 @@ static meshsync_status text_split(struct msy_stored_text *state, meshsync_bytes 
 static meshsync_status text_merge(struct text_write *write, meshsync_error *error)
 {
     struct msy_stored_text *wanted = &write->wanted;
-    const bool crlf = text_has_crlf(write->current.bytes) || text_has_crlf(wanted->bytes) ||
-                      text_has_crlf(write->earlier.bytes);
-    const meshsync_bytes ending = meshsync_bytes_of(crlf ? "\r\n" : "\n");
+    const meshsync_bytes ending =
+        msy_draft_ending(write->current.bytes, wanted->bytes, write->earlier.bytes);
     meshsync_bytes merged = {NULL, 0};
     meshsync_status status = text_split(&write->current, ending, error);
     if (status == MESHSYNC_OK) {
@@ -262,6 +256,29 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
     }
     msy_items_fini(&fields);
     return status;
+}
+
+meshsync_status meshsync_text_review(meshsync_snapshot *snapshot, const char *collection,
+                                     meshsync_bytes key, meshsync_text **merged,
+                                     meshsync_error *error)
+{
+    struct msy_sequence sequence = {
+        .snapshot = snapshot, .collection = collection, .key = key, .error = error};
+    struct msy_item parts[2] = {{.value.bytes = meshsync_bytes_of(" ")}};
+    struct msy_items fields = {.at = parts, .count = 2};
+    if (merged == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "merged is NULL");
+    }
+    *merged = NULL;
+    meshsync_status status = msy_sequence_open(&sequence);
+    if (status == MESHSYNC_OK) {
+        status = msy_text_review(&sequence, &fields.arena, &parts[1].value.bytes);
+    }
+    if (status == MESHSYNC_OK) {
+        status = text_join(&sequence, &fields, merged);
+    }
+    msy_ml_arena_fini(&fields.arena);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 void meshsync_text_free(meshsync_text *text)
