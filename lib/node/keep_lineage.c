@@ -53,12 +53,9 @@ static meshsync_status keep_plan(struct msy_kept *kept, uint64_t from, struct ms
     return status == MESHSYNC_OK && has_work ? msy_kept_draft(kept, UINT64_MAX, array) : status;
 }
 
-static meshsync_status keep_request(const struct msy_kept *kept, const struct msy_buf *array,
-                                    struct msy_request *request)
+static meshsync_status keep_put(const struct msy_buf *array, struct msy_request *request)
 {
-    const struct msy_kept_record *records = (void *)kept->records.data;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    size_t deletes = 0;
     meshsync_status status = MESHSYNC_OK;
     if (array->len > 0) {
         struct msy_intent put = msy_keep_intent(msy_buf_bytes(array), path);
@@ -70,6 +67,15 @@ static meshsync_status keep_request(const struct msy_kept *kept, const struct ms
         status = status == MESHSYNC_OK ? msy_request_add(request, &put) : status;
         msy_buf_fini(&payload);
     }
+    return status;
+}
+
+static meshsync_status keep_delete(const struct msy_kept *kept, struct msy_request *request)
+{
+    const struct msy_kept_record *records = (void *)kept->records.data;
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    size_t deletes = 0;
+    meshsync_status status = MESHSYNC_OK;
     for (size_t i = 0; i < kept->records.len / sizeof *records && status == MESHSYNC_OK; i++) {
         const struct msy_intent drop = {
             .type = MSY_INTENT_DELETE,
@@ -87,16 +93,31 @@ meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, struct ms
     struct msy_store_txn *txn = NULL;
     struct msy_kept kept;
     struct msy_buf array;
+    struct msy_buf gap;
     meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
     msy_kept_init(&kept, &space->node->alloc);
     msy_buf_init(&array, &space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    status = msy_kept_load(&kept, txn, msy_space_in(txn, space->number));
+    gap = array;
+    const uint32_t number = msy_space_in(txn, space->number);
+    status = msy_kept_load(&kept, txn, number);
+    if (status == MESHSYNC_OK &&
+        kept.records.len / sizeof(struct msy_kept_record) > MSY_KEPT_SPARE_MAX) {
+        msy_buf_reset(&kept.records);
+        msy_buf_reset(&kept.spans);
+        kept.has_commits = true;
+        status = msy_kept_load(&kept, txn, number);
+    }
     status = status == MESHSYNC_OK ? keep_plan(&kept, from, &array) : status;
+    status = status == MESHSYNC_OK && kept.has_commits ? msy_kept_trim(&kept, &gap) : status;
     msy_node_end_read(txn);
-    status = status == MESHSYNC_OK ? keep_request(&kept, &array, request) : status;
+    /* The deletes come first, because the new gap record may equal the old one. */
+    status = status == MESHSYNC_OK ? keep_delete(&kept, request) : status;
+    status = status == MESHSYNC_OK ? keep_put(&array, request) : status;
+    status = status == MESHSYNC_OK ? keep_put(&gap, request) : status;
+    msy_buf_fini(&gap);
     msy_buf_fini(&array);
     msy_kept_fini(&kept);
     return status;

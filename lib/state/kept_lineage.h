@@ -9,6 +9,8 @@
 #include "state/tag_lookup.h"
 
 enum { MSY_KEPT_ID_CHARS = 32, MSY_KEPT_SPAN_BYTES = 33, MSY_KEPT_COMMIT_BYTES = 24 };
+/* The most records of deleted tags that stay only because a later tag includes their commits. */
+enum { MSY_KEPT_SPARE_MAX = 256 };
 
 /* The first member of the items of each sorted array. */
 struct msy_kept_key {
@@ -27,6 +29,8 @@ struct msy_kept_span {
 struct msy_kept_record {
     uint8_t id[MSY_KEPT_ID_CHARS];
     bool is_needed; /* Set by msy_kept_draft(). */
+    bool is_held;   /* Set by msy_kept_trim(), as is the timestamp of the newest commit. */
+    uint64_t hlc;
 };
 
 struct msy_kept {
@@ -55,6 +59,9 @@ uint64_t msy_kept_covered(struct msy_kept *kept, const struct msy_kept_key *tip,
 /* Encodes a record of the wanted changes that have none. Leaves `array` empty if there are none, or
  * if the space has no record and none of the last `probes` changes of an actor declares lineage. */
 meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct msy_buf *array);
+/* After a draft, with has_commits: clears is_needed of the records over MSY_KEPT_SPARE_MAX.
+ * If there are any, encodes a gap record, which keeps later drafts from describing them again. */
+meshsync_status msy_kept_trim(struct msy_kept *kept, struct msy_buf *array);
 
 /* Gets the next described commit that the log lacks, or E_END. `storage` holds its texts. */
 meshsync_status msy_kept_next(struct msy_kept *kept, struct msy_keylog *storage,

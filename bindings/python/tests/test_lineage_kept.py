@@ -93,3 +93,40 @@ def test_compaction_keeps_the_lineage_of_a_tag_that_has_no_record(space):
     assert space.compact().changes > 1000
     steps = space.upstream("models", at="v1")
     assert runs(steps)[1:] == ["1"] and steps.compacted is None
+
+
+def test_rolling_tags_keep_a_bounded_history_and_the_sources_of_their_data(space):
+    tags = []
+
+    def roll(table, run, *inputs):
+        version = write(space, table, run, *inputs, key="k")
+        tags.append(f"v{len(tags)}")
+        space.tag(tags[-1])
+        if len(tags) > 1:
+            space.untag(tags[-2])
+        return version
+
+    roll("raw", "unused")
+    used = roll("raw", "used")
+    roll("raw", "later")
+    roll("features", "clean", f"lab/raw@{used}")
+    roll("models", "train", "features@v3")  # That tag is deleted.
+    roll("samples", "first", "a@")
+    space.tag("release")
+    for table in ("raw", "features", "models"):
+        roll(table, "new")
+    for count in (270, 5, 0):
+        for _ in range(count):
+            roll("samples", str(len(tags)))
+        space.compact()
+        steps = space.upstream("samples", at=tags[-1])
+        newest = [str(len(tags) - 1 - back) for back in range(257)]
+        assert runs(steps) == [*newest, "first"] and steps.compacted is not None
+        assert runs(space.upstream("models", at="release")) == ["train", "clean", "used"]
+    space.untag("release")
+    for _ in range(2):
+        space.compact()
+        assert runs(space.upstream("models", at=tags[-1])) == ["new"]
+    roll("samples", "last")
+    space.compact()
+    assert runs(space.upstream("samples", at=tags[-1])) == ["last", *newest[:-1]]
