@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 from . import _charts, _core
-from ._arguments import text, texts
+from ._arguments import text, texts, warn
 from ._errors import Invalid, NotFound
 from ._space_base import SnapshotBase, SpaceBase
 from ._values import from_us
@@ -364,7 +364,9 @@ class DriftReport(Mapping[str, ColumnDrift]):
         return not self.passed
 
     def _warning(self) -> str:
-        return "" if self.passed or self.drifted else "; no column could be judged"
+        if not self.passed and not self.drifted:
+            return "; no column could be judged"
+        return "; not every column could be judged" if self.unjudged else ""
 
     @staticmethod
     def _table(columns: Iterable[ColumnDrift]) -> list[tuple[str, ...]]:
@@ -399,7 +401,12 @@ def drift(before: Profile, after: Profile, *, threshold: float = 0.1,
         _require(names, before, after)
         before, after = Profile._merged([before], names), Profile._merged([after], names)
     found = _core.profile_drift(before._handle, after._handle, _share("threshold", threshold))
-    return DriftReport(map(ColumnDrift._make, found), (before.rows, after.rows))
+    report = DriftReport(map(ColumnDrift._make, found), (before.rows, after.rows))
+    if report.passed and report.unjudged:
+        listed = ", ".join(f"{name!r} ({report[name].note})" for name in report.unjudged)
+        warn(f"the report passes, but could not judge {listed}; to accept that, select the other "
+             "columns with columns=")
+    return report
 
 
 class SnapshotProfileMixin(SnapshotBase):

@@ -161,6 +161,16 @@ def test_a_report_that_judged_nothing_does_not_pass(rows):
     assert "no column could" in repr(report) and "no column could" in report._repr_html_()
 
 
+def test_a_report_that_passes_warns_of_unjudged_columns():
+    old, new = (ms.Profile.from_rows({"n": i % 3, "x": f"{i + at}.5"} for i in range(2000))
+                for at in (0, 600))
+    assert ms.drift(old, new).drifted == ["x"]
+    for sides in ((stored(old), new), (new, stored(old)), (stored(old), stored(new))):
+        with pytest.warns(ms.ArgumentWarning, match="could not judge 'x' .numbers in text"):
+            report = ms.drift(*sides)
+        assert report["x"].verdict == "undecided" and "not every column" in repr(report)
+
+
 def vectors(shift, count=40):
     rng = random.Random(shift)
     return [[rng.randrange(-9, 9) + shift for _ in range(4)] for _ in range(count)]
@@ -205,6 +215,9 @@ def test_the_exit_status(pair):
                                   for i, v in enumerate(vectors(shift))})
     space.table("empty", {"n": int})
     assert gate("b") == (0, True, False, 1)
+    assert b"1 of the columns could not be judged" in subprocess.run(
+        ["meshnode", "-d", space.node.path, "drift", f"{space.name}/a", f"{space.name}/b",
+         "--threshold=0.5"], capture_output=True, timeout=60, check=True).stderr
     assert gate("b", "--strict") == gate("b", "--columns=v") == (1, False, False, 1)
     assert gate("empty") == (1, False, False, 2)
     assert gate("a", "--embeddings", "v", "--strict") == (0, True, False, 0)

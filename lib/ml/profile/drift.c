@@ -6,6 +6,8 @@
 #include <ctype.h>
 #include <strings.h>
 
+#include "ml/profile/numeral.h"
+
 #define DRIFT_FALSE_ALARM_RATE 0.01
 /* Four standard errors of the estimated number of distinct values. */
 #define DRIFT_DISTINCT_ERROR 0.065
@@ -284,6 +286,30 @@ static meshsync_status drift_embeddings(const struct drift *drift, struct drift_
                : msy_ml_no_memory(error);
 }
 
+/* Returns true if the strings seem to spell numbers or times, which a stored profile lacks. */
+static bool drift_lacks_numerals(const struct drift *drift, const struct drift_pair *pair)
+{
+    int balance = 0;
+    if (pair->type != MESHSYNC_PROFILE_STRING || pair->columns[0] == NULL ||
+        pair->columns[1] == NULL ||
+        !(drift->profiles[0]->unpacked || drift->profiles[1]->unpacked)) {
+        return false;
+    }
+    for (size_t side = 0; side < 2; side++) {
+        const struct msy_summary *summary = pair->columns[side]->summaries[pair->type];
+        if (msy_summary_parsed(summary) != NULL) {
+            return true;
+        }
+        for (uint32_t i = 0; i < summary->frequent->count; i++) {
+            meshsync_cell cell;
+            balance += msy_numeral_read(msy_key_name(summary->frequent->labels[i]), &cell)
+                           ? cell.type.kind != MESHSYNC_KIND_NULL
+                           : -1;
+        }
+    }
+    return balance > 0;
+}
+
 static void drift_conclude(meshsync_drift *result, bool drifted, const char *verdict,
                            const char *note)
 {
@@ -323,6 +349,10 @@ static void drift_decide(const struct drift *drift, const struct drift_pair *pai
         drift_conclude(result, true, "nulls", "DRIFT: null share");
     } else if (pair->distance.class_changed) {
         drift_conclude(result, true, "drift", "DRIFT: share of a class");
+    } else if (fmax(result->margin, pair->distance.high) > threshold &&
+               drift_lacks_numerals(drift, pair) &&
+               msy_distance_margin(&drift->tolerance, result->counts) <= threshold) {
+        drift_conclude(result, false, "undecided", "numbers in text: compare the rows");
     } else if (rows[0] == 0 || rows[1] == 0 || (threshold > 0 && result->margin > threshold) ||
                result->margin >= 1) {
         drift_conclude(result, false, "too_few_rows", "too few rows");
