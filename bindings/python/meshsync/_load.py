@@ -12,6 +12,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain, islice
+from numbers import Number
 from typing import IO, Any, NamedTuple
 
 from ._errors import Invalid, WrongType
@@ -47,8 +48,12 @@ class Target:
 
     def shows_nan(self, name: str, series: Any) -> bool:
         """Return whether the rules must see a pandas column's NaN, which is otherwise missing."""
-        return bool(isinstance(series.dtype, sys.modules["numpy"].dtype) and
-                    series.dtype.kind == "f" and name not in self.key and self.forbids_nan(name))
+        if (not isinstance(series.dtype, sys.modules["numpy"].dtype) or
+                series.dtype.kind not in "fO" or name in self.key or not self.forbids_nan(name)):
+            return False
+        # Among strings, dates or lists, NaN is only pandas' mark for a gap.
+        return series.dtype.kind == "f" or all(
+            isinstance(one, Number) and not isinstance(one, bool) for one in series.dropna())
 
     def spool(self) -> IO[bytes]:
         """Return a temporary file that lasts as long as the load."""
@@ -185,6 +190,13 @@ def _pandas_values(series: Any) -> Any:
     return values
 
 
+def _with_nan(series: Any) -> Any:
+    """Return a pandas column of numbers in which NaN is a value, unlike None and NA."""
+    if series.dtype.kind == "f":
+        return series.to_numpy()
+    return [one if isinstance(one, Number) else None for one in series]
+
+
 def _pandas_reader(series: Any) -> Callable[[slice], Any]:
     """Return a function that reads parts of a column, if possible without slicing the Series."""
     numpy = sys.modules["numpy"]
@@ -211,7 +223,7 @@ def from_pandas(frame: Any, target: Target) -> Source:
         raise Invalid(f"the input has several columns named "
                       f"{frame.columns[frame.columns.duplicated()][0]!r}: rename or drop them")
     step = slice_rows(_cells(frame.iloc[0]) if len(frame) else 1)
-    readers = {name: series.to_numpy().__getitem__ if target.shows_nan(name, series) else
+    readers = {name: _with_nan(series).__getitem__ if target.shows_nan(name, series) else
                _pandas_reader(series) for name, series in frame.items()}
     if any(frame.index.names):
         index = frame.iloc[:, :0].reset_index()
@@ -238,7 +250,7 @@ def from_columns(frame: Mapping[str, Any], target: Target) -> Source:
     if len(set(lengths.values())) > 1:
         raise Invalid(f"the columns have different lengths, {lengths}: pad them with None")
     total = next(iter(lengths.values()), 0)
-    columns = {name: column.to_numpy()
+    columns = {name: _with_nan(column)
                if hasattr(column, "iloc") and target.shows_nan(name, column) else
                column if is_array(column) or hasattr(column, "iloc") else
                column.to_pylist() if hasattr(column, "to_pylist") else

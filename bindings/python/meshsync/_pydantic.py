@@ -29,12 +29,16 @@ def schema_of(model: type) -> dict[str, Any]:
     jsonable = importlib.import_module("pydantic_core").to_jsonable_python
 
     def generate(self: Any, field: dict[str, Any]) -> dict[str, Any]:
-        kind = field["type"]
+        kind = field["type"].replace("-", "_")
         if kind == "decimal":
             return _decimal(field)
         schema: dict[str, Any] = getattr(base, f"{kind}_schema")(self, field)
         if kind == "float":
             if not field.get("allow_inf_nan", self._config.allow_inf_nan):
+                schema["x-finite"] = True
+        elif kind == "function_after":
+            # After a validator or on a union, pydantic applies allow_inf_nan with this function.
+            if getattr(field["function"]["function"], "__name__", "") == "forbid_inf_nan_check":
                 schema["x-finite"] = True
         elif kind == "dict":
             if "patternProperties" in schema:
@@ -49,7 +53,8 @@ def schema_of(model: type) -> dict[str, Any]:
                        if field.get(name) is not None}
         return schema
 
-    kinds = "decimal", "float", "dict", "url", "date", "datetime", "time", "timedelta"
+    kinds = ("decimal", "float", "function_after", "dict", "url", "date", "datetime", "time",
+             "timedelta")
     generator = type("Generator", (base,), {f"{kind}_schema": generate for kind in kinds})
     adapter = importlib.import_module("pydantic").TypeAdapter(model)
     return {"x-finite": False, **adapter.json_schema(schema_generator=generator)}

@@ -129,3 +129,16 @@ def test_verdicts(space, typed, as_class):
                     written = True
                 assert written == (key not in reasons) == is_valid(model, row, typed), (
                     f"{reasons.get(key)}: {row}: {space.rules(table.name)}")
+
+
+@pytest.mark.parametrize("kind", [float, float | None, int | float])
+@pytest.mark.parametrize("validator", [pydantic.AfterValidator, pydantic.BeforeValidator,
+                                       pydantic.PlainValidator])
+def test_finite_after_a_validator(space, kind, validator):
+    checked = Annotated[kind, validator(lambda x: x)]
+    space.set_rules("t", pydantic.create_model(
+        "Model", x=(Annotated[checked, Field(allow_inf_nan=False)], 0), y=(checked, 0)))
+    space.table("t")["good"] = {"x": 1.5, "y": inf}
+    for x in (nan, inf, -inf):
+        with pytest.raises(ms.Refused, match="not finite"):
+            space.table("t")["bad"] = {"x": x}

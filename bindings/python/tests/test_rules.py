@@ -336,12 +336,16 @@ def test_forbidding_the_nan_of_pandas(space):
     for rules in (finite, {"properties": {"x": optional}, "$defs": {"f": finite}},
                   {"additionalProperties": finite}, {"patternProperties": {"^x": finite}}):
         space.set_rules("rows", rules)
-        for source in (frame, dict(frame.items()), frame[1:]):
+        for source in (frame, dict(frame.items()), frame[1:], frame.astype(object),
+                       dict(frame.astype(object).items())):
             with pytest.raises(ms.Refused, match="x NaN is not finite"):
                 rows.load(source)
         assert rows.load(frame.astype({"x": "Float64"})) == 2
     space.set_rules("rows", {"properties": {"y": finite}})
     assert rows.load(frame, rewrite=True) == 2 and rows["b"]["x"] is None
+    space.set_rules("gaps", finite)
+    gaps = frame.assign(x=frame["x"].astype("Float64").astype(object), s=["a", float("nan")])
+    assert space.table("gaps").load(gaps) == 2
 
 
 def test_addresses_and_integer_keys_in_a_model(space):
