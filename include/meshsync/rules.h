@@ -19,6 +19,9 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_RULES_BYTES_MAX 65536
 /** Maximum number of levels of members and items that rules can describe. */
 #define MESHSYNC_RULES_DEPTH_MAX 8
+/** Makes meshsync_rules_set() read a text without "x-dialect" in the newest dialect, even if it
+ * equals the stored rules of release 0.3. */
+#define MESHSYNC_RULES_NEW_DIALECT 256
 /** Size of a buffer for meshsync_rules_copy(). */
 #define MESHSYNC_RULES_COPY_BYTES_MAX 65568
 /** Size of a buffer for the warnings about a collection's rules, including the terminating zero. */
@@ -40,7 +43,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_enable(meshsync_n
  *
  * @param[in] json   The schema, as zero-terminated UTF-8. "{}" removes the rules. The stored text
  *                   gains "x-dialect" if release 0.3 would read it differently.
- * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0.
+ * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0. Either may
+ *                   be combined with MESHSYNC_RULES_NEW_DIALECT.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The schema is malformed, or has an unknown keyword or a bad pattern.

@@ -18,7 +18,8 @@ static PyObject *rules_set(PyObject *module, PyObject *args)
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status = meshsync_rules_set(space->handle, table, json, force, &error);
+    const meshsync_status status =
+        meshsync_rules_set(space->handle, table, json, force | MESHSYNC_RULES_NEW_DIALECT, &error);
     if (status == MESHSYNC_OK &&
         meshsync_rules_review(space->handle, table, warnings, &error) != MESHSYNC_OK) {
         PyOS_snprintf(warnings, sizeof warnings,

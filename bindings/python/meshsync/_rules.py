@@ -191,10 +191,7 @@ class RulesMixin(SpaceBase):
         """
         if self._in_txn():
             raise WrongState("set_rules() commits by itself: call it outside `with space.txn()`")
-        # rules() shows old rules with their dialect, so a text without one is new even if it equals
-        # the stored text. A byte order mark makes it differ.
-        marked = "\ufeff" + _text(rules).removeprefix("\ufeff")
-        warnings = _core.rules_set(self, text("table", table), marked, flag("force", force))
+        warnings = _core.rules_set(self, text("table", table), _text(rules), flag("force", force))
         for line in warnings.splitlines():
             warn(line)
             self._rules_warned.add((table, line))

@@ -2,7 +2,6 @@
 /* The commands that set and show a collection's rules, and list the values that break them. */
 #include "ml/rules.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -110,18 +109,9 @@ static int rules_store(struct cli_context *ctx, const char *collection, const ch
                         "the file %s; expected a JSON Schema, or {} to remove the rules",
                         len == 0 ? "is empty" : "contains a zero byte");
     }
-    /* 'rules' shows old rules with their dialect, so a text without one is new even if it equals
-     * the stored text. A byte order mark makes it differ. */
-    static const char mark[] = "\xef\xbb\xbf";
-    char *marked = malloc(sizeof mark + len);
-    if (marked == NULL) {
-        return no_memory(ctx);
-    }
-    (void)snprintf(marked, sizeof mark + len, "%s%s",
-                   strncmp(text, mark, strlen(mark)) == 0 ? "" : mark, text);
-    const meshsync_status status = meshsync_rules_set(
-        ctx->space, collection, marked, cli_given(&ctx->args, CLI_OPT_FORCE_RULES), &error);
-    free(marked);
+    const int32_t force = cli_given(&ctx->args, CLI_OPT_FORCE_RULES);
+    const meshsync_status status = meshsync_rules_set(ctx->space, collection, text,
+                                                      force | MESHSYNC_RULES_NEW_DIALECT, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

@@ -187,6 +187,8 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
     if (!exists && status != MESHSYNC_E_NOT_FOUND) {
         return msy_fail(error, status, "%s", inner.message);
     }
+    const bool renews = (force & MESHSYNC_RULES_NEW_DIALECT) != 0;
+    force &= ~MESHSYNC_RULES_NEW_DIALECT;
     if (json == NULL || (force != 0 && force != 1)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "%s",
                         json == NULL ? "json is NULL: pass \"{}\" to remove the rules"
@@ -196,8 +198,9 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "\"%s\" belongs to meshsync and cannot have rules", collection);
     }
-    const char *dialect = NULL;
-    if ((status = rules_choose_dialect(space, collection, json, &dialect, error)) != MESHSYNC_OK) {
+    const char *dialect = rules_dialect_2;
+    if (!renews &&
+        (status = rules_choose_dialect(space, collection, json, &dialect, error)) != MESHSYNC_OK) {
         return status;
     }
     json += strncmp(json, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* A byte order mark. */

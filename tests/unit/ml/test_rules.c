@@ -215,8 +215,7 @@ static void test_status_and_copy(void **state)
     API_OK(put(MESHSYNC_RULES_COLLECTION, "r", old, MESHSYNC_RULES_APPLY, NULL));
     API_OK(meshsync_rules_set(space, "r", old, 0, &error));
     API_FAILS(MESHSYNC_E_REFUSED, put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
-    (void)snprintf(text, sizeof text, "\xef\xbb\xbf%s", old);
-    API_OK(meshsync_rules_set(space, "r", text, 0, &error));
+    API_OK(meshsync_rules_set(space, "r", old, MESHSYNC_RULES_NEW_DIALECT, &error));
     API_OK(put("r", "k", "{\"a\":null}", MESHSYNC_RULES_APPLY, NULL));
 }
 
