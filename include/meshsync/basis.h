@@ -47,6 +47,28 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_basis(meshsync
                                                                         meshsync_basis *basis,
                                                                         meshsync_error *error);
 
+/** The secret of one field of a map. This struct will never get more members. */
+typedef struct meshsync_field_secret {
+    meshsync_bytes field; /**< The field's name. */
+    uint8_t bytes[16];    /**< Receives the secret. */
+} meshsync_field_secret;
+
+/**
+ * Get random bytes that belong to the committed value of each field of the map at @p key. They are
+ * equal on all nodes, differ for each write, and are destroyed when the value is erased. Use them
+ * as the key of a hash that outlives an erasure, such as one in a field's name.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_NOT_FOUND  A field has no committed value.
+ * @retval MESHSYNC_E_STATE      The snapshot is of an earlier version.
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_snapshot_secrets(meshsync_snapshot *snapshot, const char *collection, meshsync_bytes key,
+                          meshsync_field_secret *secrets, size_t count, meshsync_error *error);
+
 /** Maximum distance between the LSNs that meshsync_snapshot_open_common() takes. */
 #define MESHSYNC_ANCESTRY_MAX 65536
 

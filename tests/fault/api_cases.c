@@ -302,6 +302,11 @@ static meshsync_status case_snapshot_facts(struct api_world *world)
         status = meshsync_snapshot_basis(snapshot, "m", &(meshsync_path){&key, 1}, &basis,
                                          &world->error);
     }
+    if (status == MESHSYNC_OK) {
+        meshsync_field_secret secret = {.field = meshsync_bytes_of("field")};
+        status = meshsync_snapshot_secrets(snapshot, "m", meshsync_bytes_of("key"), &secret, 1,
+                                           &world->error);
+    }
     meshsync_snapshot_close(snapshot);
     return status;
 }
@@ -901,7 +906,7 @@ const struct api_case api_cases[] = {
     {"meshsync_txn_commit_queued", case_txn_queued},
     {"meshsync_snapshot_hold meshsync_snapshot_let_go meshsync_snapshot_get_info "
      "meshsync_snapshot_collection meshsync_snapshot_count meshsync_snapshot_release "
-     "meshsync_snapshot_basis",
+     "meshsync_snapshot_basis meshsync_snapshot_secrets",
      case_snapshot_facts},
     {"meshsync_snapshot_renew meshsync_snapshot_resume meshsync_snapshot_share meshsync_scan_take",
      case_snapshot_shared},

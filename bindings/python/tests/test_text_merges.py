@@ -203,6 +203,26 @@ def test_the_fields_of_release_0_3(sites, exchange):
     assert here["k"] == there["k"] == "Hi.\nNever joke.\nBe brief.\n\nBye.\n"
 
 
+def test_field_names_do_not_confirm_a_guess(space):
+    """Erasure keeps the names, so repeating an edit elsewhere must not reproduce them."""
+    texts, names = space.texts("t"), []
+    for key in "ab":
+        texts[key] = "The PIN is 1234"
+        texts[key] = "The PIN is 5678"
+        names.append(set(space.maps("t")[key]))
+    assert len(names[0] ^ names[1]) == 2
+
+
+def test_a_shared_edit_after_an_erasure_in_the_same_commit(sites, exchange):
+    write_all(sites[0], ["see teh cat", "private"])
+    exchange(*sites)
+    sites[0].erase("t", "1")
+    sites[0].compact()
+    for site in sites[:2]:
+        site.texts("t")["0"] = "see the cat"
+    assert set(sites[0].maps("t")["0"]) == set(sites[1].maps("t")["0"])
+
+
 def test_undoing_one_of_two_edits_of_a_line(space):
     texts = space.texts("t")
     texts["k"] = "a b c d\ne\n"

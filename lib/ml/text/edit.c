@@ -5,6 +5,8 @@
 #include <sodium.h>
 #include <string.h>
 
+#include "ml/text/diff.h"
+
 enum {
     EDIT_REBALANCE_ITEMS = 16, /* The neighbours on each side that the first attempt moves. */
     EDIT_REBALANCE_STEPS = 16, /* Each attempt doubles them, and must free this part of a path. */
@@ -163,24 +165,76 @@ static meshsync_status edit_rebalance(struct msy_edit *edit, struct run *run)
     return status;
 }
 
-/* Derives the tag of a passage from its bytes and the field before it, so that devices that make
- * the same edit write the same fields. */
+static bool edit_starts_passage(const struct msy_item *item)
+{
+    return item->position.len == 0 && !item->continues;
+}
+
+/* Edits write separators again, which changes their secrets. */
+static bool edit_is_stored_word(const struct msy_item *item)
+{
+    const meshsync_bytes bytes = item->value.bytes;
+    return item->position.len > 0 && !msy_is_blank(bytes.data[bytes.len - 1]);
+}
+
+/* Gives each passage the secret of the stored word that it follows or prefixes. Field names outlive
+ * an erasure, so a hash without that key would confirm a guess of the passage. */
+static meshsync_status edit_find_secrets(struct msy_edit *edit)
+{
+    const struct msy_sequence *sequence = &edit->sequence;
+    struct msy_item *at = edit->items.at;
+    const size_t count = edit->items.count;
+    size_t passages = 0;
+    size_t left = count;
+    for (size_t i = count; i-- > 0;) {
+        passages += edit_starts_passage(&at[i]);
+        left = edit_is_stored_word(&at[i]) || (left == count && at[i].position.len > 0) ? i : left;
+    }
+    if (left == count || passages == 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_field_secret *secrets =
+        msy_ml_arena_alloc(&edit->items.arena, passages * sizeof *secrets);
+    if (secrets == NULL) {
+        return msy_ml_no_memory(sequence->error);
+    }
+    for (size_t i = 0, right = 0, next = 0; i < count; i++) {
+        left = edit_is_stored_word(&at[i]) ? i : left;
+        while (right < i || (right < count && !edit_is_stored_word(&at[right]))) {
+            right++;
+        }
+        if (edit_starts_passage(&at[i])) {
+            const bool prefixes = at[i].rank == MSY_RANK_PREFIX && right < count;
+            secrets[next].field = at[prefixes ? right : left].position;
+            at[i].secret = &secrets[next++];
+        }
+    }
+    return meshsync_snapshot_secrets(sequence->snapshot, sequence->collection, sequence->key,
+                                     secrets, passages, sequence->error);
+}
+
+/* Such an edit must avoid the fields that its transaction has freed. */
+static bool edit_has_random_tags(const struct msy_edit *edit)
+{
+    return edit->sequence.basis.first_len > 0 || edit->clears;
+}
+
+/* Derives the tag of a passage from its bytes, so that devices that make the same edit write the
+ * same fields. */
 static void edit_name_passage(const struct msy_edit *edit, struct run passage,
-                              const struct msy_item *left, struct msy_position_author *author)
+                              struct msy_position_author *author)
 {
     const struct msy_item *at = edit->items.at;
+    const meshsync_field_secret *secret = at[passage.start].secret;
     uint8_t digest[crypto_generichash_BYTES_MIN] = {0};
     crypto_generichash_state hash;
-    if (edit->sequence.basis.first_len > 0 || edit->clears) {
-        randombytes_buf(digest, sizeof digest); /* Avoids the fields that the transaction freed. */
-    } else if (passage.end - passage.start == edit->items.count) {
-        *author = edit->author; /* Field names outlive an erasure, so a new text gets no hash. */
+    if (edit_has_random_tags(edit)) {
+        randombytes_buf(digest, sizeof digest);
+    } else if (secret == NULL) {
+        *author = edit->author; /* The text is new. */
         return;
     } else {
-        (void)crypto_generichash_init(&hash, NULL, 0, sizeof digest);
-        if (left != NULL && at[passage.start].rank != MSY_RANK_PREFIX) {
-            (void)crypto_generichash_update(&hash, left->value.bytes.data, left->value.bytes.len);
-        }
+        (void)crypto_generichash_init(&hash, secret->bytes, sizeof secret->bytes, sizeof digest);
         for (size_t i = passage.start; i < passage.end; i++) {
             (void)crypto_generichash_update(&hash, (const uint8_t *)"\xff", 1);
             (void)crypto_generichash_update(&hash, at[i].value.bytes.data, at[i].value.bytes.len);
@@ -201,7 +255,7 @@ static meshsync_status edit_place_passage(struct msy_edit *edit, struct run pass
     const meshsync_bytes previous = passage.start > 0 ? at[passage.start - 1].target : none;
     struct msy_position_author author;
     struct msy_position position;
-    edit_name_passage(edit, passage, left, &author);
+    edit_name_passage(edit, passage, &author);
     const meshsync_bytes anchor = rank == MSY_RANK_REPLACEMENT && previous.len > 0 ? previous
                                   : left != NULL                                   ? left->position
                                                                                    : none;
@@ -274,7 +328,8 @@ static meshsync_status edit_place_run(struct msy_edit *edit, struct run *run)
 
 meshsync_status msy_edit_place(struct msy_edit *edit)
 {
-    meshsync_status status = MESHSYNC_OK;
+    const bool hashes = edit->sequence.kind == MSY_POSITION_TEXT && !edit_has_random_tags(edit);
+    meshsync_status status = hashes ? edit_find_secrets(edit) : MESHSYNC_OK;
     edit_split_fields(&edit->items);
     for (struct run run = {0, 0}; run.start < edit->items.count && status == MESHSYNC_OK;
          run.start = run.end) {

@@ -27,6 +27,7 @@ struct msy_item {
     meshsync_bytes position; /* Empty for a new item. Items of one field share the pointer. */
     meshsync_bytes target;   /* The position at which it will be added. */
     meshsync_value value;
+    const meshsync_field_secret *secret; /* The key for the name of the passage that starts here. */
     uint8_t change;
     uint8_t rank;                 /* Of a new item of a text. */
     bool continues;               /* True if it belongs to the same passage as the previous item. */
