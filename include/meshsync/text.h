@@ -131,7 +131,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_text_read(meshsync_snap
 /**
  * Check whether concurrent edits of a text conflict. They do if the text differs from a three-way
  * merge of the versions that the devices wrote. The next edit of the text ends the conflict.
- * Earlier versions, uncommitted edits and compacted edits are not checked.
+ * Uncommitted and compacted edits are not checked, nor is a text that has changed since.
  *
  * @param[out] merged  Receives that merge, to review and write, or NULL if no conflict was found.
  *                     Free it with meshsync_text_free().

@@ -286,7 +286,7 @@ class Texts(_Sequences, MutableMapping[str, str]):
 
     def _read(self, key: str | bytes) -> tuple[str, str | None, int]:
         text, version, items = _core.text_read(self, key)
-        if items and version:
+        if items and (version or self._snapshot is not None):
             known = _REVIEWED.get(slot := self._slot(key))
             if known is None or known[0] != hash(text):
                 known = _REVIEWED[slot] = hash(text), self.review(key) is not None

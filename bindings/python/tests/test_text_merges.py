@@ -129,6 +129,7 @@ def test_edits_that_meet(merge):
     cases = [
         ("No tips.\n", "No jokes.\nNo tips.\n", "Give tips.\n", "No jokes.\nGive tips.\n"),
         ("a b\nc d", "a b\nc d\ne", "a b\nc d too", "a b\nc d too\ne"),
+        ("a b c\nd e", "a b c", "a B c\nd e", "a B c"),
         ("a b\r\nc d", "a b\r\nc d\r\n", "a b\r\nc D", "a b\r\nc D\r\n"),
         ("a b\n\nc d\n", "a b\n\nnew\n\nc d\n", "a b\n\nC d\n", "a b\n\nnew\n\nC d\n"),
         ("a b c\nd e f\n", "a b\nc d\ne f\n", "a b c\nd e F\n", "a b\nc d\ne F\n"),
@@ -267,7 +268,8 @@ def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, old_fields
     texts[2]["k"] = "a b c\nd e\nf g\n"
     exchange(*sites)
     wanted = "a B c\nd E\nf g\n"
-    for one in texts:
+    sites[0].tag("served")
+    for one in (sites[0].at("served").texts("t"), *texts):
         with pytest.warns(Warning, match="concurrent edits of the text 'k'"):
             assert one["k"] != wanted
         assert one.review("k").text == wanted

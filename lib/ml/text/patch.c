@@ -294,9 +294,12 @@ static meshsync_status patch_emit_field(struct patch *patch, struct msy_item fie
 }
 
 /* Writes the separators after new words again. A write survives a concurrent removal, so the words
- * cannot become part of the next word or line. */
-static void patch_renew_separators(struct msy_items *items)
+ * cannot become part of the next word or line. The line ending before an unterminated last line is
+ * not written, because it must go with that line. */
+static void patch_renew_separators(struct msy_items *items, meshsync_bytes old)
 {
+    const uint8_t *spared =
+        old.len == 0 || msy_ends_line(old) ? NULL : memrchr(old.data, '\n', old.len);
     bool open_line = false;
     bool open_word = false;
     for (size_t i = 0; i < items->count; i++) {
@@ -306,8 +309,9 @@ static void patch_renew_separators(struct msy_items *items)
             open_line = !msy_ends_line(bytes);
             open_word = !msy_is_blank(bytes.data[bytes.len - 1]);
         } else if (item->change == MSY_ITEM_KEEP && open_line) {
-            if (msy_newline_length(bytes, 0) == bytes.len ||
-                (open_word && bytes.len == 1 && msy_is_blank(bytes.data[0]))) {
+            if (&bytes.data[bytes.len - 1] != spared &&
+                (msy_newline_length(bytes, 0) == bytes.len ||
+                 (open_word && bytes.len == 1 && msy_is_blank(bytes.data[0])))) {
                 item->change = MSY_ITEM_MOVE;
             }
             open_line = memchr(bytes.data, '\n', bytes.len) == NULL;
@@ -332,7 +336,7 @@ static meshsync_status patch_fit(struct patch *patch, size_t fields, size_t adde
             status = patch_emit_new(patch, SIZE_MAX);
         }
         if (status == MESHSYNC_OK) {
-            patch_renew_separators(&edit->items);
+            patch_renew_separators(&edit->items, patch->a);
             status = msy_edit_place(edit);
         }
         if (status != MESHSYNC_OK || msy_edit_fits(edit)) {

@@ -27,12 +27,14 @@ static meshsync_status review_list(struct review *review)
     meshsync_history *history = NULL;
     uint8_t device[MESHSYNC_NODE_ID_BYTES] = {0};
     bool several = false;
+    /* An earlier version has no LSN. It shares the current conflict if it has the current text. */
+    const uint64_t last = sequence->basis.lsn != 0 ? sequence->basis.lsn : UINT64_MAX;
     meshsync_status status = meshsync_history_open(sequence->basis.space, sequence->collection,
                                                    &path, &history, sequence->error);
     while (status == MESHSYNC_OK && review->count < REVIEW_EDITS_MAX) {
         meshsync_history_change change = {.size = sizeof change};
         status = meshsync_history_next(history, &change, sequence->error);
-        if (status != MESHSYNC_OK || change.excluded != 0 || change.lsn > sequence->basis.lsn) {
+        if (status != MESHSYNC_OK || change.excluded != 0 || change.lsn > last) {
             continue;
         }
         if (review->count > 0 && review->edits[0].lsn - change.lsn > MESHSYNC_ANCESTRY_MAX) {
@@ -157,7 +159,7 @@ meshsync_status msy_text_review(const struct msy_sequence *sequence, struct msy_
     struct review review = {.sequence = sequence, .arena = arena};
     meshsync_bytes current = {NULL, 0};
     meshsync_bytes joined = {NULL, 0};
-    if (sequence->basis.lsn == 0 || sequence->basis.first_len > 0) {
+    if (sequence->basis.first_len > 0) {
         return MESHSYNC_E_END;
     }
     meshsync_status status = review_list(&review);
