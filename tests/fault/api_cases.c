@@ -296,16 +296,15 @@ static meshsync_status case_snapshot_facts(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_count(snapshot, "r", &keys, &world->error);
     }
+    const meshsync_bytes key = meshsync_bytes_of("key");
     if (status == MESHSYNC_OK) {
-        const meshsync_bytes key = meshsync_bytes_of("k");
         meshsync_basis basis = {.size = sizeof basis};
         status = meshsync_snapshot_basis(snapshot, "m", &(meshsync_path){&key, 1}, &basis,
                                          &world->error);
     }
     if (status == MESHSYNC_OK) {
         meshsync_field_secret secret = {.field = meshsync_bytes_of("field")};
-        status = meshsync_snapshot_secrets(snapshot, "m", meshsync_bytes_of("key"), &secret, 1,
-                                           &world->error);
+        status = meshsync_snapshot_secrets(snapshot, "m", key, &secret, 1, &world->error);
     }
     meshsync_snapshot_close(snapshot);
     return status;
