@@ -92,6 +92,7 @@ meshsync_status meshsync_snapshot_secrets(meshsync_snapshot *snapshot, const cha
         return status;
     }
     status = msy_read_enter(snapshot, collection, &name, error);
+    status = status == MESHSYNC_OK ? msy_check_bytes(key, "key", error) : status;
     status = status == MESHSYNC_OK ? msy_check_given(secrets, "secrets", error) : status;
     if (status == MESHSYNC_OK && snapshot->past) {
         status = msy_fail(error, MESHSYNC_E_STATE, "only current values have secrets");

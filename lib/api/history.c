@@ -101,7 +101,10 @@ static meshsync_status version_find_common(meshsync_space *space, meshsync_ances
 {
     struct msy_store_txn *txn = NULL;
     uint32_t sides = 0;
-    bool valid = changes != NULL;
+    bool valid = true;
+    if (changes == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "changes is NULL");
+    }
     for (size_t i = 0; i < count && valid; i++) {
         valid = changes[i].lsn > 0 && changes[i].lsn < (i > 0 ? changes[i - 1].lsn : INT64_MAX) &&
                 changes[0].lsn - changes[i].lsn <= MESHSYNC_ANCESTRY_MAX;
