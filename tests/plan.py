@@ -483,8 +483,9 @@ def python_campaign(make):
     is_full_clone = os.path.exists(".git") and not os.path.exists(".git/shallow")
     from_git = make.argv("python-git") if is_full_clone else [
         "sh", "-c", "echo this is not a full git clone; exit 77"]
-    # The last three need a shell and a compiler, and have their own jobs in the campaign.
-    elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program")
+    # The last four need a shell, a compiler or Git, and have their own jobs in the campaign.
+    elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program "
+                             "text_merges")
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
                        without(python_files(f"{letters}*"), elsewhere))
