@@ -307,7 +307,8 @@ COMMANDS = {
         "publish": Option("s/p/a", "s/p/b", "s/p", probe="scan s p")}),
     "drift": Command("drift s/r s/r", {
         "columns": Option("value", "other", "missing", shown_by=PROFILES),
-        "embeddings": Option("value", "other", shown_by="bindings/python/tests/test_drift.py"),
+        "embeddings": Option("value", "other", shown_by="bindings/python/tests/test_drift.py",
+                             base="drift versions/v versions/v", alone=True),
         "strict": Option(shown_by="bindings/python/tests/test_drift.py"),
         "threshold": Option("0.2", "0.3", "2")}),
     "task": Command("task s"),
@@ -340,7 +341,7 @@ COMMANDS = {
         **{name: Option(base="rollout versions prod")
            for name in ("abort", "begin", "healthy", "failed")},
         "worker": Option("a", "b", base="rollout versions prod", needs="--begin",
-                         shown_by=VERSIONS),
+                         shown_by=VERSIONS, alone=True),
         "why": Option("a", "b", base="rollout versions prod", needs="--failed",
                       probe="rollout versions prod")}),
     "tag": Command("tag s new", probe="tag s", options={

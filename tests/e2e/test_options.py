@@ -69,6 +69,8 @@ def fixture(place):
                  "put {} b k v", "tag {} new", "tag {} old", "tag {} prod --as old",
                  "rollout {} prod new --devices *", "rollout {} prod --begin"):
         do(node, line.format("versions"))
+    do(node, "collection versions v --type register")
+    write(("put", "v", "k", {"value": [0.5, 1.5]}), space="versions")
     do(node, "space create relayed")
     do(node, "relay add relayed " + do(node, "relay create used --address unix:a")["ticket"])
     for words in ("s r --type register", "s c --type counter", "s e --type set", "s m --type map",
