@@ -43,6 +43,10 @@ def test(checks: Checks) -> None:
         # The release cannot print the JSON keys that were added after it.
         expected = json.loads(json.dumps(write_all(site)),
                               object_hook=lambda one: {key: one[key] for key in known & set(one)})
+        for name in ("plain", "encrypted"):  # The release does not hide the bases of merges.
+            listed = expected[name]["collection list lab"]
+            listed.append({"name": "meshsync.branches", "type": "map"})
+            listed.sort(key=lambda one: one["name"])
         site.program = program
         check_all(checks, site, expected, MESHNODE)
 
