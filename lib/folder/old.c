@@ -11,6 +11,7 @@
 #include "base/date.h"
 #include "folder/observe.h"
 #include "folder/permissions.h"
+#include "folder/stale.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
 
@@ -67,6 +68,7 @@ void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old)
     old_put(folder, old);
     (void)msy_folder_share(folder, &old->copy, msy_folder_slot(folder, MSY_FOLDER_OLD, old->slot));
     old_mark(folder, old);
+    msy_stale_note_retired(folder, old->path, &old->copy);
 }
 
 bool msy_folder_old_is_expired(uint64_t slot)

@@ -109,6 +109,22 @@ static struct stale_history stale_read_history(struct msy_folder *folder, meshsy
     return found;
 }
 
+void msy_stale_note_retired(struct msy_folder *folder, const char *path,
+                            const struct msy_folder_copy *copy)
+{
+    struct msy_file_key key;
+    if (folder->erased_ms == 0 || folder->is_erasing || folder->progress.erasure == 0) {
+        return;
+    }
+    const struct msy_folder_copy named = {.local = path, .content = copy->content};
+    const struct stale_history history =
+        stale_read_history(folder, msy_file_key_of(msy_key_name(path), &key), &named);
+    if (history.erasure_hlc != 0 && !history.has_content) {
+        folder->progress.erasure = 0;
+        msy_folder_put_settings(folder);
+    }
+}
+
 /* ---- One file ---- */
 
 /* The ctime exposes an mtime that lies in the future. */

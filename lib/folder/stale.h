@@ -30,6 +30,10 @@ void msy_stale_note_origin(struct msy_folder *folder, struct msy_folder_record *
 /* Keeps a file that cannot be read now from passing as new after the merge. */
 void msy_stale_defer(struct msy_folder *folder, struct msy_folder_record *record,
                      const struct msy_folder_copy *found);
+/* Repeats the last erasure if it covers a file that enters .meshsync/old only now, because the file
+ * had not settled when the erasure ran. */
+void msy_stale_note_retired(struct msy_folder *folder, const char *path,
+                            const struct msy_folder_copy *copy);
 /* Counts the held files again. Their total is not stored. */
 void msy_stale_recount(struct msy_folder *folder);
 

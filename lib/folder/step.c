@@ -512,7 +512,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     folder->has_queued = folder->has_queued || step_requeue(folder);
     if (!folder->has_queued) {
         step_clean(folder, erasure);
-        folder->has_queued = folder->scan_ms == 0;
+        folder->has_queued = folder->scan_ms == 0 || folder->progress.erasure != erasure;
     }
     if (!folder->has_queued) {
         step_end_merge(folder);

@@ -213,6 +213,18 @@ def copied_before_first_pass(lab: Lab) -> None:
     lab.equal(tree(lab.here), CURRENT, "nothing returns")
 
 
+def open_during_erasure(lab: Lab) -> None:
+    lab.begin()
+    path = lab.there / "erased"
+    with path.open("r+b", 0) as file:
+        file.write(path.read_bytes())
+        lab.move_on(False)
+        do(lab.b, "erase", "s")
+    lab.checks.that(support.until(lambda: not path.exists(), 60), "the closed file is removed")
+    lab.settle()
+    lab.expect_no_trace()
+
+
 def newcomer(lab: Lab) -> None:
     lab.a.start()
     for name in ("extra", "more"):
@@ -413,7 +425,7 @@ CASES: list[tuple[Callable[..., None], tuple[object, ...]]] = [
     *((old_node, (event,)) for event in ("restore", "repair", "rejoin")),
     *((case, ()) for case in (offline_work_after_compaction, newcomer, conflicts_and_erasure,
                               outdated_peer, renamed_while_open, dropped, name_used_again,
-                              copied_before_first_pass)),
+                              copied_before_first_pass, open_during_erasure)),
     *((kept_holds, (sample,)) for sample in (1, 2)),
     *((indirect, (route, role)) for route in ("bundle", "relay") for role in ("member", "reader"))]
 
