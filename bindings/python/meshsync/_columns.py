@@ -62,8 +62,9 @@ class Columns:
     object through the Arrow C stream interface, without copying.
     """
 
-    def __init__(self, core: _core.Columns, key: _cells.Schema) -> None:
+    def __init__(self, core: _core.Columns, table: str, key: _cells.Schema) -> None:
         self._core = core
+        self._table = table
         self._at = {name: (index, kind) for index, (name, kind) in enumerate(core.kinds)}
         self._typed_key = bool(key)
         self.key_names = tuple(name for name, _ in key) or ("key",)

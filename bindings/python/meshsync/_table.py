@@ -371,7 +371,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
             if self.columns_kinds is None:
                 error.args = (f"{error.args[0]} (the table has no schema)",)
             raise
-        return Columns(found, self._describe()[0].key)
+        return Columns(found, self.name, self._describe()[0].key)
 
     def columns(self, *, names: Iterable[str] | None = None, prefix: Key = None, start: Key = None,
                 stop: Key = None, limit: int | None = None) -> Columns:
