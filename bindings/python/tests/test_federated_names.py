@@ -157,6 +157,10 @@ def test_only_heavy_losses_warn(sites):
     for number, (clip, rows, warning) in enumerate([
             (10, {"w": [0.3, 0.1], "steps": 225}, "clipping removed 96%.* at steps"),
             (1e9, [0.3, -0.2, 0], "quantization turned 100%"), (1e9, [0.3, 0.1, 225], "67%"),
+            (1e10, {"revenue": [1e9, 2e9], "rate": 0.03}, 'most of "rate" into zero'),
+            (8192, [{"w": [1, 2], "b": 0}, {"b": 1e-7, "w": [1, 2]}], 'most of "b"'),
+            (8192, [{"w": [1, 2], "b": 1}, {"b": 1e-7, "w": [1, 2]}], None),
+            (8192, {"w": [1, 1e-7], "b": 1}, None), (8192, {"w": [1, 2], "b": 2**-25}, None),
             (10, [12, 0, 0], None), (10, [0, 0, 0], None), (1, [1, 1e-20, 1e-30], None),
             (1, [[1, 0, 0], [0, 1, 0], [1e6, 0, 0]], None)]):
         task = sites[0].create_task(str(number), size=3, clip=clip, rounds=1,

@@ -174,6 +174,23 @@ const char *msy_fed_layout_name(const struct msy_fed_layout *layout, size_t inde
     return NULL;
 }
 
+size_t msy_fed_layout_positive(const struct msy_fed_layout *layout, const double *row,
+                               const char **first)
+{
+    json_t *fields = layout->fields;
+    size_t count = 0;
+    for (void *at = json_object_iter(fields); at != NULL; at = json_object_iter_next(fields, at)) {
+        double sum = 0;
+        for (uint32_t i = layout_number(json_object_iter_value(at), LAYOUT_COUNT); i > 0; i--) {
+            sum += *row++;
+        }
+        if (sum > 0 && count++ == 0) {
+            *first = json_object_iter_key(at);
+        }
+    }
+    return count;
+}
+
 static const char *layout_shape(const json_t *shape, char text[LAYOUT_SHAPE_CHARS])
 {
     memset(text, 0, LAYOUT_SHAPE_CHARS);

@@ -26,6 +26,9 @@ meshsync_status msy_fed_layout_declared(const json_t *definition, struct msy_fed
                                         meshsync_error *error);
 /* Returns the name of the field that holds a value, or NULL. */
 const char *msy_fed_layout_name(const struct msy_fed_layout *layout, size_t index);
+/* Counts the fields whose values have a positive sum, and names the first of them. */
+size_t msy_fed_layout_positive(const struct msy_fed_layout *layout, const double *row,
+                               const char **first);
 
 /* Sets *places to the index in `to` of each word of `from`, or to NULL if no word moves. The caller
  * frees it. Returns E_INVALID if names or shapes differ, with the two owners in the message. */

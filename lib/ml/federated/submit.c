@@ -23,6 +23,10 @@ void msy_fed_discard_rows(meshsync_task *task)
         sodium_memzero(task->sum, msy_fed_words(&task->definition) * sizeof *task->sum);
         free(task->sum);
     }
+    if (task->loss.balances != NULL) {
+        sodium_memzero(task->loss.balances, task->definition.size * sizeof *task->loss.balances);
+        free(task->loss.balances);
+    }
     task->sum = NULL;
     task->weight = task->rows = task->clipped = 0;
     task->loss = (struct msy_fed_loss){0};
@@ -92,6 +96,28 @@ static meshsync_status submit_place(meshsync_task *task, meshsync_error *error)
     return status;
 }
 
+/* A weight without a gradient, such as a bias before batch normalization, still moves by the last
+ * bits of a float. Such a difference is tiny, and has few significant bits. */
+static bool submit_is_rounding_error(double magnitude, double norm)
+{
+    const double scaled = magnitude * 0x1p40;
+    return (scaled <= 1 && scaled <= norm) || (magnitude < 0x1p-20 && floor(scaled) >= scaled);
+}
+
+static void submit_balance(meshsync_task *task, const double *row, const int32_t *fixed,
+                           double norm, uint64_t weight)
+{
+    const double factor = (double)weight / fmax(norm, task->definition.clip);
+    for (size_t i = 0; i < task->definition.size; i++) {
+        double *balance = &task->loss.balances[task->places != NULL ? task->places[i] : i];
+        if (fixed[i] != 0) {
+            *balance -= fabs(row[i]) * factor;
+        } else if (!submit_is_rounding_error(fabs(row[i]), norm)) {
+            *balance += fabs(row[i]) * factor;
+        }
+    }
+}
+
 static void submit_add_row(meshsync_task *task, const double *row, uint64_t weight, int32_t *fixed)
 {
     const size_t size = task->definition.size;
@@ -105,6 +131,9 @@ static void submit_add_row(meshsync_task *task, const double *row, uint64_t weig
         loss.zeroed += matters & (fixed[i] == 0);
         msy_fed_add(&task->sum[places != NULL ? places[i] : i],
                     (uint64_t)(int64_t)fixed[i] * weight);
+    }
+    if (loss.balances != NULL) {
+        submit_balance(task, row, fixed, norm, weight);
     }
     loss.rows += norm > 0;
     if (norm > task->definition.clip) {
@@ -129,6 +158,10 @@ static void submit_warn(meshsync_task *task)
 {
     const struct msy_fed_loss *loss = &task->loss;
     const double clip = task->definition.clip;
+    const char *field = "";
+    const size_t fields = loss->balances == NULL
+                              ? 0
+                              : msy_fed_layout_positive(submit_order(task), loss->balances, &field);
     if (2 * loss->removed > (double)loss->rows) {
         char position[32];
         const char *name = msy_fed_layout_name(submit_order(task), loss->peak);
@@ -146,6 +179,12 @@ static void submit_warn(meshsync_task *task)
                      "truncates them to multiples of %.3g; use a task with a clip near the norm "
                      "of a row, or scale the small values up",
                      100 * (double)loss->zeroed / (double)loss->values, clip, clip / MSY_FED_SCALE);
+    } else if (fields > 0) {
+        msy_fed_warn(task,
+                     "quantization turned most of \"%.96s\"%s into zero: a clip of %g truncates "
+                     "values to multiples of %.3g; use a task with a smaller clip, or scale the "
+                     "small fields up",
+                     field, fields > 1 ? " and of other fields" : "", clip, clip / MSY_FED_SCALE);
     }
     if (task->definition.sigma != 0 && task->order.text != NULL) {
         msy_fed_warn(task, "noise would not cover the names in this input, so they stay private "
@@ -156,6 +195,10 @@ static void submit_warn(meshsync_task *task)
 
 static bool submit_allocate(meshsync_task *task)
 {
+    if (task->loss.balances == NULL && submit_order(task)->text != NULL &&
+        (task->loss.balances = calloc(task->definition.size, sizeof(double))) == NULL) {
+        return false;
+    }
     if (task->sum == NULL) {
         task->sum = calloc(msy_fed_words(&task->definition), sizeof *task->sum);
     }

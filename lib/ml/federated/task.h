@@ -19,6 +19,8 @@ struct msy_fed_loss {
     double norm;             /* The largest norm of a clipped row. */
     size_t peak;             /* The place of that row's largest value. */
     uint64_t values, zeroed; /* Values that matter, and those of them that became zero. */
+    /* Owned, or NULL without names. Per place, the magnitudes that became zero minus the rest. */
+    double *balances;
 };
 
 struct meshsync_task {
