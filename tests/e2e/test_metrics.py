@@ -32,6 +32,13 @@ def formats(checks, node):
     checks.equal([name for name in found if "é" in name or '"_local' in name], [],
                  "erased and hidden spaces have no metrics")
     checks.equal(found["scrape_errors"], 0, "nothing failed")
+    must(node, "space", "create", "ruled")
+    must(node, "collection", "ruled", "c", "--type", "register")
+    must(node, "put", "ruled", "c", "k", '{"n": -1}', "--json-value")
+    done = node.run("rules", "ruled", "c", "-", "--force",
+                    data='{"properties": {"n": {"minimum": 0}}}')
+    checks.that(until(lambda: samples(node)['space_quarantined_rows{space="ruled"}'] == 1, 60) and
+                done.code == 0, "quarantined rows are counted", done)
     must(node, "collection", "more0", "c", "--type", "register")
     must(node, "put", "more0", "c", "marker-key", "marker-value")
     checks.equal([path for path in ("/metrics", "/livez", "/readyz")

@@ -11,6 +11,7 @@
 #include "audit/audit.h"
 #include "commands/space_relay.h"
 #include "connect/service.h"
+#include "ml/rules.h"
 #include "secret/unlock.h"
 
 /* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
@@ -23,6 +24,7 @@ struct scrape {
     const struct daemon *daemon;
     struct latency *latency;
     struct exposition *page;
+    uint64_t begin_ms;
     uint64_t errors;
     uint32_t self;   /* Ids as number_of_id() gives them. */
     uint32_t *alive; /* Owned. */
@@ -388,6 +390,9 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     label_one(page, "space", info.name);
     exposition_count(page, "space_changes", info.changes, "changes that this node has");
     exposition_count(page, "space_entries", info.entries, "live values and control records");
+    exposition_count(page, "space_quarantined_rows",
+                     rules_quarantined(space, info.id, scrape->begin_ms),
+                     "rows that break their rules");
     exposition_count(page, "space_devices", info.members, "admitted devices, including this one");
     exposition_count(page, "space_synced",
                      meshsync_space_wait_synced(space, 0, NULL) == MESHSYNC_OK,
@@ -447,7 +452,8 @@ static void collect_connectors(struct exposition *page)
 
 void metrics_collect(const struct daemon *daemon, struct latency *latency, struct exposition *page)
 {
-    struct scrape scrape = {.daemon = daemon, .latency = latency, .page = page};
+    struct scrape scrape = {
+        .daemon = daemon, .latency = latency, .page = page, .begin_ms = monotonic_ms()};
     meshsync_space *space = NULL;
     collect_process(&scrape);
     collect_statistics(&scrape);

@@ -25,5 +25,7 @@ void rules_warn(struct cli_context *ctx, const char *collection);
 /* Reports quarantined rows and rules that fit no column, in `item` and as text. Returns false if
  * memory runs out. */
 bool rules_report(struct cli_context *ctx, meshsync_space *space, const uint8_t *id, json_t *item);
+/* Returns the total of that report. Counting ends soon after `begin_ms`, a monotonic time. */
+uint64_t rules_quarantined(meshsync_space *space, const uint8_t *id, uint64_t begin_ms);
 
 #endif

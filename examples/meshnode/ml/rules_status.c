@@ -82,6 +82,23 @@ static meshsync_status quarantine_get(meshsync_space *space, const uint8_t *id,
     return status;
 }
 
+uint64_t rules_quarantined(meshsync_space *space, const uint8_t *id, uint64_t begin_ms)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    uint64_t total = 0;
+    if (meshsync_collection_find(space, MESHSYNC_RULES_COLLECTION, &info, NULL) != MESHSYNC_OK) {
+        return 0;
+    }
+    for (uint32_t i = 0; meshsync_collection_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
+        meshsync_rules_status result = {.size = sizeof result};
+        if (quarantine_get(space, id, &info, begin_ms + QUARANTINE_SCAN_MS_MAX, &result) !=
+            MESHSYNC_E_NOT_FOUND) {
+            total += result.quarantined;
+        }
+    }
+    return total;
+}
+
 static void quarantine_introduce(struct cli_context *ctx, const char *name)
 {
     io_text(&ctx->io, "  rules of ");
