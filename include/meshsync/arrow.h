@@ -161,6 +161,11 @@ typedef struct meshsync_load_options {
     uint32_t rewrite;                /**< 1 to also write the rows that equal the stored ones. */
     uint32_t keep_nan;               /**< 1 if the input gives NaN as a missing value, as pandas
                                           does. Such a value then equals a stored NaN. */
+    uint8_t *superseded;             /**< NULL, or a zeroed bit for each input row. A `check_only`
+                                          load with MESHSYNC_DUPLICATES_LAST marks the rows whose
+                                          key comes again. A load of the same input then skips
+                                          them, so that they never replace a stored row. */
+    size_t superseded_len;           /**< Its size in bytes. Rows beyond it are not marked. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */

@@ -590,6 +590,7 @@ static bool load_choose_key(struct load *load, const meshsync_load_options *opti
                                               : "key";
     }
     load->options = *options;
+    load->options.superseded = NULL;
     load->options.key = load->key;
     load->options.key_count = count;
     load->options.line_column = load_line_name;
@@ -629,6 +630,12 @@ static meshsync_status load_run(struct load *load, meshsync_table *table,
                                            : (meshsync_type){.kind = MESHSYNC_KIND_BYTES});
     }
     load_add_field(load, load_line_name, (meshsync_type){.kind = MESHSYNC_KIND_I8});
+    if (load->options.duplicates == MESHSYNC_DUPLICATES_LAST) {
+        load->options.superseded_len = load->rows_count / 8 + 1;
+        if ((load->options.superseded = calloc(load->options.superseded_len, 1)) == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+    }
     load->options.check_only = 1;
     const meshsync_status status = !computed                 ? load_pass(load, table, report)
                                    : load_check_fields(load) ? MESHSYNC_OK
@@ -663,6 +670,7 @@ meshsync_status file_load(struct file_load *file, meshsync_table *table,
     file_rows_fini(&load->rows);
     json_decref(load->declared);
     json_decref(load->folded);
+    free(load->options.superseded);
     free(load);
     return status;
 }

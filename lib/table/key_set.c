@@ -70,7 +70,8 @@ bool msy_key_set_mark(struct msy_key_set *set, meshsync_bytes key)
     return true;
 }
 
-meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position)
+meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position,
+                                bool replace)
 {
     struct msy_key_entry entry = set_entry(key);
     uint8_t number[sizeof *position] = {0};
@@ -79,13 +80,16 @@ meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uin
         return MESHSYNC_E_NO_MEMORY;
     }
     uint32_t *slot = set_slot(set, &entry);
-    if (*slot != 0) {
-        memcpy(number + 2, set->entries[*slot - 1].position, SET_POSITION_BYTES);
-        *position = msy_get_be64(number);
-        return MESHSYNC_E_EXISTS;
-    }
     msy_put_be64(number, *position);
     memcpy(entry.position, number + 2, SET_POSITION_BYTES);
+    if (*slot != 0) {
+        memcpy(number + 2, set->entries[*slot - 1].position, SET_POSITION_BYTES);
+        *position = msy_get_be64(number) & UINT64_MAX >> 16;
+        if (replace) {
+            memcpy(set->entries[*slot - 1].position, entry.position, SET_POSITION_BYTES);
+        }
+        return MESHSYNC_E_EXISTS;
+    }
     set->entries[set->count] = entry;
     *slot = ++set->count;
     return MESHSYNC_OK;

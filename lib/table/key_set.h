@@ -18,8 +18,9 @@ struct msy_key_set {
 
 void msy_key_set_fini(struct msy_key_set *set);
 /* Adds a key with its position, which has at most 48 bits. If the set has the key already, returns
- * E_EXISTS and sets *position to the first one. May return E_NO_MEMORY. */
-meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position);
+ * E_EXISTS and sets *position to the stored one, even with `replace`. May return E_NO_MEMORY. */
+meshsync_status msy_key_set_add(struct msy_key_set *set, meshsync_bytes key, uint64_t *position,
+                                bool replace);
 /* Marks a key. Returns false if the set lacks it, or it was marked before. */
 bool msy_key_set_mark(struct msy_key_set *set, meshsync_bytes key);
 

@@ -417,6 +417,13 @@ static meshsync_status load_add_row(struct msy_load *load, struct msy_load_place
     if (status != MESHSYNC_OK) {
         return status;
     }
+    /* The check has counted the row's memory, which a skipped row takes too. */
+    const uint64_t number = at.batch->position + (uint64_t)at.index;
+    if (number / 8 < load->options.superseded_len &&
+        (load->options.superseded[number / 8] >> number % 8 & 1) != 0) {
+        load->report.skipped += 1;
+        return MESHSYNC_OK;
+    }
     uint8_t *key = (uint8_t *)msy_arena_take(&load->keys, load->key.len);
     if (key == NULL || !msy_array_grow(load->alloc, &load->rows, &load->rows_cap,
                                        load->rows_count + 1, sizeof *load->rows)) {
@@ -623,6 +630,11 @@ static meshsync_status load_options(const meshsync_load_options *given,
     }
     if (options->key == NULL && options->key_count > 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "options: key_count is set, but key is NULL");
+    }
+    if (options->superseded_len > 0 &&
+        (options->superseded == NULL || options->duplicates != MESHSYNC_DUPLICATES_LAST)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "options: superseded_len needs superseded and MESHSYNC_DUPLICATES_LAST");
     }
     if ((uint32_t)options->mode > MESHSYNC_ROW_UPDATE ||
         (uint32_t)options->duplicates > MESHSYNC_DUPLICATES_LAST ||

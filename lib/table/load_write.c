@@ -35,27 +35,50 @@ struct write_repeat {
     uint64_t first;
 };
 
+static uint64_t write_number(const struct msy_load *load, const struct msy_load_row *row)
+{
+    const struct msy_load_batch *batch = &load->batches[row->batch];
+    return batch->position + (uint64_t)batch->first + (row->row - batch->row);
+}
+
+static void write_supersede(const struct msy_load *load, uint64_t number)
+{
+    if (number / 8 < load->options.superseded_len) {
+        load->options.superseded[number / 8] |= (uint8_t)(1u << number % 8);
+    }
+}
+
 /* Keeps one row of each key in load->rows. */
 static meshsync_status write_unique(struct msy_load *load, bool last, struct write_repeat *repeat)
 {
     const struct msy_load_row *rows = load->rows;
     const bool remember = !last || load->earlier.count > 0;
     const bool keep_last = load->options.duplicates == MESHSYNC_DUPLICATES_LAST;
+    /* To mark rows, the set holds the number of each key's latest row. */
+    const bool marks = load->options.check_only != 0 && load->options.superseded_len > 0;
     uint32_t kept = 0;
     for (uint32_t from = 0, to = 1; from < load->rows_count; from = to++) {
         while (to < load->rows_count && rows[to].order == rows[from].order &&
                msy_bytes_equal(msy_load_key(&rows[to]), msy_load_key(&rows[from]))) {
             to++;
         }
-        uint64_t first =
-            remember || to - from > 1 ? msy_load_position(load, load_place(load, &rows[from])) : 0;
+        uint64_t first = marks ? write_number(load, &rows[to - 1])
+                         : remember || to - from > 1
+                             ? msy_load_position(load, load_place(load, &rows[from]))
+                             : 0;
         const meshsync_status status =
-            remember ? msy_key_set_add(&load->earlier, msy_load_key(&rows[from]), &first)
+            remember ? msy_key_set_add(&load->earlier, msy_load_key(&rows[from]), &first, marks)
                      : MESHSYNC_OK;
         if (status == MESHSYNC_E_NO_MEMORY) {
             return status;
         }
         const bool earlier = status == MESHSYNC_E_EXISTS;
+        if (marks && earlier) {
+            write_supersede(load, first);
+        }
+        for (uint32_t i = from; marks && i + 1 < to; i++) {
+            write_supersede(load, write_number(load, &rows[i]));
+        }
         const uint32_t second = earlier && rows[from].row >= load->carried.count ? from : from + 1;
         if (second < to && (repeat->second.key == NULL || rows[second].row < repeat->second.row)) {
             *repeat = (struct write_repeat){rows[second], first};

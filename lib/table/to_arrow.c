@@ -375,7 +375,8 @@ static meshsync_status export_row(struct exporter *at, meshsync_table_row *row, 
     if (status == MESHSYNC_OK && exists && row->is_row == 0) {
         char key[MSY_KEY_DESCRIPTION_BYTES];
         return msy_fail(&at->error, MESHSYNC_E_TYPE,
-                        "key \"%s\" holds a plain value, not a row with columns: read it by itself",
+                        "key \"%s\" holds a plain value, not a row with columns: read it by "
+                        "itself, or replace or delete it",
                         msy_key_describe(row->key, key));
     }
     if (status == MESHSYNC_OK && merged) {

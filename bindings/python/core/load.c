@@ -340,7 +340,8 @@ static void load_report(const meshsync_load_report *report, bool in_txn, PyObjec
 }
 
 /* load(table, source, key, (mode, duplicates, skip_missing_keys, add_columns, rewrite, keep_nan,
- *      check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports, warnings)
+ *      check_only, ttl_ms), (why, job, run, inputs, notes), progress, reports, warnings,
+ *      superseded)
  * The source is an Arrow stream capsule, a pair for core_load_stream(), or a text file. The report
  * is appended to `reports` even if the load fails. */
 static PyObject *load_run(PyObject *module, PyObject *args)
@@ -349,21 +350,24 @@ static PyObject *load_run(PyObject *module, PyObject *args)
                              .report.size = sizeof call.report};
     meshsync_load_options *options = &call.options;
     PyObject *source = NULL, *key = NULL, *inputs = NULL, *notes = NULL, *reports = NULL;
+    PyObject *superseded = NULL;
     unsigned long long ttl_ms = 0;
     (void)module;
     *options = (meshsync_load_options){.size = sizeof *options,
                                        .lineage = &call.lineage,
                                        .progress = load_progress,
                                        .user = &call};
-    if (!PyArg_ParseTuple(args, "O!OO(iippIIpK)(zzzOO)OO!O!", core.table, &call.table, &source,
+    if (!PyArg_ParseTuple(args, "O!OO(iippIIpK)(zzzOO)OO!O!Y", core.table, &call.table, &source,
                           &key, &options->mode, &options->duplicates, &options->skip_missing_keys,
                           &options->add_columns, &options->rewrite, &options->keep_nan,
                           &options->check_only, &ttl_ms, &call.lineage.why, &call.lineage.job,
                           &call.lineage.run, &inputs, &notes, &call.progress, &PyList_Type,
-                          &reports, &PyList_Type, &call.warnings) ||
+                          &reports, &PyList_Type, &call.warnings, &superseded) ||
         core_check(call.table->space->node) != 0 || core_table_writable(call.table) != 0) {
         return NULL;
     }
+    options->superseded = (uint8_t *)PyByteArray_AsString(superseded);
+    options->superseded_len = (size_t)PyByteArray_Size(superseded);
     options->ttl_ms = ttl_ms;
     options->key = load_texts(&call, key, &options->key_count);
     options->key = options->key_count > 0 ? options->key : NULL;

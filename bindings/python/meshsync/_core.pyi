@@ -115,7 +115,7 @@ def load(table: Table, source: object, key: tuple[str, ...],
          options: tuple[int, int, int, bool, bool, bool, bool, int],
          lineage: tuple[str | None, str | None, str | None, tuple[str, ...], tuple[str, ...]],
          progress: Callable[[int], object], reports: list[tuple[int, int, str, str, int]],
-         warnings: list[str],
+         warnings: list[str], superseded: bytearray,
          /) -> None: ...
 def offsets(values: list[Any], /) -> bytes: ...
 def lineage(space: Space, collection: str, direction: int, version: str | None,

@@ -211,10 +211,15 @@ class LoadMixin(_core.Table):
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
-                for check in () if source.total == 0 else (True, False)[not source.check:]:
+                # A first pass finds the earlier rows of each key, which must not replace stored
+                # rows. An input of known length can be read twice.
+                marks = duplicates == "last" and bool(self)
+                superseded = bytearray(source.total // 8 + 1 if marks and source.total else 0)
+                passes = (True, False) if source.check or superseded else (False,)
+                for check in () if source.total == 0 else passes:
                     _core.load(self, source.open(), target.key, (*rules, check, txn._ttl_ms or 0),
                                lineage, bool if check else report, [] if check else reports,
-                               [] if check else target.warnings)
+                               [] if check else target.warnings, superseded)
                 result = LoadResult(*reports[0]) if reports else LoadResult()
                 report(int(result))
         except BaseException as error:

@@ -39,6 +39,13 @@ def test_round_trips_change_nothing(space, by_column):
         assert table.load(frame).unchanged == 3, type(frame)
 
 
+def test_duckdb_reads_half_floats_through_pandas(space):
+    table = space.table("t", {"x": "f2", "v": "f2[2]", "items": "list[f2]"})
+    table.update({"a": (65504.0, [0.5, -1], [2**-24]), "b": {}})
+    assert duckdb.from_df(table.to_pandas().reset_index()).fetchall() == [
+        ("a", 65504.0, [0.5, -1], [2**-24]), ("b", None, None, None)]
+
+
 def test_a_json_integer_of_any_length_is_read(space):
     table = space.table("t")
     table.load(pa.table({"key": ["a"], "v": pa.array([f"[1,{'9' * 5000}]"], pa.json_())}))

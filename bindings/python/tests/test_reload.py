@@ -93,6 +93,22 @@ def test_only_the_last_row_of_a_key_counts_across_groups(table):
     assert writes(table) == [1, 2, 1] and {"key": "b", **table["b"]} == early[1]
 
 
+@pytest.mark.parametrize("form", ["rows", "csv"])
+def test_earlier_rows_that_exceed_the_memory_are_not_written(space, form):
+    last = [{"key": f"k{i}", "text": "last"} for i in range(110)]
+    large = "x" * 2**20
+    rows = [*({**row, "text": large} for row in last), *last, {"key": "k0", "text": "new"}]
+    table = space.table("large")
+    table.load(last)
+    if form == "csv":
+        text = "key,text\n" + "".join("{key},{text}\n".format(**row) for row in rows)
+        result = table.load(io.BytesIO(text.encode()), format="csv", duplicates="last")
+    else:
+        result = table.load(rows, duplicates="last")
+    assert (result, result.unchanged, result.skipped) == (110, 109, 111)
+    assert table["k0"] == {"text": "new"}
+
+
 def test_rewrites_and_expiring_rows_are_written(table):
     assert table.load(ROWS, rewrite=True).unchanged == 0
     large = [{**row, "label": "x" * 5000} for row in ROWS[:1]] + ROWS[1:]
