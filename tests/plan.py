@@ -415,7 +415,7 @@ def compatibility(make):
                  with_release("tokens_with_release", release),
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
-    jobs.append(with_release("dialects_with_release", "0.3"))
+    jobs += [with_release(f"{name}_with_release", "0.3") for name in ("dialects", "profiles")]
     return jobs
 
 

@@ -7,7 +7,7 @@
  * A profile is not anonymous: it contains extremes, frequent strings and rare numbers.
  *
  * A profile that was made from rows also keeps a bounded sample of their values for
- * meshsync_profile_drift(), and knows their key columns. meshsync_profile_pack() omits both.
+ * meshsync_profile_drift(), which meshsync_profile_pack() omits.
  *
  * NULL: a function that returns a status returns MESHSYNC_E_INVALID for any NULL pointer other than
  * `options` and `error`, unless it says otherwise.

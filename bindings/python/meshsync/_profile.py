@@ -223,8 +223,12 @@ class Profile(Mapping[str, ColumnProfile]):
     def __bytes__(self) -> bytes:
         return _core.profile_pack(self._handle)
 
+    def _statistics(self) -> bytes:
+        """Selecting all columns leaves out which of them are keys."""
+        return bytes(self._merged([self], tuple(self._names)))
+
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Profile) and bytes(self) == bytes(other)
+        return isinstance(other, Profile) and self._statistics() == other._statistics()
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Profile, (bytes(self),)

@@ -5,10 +5,13 @@ import json
 import random
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 
 import meshsync as ms
+
+VECTORS = Path(__file__).resolve().parents[3] / "tests" / "vectors"
 
 
 def of(values, **options):
@@ -88,7 +91,7 @@ def test_many_categories():
 
 
 @pytest.mark.parametrize("form", ["{}", " +{:06} ", ".{:04}", "-{}E-3", "{}.", "{},5",
-                                  "2026-07-01T00:00:00.{:06}Z"])
+                                  "2026-07-01T00:00:00.{:06}Z", "2026-07-01 00:00:00.{:06}123"])
 def test_numbers_as_text(form):
     def column(start):
         return [*(form.format(start + 2 * i) for i in range(1200)), "", "N/A", "1e", "error"]
@@ -97,12 +100,17 @@ def test_numbers_as_text(form):
     x = compare(column(0), column(600))
     assert (x.verdict, x.distance, x.counts) == ("drift", pytest.approx(0.25), (1200, 1200))
     assert compare(column(0), column(0) + [""] * 400).verdict == "nulls"
+    before = stored(ms.Profile.merge(stored(of(part)) for part in (column(0)[:9], column(0)[9:])))
+    assert ms.drift(before, stored(of(column(1)))).passed
+    x = ms.drift(before, of(column(600)))["x"]
+    assert x.drifted and (x.distance, x.counts) == (pytest.approx(0.25, abs=0.01), (1200, 1200))
 
 
 def test_codes_and_spellings():
     even, odd = ([str(i % 50 * 2 + k) for i in range(1000)] for k in (0, 1))
     assert compare(even, odd).distance == pytest.approx(1)
     assert compare(even, [f"{code}.0" for code in even]).verdict == "stable"
+    assert ms.drift(stored(of(even)), stored(of(f"{code}.0" for code in even))).passed
 
 
 def test_numbers_among_many_words():
@@ -151,7 +159,7 @@ def test_a_key_whose_name_is_not_recorded(space, key):
         for sides in ((table, frame), (frame, stored(table)), (stored(table), stored(frame))):
             assert drifted(*sides) == ["paid", "shop_id"]
             assert drifted(*sides, columns=key) == [key]
-    assert key in drifted(stored(table), ms.Profile.from_rows(new * 2))
+    assert key in drifted(stored(space.profile("loaded")), ms.Profile.from_rows(new * 2))
 
 
 @pytest.mark.parametrize("rows", [[], [{}], [{"x": 1}], [{"x": None}] * 900, [{"x": b"a"}] * 900])
@@ -161,14 +169,54 @@ def test_a_report_that_judged_nothing_does_not_pass(rows):
     assert "no column could" in repr(report) and "no column could" in report._repr_html_()
 
 
-def test_a_report_that_passes_warns_of_unjudged_columns():
-    old, new = (ms.Profile.from_rows({"n": i % 3, "x": f"{i + at}.5"} for i in range(2000))
-                for at in (0, 600))
-    assert ms.drift(old, new).drifted == ["x"]
-    for sides in ((stored(old), new), (new, stored(old)), (stored(old), stored(new))):
+def prices(start):
+    return ms.Profile.from_rows({"n": str(i % 3), "x": f"{start + i}.5"} for i in range(2000))
+
+
+def test_kept_profiles_with_and_without_an_extension():
+    old, extended = (ms.Profile((VECTORS / f"profile-{name}.bin").read_bytes())
+                     for name in ("text-0.3", "extended"))
+    assert list(extended) == list(old) and ms.drift(extended, prices(600)).drifted == ["x"]
+    assert ms.drift(extended, ms.Profile.from_rows([{"sku": 1}]))["sku"].verdict == "key"
+    for before in (old, stored(ms.Profile.merge([old, extended]))):
         with pytest.warns(ms.ArgumentWarning, match="could not judge 'x' .numbers in text"):
-            report = ms.drift(*sides)
+            report = ms.drift(before, prices(1))
         assert report["x"].verdict == "undecided" and "not every column" in repr(report)
+
+
+def test_a_damaged_extension_is_refused_or_usable():
+    data, refused = bytes(of(map(str, range(70)))), 0
+    for at in range(len(data) - 4098, len(data) - 3000, 3):
+        try:
+            profile = ms.Profile(data[:at] + bytes([data[at] ^ at % 31 + 1]) + data[at + 1:])
+        except ms.Invalid:
+            refused += 1
+        else:
+            assert not ms.drift(profile, stored(profile)).drifted
+    assert refused > 20
+
+
+@pytest.mark.parametrize("others", [["meshsync.extension.0"], list(map(str, range(1023)))])
+def test_a_profile_that_cannot_have_an_extension(others):
+    profile = ms.Profile.merge([of(map(str, range(70))),
+                                ms.Profile.from_rows([dict.fromkeys(others, "a")])])
+    assert list(stored(profile)) == ["x", *others]
+
+
+@pytest.mark.parametrize("key", [{"sku": str}, {"shop": str, "day": int}, None])
+def test_stored_profiles_know_their_keys(space, key):
+    names = list(key or ["sku"])
+    old, new = ([{"sku": f"s{at + i}", "shop": f"{at}-{i % 2}", "day": at + i // 2,
+                  "batch_id": at + i} for i in range(50)] for at in (0, 50))
+    space.table("t", {name: type(value) for name, value in old[0].items()
+                      if name not in (key or ())}, key=key).load(old, key=names)
+    table, frame = space.profile("t"), ms.Profile.from_rows(new)
+    assert stored(table) == table == space.profile("t", columns=list(table))
+    for before in (table, stored(table), stored(ms.Profile.merge([stored(table)] * 2))):
+        for sides in ((before, frame), (stored(frame), before)):
+            report = ms.drift(*sides, threshold=0.5)
+            assert [name for name in report if report[name].verdict == "key"] == names
+            assert "batch_id" in report.drifted
 
 
 def vectors(shift, count=40):

@@ -55,13 +55,14 @@ def test_numbers(shape, sizes):
 def test_strings(categories):
     rng = np.random.default_rng(2)
     a, b = (rng.zipf(skew, 20000) % categories for skew in (1.2, 1.4))
-    before = of(a.astype(str))
-    x, found = before["x"], ms.drift(before, of(b.astype(str)))["x"]
+    words = [np.char.add("c", side.astype(str)) for side in (a, b)]
+    before = of(words[0])
+    x, found = before["x"], ms.drift(before, of(words[1]))["x"]
     p, q = (np.bincount(side, minlength=categories) / len(side) for side in (a, b))
     assert -1e-12 <= spatial.distance.cityblock(p, q) / 2 - found.distance <= (
         1e-12 if categories <= 1024 else 0.1)
     frequent = dict(x.frequent)
-    for text, count in Counter(a.astype(str)).items():
+    for text, count in Counter(words[0]).items():
         slack = 0 if x.exact and text in frequent else len(a) / 65
         assert count - slack <= frequent.get(text, 0) <= count
     if categories == 3:

@@ -72,7 +72,9 @@ static bool drift_is_key(const struct drift *drift, const struct drift_pair *pai
             msy_profile_names_have(&drift->profiles[1 - side]->keys, column->name)) {
             return true;
         }
-        if (repeats[side] && !profile->declared &&
+        /* A declared number may only count the rows, as their keys do. */
+        if (repeats[side] &&
+            (!profile->declared || msy_profile_commonest_type(column) == MESHSYNC_PROFILE_STRING) &&
             (!drift->profiles[1 - side]->keyed || pair->columns[1 - side] == NULL)) {
             return true;
         }
@@ -107,22 +109,21 @@ static bool drift_is_unique(const struct msy_profile_column *column, uint64_t ro
                (double)rows * (msy_summary_is_exact(summary) ? 1 : 1 - DRIFT_DISTINCT_ERROR);
 }
 
-/* Neither a stored profile nor a table with a plain key records the name of the key. */
+/* Neither a plain key nor a profile of release 0.3 records the name of the key. */
 static bool drift_may_be_key(const struct drift *drift, const struct drift_pair *pair)
 {
     bool unknown = false;
     for (size_t side = 0; side < 2; side++) {
         const meshsync_profile *profile = drift->profiles[side];
         const struct msy_profile_column *column = pair->columns[side];
-        if (profile->selected.count > 0 ||
+        if (profile->selected.count > 0 || profile->keys.count > 0 ||
             (column != NULL &&
              !(drift_names_identifier(column->name) && drift_is_unique(column, profile->rows)))) {
             return false;
         }
-        unknown =
-            unknown || profile->unpacked ||
-            (profile->keyed && profile->keys.count == 0 && !drift->profiles[1 - side]->keyed &&
-             (column == NULL || column->key_cells == profile->rows));
+        unknown = unknown || profile->unpacked ||
+                  (profile->keyed && !drift->profiles[1 - side]->keyed &&
+                   (column == NULL || column->key_cells == profile->rows));
     }
     return unknown;
 }
@@ -286,13 +287,14 @@ static meshsync_status drift_embeddings(const struct drift *drift, struct drift_
                : msy_ml_no_memory(error);
 }
 
-/* Returns true if the strings seem to spell numbers or times, which a stored profile lacks. */
-static bool drift_lacks_numerals(const struct drift *drift, const struct drift_pair *pair)
+/* Returns true if the strings seem to spell numbers or times, which a profile of 0.3 lacks. */
+static bool drift_lacks_numerals(const struct drift_pair *pair)
 {
     int balance = 0;
     if (pair->type != MESHSYNC_PROFILE_STRING || pair->columns[0] == NULL ||
         pair->columns[1] == NULL ||
-        !(drift->profiles[0]->unpacked || drift->profiles[1]->unpacked)) {
+        (msy_summary_is_classified(pair->columns[0]->summaries[pair->type]) &&
+         msy_summary_is_classified(pair->columns[1]->summaries[pair->type]))) {
         return false;
     }
     for (size_t side = 0; side < 2; side++) {
@@ -350,7 +352,7 @@ static void drift_decide(const struct drift *drift, const struct drift_pair *pai
     } else if (pair->distance.class_changed) {
         drift_conclude(result, true, "drift", "DRIFT: share of a class");
     } else if (fmax(result->margin, pair->distance.high) > threshold &&
-               drift_lacks_numerals(drift, pair) &&
+               drift_lacks_numerals(pair) &&
                msy_distance_margin(&drift->tolerance, result->counts) <= threshold) {
         drift_conclude(result, false, "undecided", "numbers in text: compare the rows");
     } else if (rows[0] == 0 || rows[1] == 0 || (threshold > 0 && result->margin > threshold) ||

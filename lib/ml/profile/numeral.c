@@ -55,10 +55,18 @@ static bool numeral_number(meshsync_bytes text, meshsync_cell *cell)
     return true;
 }
 
+static bool numeral_time(meshsync_bytes text, meshsync_cell *cell)
+{
+    static const meshsync_type coarse = {.kind = MESHSYNC_KIND_TIME};
+    static const meshsync_type fine = {.kind = MESHSYNC_KIND_TIME_NS};
+    uint8_t unused[16];
+    return text.len >= 10 && text.data[4] == '-' &&
+           (meshsync_cell_parse(text, &coarse, unused, cell, NULL) == MESHSYNC_OK ||
+            meshsync_cell_parse(text, &fine, unused, cell, NULL) == MESHSYNC_OK);
+}
+
 bool msy_numeral_read(meshsync_bytes text, meshsync_cell *cell)
 {
-    static const meshsync_type time_type = {.kind = MESHSYNC_KIND_TIME};
-    uint8_t unused[16];
     for (; text.len > 0 && text.data[0] <= ' '; text.len--) {
         text.data++;
     }
@@ -73,7 +81,5 @@ bool msy_numeral_read(meshsync_bytes text, meshsync_cell *cell)
         return true;
     }
     return text.data[0] <= '9' && text.len <= NUMERAL_BYTES_MAX &&
-           (numeral_number(text, cell) ||
-            (text.len >= 10 && text.data[4] == '-' &&
-             meshsync_cell_parse(text, &time_type, unused, cell, NULL) == MESHSYNC_OK));
+           (numeral_number(text, cell) || numeral_time(text, cell));
 }

@@ -7,7 +7,7 @@
 
 #include "ml/common/common.h"
 
-/* Sets *cell to an "i8", an "f8", a "time", or a missing value for text such as "" and "NA".
+/* Sets *cell to an "i8", an "f8", a time, or a missing value for text such as "" and "NA".
  * Returns false for any other text. */
 bool msy_numeral_read(meshsync_bytes text, meshsync_cell *cell);
 

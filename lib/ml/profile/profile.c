@@ -119,15 +119,21 @@ meshsync_status meshsync_profile_new(const meshsync_profile_options *options,
     return MESHSYNC_OK;
 }
 
+void msy_profile_remove(meshsync_profile *profile, size_t index)
+{
+    struct msy_profile_column *column = &profile->columns[index];
+    for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
+        msy_summary_free(column->summaries[type]);
+    }
+    msy_sample_clear(&column->embedding.sample);
+    free(column->name);
+    memmove(column, column + 1, (--profile->columns_count - index) * sizeof *column);
+}
+
 static void profile_truncate(meshsync_profile *profile, size_t count)
 {
     while (profile->columns_count > count) {
-        struct msy_profile_column *column = &profile->columns[--profile->columns_count];
-        for (int32_t type = 0; type < MSY_PROFILE_TYPES; type++) {
-            msy_summary_free(column->summaries[type]);
-        }
-        msy_sample_clear(&column->embedding.sample);
-        free(column->name);
+        msy_profile_remove(profile, profile->columns_count - 1);
     }
 }
 

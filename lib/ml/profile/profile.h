@@ -43,7 +43,7 @@ struct meshsync_profile {
     double *vector;                /* Owned. Scratch memory for embeddings. */
     bool keyed;                    /* The rows had keys. */
     bool declared;                 /* Their table had declared columns. */
-    bool unpacked;                 /* Some came from bytes, which record no key. */
+    bool unpacked;                 /* Some came from bytes, which may not record the key. */
     struct msy_profile_place *places;
     size_t places_capacity;
     uint64_t placements;
@@ -60,6 +60,7 @@ struct msy_profile_column *msy_profile_find(const meshsync_profile *profile, con
 /* Finds or adds a column. *index is a hint on input, and becomes -1 if the name is not selected. */
 meshsync_status msy_profile_ensure(meshsync_profile *profile, const char *name, int32_t *index,
                                    meshsync_error *error);
+void msy_profile_remove(meshsync_profile *profile, size_t index);
 /* Adds well-formed cells. `same_names` says that they have the names of the previous row. */
 meshsync_status msy_profile_add(meshsync_profile *profile, const meshsync_cell *cells, size_t count,
                                 bool same_names, meshsync_error *error);

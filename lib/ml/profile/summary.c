@@ -179,12 +179,17 @@ static void summary_add_scaled(struct msy_summary *summary, summary_i128 digits,
     summary_add_number(summary, number, fits ? 0 : (uint64_t)digits << 1 | 1);
 }
 
-static void summary_add_string(struct msy_summary *summary, meshsync_bytes text)
+static uint64_t summary_hash(meshsync_bytes text)
 {
     static const uint8_t key[] = "meshsync.profile";
     uint8_t bytes[crypto_shorthash_siphash24_BYTES];
     (void)crypto_shorthash_siphash24(bytes, text.len > 0 ? text.data : key, text.len, key);
-    const uint64_t hash = msy_get_be64(bytes);
+    return msy_get_be64(bytes);
+}
+
+static void summary_add_string(struct msy_summary *summary, meshsync_bytes text)
+{
+    const uint64_t hash = summary_hash(text);
     if (!summary_add_key(summary, hash)) {
         msy_summary_observe(summary, hash);
     }
@@ -233,7 +238,8 @@ void msy_summary_add(struct msy_summary *summary, const meshsync_cell *cell, siz
         summary->words++;
         return;
     }
-    struct msy_summary **parsed = &summary->parsed[read.type.kind == MESHSYNC_KIND_TIME];
+    struct msy_summary **parsed =
+        &summary->parsed[msy_summary_type(&read) == MESHSYNC_PROFILE_TIME];
     if (read.type.kind == MESHSYNC_KIND_NULL) {
         summary->blanks++;
     } else if (msy_summary_reserve(parsed, msy_summary_type(&read), 1)) {
@@ -288,18 +294,72 @@ void msy_summary_merge(struct msy_summary *summary, const struct msy_summary *ot
     }
 }
 
+bool msy_summary_lists_all(const struct msy_summary *summary)
+{
+    const struct msy_frequent *frequent = summary->frequent;
+    uint64_t listed = 0;
+    for (uint32_t i = 0; i < frequent->count; i++) {
+        const bool whole = summary_hash(msy_key_name(frequent->labels[i])) == frequent->hashes[i];
+        listed += whole ? frequent->counts[i] : 0;
+    }
+    return listed == summary->count;
+}
+
+/* Adds a number or a time repeatedly to a summary that is too small to need a sample. */
+static bool summary_add_repeated(struct msy_summary **summary, const meshsync_cell *cell,
+                                 uint64_t times)
+{
+    struct msy_summary *one = NULL;
+    const int32_t type = msy_summary_type(cell);
+    const bool good = msy_summary_reserve(&one, type, 1) && msy_summary_reserve(summary, type, 1);
+    if (good) {
+        summary_add_one(one, cell, 0);
+        (void)msy_histogram_add(&one->histogram, msy_histogram_key(one->min.value), times - 1);
+        one->count = times;
+        one->finite *= times;
+        summary_merge_one(*summary, one, 0);
+    }
+    summary_free_one(one);
+    return good;
+}
+
+bool msy_summary_classify_listed(struct msy_summary *summary)
+{
+    const struct msy_frequent *frequent = summary->frequent;
+    for (uint32_t i = 0; i < frequent->count; i++) {
+        meshsync_cell read;
+        if (!msy_numeral_read(msy_key_name(frequent->labels[i]), &read)) {
+            summary->words += frequent->counts[i];
+        } else if (read.type.kind == MESHSYNC_KIND_NULL) {
+            summary->blanks += frequent->counts[i];
+        } else if (!summary_add_repeated(
+                       &summary->parsed[msy_summary_type(&read) == MESHSYNC_PROFILE_TIME], &read,
+                       frequent->counts[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* ---- Estimates ---- */
+
+bool msy_summary_is_classified(const struct msy_summary *summary)
+{
+    uint64_t known = summary->blanks + summary->words;
+    for (size_t i = 0; i < 2; i++) {
+        known += summary->parsed[i] == NULL ? 0 : summary->parsed[i]->count;
+    }
+    return known == summary->count;
+}
 
 const struct msy_summary *msy_summary_parsed(const struct msy_summary *summary)
 {
     const struct msy_summary *found = NULL;
-    uint64_t known = summary->blanks + summary->words;
     for (size_t i = 0; i < 2; i++) {
         const uint64_t count = summary->parsed[i] == NULL ? 0 : summary->parsed[i]->count;
         found = 2 * count > summary->count - summary->blanks ? summary->parsed[i] : found;
-        known += count;
     }
-    return known == summary->count ? found : NULL;
+    return msy_summary_is_classified(summary) ? found : NULL;
 }
 
 /* Uses Ertl's correction for empty registers, which needs no switch to linear counting. */

@@ -34,8 +34,7 @@ struct msy_summary {
     struct msy_extreme max;
     struct msy_histogram histogram;
     struct msy_frequent *frequent; /* Owned. Only strings have it. */
-    /* The members from here to `registers` are not packed. */
-    struct msy_sample sample; /* The keys, once the histogram is full. */
+    struct msy_sample sample;      /* The keys, once the histogram is full. It is not packed. */
     size_t sample_most;
     struct msy_summary *parsed[2]; /* Owned, or NULL. The strings that are numbers, and times. */
     uint64_t blanks;               /* Number of strings such as "" and "NA". */
@@ -79,6 +78,12 @@ void msy_summary_observe(struct msy_summary *summary, uint64_t key);
 uint64_t msy_summary_distinct(const struct msy_summary *summary);
 /* Returns the count of a string if it is known, and otherwise a lower bound. */
 uint64_t msy_summary_occurrences(const struct msy_summary *summary, uint64_t hash);
+/* Returns true if each string is known to be a number, a time, a blank or a word. */
+bool msy_summary_is_classified(const struct msy_summary *summary);
+/* Returns true if the frequent strings are all the strings, and none was cut. */
+bool msy_summary_lists_all(const struct msy_summary *summary);
+/* Classifies the strings of such a summary after unpacking. Returns false if out of memory. */
+bool msy_summary_classify_listed(struct msy_summary *summary);
 /* Returns the numbers or times that most strings spell, or NULL. */
 const struct msy_summary *msy_summary_parsed(const struct msy_summary *summary);
 /* Returns the range of the values in a bucket. */
