@@ -6,8 +6,8 @@
 
 /* Tagging stays fast in a space without lineage. The next compaction examines all changes. */
 enum { KEEP_PROBES = 1024 };
-/* This keeps the change small. The next compaction deletes the rest. */
-enum { KEEP_DELETES_MAX = 16384 };
+/* These keep the change small. The next compaction handles the rest. */
+enum { KEEP_DELETES_MAX = 16384, KEEP_REWRITE_BYTES = 1 << 20 };
 
 meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsync_bytes tips,
                                struct msy_buf *array)
@@ -16,6 +16,7 @@ meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsy
     struct msy_cursor cursor;
     struct msy_decision_list list;
     msy_kept_init(&kept, array->alloc);
+    kept.use = MSY_KEPT_TAG;
     msy_cursor_init(&cursor, tips);
     meshsync_status status =
         msy_cut_parse_tips(&cursor, &list) ? msy_kept_want(&kept, list) : MESHSYNC_OK;
@@ -53,15 +54,16 @@ static meshsync_status keep_plan(struct msy_kept *kept, uint64_t from, struct ms
     return status == MESHSYNC_OK && has_work ? msy_kept_draft(kept, UINT64_MAX, array) : status;
 }
 
-static meshsync_status keep_put(const struct msy_buf *array, struct msy_request *request)
+static meshsync_status keep_put(const struct msy_kept *kept, meshsync_bytes array,
+                                struct msy_request *request)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     meshsync_status status = MESHSYNC_OK;
-    if (array->len > 0) {
-        struct msy_intent put = msy_keep_intent(msy_buf_bytes(array), path);
+    if (array.len > 0) {
+        struct msy_intent put = msy_keep_intent(array, path);
         const meshsync_value value = {.bytes = put.payload, .type = MESHSYNC_VALUE_MSGPACK};
         struct msy_buf payload;
-        msy_buf_init(&payload, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
+        msy_buf_init(&payload, kept->runs.alloc, MESHSYNC_VALUE_BYTES_MAX);
         status = msy_value_encode(&value, &payload, NULL);
         put.payload = msy_buf_bytes(&payload);
         status = status == MESHSYNC_OK ? msy_request_add(request, &put) : status;
@@ -70,11 +72,13 @@ static meshsync_status keep_put(const struct msy_buf *array, struct msy_request 
     return status;
 }
 
+/* Deletes the records that no tag needs, and replaces those that describe erased commits. */
 static meshsync_status keep_delete(const struct msy_kept *kept, struct msy_request *request)
 {
     const struct msy_kept_record *records = (void *)kept->records.data;
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t deletes = 0;
+    size_t rewritten = 0;
     meshsync_status status = MESHSYNC_OK;
     for (size_t i = 0; i < kept->records.len / sizeof *records && status == MESHSYNC_OK; i++) {
         const struct msy_intent drop = {
@@ -82,6 +86,13 @@ static meshsync_status keep_delete(const struct msy_kept *kept, struct msy_reque
             .path = {path, msy_kept_path(path, msy_bytes(records[i].id, sizeof records[i].id))}};
         if (!records[i].is_needed && deletes++ < KEEP_DELETES_MAX) {
             status = msy_request_add(request, &drop);
+        } else if (records[i].is_needed && records[i].purged_len > 0 &&
+                   rewritten < KEEP_REWRITE_BYTES && deletes++ < KEEP_DELETES_MAX) {
+            const meshsync_bytes purged = {kept->purged.data + records[i].purged_at,
+                                           records[i].purged_len};
+            rewritten += purged.len;
+            status = msy_request_add(request, &drop);
+            status = status == MESHSYNC_OK ? keep_put(kept, purged, request) : status;
         }
     }
     return status;
@@ -101,12 +112,14 @@ meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, struct ms
     msy_kept_init(&kept, &space->node->alloc);
     msy_buf_init(&array, &space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
     gap = array;
+    kept.use = MSY_KEPT_COMPACT;
     const uint32_t number = msy_space_in(txn, space->number);
     status = msy_kept_load(&kept, txn, number);
     if (status == MESHSYNC_OK &&
         kept.records.len / sizeof(struct msy_kept_record) > MSY_KEPT_SPARE_MAX) {
         msy_buf_reset(&kept.records);
         msy_buf_reset(&kept.spans);
+        msy_buf_reset(&kept.purged);
         kept.has_commits = true;
         status = msy_kept_load(&kept, txn, number);
     }
@@ -115,8 +128,8 @@ meshsync_status msy_keep_lineage(meshsync_space *space, uint64_t from, struct ms
     msy_node_end_read(txn);
     /* The deletes come first, because the new gap record may equal the old one. */
     status = status == MESHSYNC_OK ? keep_delete(&kept, request) : status;
-    status = status == MESHSYNC_OK ? keep_put(&array, request) : status;
-    status = status == MESHSYNC_OK ? keep_put(&gap, request) : status;
+    status = status == MESHSYNC_OK ? keep_put(&kept, msy_buf_bytes(&array), request) : status;
+    status = status == MESHSYNC_OK ? keep_put(&kept, msy_buf_bytes(&gap), request) : status;
     msy_buf_fini(&gap);
     msy_buf_fini(&array);
     msy_kept_fini(&kept);

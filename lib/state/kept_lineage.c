@@ -25,6 +25,7 @@ void msy_kept_init(struct msy_kept *kept, struct msy_alloc *alloc)
     memset(kept, 0, sizeof *kept);
     msy_buf_init(&kept->records, alloc, INT32_MAX);
     kept->spans = kept->commits = kept->runs = kept->wanted = kept->records;
+    kept->erased = kept->purged = kept->records;
 }
 
 void msy_kept_fini(struct msy_kept *kept)
@@ -34,6 +35,8 @@ void msy_kept_fini(struct msy_kept *kept)
     msy_buf_fini(&kept->commits);
     msy_buf_fini(&kept->runs);
     msy_buf_fini(&kept->wanted);
+    msy_buf_fini(&kept->erased);
+    msy_buf_fini(&kept->purged);
 }
 
 /* Every release requires the right to tag for this path, and none takes it for a tag. */
@@ -68,7 +71,7 @@ static void kept_sort(struct msy_buf *items, size_t item_bytes)
 
 /* ---- Loading ---- */
 
-static bool kept_run(meshsync_bytes runs, size_t at, meshsync_bytes *names, meshsync_bytes *meta)
+bool msy_kept_run(meshsync_bytes runs, size_t at, meshsync_bytes *names, meshsync_bytes *meta)
 {
     struct msy_cursor cursor;
     msy_cursor_init(&cursor, runs);
@@ -80,7 +83,7 @@ static bool kept_run_is_valid(meshsync_bytes runs, size_t at)
 {
     meshsync_bytes names;
     meshsync_bytes meta;
-    if (!kept_run(runs, at, &names, &meta) || meta.len > MSY_CHANGE_META_BYTES_MAX ||
+    if (!msy_kept_run(runs, at, &names, &meta) || meta.len > MSY_CHANGE_META_BYTES_MAX ||
         names.len > UINT16_MAX || (meta.len > 0 && msy_msgpack_check(meta) != meta.len)) {
         return false;
     }
@@ -107,11 +110,6 @@ static meshsync_status kept_add_commits(struct msy_kept *kept, meshsync_bytes sp
                                      .hlc = msy_get_be64(at + 12),
                                      .run = kept->runs.len + run,
                                      .record = kept->records.len / sizeof(struct msy_kept_record)};
-        if (span >= spans.len / MSY_KEPT_SPAN_BYTES || commit.key.seq == 0 || commit.hlc == 0 ||
-            !kept_run_is_valid(runs, run)) {
-            kept->commits.len = start;
-            return MESHSYNC_E_PROTOCOL;
-        }
         memcpy(&commit.key.actor, spans.data + span * MSY_KEPT_SPAN_BYTES, sizeof commit.key.actor);
         (void)msy_buf_append(&kept->commits, &commit, sizeof commit);
     }
@@ -119,23 +117,52 @@ static meshsync_status kept_add_commits(struct msy_kept *kept, meshsync_bytes sp
     return status == MESHSYNC_OK ? msy_buf_append(&kept->runs, runs.data, runs.len) : status;
 }
 
-meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array)
+bool msy_kept_parse(meshsync_bytes array, bool checks_commits, struct msy_kept_parts *parts)
 {
     struct msy_cursor cursor;
-    meshsync_bytes spans;
-    meshsync_bytes commits;
-    meshsync_bytes runs;
     uint32_t count = 0;
     uint64_t format = 0;
+    parts->keys = msy_key_name("");
     msy_cursor_init(&cursor, array);
-    if (!msy_mp_array(&cursor, &count) || count < 4 || !msy_mp_uint(&cursor, &format) ||
-        format != 1 || !msy_mp_bin(&cursor, &spans) || !msy_mp_bin(&cursor, &commits) ||
-        !msy_mp_bin(&cursor, &runs) || spans.len % MSY_KEPT_SPAN_BYTES != 0 ||
-        commits.len % MSY_KEPT_COMMIT_BYTES != 0) {
+    bool good =
+        msy_mp_array(&cursor, &count) && count >= 4 && msy_mp_uint(&cursor, &format) &&
+        format == 1 && msy_mp_bin(&cursor, &parts->spans) && msy_mp_bin(&cursor, &parts->commits) &&
+        msy_mp_bin(&cursor, &parts->runs) && (count == 4 || msy_mp_bin(&cursor, &parts->keys)) &&
+        parts->spans.len % MSY_KEPT_SPAN_BYTES == 0 &&
+        parts->commits.len % MSY_KEPT_COMMIT_BYTES == 0 &&
+        (parts->keys.len == 0 ||
+         parts->keys.len == parts->commits.len / MSY_KEPT_COMMIT_BYTES * MSY_KEPT_KEYS_BYTES);
+    for (size_t i = 0; good && checks_commits && i < parts->commits.len;
+         i += MSY_KEPT_COMMIT_BYTES) {
+        const uint8_t *at = parts->commits.data + i;
+        good = msy_get_be32(at) < parts->spans.len / MSY_KEPT_SPAN_BYTES &&
+               msy_get_be64(at + 4) != 0 && msy_get_be64(at + 12) != 0 &&
+               kept_run_is_valid(parts->runs, msy_get_be32(at + 20));
+    }
+    return good;
+}
+
+meshsync_status msy_kept_encode(const struct msy_kept_parts *parts, struct msy_buf *array)
+{
+    const size_t start = msy_buf_begin(array);
+    (void)msy_mp_put_array(array, 5);
+    (void)msy_mp_put_uint(array, 1);
+    (void)msy_mp_put_bin(array, parts->spans);
+    (void)msy_mp_put_bin(array, parts->commits);
+    (void)msy_mp_put_bin(array, parts->runs);
+    (void)msy_mp_put_bin(array, parts->keys);
+    return msy_buf_end(array, start);
+}
+
+meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array)
+{
+    struct msy_kept_parts parts;
+    if (!msy_kept_parse(array, kept->has_commits, &parts)) {
         return MESHSYNC_E_PROTOCOL;
     }
+    const meshsync_bytes spans = parts.spans;
     meshsync_status status =
-        kept->has_commits ? kept_add_commits(kept, spans, commits, runs) : MESHSYNC_OK;
+        kept->has_commits ? kept_add_commits(kept, spans, parts.commits, parts.runs) : MESHSYNC_OK;
     for (size_t i = 0; i < spans.len && status == MESHSYNC_OK; i += MSY_KEPT_SPAN_BYTES) {
         const uint8_t *at = spans.data + i;
         struct msy_kept_span span = {.after.seq = msy_get_be64(at + 16),
@@ -167,7 +194,13 @@ static meshsync_status kept_load_row(struct msy_kept *kept, const struct msy_sto
         return status;
     }
     memcpy(record.id, row->key.data + row->prefix.len, sizeof record.id);
-    status = msy_kept_add(kept, array);
+    record.purged_at = kept->purged.len;
+    status = kept->use != MSY_KEPT_TAG ? msy_kept_purge(kept, array, &kept->purged) : status;
+    record.purged_len = kept->purged.len - record.purged_at;
+    if (record.purged_len > 0) {
+        array = msy_bytes(kept->purged.data + record.purged_at, record.purged_len);
+    }
+    status = status == MESHSYNC_OK ? msy_kept_add(kept, array) : status;
     status =
         status == MESHSYNC_OK ? msy_buf_append(&kept->records, &record, sizeof record) : status;
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
@@ -287,7 +320,7 @@ static meshsync_status kept_report(struct msy_kept *kept, const struct kept_comm
     if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
         return status;
     }
-    if (stored_hlc != 0 || !kept_run(msy_buf_bytes(&kept->runs), commit->run, &names, &meta) ||
+    if (stored_hlc != 0 || !msy_kept_run(msy_buf_bytes(&kept->runs), commit->run, &names, &meta) ||
         names.len == 0) {
         return MESHSYNC_E_NOT_FOUND;
     }
@@ -483,7 +516,7 @@ static meshsync_status kept_index_writes(struct kept_trim *trim)
         meshsync_bytes names = {NULL, 0};
         meshsync_bytes meta;
         kept_raise(&records[commits[i].record].hlc, write.hlc);
-        (void)kept_run(msy_buf_bytes(&trim->kept->runs), commits[i].run, &names, &meta);
+        (void)msy_kept_run(msy_buf_bytes(&trim->kept->runs), commits[i].run, &names, &meta);
         for (size_t at = 0; at < names.len; at += write.name.len + 1) {
             write.name = msy_key_name((const char *)names.data + at);
             (void)msy_buf_append(&trim->writes, &write, sizeof write);
@@ -595,14 +628,20 @@ static meshsync_status kept_hold_all(struct kept_trim *trim)
             kept_hold(trim, i);
         }
     }
+    size_t depth = 0;
+    size_t level_end = trim->held.len / sizeof depth;
     for (size_t i = 0; i < trim->held.len / sizeof i && status == MESHSYNC_OK; i++) {
+        if (i == level_end && ++depth > MSY_KEPT_DEPTH_MAX) {
+            break;
+        }
+        level_end = i == level_end ? trim->held.len / sizeof i : level_end;
         const size_t *held = (void *)trim->held.data;
         const struct kept_commit *commit = &commits[held[i]];
         meshsync_lineage lineage = {.size = sizeof lineage};
         meshsync_bytes names;
         meshsync_bytes meta = {NULL, 0};
         records[commit->record].is_held = true;
-        (void)kept_run(msy_buf_bytes(&kept->runs), commit->run, &names, &meta);
+        (void)msy_kept_run(msy_buf_bytes(&kept->runs), commit->run, &names, &meta);
         status = msy_lineage_read(&trim->lineage, meta, &lineage);
         for (size_t k = 0; status == MESHSYNC_OK && k < lineage.inputs_count; k++) {
             msy_store_release(kept->txn, mark);
@@ -667,13 +706,9 @@ meshsync_status msy_kept_trim(struct msy_kept *kept, struct msy_buf *array)
     status = status == MESHSYNC_OK ? kept_hold_all(&trim) : status;
     status = status == MESHSYNC_OK ? kept_free_oldest(kept, &gaps) : status;
     if (status == MESHSYNC_OK && gaps.len > 0) {
-        const size_t start = msy_buf_begin(array);
-        (void)msy_mp_put_array(array, 4);
-        (void)msy_mp_put_uint(array, 1);
-        (void)msy_mp_put_bin(array, msy_buf_bytes(&gaps));
-        (void)msy_mp_put_bin(array, msy_key_name(""));
-        (void)msy_mp_put_bin(array, msy_key_name(""));
-        status = msy_buf_end(array, start);
+        const meshsync_bytes none = msy_key_name("");
+        status = msy_kept_encode(&(struct msy_kept_parts){msy_buf_bytes(&gaps), none, none, none},
+                                 array);
     }
     msy_lineage_fini(&trim.lineage);
     msy_buf_fini(&trim.writes);

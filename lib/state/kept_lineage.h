@@ -11,6 +11,14 @@
 enum { MSY_KEPT_ID_CHARS = 32, MSY_KEPT_SPAN_BYTES = 33, MSY_KEPT_COMMIT_BYTES = 24 };
 /* The most records of deleted tags that stay only because a later tag includes their commits. */
 enum { MSY_KEPT_SPARE_MAX = 256 };
+/* A tag holds inputs up to this many steps back, because a collection can be its own input. */
+enum { MSY_KEPT_DEPTH_MAX = 256 };
+/* A commit is described with the hashes of up to four keys. */
+enum { MSY_KEPT_KEYS_BYTES = 16 };
+
+struct msy_kept_parts {
+    meshsync_bytes spans, commits, runs, keys;
+};
 
 /* The first member of the items of each sorted array. */
 struct msy_kept_key {
@@ -31,7 +39,10 @@ struct msy_kept_record {
     bool is_needed; /* Set by msy_kept_draft(). */
     bool is_held;   /* Set by msy_kept_trim(), as is the timestamp of the newest commit. */
     uint64_t hlc;
+    size_t purged_at, purged_len; /* Its replacement in kept->purged, if an erasure changes it. */
 };
+
+enum msy_kept_use { MSY_KEPT_QUERY, MSY_KEPT_TAG, MSY_KEPT_COMPACT };
 
 struct msy_kept {
     struct msy_store_txn *txn; /* Borrowed. The caller may replace it between calls. */
@@ -40,11 +51,21 @@ struct msy_kept {
     struct msy_buf records, spans, commits, runs;
     struct msy_buf wanted; /* Of struct msy_kept_key: the last tagged change of each actor. */
     size_t returned;
+    enum msy_kept_use use; /* Set before loading. */
+    bool has_erasures;     /* True once `erased` has been listed. */
+    struct msy_buf erased, purged;
 };
 
 void msy_kept_init(struct msy_kept *kept, struct msy_alloc *alloc);
 void msy_kept_fini(struct msy_kept *kept);
 size_t msy_kept_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes id);
+bool msy_kept_parse(meshsync_bytes array, bool checks_commits, struct msy_kept_parts *parts);
+bool msy_kept_run(meshsync_bytes runs, size_t at, meshsync_bytes *names, meshsync_bytes *meta);
+meshsync_status msy_kept_encode(const struct msy_kept_parts *parts, struct msy_buf *array);
+/* Hashes the key of an encoded path, or with an empty path the collection. Never returns 0. */
+uint32_t msy_kept_hash(meshsync_bytes collection, meshsync_bytes path);
+/* Appends a copy of a record without the metadata of erased commits, if it has any. */
+meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, struct msy_buf *out);
 /* Adds one record, or returns E_PROTOCOL and adds nothing. */
 meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array);
 meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space);

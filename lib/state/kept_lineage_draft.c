@@ -25,7 +25,9 @@ struct summary_run {
 
 struct summary {
     struct msy_kept *kept;
-    struct msy_buf spans, commits, runs, names, run;
+    struct msy_buf spans, commits, runs, keys, names, run;
+    struct msy_change change;
+    uint8_t hashes[MSY_KEPT_KEYS_BYTES];
     struct msy_change_header header;
     struct msy_keylog history;
     meshsync_lineage lineage;
@@ -50,7 +52,33 @@ static meshsync_status summary_ask_history(struct summary *at, uint64_t lsn)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Reads a change into at->header, lineage, names and run. Returns E_FORGOTTEN for a stub. */
+/* Hashes the keys of a change, unless they are too many or compaction has dropped some. */
+static meshsync_status summary_hash_keys(struct summary *at, meshsync_bytes change)
+{
+    uint8_t hashes[MSY_KEPT_KEYS_BYTES] = {0};
+    const meshsync_status status = msy_change_parse(&at->change, change, NULL);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < at->change.ops_count; i++) {
+        const struct msy_op *op = &at->change.ops[i];
+        const meshsync_bytes name = at->change.collections[op->collection];
+        if (name.len == 0) {
+            continue;
+        }
+        const uint32_t hash = msy_kept_hash(name, op->path);
+        size_t k = 0;
+        while (k < sizeof hashes && msy_get_be32(hashes + k) != 0 &&
+               msy_get_be32(hashes + k) != hash) {
+            k += sizeof hash;
+        }
+        if (k == sizeof hashes || op->form == MSY_OP_DROPPED) {
+            return MESHSYNC_OK;
+        }
+        msy_put_be32(hashes + k, hash);
+    }
+    memcpy(at->hashes, hashes, sizeof hashes);
+    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Reads a change into `at`. Returns E_FORGOTTEN for a stub. */
 static meshsync_status summary_read(struct summary *at, uint64_t lsn)
 {
     struct msy_record record;
@@ -70,6 +98,10 @@ static meshsync_status summary_read(struct summary *at, uint64_t lsn)
     }
     msy_buf_reset(&at->names);
     msy_buf_reset(&at->run);
+    memset(at->hashes, 0, sizeof at->hashes);
+    if (at->is_wanted && at->header.meta.len > 0) {
+        status = summary_hash_keys(at, record.change);
+    }
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && msy_mp_str(&cursor, &part); i++) {
         if (part.len == 0 && at->header.meta.len > 0) {
             status = summary_ask_history(at, lsn);
@@ -107,12 +139,14 @@ static meshsync_status summary_add(struct summary *at, uint64_t lsn)
                          (at->lineage.inputs_count == 0 || run->lsn == lsn + 1);
     if (repeats && run->repeats == SUMMARY_REPEATS_MAX) {
         memcpy(at->commits.data + run->commit, commit, sizeof commit);
+        memcpy(at->keys.data + run->commit / sizeof commit * sizeof at->hashes, at->hashes,
+               sizeof at->hashes);
         run->lsn = lsn;
         return MESHSYNC_OK;
     }
     *used += sizeof commit + (is_known ? 0 : at->run.len);
     if (*used > SUMMARY_COLLECTION_BYTES_MAX ||
-        at->commits.len + at->runs.len > SUMMARY_BYTES_MAX) {
+        at->commits.len + at->keys.len + at->runs.len > SUMMARY_BYTES_MAX) {
         at->is_whole = at->is_whole && at->names.len == 0;
         return MESHSYNC_OK;
     }
@@ -122,8 +156,10 @@ static meshsync_status summary_add(struct summary *at, uint64_t lsn)
                                 .lsn = lsn,
                                 .series = at->series,
                                 .repeats = repeats ? run->repeats + 1 : 1};
-    const meshsync_status status =
+    meshsync_status status =
         is_known ? MESHSYNC_OK : msy_buf_append(&at->runs, at->run.data, at->run.len);
+    status =
+        status == MESHSYNC_OK ? msy_buf_append(&at->keys, at->hashes, sizeof at->hashes) : status;
     return status == MESHSYNC_OK ? msy_buf_append(&at->commits, commit, sizeof commit) : status;
 }
 
@@ -191,13 +227,13 @@ static meshsync_status summary_write(struct summary *at, uint64_t probes, struct
     if (status != MESHSYNC_OK || at->spans.len == 0) {
         return status;
     }
-    const size_t start = msy_buf_begin(array);
-    (void)msy_mp_put_array(array, 4);
-    (void)msy_mp_put_uint(array, 1);
-    (void)msy_mp_put_bin(array, msy_buf_bytes(&at->spans));
-    (void)msy_mp_put_bin(array, msy_buf_bytes(&at->commits));
-    (void)msy_mp_put_bin(array, msy_buf_bytes(&at->runs));
-    return msy_buf_end(array, start);
+    const struct msy_kept_parts parts = {msy_buf_bytes(&at->spans), msy_buf_bytes(&at->commits),
+                                         msy_buf_bytes(&at->runs), msy_buf_bytes(&at->keys)};
+    msy_buf_reset(&at->run);
+    status = msy_kept_encode(&parts, &at->run);
+    status =
+        status == MESHSYNC_OK ? msy_kept_purge(at->kept, msy_buf_bytes(&at->run), array) : status;
+    return status == MESHSYNC_OK && array->len == 0 ? msy_kept_encode(&parts, array) : status;
 }
 
 meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct msy_buf *array)
@@ -209,7 +245,8 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
     at->kept = kept;
     msy_buf_init(&at->names, array->alloc, UINT16_MAX);
     msy_buf_init(&at->run, array->alloc, MESHSYNC_VALUE_BYTES_MAX);
-    at->spans = at->commits = at->runs = at->run;
+    at->spans = at->commits = at->runs = at->keys = at->run;
+    msy_change_init(&at->change, array->alloc);
     const struct msy_keylog_query all = {
         .txn = kept->txn, .space = kept->space, .path = msy_key_name("")};
     meshsync_status status = msy_keylog_init(&at->history, array->alloc, &all, NULL);
@@ -218,6 +255,8 @@ meshsync_status msy_kept_draft(struct msy_kept *kept, uint64_t probes, struct ms
     msy_buf_fini(&at->spans);
     msy_buf_fini(&at->commits);
     msy_buf_fini(&at->runs);
+    msy_buf_fini(&at->keys);
+    msy_change_fini(&at->change);
     msy_buf_fini(&at->names);
     msy_buf_fini(&at->run);
     msy_free(array->alloc, at, sizeof *at);

@@ -130,3 +130,49 @@ def test_rolling_tags_keep_a_bounded_history_and_the_sources_of_their_data(space
     roll("samples", "last")
     space.compact()
     assert runs(space.upstream("samples", at=tags[-1])) == ["last", *newest[:-1]]
+
+
+def test_a_collection_that_is_its_own_input_keeps_a_bounded_history(space):
+    for run in range(530):
+        write(space, "models", str(run), "models", key="k")
+        space.tag(f"v{run}")
+        if run > 0:
+            space.untag(f"v{run - 1}")
+    space.compact()
+    steps = space.upstream("models", at="v529")
+    assert len(steps) == 1 + 256 + 256 and steps.compacted is not None
+
+
+@pytest.mark.parametrize("order", ["tag erase", "erase tag", "tag compact erase"])
+def test_a_tag_does_not_keep_the_notes_of_erased_commits(space, tmp_path, exchange, order):
+    people = space.table("people")
+    with space.txn(run="load", why="SECRET", inputs=["s3://all"]):
+        people.update(dict.fromkeys("abcde", 0))
+    with space.txn(run="one", why="SECRET", inputs=["s3://SECRET"]):
+        people["a"] = 1
+    with space.txn(run="other", why="public"):
+        people["b"] = 1
+    people.update(dict.fromkeys("abcde", 2))
+    for step in order.split():
+        {"tag": lambda: space.tag("v1"), "compact": space.compact,
+         "erase": lambda: space.erase("people", "a")}[step]()
+    write(space, "people", "later", key="a")
+    if "compact" not in order:
+        assert "one" in runs(space.upstream("people"))  # The history has it too.
+        space.compact()
+    assert "SECRET" not in [step.why for step in space.upstream("people", at="v1")]
+    space.compact()
+    space.tag("v2")
+    people["a"] = 3
+    space.untag("v1")
+    space.compact()
+    space.create_bundle(tmp_path / "all", encrypt=False)
+    stored = (tmp_path / "all").read_bytes()
+    assert b"public" in stored and b"SECRET" not in stored
+    with ms.open(tmp_path / "late", network=False) as node:
+        late = node.join(space.invite(role="reader"))
+        exchange(space, late)
+        for steps in (site.upstream("people", at="v2") for site in (space, late)):
+            assert [(step.run, step.why) for step in steps if step.run] == [
+                ("later", None), ("other", "public"), ("load", None)]
+            assert steps.compacted is not None
