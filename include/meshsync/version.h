@@ -130,6 +130,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_tag_alias(meshsync_spac
                                                                    meshsync_error *error);
 
 /**
+ * Log a warning with the component "rollout" if the version of a tag has failed in a roll-out, or
+ * if that cannot be determined. meshsync_tag_alias(), meshsync_rollout_set() and tagging an earlier
+ * version do this themselves. To get the warning beforehand, call meshsync_rollout_check().
+ *
+ * @threads Any. Blocks while it reads.
+ * @since 0.4
+ */
+MESHSYNC_API void meshsync_tag_warn(meshsync_space *space, const char *tag);
+
+/**
  * Delete a tag or an alias. No data is deleted. The tagged version can still be read by token or
  * time until the space is compacted.
  *
@@ -293,6 +303,9 @@ typedef struct meshsync_version_position {
     uint64_t named; /**< Position of the change that gave a tag or alias its present meaning. It is
                          0 for a token or a time. */
     uint64_t kept;  /**< See meshsync_history_locate(). Since 0.4. */
+    uint64_t old_changes; /**< For a tag, the number of changes outside it that releases before 0.4
+                               wrote, including discarded ones. Only meshsync_version_locate()
+                               without bounds sets it. Since 0.4. */
 } meshsync_version_position;
 
 /** The part of one device's changes that a version includes. */

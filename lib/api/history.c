@@ -177,6 +177,11 @@ static meshsync_status version_locate(meshsync_space *space, struct msy_kept *ke
         status = msy_kept_locate(kept, version, found, msy_check_inner(&inner));
     } else {
         status = msy_resolve_locate(txn, number, version, found, msy_check_inner(&inner));
+        if (status == MESHSYNC_OK && found->count == 0 &&
+            msy_resolve_is_tag(txn, number, version)) {
+            status = msy_tag_count_old(txn, &space->node->alloc, number, version,
+                                       &found->at.old_changes);
+        }
     }
     msy_node_end_read(txn);
     return status == MESHSYNC_OK

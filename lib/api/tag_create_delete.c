@@ -312,8 +312,12 @@ meshsync_status meshsync_tag_create(meshsync_space *space, const char *name, con
     const struct tag_spec spec = {
         .name = name, .token = token, .version = version, .note = note == NULL ? "" : note};
     meshsync_tag_result result = {.size = sizeof result};
+    meshsync_space *handle = space;
     meshsync_status status = msy_check_space(space, &space, error);
     status = status == MESHSYNC_OK ? tag_create(space, &spec, &result, error) : status;
+    if (status == MESHSYNC_OK && version != NULL) {
+        meshsync_tag_warn(handle, name);
+    }
     if (status == MESHSYNC_OK && result.files_at_risk > 0) {
         msy_log_write(&space->node->log, MSY_LOG_WARN, "tag", "%s", result.warning);
         msy_node_notice(space->node, MESHSYNC_EVENT_FOLDER, space->number, NULL, result.warning);
@@ -328,10 +332,14 @@ meshsync_status meshsync_tag_create_checked(meshsync_space *space, const char *n
     meshsync_tag_result full = {.size = sizeof full};
     const struct tag_spec spec = {
         .name = name, .token = &full.token, .version = version, .note = note == NULL ? "" : note};
+    meshsync_space *handle = space;
     meshsync_status status = msy_check_space(space, &space, error);
     status = status == MESHSYNC_OK ? msy_check_given(result, "result", error) : status;
     status = status == MESHSYNC_OK ? msy_check_result(result, "result", error) : status;
     status = status == MESHSYNC_OK ? tag_create(space, &spec, &full, error) : status;
+    if (status == MESHSYNC_OK && version != NULL) {
+        meshsync_tag_warn(handle, name);
+    }
     return status == MESHSYNC_OK
                ? msy_check_write_sized(result, &full, sizeof full, "result", error)
                : status;
@@ -387,6 +395,7 @@ static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn 
 meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, const char *of,
                                    meshsync_token *token, meshsync_error *error)
 {
+    meshsync_space *handle = space;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
         status = tag_check_name(name, error);
@@ -394,7 +403,12 @@ meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, cons
     if (status == MESHSYNC_OK) {
         status = msy_check_name(of, "alias target", error);
     }
-    return status == MESHSYNC_OK ? draft_write(space, name, alias_fill, of, token, error) : status;
+    status =
+        status == MESHSYNC_OK ? draft_write(space, name, alias_fill, of, token, error) : status;
+    if (status == MESHSYNC_OK) {
+        meshsync_tag_warn(handle, of);
+    }
+    return status;
 }
 
 /* ---- Deleting ---- */

@@ -156,6 +156,9 @@ struct msy_epoch {
     bool has_predecessor; /* True if this chain continues an earlier chain. */
     struct msy_tip predecessor;
 };
+/* The step between a device's ordinals. It was 1 before release 0.4, so the release that wrote a
+ * change is known even after compaction. */
+enum { MSY_EPOCH_ORDINAL_STEP = 2 };
 /* Reads the device and predecessor of a chain of changes. Returns E_NOT_FOUND, with *epoch empty,
  * if the chain is unknown. */
 meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,

@@ -37,7 +37,7 @@ static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
     msy_sign_public(header->device, foreign->seed);
     node->entropy.fill(node->entropy.user, header->tag, sizeof header->tag);
     header->seq = 1;
-    header->ordinal = 1;
+    header->ordinal = MSY_EPOCH_ORDINAL_STEP;
     msy_query_init(&query, &node->alloc);
     meshsync_status status =
         msy_query_cutoff(&query, foreign->txn, msy_space_in(foreign->txn, foreign->space->number),
@@ -47,7 +47,7 @@ static meshsync_status recovery_epoch(const struct msy_recovery_change *foreign,
         header->predecessor = query.from[0];
         status = msy_history_epoch(foreign->txn, msy_space_in(foreign->txn, foreign->space->number),
                                    &header->predecessor.actor, &epoch);
-        header->ordinal = status == MESHSYNC_OK ? epoch.ordinal + 1 : 1;
+        header->ordinal += status == MESHSYNC_OK ? epoch.ordinal : 0;
     }
     msy_query_fini(&query);
     return status;

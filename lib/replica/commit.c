@@ -406,7 +406,7 @@ static meshsync_status commit_identify(struct msy_replica *replica,
     }
     header->seq = 1;
     memcpy(header->device, msy_identity_public(replica->identity), sizeof header->device);
-    header->ordinal = space->own.ordinal + 1;
+    header->ordinal = space->own.ordinal + MSY_EPOCH_ORDINAL_STEP;
     header->has_predecessor = space->has_own;
     header->predecessor = space->own.last;
     return commit_choose_tag(replica, space->number);

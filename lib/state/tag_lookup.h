@@ -78,4 +78,9 @@ size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name);
 meshsync_status msy_tag_log_cut_some(struct msy_cut_search *search, struct msy_store_txn *txn,
                                      uint32_t space, const struct msy_tag *tag);
 
+/* Counts the changes outside a tag that releases before 0.4 wrote. After a restore or a fork, the
+ * count can be too high. */
+meshsync_status msy_tag_count_old(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                  uint32_t space, const char *name, uint64_t *count);
+
 #endif

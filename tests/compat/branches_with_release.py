@@ -61,6 +61,47 @@ def test(checks):
                          ["2", before, name, "1"], f"only new edits follow a {name} merge")
             do(new, "get s t added", code=1)
 
+        for space, compactor in (("p", new), ("q", old)):
+            new_branches(checks, do, space, (new, old, compactor))
+
+
+def new_branches(checks, run, space, programs):
+    """This release creates the branches, and compaction hides what release 0.3 did to them."""
+    new, old, compactor = programs
+
+    def do(program, lines, code=0):
+        return run(program, *(line.replace(" ", f" {space} ", 1) for line in lines.split("; ")),
+                   code=code)
+
+    def hidden(lines, program=old):
+        do(program, lines)
+        do(new, "put t last 0")  # Compaction keeps a device's last change.
+        run(compactor, f"space compact {space} --force")
+
+    run(old, f"space create {space}")
+    do(new, "collection t --type register; put t a 0; put t b 0; put t c 0; tag early; "
+       "branch t undone; branch t dropped; branch t x")
+    hidden("undo --to early --collection undone --prefix a; collection dropped --drop; "
+           "collection dropped --type register; put dropped a 0; put dropped b 0")
+    do(new, "merge undone; merge dropped", code=5)
+
+    for value in "12":  # The second time, this release has merged before.
+        hidden(f"put x b {value}; put x k{value} 1; merge x --prefer branch; put t b 0; "
+               "del t k1" + "; del t k2" * (value == "2"))
+        do(new, "merge x", code=1)
+        checks.equal(do(new, "merge x --prefer target; merge x; get t b"), "0", "a revert stays")
+        do(new, f"get t k{value}", code=1)
+    hidden("del x c; put x d 1", new)
+    checks.equal(do(new, "merge x; get t d"), "1", "no doubt without new writes by 0.3")
+
+    do(new, "branch t y")
+    hidden("put y a 1; put y e 1; merge y; put y a 0; del y e")
+    checks.equal(do(new, "merge y; get t a"), "0", "the branch reverts a merged edit")
+    do(new, "get t e", code=1)
+    hidden("del y b; merge y; put y b 0")
+    do(new, "merge y", code=1)
+    checks.equal(do(new, "merge y --prefer branch; get t b"), "0", "and a merged deletion")
+
 
 if __name__ == "__main__":
     main(test)

@@ -404,12 +404,36 @@ def events(checks, api):
     other.expect(504, "GET", f"{K}6?after={version}&timeout=1ms")
 
 
+def reader_falls_back(checks, api):
+    api.start()
+    ticket = api.node.json("space", "invite", "s", "--role", "reader").one()["ticket"]
+    reader = Api(checks, api.place, "reader", ticket)
+
+    def current(site):
+        return site.ask("GET", S + "/rollouts/prod").json().get("current")
+
+    for second_step in ("--failed", "--begin"):  # A second --begin follows a crash.
+        for words in (["--abort"], ["v100", "--percent", "100"]):
+            checks.equal(api.node.run("rollout", "s", "prod", *words).code, 0, "a new plan")
+        version = api.put(K + "plan", "1").json()["version"]
+        checks.that(until(lambda version=version: reader.ask(
+            "GET", f"{K}plan?after={version}").status == 200 and current(reader) == "v100", 60),
+                    "the plan selects the reader")
+        for step, tag in (("--begin", "v100"), (second_step, "v0")):
+            answer = reader.node.json("rollout", "s", "prod", step)
+            checks.equal((answer.code, answer.one()["current"], current(reader)), (0, tag, tag),
+                         f"a reader after {step}")
+    reader.node.stop()
+    checks.equal(reader.node.run("rollout", "s", "prod", "--begin").out, "v0\n", "a stopped reader")
+    checks.equal(current(api), "v100", "a reader rolls back no peer")
+
+
 def test(checks):
     with Place("http") as place:
         api = Api(checks, place)
         api.fill()
         for part in (keys, values, conditions, wider_conditions, habits, files, refusals,
-                     workflows, tokens, sites, events):
+                     workflows, tokens, sites, events, reader_falls_back):
             part(checks, api)
 
 

@@ -923,8 +923,8 @@ const struct api_case api_cases[] = {
     {"meshsync_txn_set_ttl meshsync_txn_set_due meshsync_entry_due meshsync_snapshot_ended",
      api_case_expiry},
     {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
-    {"meshsync_tag_create meshsync_tag_alias meshsync_tag_next meshsync_tag_check "
-     "meshsync_tag_delete meshsync_tag_create_checked",
+    {"meshsync_tag_create meshsync_tag_alias meshsync_tag_warn meshsync_tag_next "
+     "meshsync_tag_check meshsync_tag_delete meshsync_tag_create_checked",
      api_case_tags},
     {"meshsync_undo", api_case_undo},
     {"meshsync_table_open meshsync_table_close meshsync_table_get_info meshsync_table_get "

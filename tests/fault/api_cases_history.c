@@ -183,6 +183,7 @@ meshsync_status api_case_tags(struct api_world *world)
     meshsync_status status = meshsync_tag_create(space, name, NULL, "a test", NULL, &world->error);
     if (status == MESHSYNC_OK) {
         status = meshsync_tag_alias(space, alias, name, NULL, &world->error);
+        meshsync_tag_warn(space, name);
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_put(space, "r", meshsync_bytes_of("after the tag"),

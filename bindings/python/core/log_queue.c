@@ -22,6 +22,9 @@ static pthread_cond_t log_not_empty = PTHREAD_COND_INITIALIZER;
 void core_log_push(void *user, int32_t level, const char *component, const char *message)
 {
     (void)user;
+    if (strcmp(component, "rollout") == 0) {
+        return; /* The package raises its own warning. */
+    }
     pthread_mutex_lock(&log_lock);
     if (log_count == LOG_LINES_MAX) {
         log_lost += 1;

@@ -22,6 +22,7 @@ enum { RECORD_CELL_BYTES = 16, RECORD_CELLS_MAX = 1 << 16 };
 /* The first commit of a merge of release 0.3 covered at least this much. */
 enum { OLD_COMMIT_BYTES = 2 << 20, OLD_OP_BYTES = 128 };
 enum { HLC_COUNTER_BITS = 16 };
+#define BASE_SETTLED "settled"
 
 /* ---- Stored records ---- */
 
@@ -176,8 +177,10 @@ static meshsync_status base_append(struct msy_base *base, struct msy_base_record
 struct loading {
     struct msy_base *base;
     struct msy_side *branch;
-    meshsync_history_change merge; /* The last one of release 0.3. Its `lsn` is 0 for none. */
-    struct msy_side merged;        /* The target just after it. */
+    struct msy_branch_old old;
+    struct msy_side merged; /* The target just after old.last. */
+    uint64_t settled_hlc;   /* Merges have accounted for earlier releases up to this time. */
+    size_t sorted;          /* The number of records before those that a walk appends. */
 };
 
 static meshsync_status base_load_one(void *user, const struct msy_side_item *item)
@@ -192,12 +195,12 @@ static meshsync_status base_load_one(void *user, const struct msy_side_item *ite
     if (status != MESHSYNC_OK || msy_get_be64(data + RECORD_TAG) != base->tags->hlc) {
         return status; /* It may belong to an earlier branch of this name. */
     }
-    if (loading->merge.lsn != 0) {
+    if (loading->old.last.lsn != 0 || base->old_changes != 0) {
         status = meshsync_sibling_at(base->target->snapshot, item->entry.siblings_count - 1,
                                      &written, base->target->call->error);
     }
-    struct msy_base_record record = {.path = path.path,
-                                     .is_recent = written.hlc >= loading->merge.hlc};
+    struct msy_base_record record = {
+        .path = path.path, .hlc = written.hlc, .is_recent = written.hlc >= loading->old.last.hlc};
     const uint64_t due_ms = msy_get_be64(data + RECORD_DUE);
     if (data[RECORD_KIND] != 0 && (due_ms == 0 || due_ms > base->first.now_ms)) {
         record.summary = (struct msy_side_summary){
@@ -225,6 +228,7 @@ static meshsync_status base_adopt(struct loading *loading, struct msy_base_recor
     record->is_adopted = msy_side_same(&ours.digest, &theirs.digest) ||
                          (seen && !msy_side_same(&first.digest, &theirs.digest));
     record->summary = record->is_adopted ? ours : record->summary;
+    record->hlc = record->is_adopted ? loading->old.last.hlc : record->hlc;
     return status == MESHSYNC_OK ? msy_branch_step(base->target->call) : status;
 }
 
@@ -239,7 +243,7 @@ static meshsync_status base_adopt_all(struct loading *loading)
     meshsync_diff *diff = NULL;
     uint64_t bytes = 0;
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    meshsync_token_format(&loading->merge.version, version);
+    meshsync_token_format(&loading->old.last.version, version);
     meshsync_status status = msy_side_open(&base->old, call, base->first.name, version);
     status = status == MESHSYNC_OK
                  ? msy_side_open(&loading->merged, call, base->target->name, version)
@@ -260,8 +264,8 @@ static meshsync_status base_adopt_all(struct loading *loading)
         struct msy_base_record record = {.path = path.path};
         bytes += OLD_OP_BYTES + 2 * next.key.len + next.after.bytes.len;
         if (base_find(base, stored, &path.path) == NULL) {
-            status =
-                base_adopt(loading, &record, loading->merge.local != 0 && bytes < OLD_COMMIT_BYTES);
+            status = base_adopt(loading, &record,
+                                loading->old.last.local != 0 && bytes < OLD_COMMIT_BYTES);
         }
         status = status == MESHSYNC_OK && record.is_adopted ? base_append(base, record) : status;
     }
@@ -298,6 +302,60 @@ static meshsync_status base_writes(const meshsync_path *path, struct writes *our
                                  : status;
 }
 
+static int base_newest_first(const void *a, const void *b)
+{
+    const uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
+    return (left < right) - (left > right);
+}
+
+static meshsync_status base_replace(const struct loading *loading, struct msy_base_record record)
+{
+    struct msy_base *base = loading->base;
+    const struct msy_base_record *known = base_find(base, loading->sorted, &record.path);
+    if (known != NULL && known->hlc < record.hlc) {
+        record.path = known->path;
+        base->records[known - base->records] = record;
+    }
+    return known == NULL ? base_append(base, record) : MESHSYNC_OK;
+}
+
+/* A value that such a merge wrote is the base, even if the branch has returned to its tag. */
+static meshsync_status base_note_merged(void *user, const struct msy_side_item *item)
+{
+    const struct loading *loading = user;
+    struct writes theirs = {.side = loading->base->target};
+    struct msy_base_record record = {
+        .path = *item->path, .summary = {.reader = theirs.side, .own = true}, .is_adopted = true};
+    meshsync_status status = base_note_writes(&theirs, item);
+    if (status != MESHSYNC_OK || item->entry.siblings_count != 1 ||
+        bsearch(&theirs.last.lsn, loading->old.merges, loading->old.count,
+                sizeof *loading->old.merges, base_newest_first) == NULL) {
+        return status;
+    }
+    struct msy_side_summary ours = {.reader = theirs.side};
+    record.hlc = theirs.last.hlc;
+    status = msy_side_summarize(&record.summary, item);
+    status = status == MESHSYNC_OK ? msy_side_leaf(loading->branch, item->path, &ours) : status;
+    /* The target's policy may have given the value its expiry time. */
+    record.summary.due_ms = ours.due_ms != 0 ? record.summary.due_ms : 0;
+    return status == MESHSYNC_OK ? base_replace(loading, record) : status;
+}
+
+/* The branch may have restored a value whose deletion was merged. That is a conflict. */
+static meshsync_status base_note_restored(const struct loading *loading, const meshsync_path *path,
+                                          uint64_t hlc)
+{
+    const struct msy_base_record *known = base_find(loading->base, loading->sorted, path);
+    struct msy_side_summary first = {.reader = loading->base->target};
+    const meshsync_status status = msy_side_leaf(&loading->base->first, path, &first);
+    return status == MESHSYNC_OK && first.exists && first.kind != MSY_SIDE_CONTAINER &&
+                   (known == NULL || known->summary.exists)
+               ? base_replace(
+                     loading,
+                     (struct msy_base_record){.path = *path, .summary.digest = {1, 1}, .hlc = hlc})
+               : status;
+}
+
 /* An edit was never merged if the target still has the very value that was copied. */
 static meshsync_status base_note_unmerged(void *user, const struct msy_side_item *item)
 {
@@ -307,8 +365,7 @@ static meshsync_status base_note_unmerged(void *user, const struct msy_side_item
     struct msy_side_summary edited = {.reader = base->target}, first = edited, kept = edited;
     meshsync_status status = base_note_writes(&ours, item);
     const uint64_t hlc = ours.last.hlc;
-    if (status != MESHSYNC_OK || hlc <= base->tags->hlc || hlc <= loading->merge.hlc ||
-        hlc >= base->unmerged.hlc) {
+    if (status != MESHSYNC_OK || hlc <= base->tags->hlc) {
         return status;
     }
     status = msy_side_summarize(&edited, item);
@@ -317,12 +374,13 @@ static meshsync_status base_note_unmerged(void *user, const struct msy_side_item
     status = status == MESHSYNC_OK
                  ? msy_side_unit(base->target, item->path, base_note_writes, &theirs)
                  : status;
-    if (kept.exists && theirs.last.hlc < base->tags->hlc &&
-        msy_side_same(&first.digest, &kept.digest) &&
+    if (hlc > loading->old.last.hlc && hlc < base->unmerged.hlc && kept.exists &&
+        theirs.last.hlc < base->tags->hlc && msy_side_same(&first.digest, &kept.digest) &&
         !msy_side_same(&first.digest, &edited.digest)) {
         base->unmerged = ours.last;
     }
-    return status;
+    return status == MESHSYNC_OK && !kept.exists ? base_note_restored(loading, item->path, hlc)
+                                                 : status;
 }
 
 static meshsync_status base_find_hidden(struct loading *loading)
@@ -330,16 +388,17 @@ static meshsync_status base_find_hidden(struct loading *loading)
     struct msy_base *base = loading->base;
     const struct msy_branch_call *call = base->target->call;
     meshsync_space_info info = {.size = sizeof info};
-    for (size_t i = 0; i < base->count; i++) {
+    for (size_t i = 0; i < base->count && base->old_changes == 0; i++) {
         if (base->records[i].is_recent) {
             return MESHSYNC_OK; /* A later merge has settled the base. */
         }
     }
     const meshsync_status status = meshsync_space_get_info(call->space, &info, call->error);
-    if (status != MESHSYNC_OK || info.readable_ms < base->tags->hlc >> HLC_COUNTER_BITS) {
+    if (status != MESHSYNC_OK || info.readable_ms < loading->settled_hlc >> HLC_COUNTER_BITS) {
         return status;
     }
     base->hidden_hlc = base->unmerged.hlc = (info.readable_ms + 1) << HLC_COUNTER_BITS;
+    loading->sorted = base->count;
     return msy_side_walk(loading->branch, NULL, base_note_unmerged, loading);
 }
 
@@ -352,11 +411,16 @@ meshsync_status msy_base_is_unknown(const struct msy_base *base, struct msy_side
         return MESHSYNC_OK;
     }
     const meshsync_status status = base_writes(path, &ours, &theirs);
+    uint64_t merged_hlc = base->tags->hlc;
+    for (size_t i = base_seek(base, base->count, path);
+         i < base->count && msy_side_path_starts(&base->records[i].path, path); i++) {
+        merged_hlc = base->records[i].hlc > merged_hlc ? base->records[i].hlc : merged_hlc;
+    }
     /* A merge that saw a device's write also saw its earlier ones. */
     const bool ordered =
         memcmp(ours.first.device, base->unmerged.device, sizeof ours.first.device) == 0;
     *unknown = theirs.last.hlc != 0
-                   ? theirs.last.hlc > base->tags->hlc
+                   ? theirs.last.hlc > merged_hlc
                    : ours.first.hlc < (ordered ? base->unmerged.hlc : base->hidden_hlc);
     return status;
 }
@@ -370,24 +434,68 @@ static meshsync_status base_note_mark(void *base, const struct msy_side_item *it
     return MESHSYNC_E_END;
 }
 
+meshsync_status msy_base_settle(const struct msy_base *base, struct msy_branch_batch *batch)
+{
+    uint8_t record[16];
+    const meshsync_bytes parts[] = {meshsync_bytes_of(base->first.name),
+                                    meshsync_bytes_of(BASE_SETTLED)};
+    msy_put_be64(record, base->tags->hlc);
+    msy_put_be64(record + 8, base->old_changes);
+    return base->old_changes != 0 ? msy_branch_batch_record(batch, &(meshsync_path){parts, 2},
+                                                            msy_bytes(record, sizeof record))
+                                  : MESHSYNC_OK;
+}
+
+static meshsync_status base_note_settled(void *user, const struct msy_side_item *item)
+{
+    struct loading *loading = user;
+    struct msy_base *base = loading->base;
+    const meshsync_bytes record = item->entry.value.bytes;
+    struct writes writes = {.side = base->target};
+    if (item->entry.value.type != MESHSYNC_VALUE_BYTES || record.len != 16 ||
+        msy_get_be64(record.data) != base->tags->hlc) {
+        return MESHSYNC_OK;
+    }
+    base->old_changes = msy_get_be64(record.data + 8) != base->old_changes ? base->old_changes : 0;
+    const meshsync_status status = base_note_writes(&writes, item);
+    loading->settled_hlc = writes.first.hlc;
+    return status;
+}
+
 meshsync_status msy_base_load(struct msy_base *base, struct msy_side *branch)
 {
-    struct loading loading = {.base = base, .branch = branch};
+    struct loading loading = {.base = base, .branch = branch, .settled_hlc = base->tags->hlc};
     const char *name = base->first.name;
     meshsync_status status =
-        msy_branch_old_merge(base->target->call, name, base->tags, &loading.merge);
+        msy_branch_old_merge(base->target->call, name, base->tags, &loading.old);
+    base->old_changes = loading.old.changes;
+    if (status == MESHSYNC_OK) {
+        status = msy_side_records(base->target, name, BASE_SETTLED, base_note_settled, &loading);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_side_records(base->target, name, MSY_BRANCHES_BASE, base_load_one, &loading);
     }
     base_sort(base);
+    loading.sorted = base->count;
     if (status == MESHSYNC_OK) {
         status = msy_side_records(&base->first, name, MSY_BRANCHES_COPY, base_note_mark, base);
     }
-    if (status == MESHSYNC_OK && loading.merge.lsn != 0) {
+    if (status == MESHSYNC_OK && loading.old.last.lsn != 0) {
         status = base_adopt_all(&loading);
-        return status == MESHSYNC_E_FORGOTTEN ? base_find_hidden(&loading) : status;
+        status = status == MESHSYNC_E_FORGOTTEN ? base_find_hidden(&loading) : status;
+    } else if (status == MESHSYNC_OK && (!base->has_marks || base->old_changes != 0)) {
+        status = base_find_hidden(&loading);
     }
-    return status == MESHSYNC_OK && !base->has_marks ? base_find_hidden(&loading) : status;
+    if (status == MESHSYNC_OK && loading.old.count > 0) {
+        base_sort(base);
+        loading.sorted = base->count;
+        status = msy_side_walk(base->target, NULL, base_note_merged, &loading);
+    }
+    if (base->count > loading.sorted) {
+        base_sort(base);
+    }
+    free(loading.old.merges);
+    return status;
 }
 
 void msy_base_close(struct msy_base *base)

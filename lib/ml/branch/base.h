@@ -12,6 +12,7 @@
 struct msy_base_record {
     meshsync_path path;
     struct msy_side_summary summary;
+    uint64_t hlc;    /* The time of its merge, or 0 if that is unknown. */
     bool is_recent;  /* True if no merge of release 0.3 followed it. */
     bool is_adopted; /* True if it comes from such a merge, and is not stored yet. */
 };
@@ -25,6 +26,8 @@ struct msy_base {
     size_t count, capacity;
     struct msy_ml_arena arena;
     bool has_marks; /* False if release 0.3 made the copy. */
+    /* The number of changes by earlier releases, or 0 if the last merge knew them all. */
+    uint64_t old_changes;
     /* Compaction may hide a merge of release 0.3 before this time. It is 0 if there is none. */
     uint64_t hidden_hlc;
     meshsync_sibling unmerged; /* The first edit that no such merge took. Its value is invalid. */
@@ -47,5 +50,7 @@ meshsync_status msy_base_is_unknown(const struct msy_base *base, struct msy_side
 meshsync_status msy_base_advance(const struct msy_base *base, struct msy_side *branch,
                                  const meshsync_path *path, const struct msy_side_summary *summary,
                                  struct msy_branch_batch *batch);
+/* Records, at the end of a merge, that it has accounted for the changes of earlier releases. */
+meshsync_status msy_base_settle(const struct msy_base *base, struct msy_branch_batch *batch);
 
 #endif

@@ -6,6 +6,8 @@
 
 /* A history may cost as much as a large commit, so the gaps between samples grow by a quarter. */
 enum { SAMPLE_GROWTH = 4 };
+/* After writes by release 0.3, the gaps begin only after this many keys. */
+enum { SAMPLE_ALL_KEYS = 256 };
 /* Up to this many deletions of unknown cause pass if the marks of the copy are intact, and fewer
  * if they leave nothing. */
 enum { UNEXPLAINED_KEYS_MAX = 100, UNEXPLAINED_ALL_KEYS_MAX = 3 };
@@ -87,7 +89,9 @@ meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *p
     if (losses->keys++ < losses->next_sample || losses->emptied) {
         return MESHSYNC_OK;
     }
-    losses->next_sample = losses->keys + losses->keys / SAMPLE_GROWTH;
+    if (losses->base->old_changes == 0 || losses->suspect || losses->keys > SAMPLE_ALL_KEYS) {
+        losses->next_sample = losses->keys + losses->keys / SAMPLE_GROWTH;
+    }
     meshsync_status status = msy_side_get(first, path, &copied);
     if (status == MESHSYNC_OK && losses->keys == 1) {
         status = losses_find_drop(losses);
@@ -115,6 +119,8 @@ meshsync_status msy_losses_key(struct msy_losses *losses, const meshsync_path *p
         losses->emptied = unmarked && losses->drop_lsn != 0;
         losses->unexplained = true;
         losses->suspect |= !losses->base->has_marks && copied.entry.kind != MSY_SIDE_ABSENT;
+        losses->suspect |= losses->base->old_changes != 0 &&
+                           (copied.entry.kind != MSY_SIDE_ABSENT || losses->drop_lsn != 0);
     }
     return status == MESHSYNC_E_END || status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
 }

@@ -15,7 +15,7 @@ struct msy_losses {
     uint64_t drop_lsn; /* Of the branch's last drop, or 0. */
     bool emptied;      /* True if an undo or a drop removed copied data from the branch. */
     bool unexplained;  /* True if compaction has discarded the cause of a deletion. */
-    bool suspect;      /* True if that key was copied, and the copy has no marks. */
+    bool suspect;      /* True if that cause may be an undo or a drop that left the marks. */
 };
 
 /* Looks for the marks of the copy, and adds the missing ones to the batch. */

@@ -82,7 +82,8 @@ static meshsync_status merge_write(struct merge *merge)
         status = msy_side_unit(&merge->target, &merge->unit.path, merge_delete, merge);
     }
     if (status == MESHSYNC_OK && merge->replaces && ours.entry.kind == MSY_SIDE_ABSENT &&
-        (merge->unit.path.parts_count == 1 || merge->target.type == MESHSYNC_SET) &&
+        (merge->unit.path.parts_count == 1 || merge->target.type == MESHSYNC_SET ||
+         merge->base.hidden_hlc != 0) &&
         merge->batch.rehearses && merge->options.mass == 0) {
         status = msy_losses_key(&merge->losses, &merge->unit.path);
     }
@@ -491,6 +492,7 @@ static meshsync_status merge_changes(struct merge *merge)
     while (status == MESHSYNC_OK && next < merge->base.count) {
         status = merge_path(merge, &merge->base.records[next++]);
     }
+    status = status == MESHSYNC_OK ? msy_base_settle(&merge->base, &merge->batch) : status;
     return status == MESHSYNC_OK ? msy_losses_marks(&merge->losses) : status;
 }
 

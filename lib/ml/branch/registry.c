@@ -108,8 +108,7 @@ const char *msy_branch_undo_note(const meshsync_history_change *change)
 }
 
 meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const char *name,
-                                     const struct msy_branch_tags *tags,
-                                     meshsync_history_change *merge)
+                                     const struct msy_branch_tags *tags, struct msy_branch_old *old)
 {
     meshsync_version_position base = {.size = sizeof base};
     meshsync_history_change change = {.size = sizeof change};
@@ -119,7 +118,8 @@ meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const c
     status = status == MESHSYNC_OK
                  ? meshsync_history_open(call->space, NULL, NULL, &history, call->error)
                  : status;
-    while (status == MESHSYNC_OK && merge->lsn == 0) {
+    old->changes = base.old_changes;
+    while (status == MESHSYNC_OK) {
         status = meshsync_history_next(history, &change, call->error);
         if (status != MESHSYNC_OK || change.lsn <= base.named) {
             break;
@@ -130,8 +130,11 @@ meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const c
         if (msy_branch_undo_note(&change) != NULL && registry_wrote(&change, name)) {
             break; /* Both sides went back, perhaps to before the merge. */
         }
-        if (registry_is_merge_of(change.lineage, name)) {
-            *merge = change;
+        if (registry_is_merge_of(change.lineage, name) &&
+            (status = msy_ml_reserve(&old->merges, &old->capacity, old->count + 1,
+                                     sizeof *old->merges, call->error)) == MESHSYNC_OK) {
+            old->last = old->count == 0 ? change : old->last;
+            old->merges[old->count++] = change.lsn;
         }
     }
     meshsync_history_close(history);

@@ -12,6 +12,14 @@
 
 #include "ml/branch/side.h"
 
+/* What earlier releases have written since a branch was created. Free `merges` at the end. */
+struct msy_branch_old {
+    uint64_t changes;             /* In the whole space, including discarded ones. */
+    meshsync_history_change last; /* Their last merge. Its `lsn` is 0 for none. */
+    uint64_t *merges;             /* The log positions of their stored merges, newest first. */
+    size_t count, capacity;
+};
+
 struct msy_branch_tags {
     char base[MESHSYNC_NAME_BYTES_MAX + 1], part[MESHSYNC_NAME_BYTES_MAX + 1];
     char source[MESHSYNC_NAME_BYTES_MAX + 1];
@@ -32,10 +40,10 @@ meshsync_status msy_branch_tag_create(const struct msy_branch_call *call, const 
                                       const char *source);
 /* Returns the text that describes the selection of an undo, or NULL for another change. */
 const char *msy_branch_undo_note(const meshsync_history_change *change);
-/* Gets the last merge of release 0.3, if there is one. Its pointers are not valid. */
+/* Finds the merges of release 0.3. The pointers in old->last are not valid. */
 meshsync_status msy_branch_old_merge(const struct msy_branch_call *call, const char *name,
                                      const struct msy_branch_tags *tags,
-                                     meshsync_history_change *merge);
+                                     struct msy_branch_old *old);
 /* Fails unless this device may tag and has the given rights. */
 meshsync_status msy_branch_may_tag(const struct msy_branch_call *call, uint64_t rights);
 

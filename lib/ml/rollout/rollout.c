@@ -179,6 +179,9 @@ meshsync_status meshsync_rollout_set(meshsync_space *space, const char *alias,
     status = status == MESHSYNC_OK ? plan_check(&given, error) : status;
     status = status == MESHSYNC_OK ? plan_set(&rollout, &given) : status;
     msy_rollout_close(&rollout);
+    if (status == MESHSYNC_OK) {
+        meshsync_tag_warn(space, given.tag);
+    }
     return status;
 }
 

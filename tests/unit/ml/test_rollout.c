@@ -16,11 +16,25 @@ static const char *const everyone[] = {"*"};
 static const meshsync_rollout_plan plan = {
     .size = sizeof plan, .tag = "v8", .devices = everyone, .devices_count = 1};
 
+static int warnings, warnings_with_reason;
+
+static void count_warning(void *user, int32_t level, const char *component, const char *message)
+{
+    (void)user;
+    if (strcmp(component, "rollout") == 0 && level == MESHSYNC_LOG_WARN) {
+        warnings += 1;
+        warnings_with_reason += strstr(message, "slow") != NULL;
+    }
+}
+
 static int rollout_open(void **state)
 {
     (void)state;
     api_folder(folder);
-    node = api_open(folder);
+    meshsync_options options = api_options(folder);
+    options.log = count_warning;
+    warnings = warnings_with_reason = 0;
+    API_OK(meshsync_node_open(&options, &node, &error));
     space = api_space(node);
     API_OK(meshsync_tag_create(space, "v7", NULL, NULL, NULL, &error));
     API_OK(meshsync_tag_create(space, "v8", NULL, NULL, NULL, &error));
@@ -100,6 +114,32 @@ static void test_threads_share_a_trial(void **state)
     assert_string_equal(warning.text, "");
 }
 
+static void test_promotions_log_the_failure(void **state)
+{
+    const meshsync_value malformed = meshsync_value_json("{\"versions\":[1,{},\"\"]}");
+    (void)state;
+    expect_begin("v8", "active");
+    API_OK(meshsync_tag_alias(space, "edge", "v8", NULL, &error));
+    API_OK(meshsync_rollout_report(space, "prod", MESHSYNC_TRIAL_FAILED, "slow", &info, &error));
+    API_OK(meshsync_tag_create(space, "unchanged", NULL, NULL, NULL, &error));
+    api_put(space, "model", "fixed");
+    API_OK(meshsync_tag_create(space, "v9", NULL, NULL, NULL, &error));
+    API_OK(meshsync_tag_alias(space, "edge", "v7", NULL, &error));
+    API_OK(meshsync_tag_alias(space, "edge", "v9", NULL, &error));
+    assert_int_equal(warnings, 0);
+    API_OK(meshsync_tag_alias(space, "edge", "unchanged", NULL, &error));
+    API_OK(meshsync_tag_create(space, "copy", "v8", NULL, NULL, &error));
+    /* Only the report is left, as after a failure on a device of release 0.3. */
+    API_OK(meshsync_put_field(space, MSY_ROLLOUTS, meshsync_bytes_of("prod"),
+                              meshsync_bytes_of("failures"), &malformed, NULL, &error));
+    API_OK(meshsync_tag_alias(space, "edge", "v8", NULL, &error));
+    API_OK(meshsync_rollout_abort(space, "prod", &error));
+    API_OK(meshsync_rollout_set(space, "prod", &plan, &error));
+    API_OK(meshsync_tag_alias(space, "prod", "edge", NULL, &error));
+    assert_int_equal(warnings, 5);
+    assert_int_equal(warnings_with_reason, 5);
+}
+
 static void test_malformed_records(void **state)
 {
     const meshsync_value values[] = {meshsync_value_int(1), meshsync_value_string(""),
@@ -168,6 +208,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_threads_share_a_trial, rollout_open, rollout_close),
+        cmocka_unit_test_setup_teardown(test_promotions_log_the_failure, rollout_open,
+                                        rollout_close),
         cmocka_unit_test_setup_teardown(test_trials, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_malformed_records, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_bad_arguments, rollout_open, rollout_close),

@@ -1,0 +1,209 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Logs the promotion of a version that has failed, even without libmeshsync-ml. It reads
+ * the records of docs/internals/rollout-format.md, and only warns, so it checks no authors. */
+#include <meshsync/meshsync.h>
+
+#include <string.h>
+
+#include "api/check_arguments.h"
+#include "base/json_scan.h"
+
+#define PROMOTION_RECORDS "meshsync.rollouts"
+
+struct promotion {
+    meshsync_space *handle, *space;
+    meshsync_snapshot *snapshot;
+    meshsync_error *error;
+    struct msy_tag tag;
+    char alias[MESHSYNC_PATH_BYTES_MAX + 1];
+};
+
+/* Gets a member of an object, without the quotes of a string, or an empty text. */
+static struct msy_json_span promotion_member(struct msy_json_span object, const char *wanted)
+{
+    struct msy_json_span name;
+    struct msy_json_span value;
+    while (object.len > 0 && msy_json_next(&object, &name, &value)) {
+        if (name.len == strlen(wanted) + 2 && memcmp(name.at + 1, wanted, name.len - 2) == 0) {
+            return value.len >= 2 && value.at[0] == '"'
+                       ? (struct msy_json_span){value.at + 1, value.len - 2}
+                       : value;
+        }
+    }
+    return (struct msy_json_span){"", 0};
+}
+
+static bool promotion_equals(struct msy_json_span span, const char *text)
+{
+    return msy_bytes_equal(msy_bytes(span.at, span.len), msy_key_name(text));
+}
+
+static struct msy_json_span promotion_json(const meshsync_value *value)
+{
+    struct msy_json_span text = {(const char *)value->bytes.data, value->bytes.len};
+    return (value->type == MESHSYNC_VALUE_JSON || value->type == MESHSYNC_VALUE_STRING) &&
+                   text.len > 0 && msy_json_valid(&text, MSY_JSON_DEPTH_MAX)
+               ? text
+               : (struct msy_json_span){"", 0};
+}
+
+static meshsync_status promotion_resolve(const struct promotion *at, const char *name,
+                                         struct msy_tag *tag)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(at->space->node, &txn, at->error);
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_resolve(txn, msy_space_in(txn, at->space->number), name, tag, at->error);
+        msy_node_end_read(txn);
+    }
+    return status;
+}
+
+static bool promotion_has_digest(const struct msy_tag *tag, struct msy_json_span digest)
+{
+    char own[2 * MESHSYNC_DIGEST_BYTES + 1];
+    msy_hex_encode(own, tag->digest, MESHSYNC_DIGEST_BYTES);
+    return promotion_equals(digest, own);
+}
+
+/* Recognizes a failed version, or a later tag of its data. A plan of release 0.3 has no digest. */
+static bool promotion_matches(const struct promotion *at, struct msy_json_span tag,
+                              struct msy_json_span digest)
+{
+    char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
+    struct msy_tag failed;
+    meshsync_diff *diff = NULL;
+    meshsync_difference found = {.size = sizeof found, .collection = "meshsync."};
+    if (promotion_has_digest(&at->tag, digest)) {
+        return true;
+    }
+    memcpy(name, tag.at, tag.len < sizeof name ? tag.len : 0);
+    if (msy_check_name(name, "tag", NULL) != MESHSYNC_OK ||
+        promotion_resolve(at, name, &failed) != MESHSYNC_OK || failed.lsn > at->tag.lsn ||
+        (digest.len > 0 && !promotion_has_digest(&failed, digest))) {
+        return false;
+    }
+    meshsync_status status = meshsync_diff_open(at->handle, name, at->tag.name, NULL, &diff, NULL);
+    while (status == MESHSYNC_OK &&
+           strncmp(found.collection, "meshsync.", strlen("meshsync.")) == 0) {
+        status = meshsync_diff_next(diff, &found, NULL);
+    }
+    meshsync_diff_close(diff);
+    return status == MESHSYNC_E_END;
+}
+
+/* Returns E_END, because one warning is enough. */
+static meshsync_status promotion_log(const struct promotion *at, struct msy_json_span failure)
+{
+    const struct msy_json_span why = promotion_member(failure, "why");
+    const struct msy_log_ids ids = {.space = at->space->id};
+    msy_log_about(&at->space->node->log, MSY_LOG_WARN, "rollout", &ids,
+                  "the version \"%s\" failed in a roll-out of \"%.64s\": use another version, "
+                  "unless the cause is fixed (%.*s)",
+                  at->tag.name, at->alias, (int)why.len, why.at);
+    return MESHSYNC_E_END;
+}
+
+static meshsync_status promotion_get(const struct promotion *at, const char *field,
+                                     meshsync_entry *entry)
+{
+    const meshsync_bytes parts[] = {msy_key_name(at->alias), msy_key_name(field)};
+    const meshsync_status status =
+        meshsync_get(at->snapshot, PROMOTION_RECORDS, &(meshsync_path){parts, 2}, entry, at->error);
+    if (status != MESHSYNC_OK || entry->kind != 0) {
+        *entry = (meshsync_entry){.siblings_count = 0};
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status promotion_check_failures(const struct promotion *at)
+{
+    meshsync_entry entry;
+    meshsync_status status = promotion_get(at, "failures", &entry);
+    for (uint32_t i = 0; i < entry.siblings_count && status == MESHSYNC_OK; i++) {
+        meshsync_sibling sibling = {.lsn = 0};
+        struct msy_json_span digest;
+        struct msy_json_span failure;
+        status = meshsync_sibling_at(at->snapshot, i, &sibling, at->error);
+        struct msy_json_span rest = promotion_member(promotion_json(&sibling.value), "versions");
+        while (rest.len > 0 && msy_json_next(&rest, &digest, &failure) && digest.len > 2) {
+            if (promotion_matches(at, promotion_member(failure, "tag"),
+                                  (struct msy_json_span){digest.at + 1, digest.len - 2})) {
+                return promotion_log(at, failure);
+            }
+        }
+    }
+    return status;
+}
+
+/* A device of release 0.3 leaves only its report. Gets the id of the plan if it has the version. */
+static meshsync_status promotion_find_plan(const struct promotion *at, char *id, size_t size)
+{
+    meshsync_entry entry;
+    const meshsync_status status = promotion_get(at, "plan", &entry);
+    const struct msy_json_span plan = promotion_json(&entry.value);
+    const struct msy_json_span found = promotion_member(plan, "id");
+    memset(id, 0, size);
+    if (found.len < size &&
+        promotion_matches(at, promotion_member(plan, "tag"), promotion_member(plan, "digest"))) {
+        memcpy(id, found.at, found.len);
+    }
+    return status;
+}
+
+static meshsync_status promotion_scan(struct promotion *at, meshsync_scan *scan)
+{
+    char plan[64] = "";
+    meshsync_entry entry;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_scan_next(scan, &entry, at->error)) == MESHSYNC_OK) {
+        char alias[sizeof at->alias] = "";
+        size_t len = 0;
+        status = meshsync_entry_part(entry.key, 0, (uint8_t *)alias, &len);
+        alias[len] = '\0';
+        if (status == MESHSYNC_OK && strcmp(alias, at->alias) != 0 &&
+            msy_check_name(alias, "alias", NULL) == MESHSYNC_OK) {
+            memcpy(at->alias, alias, sizeof alias);
+            status = promotion_check_failures(at);
+            status = status == MESHSYNC_OK ? promotion_find_plan(at, plan, sizeof plan) : status;
+        }
+        const struct msy_json_span report = promotion_json(&entry.value);
+        if (status == MESHSYNC_OK && plan[0] != '\0' &&
+            promotion_equals(promotion_member(report, "plan"), plan) &&
+            promotion_equals(promotion_member(report, "state"), "failed")) {
+            status = promotion_log(at, report);
+        }
+    }
+    return status;
+}
+
+void meshsync_tag_warn(meshsync_space *space, const char *tag)
+{
+    const meshsync_scan_options all = {.size = sizeof all, .deep = 1};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct promotion at = {.handle = space, .error = &error};
+    meshsync_snapshot *scanned = NULL; /* Its values outlast the reads of at.snapshot. */
+    meshsync_scan *scan = NULL;
+    if (msy_check_space(space, &at.space, NULL) != MESHSYNC_OK ||
+        !msy_log_enabled(&at.space->node->log, MSY_LOG_WARN)) {
+        return;
+    }
+    meshsync_status status = msy_check_name(tag, "tag name", &error);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &scanned, &error) : status;
+    status = status == MESHSYNC_OK
+                 ? meshsync_scan_open(scanned, PROMOTION_RECORDS, &all, &scan, &error)
+                 : status;
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    status = status == MESHSYNC_OK ? promotion_resolve(&at, tag, &at.tag) : status;
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &at.snapshot, &error) : status;
+    status = status == MESHSYNC_OK ? promotion_scan(&at, scan) : status;
+    if (status != MESHSYNC_E_END && status != MESHSYNC_E_CANCELLED) {
+        msy_log_write(&at.space->node->log, MSY_LOG_WARN, "rollout",
+                      "cannot tell whether the version has failed in a roll-out: %s",
+                      error.message);
+    }
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(at.snapshot);
+    meshsync_snapshot_close(scanned);
+}
