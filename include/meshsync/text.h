@@ -48,6 +48,9 @@ typedef struct meshsync_text {
     const char *version; /**< The base for meshsync_txn_text_write(). NULL if the snapshot shows an
                               earlier version or uncommitted edits of this text. */
     uint64_t items;      /**< Number of stored words, or 0 if the text does not exist. */
+    const meshsync_bytes *conflicts; /**< The parts of `text` in which concurrent edits conflict.
+                                          Since 0.4. */
+    size_t conflicts_count;          /**< Their number. Since 0.4. */
 } meshsync_text;
 
 /**
@@ -98,7 +101,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_list_length(meshsync_sn
 
 /**
  * Write the words in which @p text differs from the text at @p base. Edits that were made since
- * that version are preserved.
+ * that version are preserved. Writing the current text with its version accepts its conflicts.
  *
  * @param[in] base  The version that was edited, in a form that meshsync_snapshot_open_at() accepts,
  *                  or NULL for the text that the transaction reads now.
@@ -127,22 +130,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_text_read(meshsync_snap
                                                                    meshsync_bytes key,
                                                                    meshsync_text **text,
                                                                    meshsync_error *error);
-
-/**
- * Check whether concurrent edits of a text conflict. They do if the text differs from a three-way
- * merge of the versions that the devices wrote. The next edit of the text ends the conflict.
- * Uncommitted and compacted edits are not checked, nor is a text that has changed since.
- *
- * @param[out] merged  Receives that merge, to review and write, or NULL if no conflict was found.
- *                     Free it with meshsync_text_free().
- * @threads One at a time per snapshot. Reads the text's recent history.
- * @since 0.4
- */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_text_review(meshsync_snapshot *snapshot,
-                                                                     const char *collection,
-                                                                     meshsync_bytes key,
-                                                                     meshsync_text **merged,
-                                                                     meshsync_error *error);
 
 /** Free the result of meshsync_text_read(). Accepts NULL. @threads Any. @since 0.3 */
 MESHSYNC_API void meshsync_text_free(meshsync_text *text);

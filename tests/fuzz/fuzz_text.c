@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Fuzzes positions, the word diff, and edits of fields that a peer wrote. The input is two strings
- * with '|' between them, which serve both as positions and as texts. */
+ * with '|' between them, which serve as positions, texts and notes. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -94,6 +94,28 @@ static void check_write(meshsync_txn *txn, meshsync_bytes key, meshsync_bytes wa
     }
 }
 
+/* Reads and edits a text for which two devices have concurrently written these notes. */
+static void check_notes(meshsync_txn *txn, const meshsync_bytes halves[2])
+{
+    static const char *const names[] = {"\377e00001AAAAAxyz", "\377e00001BBBBBxyz",
+                                        ",9AAAAA9",           ",9AAAAAB",
+                                        ",9AAAAAD",           "\377l00001BBBBBxyz"};
+    const meshsync_bytes key = meshsync_bytes_of("noted");
+    const meshsync_value values[] = {
+        {.type = MESHSYNC_VALUE_BYTES, .bytes = halves[0]},
+        {.type = MESHSYNC_VALUE_BYTES, .bytes = halves[1]},
+        meshsync_value_string(" a"),
+        meshsync_value_string("\n\nb"),
+        meshsync_value_string(" b"),
+        {.type = MESHSYNC_VALUE_BYTES, .bytes = msy_bytes("\0\10,9AAAAAA\2 c", 13)}};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        const meshsync_bytes parts[] = {key, meshsync_bytes_of(names[i])};
+        must(meshsync_txn_put(txn, "texts", &(meshsync_path){parts, 2}, &values[i], NULL, NULL) ==
+             MESHSYNC_OK);
+    }
+    check_write(txn, key, meshsync_bytes_of("a c\nnew\n\nb"));
+}
+
 static void check_edits(const meshsync_bytes halves[2])
 {
     meshsync_space *space = place_get()->space;
@@ -112,6 +134,7 @@ static void check_edits(const meshsync_bytes halves[2])
     check_write(txn, key, meshsync_bytes_of("1 a b 2 c 3"));
     check_write(txn, meshsync_bytes_of("new"), halves[0]);
     check_write(txn, meshsync_bytes_of("new"), halves[1]);
+    check_notes(txn, halves);
     meshsync_txn_abort(txn);
 }
 

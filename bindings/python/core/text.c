@@ -146,7 +146,21 @@ static PyObject *text_list_splice(PyObject *module, PyObject *args)
     return result;
 }
 
-/* text_read(table, key) -> (text, version or None, number of items) */
+static PyObject *text_conflicts(const meshsync_text *text)
+{
+    PyObject *list = PyList_New(0);
+    for (size_t i = 0; list != NULL && i < text->conflicts_count; i++) {
+        PyObject *part = PyUnicode_FromStringAndSize((const char *)text->conflicts[i].data,
+                                                     (Py_ssize_t)text->conflicts[i].len);
+        if (part == NULL || PyList_Append(list, part) != 0) {
+            Py_CLEAR(list);
+        }
+        Py_XDECREF(part);
+    }
+    return list;
+}
+
+/* text_read(table, key) -> (text, version or None, number of items, conflicts) */
 static PyObject *text_read(PyObject *module, PyObject *args)
 {
     struct text_call call = {0};
@@ -158,32 +172,11 @@ static PyObject *text_read(PyObject *module, PyObject *args)
     }
     const meshsync_status status =
         meshsync_text_read(call.snapshot->handle, call.table->name, call.key, &text, &call.error);
-    PyObject *result = text_end(&call, status, 0) == 0
-                           ? Py_BuildValue("s#zK", text->text, (Py_ssize_t)text->len, text->version,
-                                           (unsigned long long)text->items)
-                           : NULL;
-    meshsync_text_free(text);
-    return result;
-}
-
-/* text_review(table, key) -> (text, version) or None */
-static PyObject *text_review(PyObject *module, PyObject *args)
-{
-    struct text_call call = {0};
-    meshsync_text *text = NULL;
-    PyObject *result = NULL;
-    (void)module;
-    if (!PyArg_ParseTuple(args, "O!O", core.table, &call.table, &call.key_object) ||
-        text_begin(&call, false) != 0) {
-        return NULL;
-    }
-    const meshsync_status status =
-        meshsync_text_review(call.snapshot->handle, call.table->name, call.key, &text, &call.error);
-    if (text_end(&call, status, 0) == 0) {
-        result = text != NULL
-                     ? Py_BuildValue("s#z", text->text, (Py_ssize_t)text->len, text->version)
-                     : Py_BuildValue("");
-    }
+    PyObject *result =
+        text_end(&call, status, 0) == 0
+            ? Py_BuildValue("s#zKN", text->text, (Py_ssize_t)text->len, text->version,
+                            (unsigned long long)text->items, text_conflicts(text))
+            : NULL;
     meshsync_text_free(text);
     return result;
 }
@@ -213,7 +206,6 @@ static PyMethodDef text_methods[] = {
     {"list_length", text_list_length, METH_VARARGS, NULL},
     {"list_splice", text_list_splice, METH_VARARGS, NULL},
     {"text_read", text_read, METH_VARARGS, NULL},
-    {"text_review", text_review, METH_VARARGS, NULL},
     {"text_write", text_write, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

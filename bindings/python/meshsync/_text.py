@@ -14,16 +14,23 @@ from ._errors import Conflict, Limit
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
 from ._txn import TxnMixin
-from ._watch import Watch
+from ._watch import Event, Watch
 
 _END, _ALL = 2**63 - 1, 2**64 - 1
 _ATTEMPTS_MAX = 1000  # An attempt fails only if another writer has succeeded.
 _BATCH_ITEMS = 60_000  # Somewhat fewer than the ops of a transaction.
 _MISSING: Any = object()
-_REVIEWED_MAX = 4096
-# Spares repeated reads the review: by the hash of a key, that of its text and whether it conflicts.
-_REVIEWED: dict[int, tuple[int, bool]] = {}
 _T = TypeVar("_T")
+
+
+class _Edits(Watch):
+    """Skips the fields in which a text records its edits."""
+
+    def _take(self, wait_ms: int) -> Event | None:
+        while (event := super()._take(wait_ms)) is not None:
+            if not (isinstance(event.key, tuple) and str(event.key[-1]).startswith("\udcff")):
+                break
+        return event
 
 
 class _Sequences(HistoryMixin):
@@ -40,7 +47,7 @@ class _Sequences(HistoryMixin):
 
     def watch(self, *, prefix: str | bytes | None = None, since: str | None = None) -> Watch:
         """Watch edits, as Table.watch() does. Each changed word or item is one event."""
-        return Watch(self.space, self, prefix, since, False)
+        return _Edits(self.space, self, prefix, since, False)
 
     def _edit(self, edit: Callable[[], _T]) -> tuple[_T, str | None]:
         """Run an edit in a transaction, and return its result and the version.
@@ -279,26 +286,16 @@ class Text(NamedTuple):
 class Texts(_Sequences, MutableMapping[str, str]):
     """A mapping from keys to texts, in which concurrent edits are merged word by word."""
 
-    def _slot(self, key: str | bytes) -> int:
-        if len(_REVIEWED) > _REVIEWED_MAX:
-            _REVIEWED.clear()
-        return hash((id(self.space), self.name, repr(key)))
-
     def _read(self, key: str | bytes) -> tuple[str, str | None, int]:
-        text, version, items = _core.text_read(self, key)
-        if items and (version or self._snapshot is not None):
-            known = _REVIEWED.get(slot := self._slot(key))
-            if known is None or known[0] != hash(text):
-                known = _REVIEWED[slot] = hash(text), self.review(key) is not None
-            if known[1]:
-                warn(f"concurrent edits of the text {key!r} in {self.name!r} conflict: "
-                     f"correct the text, or write the merge that review({key!r}) proposes")
+        text, version, items, conflicts = _core.text_read(self, key)
+        if conflicts:
+            warn(f"concurrent edits of the text {key!r} in {self.name!r} conflict: correct the "
+                 f"passages that review({key!r}) lists, or write the text with its version as base")
         return text, version, items
 
-    def review(self, key: str | bytes) -> Text | None:
-        """Return a proposed merge if concurrent edits of a text conflict, otherwise None."""
-        merged = _core.text_review(self, key)
-        return None if merged is None else Text(*merged)
+    def review(self, key: str | bytes) -> list[str]:
+        """Return the passages of a text in which concurrent edits conflict."""
+        return _core.text_read(self, key)[3]
 
     def read(self, key: str | bytes) -> Text:
         """Return a text with its version. A key that does not exist gives an empty text."""
@@ -322,9 +319,7 @@ class Texts(_Sequences, MutableMapping[str, str]):
             raise TypeError(f"text must be a str, not {type(text).__name__}")
         if not isinstance(base, (str, type(None))):
             raise TypeError(f"base must be the version from read(), not {type(base).__name__}")
-        version = self._edit(lambda: _core.text_write(self, key, text, base))[1]
-        _REVIEWED[self._slot(key)] = hash(text), False
-        return version
+        return self._edit(lambda: _core.text_write(self, key, text, base))[1]
 
     def get(self, key: Any, default: Any = None) -> Any:
         """Return the text at a key, or `default` if the key does not exist."""

@@ -5,6 +5,7 @@ MESHSYNC_TEXT_PAIRS sets the number of random pairs."""
 import contextlib
 import os
 import random
+import re
 import shutil
 import subprocess
 
@@ -13,6 +14,7 @@ import pytest
 import meshsync as ms
 
 PAIRS = int(os.environ.get("MESHSYNC_TEXT_PAIRS", "100"))
+pytestmark = pytest.mark.filterwarnings("ignore:concurrent edits")
 
 
 @pytest.fixture
@@ -31,15 +33,27 @@ def write_all(site, texts, base=None, first=0):
             site.texts("t").write(str(key), text, base=base)
 
 
+def write_as_release_0_3(site, texts, _base, first):
+    with site.txn():
+        for key, text in enumerate(texts, first):
+            words = re.findall(r"\s*[!-~]+|\s+|.", " " + text)
+            site.maps("t")[str(key)] = {f",9AAAAAs{n + 100}": word for n, word in enumerate(words)}
+
+
+def words_of(site, key):
+    """Return the fields that release 0.3 reads."""
+    return {name: word for name, word in site.maps("t")[key].items() if name[0] == ","}
+
+
 @pytest.fixture(params=["stale", "offline"])
 def merge(request, sites, exchange):
     """Merge cases that consist of a base and its edited versions."""
-    def merge_them(cases):
+    def merge_them(cases, create=write_all):
         group = sites[:len(cases[0]) - 1] if request.param == "offline" else sites[:1]
         batches = {first: list(zip(*cases[first:first + 20], strict=True))
                    for first in range(0, len(cases), 20)}
         for first, (bases, *_) in batches.items():
-            write_all(group[0], bases, None, first)
+            create(group[0], bases, None, first)
         exchange(*group)
         for first, (_, *sides) in batches.items():
             base = group[0].texts("t").read("0").version if len(group) == 1 else None
@@ -50,7 +64,7 @@ def merge(request, sites, exchange):
     return merge_them
 
 
-def random_case(rng, distance=1):
+def random_case(rng, distance=1, blanks=0):
     """Return a base, edits of two of its similar lines, and the text with both edits."""
     names = iter(rng.sample(range(100, 1000), 40))
     space, ending = rng.choice([" ", " ", " ", ""]), rng.choice(["\n", "\n", "\r\n"])
@@ -70,29 +84,36 @@ def random_case(rng, distance=1):
 
     def render(*edited):
         return "".join(space.join(words) + ending for n, old in enumerate(lines)
-                       for words in (edits[n] if n in edited else [old]))
+                       for words in gaps[n] + (edits[n] if n in edited else [old]))
 
     lines = [line() for _ in range(rng.randint(distance + 1, 5))]
+    gaps = [[[]] if blanks and rng.random() < blanks else [] for _ in lines]
     first = rng.randrange(len(lines) - distance)
     one, other = rng.sample([first, first + distance], 2)
     edits = {n: edit(lines[n]) for n in (one, other)}
     return render(), render(one), render(other), render(one, other)
 
 
-def wrong_merges(merge, cases):
-    merged = merge([case[:-1] for case in cases])
+def wrong_merges(merge, cases, create=write_all):
+    merged = merge([case[:-1] for case in cases], create)
     return [(*case, text) for case, text in zip(cases, merged, strict=True)
             if text not in case[-1].split("|")]
 
 
-def test_random_edits_of_neighbouring_lines(merge):
-    rng = random.Random(1)
-    assert wrong_merges(merge, [random_case(rng) for _ in range(PAIRS)]) == []
+def random_cases(seed, count):
+    """Every other case has no final newline."""
+    rng = random.Random(seed)
+    return [tuple(re.sub(r"\r?\n\Z", "", text) if n % 2 else text
+                  for text in random_case(rng, blanks=0.2)) for n in range(count)]
+
+
+@pytest.mark.parametrize("create", [write_all, write_as_release_0_3])
+def test_random_edits_of_neighbouring_lines(merge, create):
+    assert wrong_merges(merge, random_cases(1, PAIRS // 2), create) == []
 
 
 def test_a_shared_edit_appears_once(merge):
-    rng = random.Random(2)
-    cases = [random_case(rng, 2) for _ in range(PAIRS // 2)]
+    cases = random_cases(2, PAIRS // 2)
     assert wrong_merges(merge, [(base, one, both, both) for base, one, _, both in cases]) == []
 
 
@@ -124,7 +145,6 @@ def test_clean_merges_equal_gits(merge, tmp_path):
     assert wrong_merges(merge, cases) == []
 
 
-@pytest.mark.filterwarnings("ignore:concurrent edits")
 def test_edits_that_meet(merge):
     cases = [
         ("No tips.\n", "No jokes.\nNo tips.\n", "Give tips.\n", "No jokes.\nGive tips.\n"),
@@ -140,10 +160,21 @@ def test_edits_that_meet(merge):
         ("a Việt", "a Niệt", "a Việc", "a Niệt Việc|a Việc Niệt"),
         ("a 학교", "a 학생", "a 종교", "a 학생 종교|a 종교 학생"),
         ("see teh cat", "see the cat", "see the dog", "see the dog"),
-        ("Teh cat\n", "The cat\n", "The dog\n", "The dog\n|The dog\n\n"),
+        ("Teh cat\n", "The cat\n", "The dog\n", "The dog\n"),
         ("Teh cat sat\n", "The cat sat\n", "The dog sat\n", "The dog sat\n"),
-        # Offline, a replaced phrase stays whole, so overlapping replacements are both kept.
-        ("in red ink", "in blue ink", "in blue paint", "in blue paint|in blue blue paint"),
+        ("in red ink", "in blue ink", "in blue paint", "in blue paint"),
+        ("a b\nc\n", "a b\na x\nc\n", "a x\nc\n", "a x\nc\n"),
+        ("a\nb\nc", "a\nc", "a\nb", "a"),
+        ("a b\nc d", "a b\nx c d", "x c d", "x c d"),
+        ("不要说谎\n不要迟到", "不要吸烟\n不要说话\n不要迟到", *["不要吸烟\n不要说话"] * 2),
+        ("a", "", "a\nb", "b"),
+        ("a b c", "a x c", "a b x", "a x x"),
+        ("a b\nc d", "a b x\nc d", "a b\nx c d", "a b x\nx c d"),
+        ("a b c d", "a b\nc d", "a b C d", "a b\nC d"),
+        ("a b\nc d", "a b c d", "a b\nC d", "a b C d"),
+        ("a\nz", "a\nb c\nz", "a\nb c\nd e\nz", "a\nb c\nd e\nz"),
+        ("we recieve it", "we receive it", "we often receive all of it",
+         "we often receive all of it"),
         ("in red", "in blue", "in blue too", "in blue too"),
         ("a the the b c", "a the b c", "A the b c", "A the b c"),
         ("a b\n", "a b\nc d\n", "a B\nc d\n", "a B\nc d\n"),
@@ -151,10 +182,20 @@ def test_edits_that_meet(merge):
     assert wrong_merges(merge, cases + [(a, c, b, d) for a, b, c, d in cases]) == []
 
 
-@pytest.mark.filterwarnings("ignore:concurrent edits")
-def test_a_removed_line_leaves_its_neighbours_alone(merge):
-    (text,) = merge([("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n")])
-    assert text in ("a\nb C d\ne\n", "a\n C\ne\n")
+def test_conflicts_keep_both_edits_and_are_reported(merge, space):
+    cases = [
+        ("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n", "a\nb C d\ne\n"),
+        ("b c\ne", "e", "B c\ne", "B c\ne"),
+        ("a\nb c", "a", "a\nb c d", "a\nb c d"),
+        ("a b\nc\nd\n", "c\nd\na b\n", "a B\nc\nd\n", "a B\nc\nd\na b\n"),
+        ("Do not lie\nc\nd\n", "c\nd\nDo not lie\n", "Do lie\nc\nd\n", "c\nd\nDo not lie\n"),
+        ("a cold tone", "a warm tone", "a dry tone", "a warm dry tone|a dry warm tone"),
+        ("a cold tone", "a tone", "a dry tone", "a dry tone"),
+        ("Hi. Be brief. Bye.", "Hi. Bye.", "Hi. Be very brief. Bye.", "Hi. very Bye."),
+    ]
+    cases += [(a, c, b, d) for a, b, c, d in cases]
+    assert wrong_merges(merge, cases) == []
+    assert [case for n, case in enumerate(cases) if not space.texts("t").review(str(n))] == []
 
 
 def test_three_devices_and_a_later_repetition(merge, space):
@@ -210,7 +251,7 @@ def test_field_names_do_not_confirm_a_guess(space):
     for key in "ab":
         texts[key] = "The PIN is 1234"
         texts[key] = "The PIN is 5678"
-        names.append(set(space.maps("t")[key]))
+        names.append(set(words_of(space, key)))
     assert len(names[0] ^ names[1]) == 2
 
 
@@ -221,7 +262,7 @@ def test_a_shared_edit_after_an_erasure_in_the_same_commit(sites, exchange):
     sites[0].compact()
     for site in sites[:2]:
         site.texts("t")["0"] = "see the cat"
-    assert set(sites[0].maps("t")["0"]) == set(sites[1].maps("t")["0"])
+    assert words_of(sites[0], "0") == words_of(sites[1], "0")
 
 
 def test_undoing_one_of_two_edits_of_a_line(space):
@@ -240,40 +281,76 @@ def test_a_change_of_every_line_of_a_long_text(merge):
     assert merge([(base, ours, theirs)]) == [ours.replace("not tell 301", "tell 301")]
 
 
-@pytest.mark.parametrize("kind", ["unterminated", "shared"])
-@pytest.mark.filterwarnings("ignore:concurrent edits")
-def test_a_merge_is_right_or_its_review_is(merge, space, kind):
-    rng = random.Random(7)
-    cases = [random_case(rng) for _ in range(PAIRS // 5)]
-    cases = [(case[0], case[1], case[3], case[3]) if kind == "shared"
-             else tuple(text.rstrip() for text in case) for case in cases]
-    cases.append(("a b\nc\n", "a b\na x\nc\n", "a x\nc\n", "a x\nc\n"))
-    for key, text in enumerate(merge([case[:-1] for case in cases])):
-        proposed = space.texts("t").review(str(key))
-        assert (proposed.text if proposed else text) == cases[key][-1]
-
-
-@pytest.mark.parametrize("old_fields", [False, True])
-def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, old_fields):
+@pytest.mark.parametrize("create", [write_all, write_as_release_0_3])
+def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, tmp_path, create):
     texts = [site.texts("t") for site in sites]
-    if old_fields:
-        words = [" a", " b", " c", "\nd", " e", "\nf", "\n"]
-        sites[0].maps("t")["k"].update({f",9AAAAA{chr(65 + n)}": w for n, w in enumerate(words)})
-    else:
-        texts[0]["k"] = "a b c\nd e\nf\n"
+    create(sites[0], ["top\n\na b c\nd e\nf"] * 2, None, 0)
     exchange(*sites)
-    texts[0]["k"] = "d e\nf\n"
-    texts[1]["k"] = "a B c\nd e\nf\n"
-    texts[1]["k"] = "a B c\nd E\nf\n"
-    texts[2]["k"] = "a b c\nd e\nf g\n"
+    write_all(sites[0], ["top\n\nd e\nf"] * 2)
+    write_all(sites[1], ["top\n\na B c\nd e\nf"] * 2)
+    write_all(sites[1], ["top\n\na B c\nd E\nf"] * 2)
+    write_all(sites[2], ["top\n\na b c\nd e\nf g"] * 2)
     exchange(*sites)
-    wanted = "a B c\nd E\nf g\n"
+    wanted = "top\n\na B c\nd E\nf g"
     sites[0].tag("served")
-    for one in (sites[0].at("served").texts("t"), *texts):
-        with pytest.warns(Warning, match="concurrent edits of the text 'k'"):
-            assert one["k"] != wanted
-        assert one.review("k").text == wanted
-    for one in texts[:2]:
-        one.write("k", wanted, base=one.review("k").version)
+    sites[0].compact(keep=0)
+    with ms.open(tmp_path / "late", network=False) as node:
+        exchange(sites[0], late := node.join(sites[0].invite()))
+        for one in (sites[0].at("served").texts("t"), late.texts("t"), *texts):
+            with pytest.warns(Warning, match="concurrent edits of the text '0'"):
+                assert (one["0"], one.review("0")) == (wanted, ["a B c"])
+    write_all(sites[0], [wanted := wanted + " h"] * 2)
+    assert "".join(words_of(sites[0], "0").values()) == " " + wanted
     exchange(*sites)
-    assert [(one["k"], one.review("k")) for one in texts] == [(wanted, None)] * 3
+    assert texts[1].review("0") == texts[1].review("1") == ["a B c"]
+    texts[1].write("0", wanted, base=texts[1].read("0").version)
+    texts[1]["1"] = wanted.replace("B", "x")
+    write_all(sites[2], ["On " + wanted] * 2)
+    exchange(*sites)
+    for one in texts:
+        assert one["0"] == one["1"].replace("x", "B") == "On " + wanted
+        assert one.review("0") == one.review("1") == []
+
+
+def test_notes_are_bounded_and_keep_no_removed_word(space):
+    texts = space.texts("t")
+    with space.txn():
+        for n in range(140):
+            texts["k"] = f"top\nsecret number {n}"
+    with texts.watch() as edits:
+        texts["k"] = "top\nnumber 139"
+        texts["last"] = "x"
+        assert [edits.next(30).key[0] for _ in range(3)] == ["k", "k", "last"]
+    fields = dict(space.maps("t")["k"])
+    assert len(fields) == 3 + 128 + 1 and "secret" not in repr(fields)
+
+
+def test_stored_notes(space):
+    """A sample of the format: one device removed the line in which another replaced a word."""
+    space.maps("t")["k"] = {
+        ",9AAAAA9": " a", ",9AAAAAB9BBBBB9": " C",
+        "\udcffe\0\0\0\0\1AAAAAxyz": b"\0\0\0\10,9AAAAAA\20\7\1B\10",
+        "\udcffe\0\0\0\0\1BBBBBxyz": b"\0\0\0\10,9AAAAAB\10\10\0079BBBBB9\1",
+        "\udcffl\0\0\0\0\1BBBBBxyz": b"\0\10,9AAAAAA\2 b"}
+    assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a\nb C", ["b C"])
+    space.maps("t")["k"]["\udcffl\0\0\0\0\1BBBBBxyz"] = b"\0\10,9"
+    with pytest.raises(ms.WrongType, match="malformed"):
+        space.texts("t").read("k")
+
+
+def test_a_branch_merges_like_another_device(space):
+    space.texts("t")["k"] = "a\nb c d\ne"
+    space.branch("t", "draft")
+    space.texts("draft")["k"] = "a\nb c new d\ne"
+    space.texts("t")["k"] = "a\ne"
+    space.texts("t")["k"] = "a\ne f"
+    space.merge("draft")
+    assert space.texts("t")["k"] == "a\nb c new d\ne f"
+
+
+def test_rules_for_words_do_not_refuse_an_edit(space):
+    space.texts("t")["k"] = "a b"
+    space.set_rules("t", {"additionalProperties": {"maxLength": 8}})
+    space.texts("t")["k"] = "a c"
+    with pytest.raises(ms.Refused):
+        space.texts("t")["k"] = "a forbidden"

@@ -267,22 +267,28 @@ static void text_print_lines(struct io *io, const meshsync_text *text)
     }
 }
 
-static int text_show(struct cli_context *ctx, const meshsync_text *text,
-                     const meshsync_text *merged, char **argv)
+static int text_show(struct cli_context *ctx, const meshsync_text *text, char **argv)
 {
     if (text->items == 0) {
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
                         "there is no text '%s' in '%s'; write one with --file", argv[2], argv[1]);
     }
-    if (merged != NULL) {
-        cli_warn(ctx, "concurrent edits of this text conflict: correct it, or write the merge "
-                      "that --json gives as \"proposed\"");
+    if (text->conflicts_count > 0) {
+        cli_warn(ctx, "concurrent edits of this text conflict: correct the passages that --json "
+                      "lists, or write the text with its version as --base");
     }
     if (ctx->json) {
-        json_t *proposed = merged != NULL ? json_stringn(merged->text, merged->len) : NULL;
-        return (merged == NULL || proposed != NULL) &&
-                       json_line(ctx, json_pack("{s:s%,s:s*,s:o*}", "text", text->text, text->len,
-                                                "version", text->version, "proposed", proposed))
+        json_t *conflicts = text->conflicts_count > 0 ? json_array() : NULL;
+        for (size_t i = 0; i < text->conflicts_count; i++) {
+            const meshsync_bytes part = text->conflicts[i];
+            if (json_array_append_new(conflicts, json_stringn((const char *)part.data, part.len)) !=
+                0) {
+                json_decref(conflicts);
+                return no_memory(ctx);
+            }
+        }
+        return json_line(ctx, json_pack("{s:s%,s:s*,s:o*}", "text", text->text, text->len,
+                                        "version", text->version, "conflicts", conflicts))
                    ? CLI_EXIT_DONE
                    : no_memory(ctx);
     }
@@ -298,20 +304,15 @@ static int text_print(struct cli_context *ctx, char **argv)
 {
     struct reading reading;
     meshsync_text *text = NULL;
-    meshsync_text *merged = NULL;
     int code = reading_open(&reading, ctx, argv[0]);
     if (code == CLI_EXIT_DONE) {
         const meshsync_bytes key = cli_bytes(&ctx->args, argv[2]);
         meshsync_status status =
             meshsync_text_read(reading.snapshot, argv[1], key, &text, &reading.error);
-        if (status == MESHSYNC_OK) {
-            status = meshsync_text_review(reading.snapshot, argv[1], key, &merged, &reading.error);
-        }
         code = status == MESHSYNC_OK ? code : reading_fail(&reading, status);
     }
     reading_close(&reading);
-    code = code == CLI_EXIT_DONE && text != NULL ? text_show(ctx, text, merged, argv) : code;
-    meshsync_text_free(merged);
+    code = code == CLI_EXIT_DONE && text != NULL ? text_show(ctx, text, argv) : code;
     meshsync_text_free(text);
     return code;
 }

@@ -256,7 +256,11 @@ static struct pairing compare_score(const struct compare *compare, size_t x, siz
          bytes < most && a->bytes.data[a->bytes.len - i] == b->bytes.data[b->bytes.len - i]; i++) {
         bytes++;
     }
-    const uint64_t similarity = row[m] > 0 ? (uint64_t)row[m] * 2 * COMPARE_SCALE / (n + m) : 0;
+    /* Before a script without spaces, the padding is a word of its own, which says nothing. */
+    const size_t padding = n > 1 && m > 1 && compare->a->words.at[a->item].bytes.len == 1 &&
+                           compare->b->words.at[b->item].bytes.len == 1;
+    const uint64_t similarity =
+        row[m] > 0 ? (uint64_t)(row[m] - padding) * 2 * COMPARE_SCALE / (n + m - 2 * padding) : 0;
     return (struct pairing){similarity * similarity + bytes, row[m], PAIRING_PAIR};
 }
 
@@ -399,6 +403,8 @@ meshsync_status msy_draft_compare(struct msy_draft *before, struct msy_draft *af
     if (msy_ends_line(before->text) && msy_ends_line(after->text)) { /* The rest is padding. */
         all.x_end--;
         all.y_end--;
+    } else if (after->text.len == 0 && before->text.len > 0 && !msy_ends_line(before->text)) {
+        all.y_end = 0;
     }
     struct msy_words a = {.at = before->lines.at, .count = all.x_end};
     struct msy_words b = {.at = after->lines.at, .count = all.y_end};

@@ -40,9 +40,11 @@ meshsync_status msy_draft_init(struct msy_draft *draft, meshsync_bytes text, mes
 void msy_draft_fini(struct msy_draft *draft);
 meshsync_status msy_draft_compare(struct msy_draft *before, struct msy_draft *after,
                                   struct msy_hunks *hunks, meshsync_error *error);
-/* Applies the edits of two sides to their base. The result is allocated in the arena. */
+/* Applies the edits of two sides to their base. The result is allocated in the arena, as is
+ * *conflicts, which tells for each of its bytes whether the edits conflict there. */
 meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlier,
                                 struct msy_draft *later, struct msy_ml_arena *arena,
-                                meshsync_bytes *merged, meshsync_error *error);
+                                meshsync_bytes *merged, const bool **conflicts,
+                                meshsync_error *error);
 
 #endif

@@ -5,8 +5,6 @@
 #include <sodium.h>
 #include <string.h>
 
-#include "ml/text/diff.h"
-
 enum {
     EDIT_REBALANCE_ITEMS = 16, /* The neighbours on each side that the first attempt moves. */
     EDIT_REBALANCE_STEPS = 16, /* Each attempt doubles them, and must free this part of a path. */
@@ -42,7 +40,11 @@ meshsync_status msy_edit_open(struct msy_edit *edit)
 static void edit_move(struct msy_items *items, struct run run)
 {
     for (size_t i = run.start; i < run.end; i++) {
-        if (items->at[i].change == MSY_ITEM_KEEP) {
+        const struct msy_item *item = &items->at[i];
+        /* A removed token of a text only bounds the positions of others. */
+        const bool bound =
+            item->position.len > 0 && item->position.data[0] == MSY_POSITION_TEXT && !item->stored;
+        if (item->change == MSY_ITEM_KEEP && !bound) {
             items->at[i].change = MSY_ITEM_MOVE;
         }
     }
@@ -170,13 +172,6 @@ static bool edit_starts_passage(const struct msy_item *item)
     return item->position.len == 0 && !item->continues;
 }
 
-/* Edits write separators again, which changes their secrets. */
-static bool edit_is_stored_word(const struct msy_item *item)
-{
-    const meshsync_bytes bytes = item->value.bytes;
-    return item->position.len > 0 && !msy_is_blank(bytes.data[bytes.len - 1]);
-}
-
 /* Gives each passage the secret of the stored word that it follows or prefixes. Field names outlive
  * an erasure, so a hash without that key would confirm a guess of the passage. */
 static meshsync_status edit_find_secrets(struct msy_edit *edit)
@@ -188,7 +183,7 @@ static meshsync_status edit_find_secrets(struct msy_edit *edit)
     size_t left = count;
     for (size_t i = count; i-- > 0;) {
         passages += edit_starts_passage(&at[i]);
-        left = edit_is_stored_word(&at[i]) || (left == count && at[i].position.len > 0) ? i : left;
+        left = at[i].stored ? i : left;
     }
     if (left == count || passages == 0) {
         return MESHSYNC_OK;
@@ -199,8 +194,8 @@ static meshsync_status edit_find_secrets(struct msy_edit *edit)
         return msy_ml_no_memory(sequence->error);
     }
     for (size_t i = 0, right = 0, next = 0; i < count; i++) {
-        left = edit_is_stored_word(&at[i]) ? i : left;
-        while (right < i || (right < count && !edit_is_stored_word(&at[right]))) {
+        left = at[i].stored ? i : left;
+        while (right < i || (right < count && !at[right].stored)) {
             right++;
         }
         if (edit_starts_passage(&at[i])) {
@@ -414,7 +409,7 @@ static meshsync_status edit_unchanged(struct msy_edit *edit, const meshsync_path
 
 /* Only a delete WITH_CONTEXT is stored without a version vector. A second delete then finds nothing
  * to store, and only contributes its condition. */
-static meshsync_status edit_delete(struct msy_edit *edit, meshsync_bytes position, bool checked)
+meshsync_status msy_edit_delete(struct msy_edit *edit, meshsync_bytes position, bool checked)
 {
     const struct msy_sequence *sequence = &edit->sequence;
     const meshsync_bytes parts[] = {sequence->key, position};
@@ -470,9 +465,9 @@ meshsync_status msy_edit_write(struct msy_edit *edit)
             meshsync_snapshot_release(sequence->snapshot);
         }
         if (edit_deletes(item, &field)) {
-            status =
-                edit_delete(edit, item->position,
-                            stride <= 1 || deleted % stride == 0 || deleted + 1 == size.deletes);
+            status = msy_edit_delete(edit, item->position,
+                                     stride <= 1 || deleted % stride == 0 ||
+                                         deleted + 1 == size.deletes);
             deleted++;
         }
         if (status == MESHSYNC_OK && (item->change & MSY_ITEM_ADD) != 0) {

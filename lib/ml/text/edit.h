@@ -25,5 +25,7 @@ meshsync_status msy_edit_place(struct msy_edit *edit);
 /* Returns true if the placed edit fits in the transaction. */
 bool msy_edit_fits(const struct msy_edit *edit);
 meshsync_status msy_edit_write(struct msy_edit *edit);
+/* Deletes one field. If it is `checked`, the commit fails if the field has changed. */
+meshsync_status msy_edit_delete(struct msy_edit *edit, meshsync_bytes position, bool checked);
 
 #endif

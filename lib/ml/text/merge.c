@@ -7,15 +7,18 @@
 
 /* Bounds the search for one edit within another, per word of the longer one. */
 enum { MERGE_SEARCH_STEPS = 16 };
+enum { MERGE_MOVE_STEPS = 1 << 20 }; /* Bounds the search for moved lines. */
 
 struct merge_side {
     struct msy_draft *draft;
     struct msy_hunks hunks;
+    bool *conflicts, *repeated; /* For each hunk: the other side contradicts or repeats it. */
     size_t next;
 };
 
 struct merge_output {
     uint8_t *bytes;
+    bool *conflicts;
     size_t len;
     bool in_line;
 };
@@ -70,8 +73,14 @@ static void merge_reduce(struct merge_side *side, const struct merge_side *other
                                near->x_end <= hunk->x_end + MERGE_SEARCH_STEPS;
             if (merge_needs_line(near, hunk)) {
                 hunk->x_end = hunk->x;
+                other->conflicts[k] = true;
             } else if (close && merge_includes(other->draft, near, side->draft, hunk)) {
                 hunk->y_end = hunk->y;
+                other->repeated[k] = true;
+            } else if (!hunk->lines && !near->lines && hunk->x < near->x_end &&
+                       near->x < hunk->x_end) {
+                side->conflicts[i] |=
+                    near->y < near->y_end || (near->x <= hunk->x && hunk->x_end <= near->x_end);
             }
         }
     }
@@ -116,6 +125,34 @@ static void merge_drop_rewritten(const struct msy_draft *base, struct merge_side
     }
 }
 
+/* Flags the new lines of a side that equal a line of the base. */
+static void merge_flag_copies(struct merge_side *side, const struct msy_word *old, size_t *steps)
+{
+    for (size_t i = 0; i < side->hunks.count && ++*steps < MERGE_MOVE_STEPS; i++) {
+        const struct msy_hunk *hunk = &side->hunks.at[i];
+        for (const struct msy_word *line = merge_line_of(side->draft, hunk->y);
+             hunk->y < hunk->y_end && line->item < hunk->y_end; line++, ++*steps) {
+            side->conflicts[i] |= msy_bytes_equal(line->bytes, old->bytes);
+        }
+    }
+}
+
+/* A line that a side moved still has the words that the other side removed from it. */
+static void merge_flag_moves(const struct msy_draft *base, struct merge_side *side,
+                             const struct merge_side *other)
+{
+    for (size_t i = 0, k = 0, steps = 0; i < side->hunks.count; i++) {
+        const struct msy_hunk *hunk = &side->hunks.at[i];
+        while (k < other->hunks.count && other->hunks.at[k].x_end <= hunk->x) {
+            k++;
+        }
+        if (hunk->lines && k < other->hunks.count && !other->hunks.at[k].lines &&
+            other->hunks.at[k].x_end < hunk->x_end) {
+            merge_flag_copies(side, merge_line_of(base, hunk->x), &steps);
+        }
+    }
+}
+
 /* Copies words without the padding before each line. */
 static void merge_copy(struct merge_output *out, const struct msy_draft *draft, size_t start,
                        size_t end)
@@ -152,8 +189,11 @@ static void merge_join(const struct msy_draft *base, struct merge_side *sides,
     for (size_t x = 0; x <= base->words.count;) {
         struct merge_side *side = &sides[merge_rank(&sides[1], x) < merge_rank(&sides[0], x)];
         if (merge_rank(side, x) != MERGE_NONE) {
+            const bool conflict = side->conflicts[side->next] && !side->repeated[side->next];
             const struct msy_hunk *hunk = &side->hunks.at[side->next++];
+            const size_t start = out->len;
             merge_copy(out, side->draft, hunk->y, hunk->y_end);
+            memset(out->conflicts + start, conflict, out->len - start);
             continue;
         }
         if (x < base->words.count && merge_keeps(&sides[0], x) && merge_keeps(&sides[1], x)) {
@@ -169,7 +209,8 @@ static void merge_join(const struct msy_draft *base, struct merge_side *sides,
 
 meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlier,
                                 struct msy_draft *later, struct msy_ml_arena *arena,
-                                meshsync_bytes *merged, meshsync_error *error)
+                                meshsync_bytes *merged, const bool **conflicts,
+                                meshsync_error *error)
 {
     struct merge_side sides[] = {{.draft = earlier}, {.draft = later}};
     meshsync_status status = MESHSYNC_OK;
@@ -178,14 +219,23 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
         capacity += sides[i].draft->text.len + sides[i].draft->lines.count + base->ending.len;
         status = msy_draft_compare(base, sides[i].draft, &sides[i].hunks, error);
     }
-    struct merge_output out = {.bytes = msy_ml_arena_alloc(arena, capacity)};
-    if (out.bytes == NULL) {
+    const size_t flags = capacity + 2 * (sides[0].hunks.count + sides[1].hunks.count);
+    struct merge_output out = {.bytes = msy_ml_arena_alloc(arena, capacity),
+                               .conflicts = msy_ml_arena_alloc(arena, flags)};
+    if (out.bytes == NULL || out.conflicts == NULL) {
         status = msy_ml_no_memory(error);
     } else if (status == MESHSYNC_OK) {
+        *conflicts = memset(out.conflicts, 0, flags);
+        for (size_t i = 0; i < 2; i++) {
+            sides[i].conflicts = out.conflicts + capacity + 2 * i * sides[0].hunks.count;
+            sides[i].repeated = sides[i].conflicts + sides[i].hunks.count;
+        }
         merge_drop_rewritten(base, &sides[0], &sides[1]);
         merge_drop_rewritten(base, &sides[1], &sides[0]);
         merge_reduce(&sides[1], &sides[0]);
         merge_reduce(&sides[0], &sides[1]);
+        merge_flag_moves(base, &sides[0], &sides[1]);
+        merge_flag_moves(base, &sides[1], &sides[0]);
         merge_join(base, sides, &out);
         *merged = msy_bytes(out.bytes, out.len);
     }

@@ -226,11 +226,12 @@ bool msy_position_of_passage(const struct msy_position_author *author, uint8_t r
                              struct msy_position *out)
 {
     /* Extending `left` keeps successive edits together, but lengthens positions, so it stops at
-     * this part of the limit. A higher rank stops earlier, which preserves the order of ranks. */
-    static const size_t parts[MSY_RANKS] = {12, 16, 24, 24};
+     * this part of the limit. Higher ranks avoid it, to follow whatever others add to the line. */
+    static const size_t parts[MSY_RANKS] = {12, 16, SIZE_MAX, SIZE_MAX};
+    static const int64_t slots[MSY_RANKS] = {0, 14, SMALL_MAX, 4095};
     struct msy_position before;
     struct segment low = {.end = 1};
-    int64_t slot = (int64_t)rank * (SMALL_MAX / (MSY_RANKS - 1));
+    int64_t slot = slots[rank];
     if (rank == MSY_RANK_PREFIX) {
         left = position_before(left, right, &before);
     }
@@ -243,7 +244,9 @@ bool msy_position_of_passage(const struct msy_position_author *author, uint8_t r
             break;
         }
         if (shortens && (!bounded || low.slot + MSY_RANKS < high.slot)) {
-            slot = low.slot + 1 + rank;
+            const int64_t most = high.slot - MSY_RANKS + rank;
+            slot = bounded && most < slot ? most : slot;
+            slot = rank >= MSY_RANK_LINES && slot > low.slot + rank ? slot : low.slot + 1 + rank;
             break;
         }
         if (!bounded || low.end != high.end || memcmp(left.data, right.data, low.end) != 0) {
@@ -255,6 +258,18 @@ bool msy_position_of_passage(const struct msy_position_author *author, uint8_t r
     }
     out->len--;
     return true;
+}
+
+bool msy_position_of_part(meshsync_bytes left, meshsync_bytes right, int64_t part,
+                          struct msy_position *out)
+{
+    enum { PART_SLOT = -4096 };
+    memcpy(out->bytes, left.data, left.len);
+    out->len = left.len;
+    position_put_integer(out, PART_SLOT);
+    out->bytes[out->len++] = SAME_TAG;
+    position_put_integer(out, part);
+    return right.len == 0 || msy_bytes_compare(msy_position_bytes(out), right) < 0;
 }
 
 void msy_position_add_counter(struct msy_position *position, int64_t counter)

@@ -50,6 +50,9 @@ bool msy_position_between(const struct msy_position_author *author, meshsync_byt
 bool msy_position_of_passage(const struct msy_position_author *author, uint8_t rank,
                              meshsync_bytes left, meshsync_bytes right, size_t bytes_max,
                              struct msy_position *out);
+/* Makes the position of a further token in the field `left`. It precedes all passages there. */
+bool msy_position_of_part(meshsync_bytes left, meshsync_bytes right, int64_t part,
+                          struct msy_position *out);
 void msy_position_add_counter(struct msy_position *position, int64_t counter);
 /* Appends a segment that tells apart the transactions of one device. */
 void msy_position_add_nonce(struct msy_position *position, uint64_t nonce, int64_t counter);

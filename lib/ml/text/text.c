@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "ml/text/patch.h"
-#include "ml/text/review.h"
 
 struct text_write {
     struct msy_edit edit;
@@ -13,40 +12,26 @@ struct text_write {
     bool stale; /* True if the base is `earlier`, and differs from `current`. */
 };
 
-/* Joins the concurrent values of a field, because a write replaces them all. */
-static meshsync_status text_load(const struct msy_sequence *sequence, struct msy_stored_text *state)
+/* Finds the runs of tokens that conflict, as parts of `bytes`. `out` may be NULL. */
+static size_t text_conflicts(const struct msy_stored_text *state, const char *bytes,
+                             meshsync_bytes *out)
 {
-    struct msy_window all = {.end = UINT64_MAX};
-    struct msy_items *fields = &state->fields;
-    const meshsync_status status = msy_sequence_read(sequence, &all, fields);
-    const size_t count = fields->count;
-    if (status != MESHSYNC_OK || count == 0) {
-        return status;
-    }
-    for (size_t i = 0; i < count; i++) {
-        state->bytes.len += fields->at[i].value.bytes.len;
-    }
-    if (state->bytes.len > INT32_MAX / 4) {
-        return msy_fail(sequence->error, MESHSYNC_E_LIMIT,
-                        "the stored text is too long to edit: delete it");
-    }
-    uint8_t *end = msy_ml_arena_alloc(&fields->arena, state->bytes.len);
-    if (end == NULL) {
-        return msy_ml_no_memory(sequence->error);
-    }
-    state->bytes.data = end;
-    fields->count = 0;
-    for (size_t i = 0; i < count; i++) {
-        struct msy_item item = fields->at[i];
-        item.value.bytes.data = memcpy(end, item.value.bytes.data, item.value.bytes.len);
-        end += item.value.bytes.len;
-        if (i > 0 && fields->at[fields->count - 1].position.data == item.position.data) {
-            fields->at[fields->count - 1].value.bytes.len += item.value.bytes.len;
-        } else {
-            fields->at[fields->count++] = item;
+    size_t count = 0;
+    size_t start = 0;
+    bool open = false;
+    for (size_t i = 0; i < state->count; i++) {
+        const struct msy_token *token = &state->tokens[i];
+        const bool conflict = (token->state & MSY_TOKEN_CONFLICT) != 0;
+        if (conflict && !open) {
+            start = token->offset + (token->body.data[0] == ' ' ? 1u : 0u);
+            count++;
         }
+        if (conflict && out != NULL) {
+            out[count - 1] = msy_bytes(bytes + start, token->offset + token->body.len - start);
+        }
+        open = token->state == MSY_TOKEN_ABSENT ? open : conflict;
     }
-    return MESHSYNC_OK;
+    return count;
 }
 
 static meshsync_status text_load_base(struct text_write *write, const char *base)
@@ -67,7 +52,7 @@ static meshsync_status text_load_base(struct text_write *write, const char *base
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = text_load(&past, &write->earlier);
+    status = msy_text_load(&write->earlier, &past, true);
     write->stale =
         status == MESHSYNC_E_NOT_FOUND ||
         (status == MESHSYNC_OK && !msy_bytes_equal(write->earlier.bytes, write->current.bytes));
@@ -134,7 +119,7 @@ static meshsync_status text_merge(struct text_write *write, meshsync_error *erro
     status = text_split(&write->earlier, ending, error);
     if (status == MESHSYNC_OK) {
         status = msy_draft_merge(&write->earlier.draft, &write->current.draft, &wanted->draft,
-                                 &wanted->fields.arena, &merged, error);
+                                 &wanted->fields.arena, &merged, &wanted->conflicts, error);
     }
     if (status == MESHSYNC_OK) {
         status = text_set(wanted, merged, error);
@@ -145,7 +130,7 @@ static meshsync_status text_merge(struct text_write *write, meshsync_error *erro
 static meshsync_status text_apply(struct text_write *write, const char *base)
 {
     struct msy_edit *edit = &write->edit;
-    meshsync_status status = text_load(&edit->sequence, &write->current);
+    meshsync_status status = msy_text_load(&write->current, &edit->sequence, true);
     if (status == MESHSYNC_OK) {
         status = text_load_base(write, base);
     }
@@ -156,22 +141,26 @@ static meshsync_status text_apply(struct text_write *write, const char *base)
         write->wanted.draft.text.len == 0) {
         return status; /* The text was deleted, and this write adds nothing. */
     }
-    if (status == MESHSYNC_OK) {
-        status = msy_patch_plan(edit, &write->current, &write->wanted);
+    const bool accepts =
+        base != NULL && !write->stale && text_conflicts(&write->current, NULL, NULL) > 0;
+    const bool conflicts =
+        write->wanted.conflicts != NULL &&
+        memchr(write->wanted.conflicts, true, write->wanted.draft.text.len) != NULL;
+    if (status != MESHSYNC_OK ||
+        (!accepts && !conflicts && msy_bytes_equal(write->current.bytes, write->wanted.bytes))) {
+        return status;
     }
+    status = msy_patch_plan(edit, &write->current, &write->wanted);
     /* Deleting the key takes one write, but merges worse. A smaller transaction is the better
      * remedy if other writes have filled this one. */
     if (status == MESHSYNC_E_END && edit->sequence.basis.writes < MESHSYNC_TXN_OPS_MAX / 2) {
         edit->clears = true;
         status = msy_patch_plan(edit, &write->current, &write->wanted);
     }
-    return status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
-}
-
-static void text_state_fini(struct msy_stored_text *state)
-{
-    msy_items_fini(&state->fields);
-    msy_draft_fini(&state->draft);
+    status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
+    return status == MESHSYNC_OK && !edit->clears && write->current.bytes.len > 0
+               ? msy_notes_write(&write->current.notes, edit)
+               : status;
 }
 
 meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collection,
@@ -193,9 +182,9 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
     if (status == MESHSYNC_OK) {
         status = text_apply(&write, base);
     }
-    text_state_fini(&write.current);
-    text_state_fini(&write.earlier);
-    text_state_fini(&write.wanted);
+    msy_text_fini(&write.current);
+    msy_text_fini(&write.earlier);
+    msy_text_fini(&write.wanted);
     msy_items_fini(&write.edit.items);
     return status;
 }
@@ -205,26 +194,27 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
 struct text_copy {
     meshsync_text text; /* Must be the first member. */
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    char bytes[];
+    meshsync_bytes conflicts[]; /* The bytes of the text follow. */
 };
 
 static meshsync_status text_join(const struct msy_sequence *sequence,
-                                 const struct msy_items *fields, meshsync_text **text)
+                                 const struct msy_stored_text *state, meshsync_text **text)
 {
-    size_t len = 0;
-    for (size_t i = 0; i < fields->count; i++) {
-        len += fields->at[i].value.bytes.len;
-    }
-    struct text_copy *copy = calloc(1, sizeof *copy + len + 1);
+    const size_t count = text_conflicts(state, NULL, NULL);
+    struct text_copy *copy =
+        calloc(1, sizeof *copy + count * sizeof *copy->conflicts + state->bytes.len + 2);
     if (copy == NULL) {
         return msy_ml_no_memory(sequence->error);
     }
-    for (size_t i = 0, at = 0; i < fields->count; at += fields->at[i++].value.bytes.len) {
-        memcpy(copy->bytes + at, fields->at[i].value.bytes.data, fields->at[i].value.bytes.len);
+    char *bytes = (char *)(copy->conflicts + count);
+    copy->text.text = bytes + 1;
+    copy->text.conflicts = copy->conflicts;
+    copy->text.conflicts_count = text_conflicts(state, bytes, copy->conflicts);
+    if (state->bytes.len > 0) {
+        memcpy(bytes, state->bytes.data, state->bytes.len);
+        copy->text.len = state->bytes.len - 1;
+        copy->text.items = state->fields.count > 0 ? state->fields.count : 1;
     }
-    const size_t space = copy->bytes[0] == ' ' ? 1 : 0;
-    copy->text =
-        (meshsync_text){.text = copy->bytes + space, .len = len - space, .items = fields->count};
     if (sequence->basis.version.len > 0 && sequence->basis.first_len == 0) {
         meshsync_token_format(&sequence->basis.version, copy->version);
         copy->text.version = copy->version;
@@ -241,44 +231,20 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
                                     .key = key,
                                     .kind = MSY_POSITION_TEXT,
                                     .error = error};
-    struct msy_window all = {.end = UINT64_MAX};
-    struct msy_items fields = {0};
+    struct msy_stored_text state = {0};
     if (text == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "text is NULL");
     }
     *text = NULL;
     meshsync_status status = msy_sequence_open(&sequence);
     if (status == MESHSYNC_OK) {
-        status = msy_sequence_read(&sequence, &all, &fields);
+        status = msy_text_load(&state, &sequence, false);
     }
     if (status == MESHSYNC_OK) {
-        status = text_join(&sequence, &fields, text);
+        status = text_join(&sequence, &state, text);
     }
-    msy_items_fini(&fields);
+    msy_text_fini(&state);
     return status;
-}
-
-meshsync_status meshsync_text_review(meshsync_snapshot *snapshot, const char *collection,
-                                     meshsync_bytes key, meshsync_text **merged,
-                                     meshsync_error *error)
-{
-    struct msy_sequence sequence = {
-        .snapshot = snapshot, .collection = collection, .key = key, .error = error};
-    struct msy_item parts[2] = {{.value.bytes = meshsync_bytes_of(" ")}};
-    struct msy_items fields = {.at = parts, .count = 2};
-    if (merged == NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "merged is NULL");
-    }
-    *merged = NULL;
-    meshsync_status status = msy_sequence_open(&sequence);
-    if (status == MESHSYNC_OK) {
-        status = msy_text_review(&sequence, &fields.arena, &parts[1].value.bytes);
-    }
-    if (status == MESHSYNC_OK) {
-        status = text_join(&sequence, &fields, merged);
-    }
-    msy_ml_arena_fini(&fields.arena);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 void meshsync_text_free(meshsync_text *text)

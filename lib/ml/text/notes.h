@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The fields beside a text that record its recent edits. Release 0.3 does not read them.
+ * docs/internals/text-format.md specifies them. */
+#ifndef MSY_ML_TEXT_NOTES_H
+#define MSY_ML_TEXT_NOTES_H
+
+#include "ml/text/edit.h"
+
+/* The state of a token is what precedes it, and whether it is part of a conflict. */
+enum { MSY_TOKEN_ABSENT, MSY_TOKEN_INLINE, MSY_TOKEN_LF, MSY_TOKEN_CRLF };
+enum { MSY_TOKEN_LEAD = 3, MSY_TOKEN_CONFLICT = 4 };
+
+/* The record of one write, or a copy of the words that a write kept on one line. */
+struct msy_note {
+    meshsync_bytes name, clock, entries;
+    uint64_t device, time;
+    bool head;     /* True if no other write had seen this one. */
+    bool obsolete; /* True if the next write deletes it. */
+    uint8_t sides; /* For the use of the merge. */
+};
+
+struct msy_note_entry {
+    meshsync_bytes position;
+    meshsync_bytes body; /* Empty unless the note is a copy. */
+    struct msy_note *note;
+    uint8_t was, now;
+};
+
+/* Initialize with zeros. */
+struct msy_notes {
+    struct msy_note *at; /* The writes by time, and then the copies. */
+    size_t count, capacity, writes, heads;
+    bool conflicts;                 /* True if a head has marked a conflict. */
+    struct msy_note_entry *entries; /* By position, and then by note. */
+    size_t entries_count, entries_capacity;
+    struct msy_items memory;
+};
+
+meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequence *sequence);
+/* Fills `entries`. */
+meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error);
+/* Returns true if the writer of `later` had seen `earlier`, or they are the same. */
+bool msy_note_includes(const struct msy_note *later, const struct msy_note *earlier);
+/* Records an edit that has been written, as far as the transaction has room. */
+meshsync_status msy_notes_write(struct msy_notes *notes, struct msy_edit *edit);
+void msy_notes_fini(struct msy_notes *notes);
+
+#endif
