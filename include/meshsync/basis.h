@@ -69,34 +69,6 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
 meshsync_snapshot_secrets(meshsync_snapshot *snapshot, const char *collection, meshsync_bytes key,
                           meshsync_field_secret *secrets, size_t count, meshsync_error *error);
 
-/** Maximum distance between the LSNs that meshsync_snapshot_open_common() takes. */
-#define MESHSYNC_ANCESTRY_MAX 65536
-
-/** A change for meshsync_snapshot_open_common(). This struct will never get more members. */
-typedef struct meshsync_ancestor {
-    uint64_t lsn;     /**< Position of the change in this node's log, as a history gives it. */
-    uint32_t sides;   /**< One bit for each side that has this change and all its ancestors. */
-    int32_t included; /**< Receives 1 if the snapshot includes the change, otherwise 0. */
-} meshsync_ancestor;
-
-/**
- * Open a snapshot of the changes that all sides have. With one side, it shows what a writer saw.
- * With two sides, it shows the base for a three-way merge. Compacted changes, and those before the
- * last of @p changes, are always included. The snapshot is like one of meshsync_snapshot_open_at().
- *
- * @param[in,out] changes  At least one change, newest first.
- *
- * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID    The changes are out of order or too far apart, or none has a side.
- * @retval MESHSYNC_E_NOT_FOUND  The space lacks a change of a side.
- * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded the version.
- * @threads Any. Reads the log between the changes.
- * @since 0.4
- */
-MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
-meshsync_snapshot_open_common(meshsync_space *space, meshsync_ancestor *changes, size_t count,
-                              meshsync_snapshot **snapshot, meshsync_error *error);
-
 MESHSYNC_END_DECLS
 
 #endif

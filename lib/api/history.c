@@ -7,7 +7,6 @@
 #include "api/check_arguments.h"
 #include "base/interrupt.h"
 #include "node/keep_lineage.h"
-#include "state/ancestry.h"
 
 /* ---- Snapshots ---- */
 
@@ -89,63 +88,6 @@ meshsync_status meshsync_snapshot_open_at(meshsync_space *space, const char *ver
     status = tag == MESHSYNC_E_NOT_FOUND || tag == MESHSYNC_E_INVALID
                  ? version_open_previous(space, &made, error)
                  : version_open(space, version, &cut, &made, error);
-    msy_cut_fini(&cut);
-    if (status == MESHSYNC_OK) {
-        *snapshot = (meshsync_snapshot *)made->handle;
-    }
-    return status;
-}
-
-static meshsync_status version_find_common(meshsync_space *space, meshsync_ancestor *changes,
-                                           size_t count, struct msy_cut *cut, meshsync_error *error)
-{
-    struct msy_store_txn *txn = NULL;
-    uint32_t sides = 0;
-    bool valid = true;
-    if (changes == NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "changes is NULL");
-    }
-    for (size_t i = 0; i < count && valid; i++) {
-        valid = changes[i].lsn > 0 && changes[i].lsn < (i > 0 ? changes[i - 1].lsn : INT64_MAX) &&
-                changes[0].lsn - changes[i].lsn <= MESHSYNC_ANCESTRY_MAX;
-        sides |= changes[i].sides;
-    }
-    if (!valid || sides == 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "changes must have a side, and descending LSNs at most %d apart",
-                        MESHSYNC_ANCESTRY_MAX);
-    }
-    meshsync_status status = msy_node_begin_long_read(space->node, &txn, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_ancestry_find(cut, txn, msy_space_in(txn, space->number), changes, count);
-    msy_node_end_read(txn);
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "finding the common changes: %s",
-                                            meshsync_strerror(status));
-}
-
-meshsync_status meshsync_snapshot_open_common(meshsync_space *space, meshsync_ancestor *changes,
-                                              size_t count, meshsync_snapshot **snapshot,
-                                              meshsync_error *error)
-{
-    meshsync_snapshot *made = NULL;
-    struct msy_cut cut;
-    meshsync_status status = msy_check_given(snapshot, "snapshot", error);
-    if (status == MESHSYNC_OK) {
-        *snapshot = NULL;
-        status = msy_check_space(space, &space, error);
-    }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    msy_cut_init(&cut, &space->node->alloc);
-    status = version_find_common(space, changes, count, &cut, error);
-    status = status == MESHSYNC_OK ? msy_snapshot_new(space, NULL, &made, error) : status;
-    if (status == MESHSYNC_OK && (status = msy_snapshot_rewind(made, &cut, error)) != MESHSYNC_OK) {
-        msy_snapshot_free(made);
-    }
     msy_cut_fini(&cut);
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)made->handle;

@@ -917,7 +917,7 @@ const struct api_case api_cases[] = {
     {"meshsync_feed_open meshsync_feed_next meshsync_feed_close meshsync_space_cursor", case_feed},
     {"meshsync_txn_explain meshsync_snapshot_open_at meshsync_history_open meshsync_history_next "
      "meshsync_history_close meshsync_version_locate meshsync_history_open_kept "
-     "meshsync_history_locate meshsync_snapshot_open_common",
+     "meshsync_history_locate",
      api_case_history},
     {"meshsync_collection_set_policy meshsync_collection_get_policy", api_case_policy},
     {"meshsync_txn_set_ttl meshsync_txn_set_due meshsync_entry_due meshsync_snapshot_ended",

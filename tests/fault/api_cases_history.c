@@ -2,7 +2,6 @@
 /* Cases for api_fixture.h that cover history, policies, TTLs, diffs, tags, undo and compaction. */
 #include "fault/api_fixture.h"
 
-#include <meshsync/basis.h>
 #include <stdio.h>
 
 static meshsync_status history_of_space(struct api_world *world, const char *version)
@@ -17,12 +16,6 @@ static meshsync_status history_of_space(struct api_world *world, const char *ver
     }
     meshsync_history_close(history);
     history = NULL;
-    if (status == MESHSYNC_OK) {
-        meshsync_ancestor last = {.lsn = change.lsn, .sides = 1};
-        meshsync_snapshot *seen = NULL;
-        status = meshsync_snapshot_open_common(world->spaces[0], &last, 1, &seen, &world->error);
-        meshsync_snapshot_close(seen);
-    }
     status = status == MESHSYNC_OK
                  ? meshsync_history_open_kept(world->spaces[0], &history, &world->error)
                  : status;
