@@ -10,7 +10,8 @@ build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libso
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev
     libpcre2-dev"
 drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev"
-servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl"
+servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl
+    pgbouncer"
 bench="$build $drivers python3 python3-dev python3-venv wrk libsqlite3-0 libsqlcipher0
     python3-pip strace valgrind"
 demo="$build iso-codes"
@@ -99,7 +100,7 @@ fi
 for package in $wanted; do
     case $package in
     prometheus | etcd-server | nginx-light | mosquitto) service=${package%-*} ;;
-    nats-server) service=$package ;;
+    nats-server | pgbouncer) service=$package ;;
     postgresql-15)
         # The service also runs the clusters of other versions, which are not ours to stop.
         $root sed -i 's/^auto$/manual/' /etc/postgresql/15/main/start.conf >>"$log" 2>&1

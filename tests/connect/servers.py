@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Real PostgreSQL and Kafka servers for the tests."""
+"""Real PostgreSQL, PgBouncer and Kafka servers for the tests."""
 
 import glob
 import json
@@ -20,6 +20,14 @@ def output(argv, data=None, **options):
     return done.stdout
 
 
+def unprivileged():
+    """Arguments of Popen for a server that refuses to run as root."""
+    if os.geteuid() != 0:
+        return {}
+    user = pwd.getpwnam("nobody")
+    return {"user": user.pw_uid, "group": user.pw_gid, "extra_groups": []}
+
+
 class Postgres(Server):
     """A new cluster that trusts its superuser `postgres`. Keywords are server settings, and `hba`
     has rules that come first. The folder is the data directory."""
@@ -29,21 +37,22 @@ class Postgres(Server):
 
     def __init__(self, place, hba="", **settings):
         super().__init__(place)
-        found = sorted(glob.glob("/usr/lib/postgresql/*/bin/initdb")) or [shutil.which("initdb")]
-        if found[-1] is None:
-            raise RuntimeError("PostgreSQL is not installed; run 'make deps'")
-        self.bin = os.path.dirname(found[-1])
+        self.bin = self.programs()
         self.settings = {"listen_addresses": "127.0.0.1", "port": self.port, "fsync": "off",
                          "unix_socket_directories": "", "wal_level": "logical",
                          "dynamic_shared_memory_type": "mmap", "max_replication_slots": 40,
                          "max_wal_senders": 40, **settings}
-        if os.geteuid() == 0:
-            user = pwd.getpwnam("nobody")
-            self.options.update(user=user.pw_uid, group=user.pw_gid, extra_groups=[])
+        self.options.update(unprivileged())
         self.own(self.folder)
         output([f"{self.bin}/initdb", "-D", self.folder, "-A", "trust", "-U", "postgres", "-E",
                 "UTF8", "--no-locale", "--no-sync"], **self.options)
         self.write("pg_hba.conf", f"{hba}\nhost all,replication all 127.0.0.1/32 trust\n")
+
+    def programs(self):
+        found = sorted(glob.glob("/usr/lib/postgresql/*/bin/initdb")) or [shutil.which("initdb")]
+        if found[-1] is None:
+            raise RuntimeError("PostgreSQL is not installed; run 'make deps'")
+        return os.path.dirname(found[-1])
 
     def own(self, path):
         """Gives a file, such as a private key, to the server's user."""
@@ -74,6 +83,56 @@ class Postgres(Server):
         """Creates a database, and returns the path of a conninfo file for it."""
         self.sql(f"create database {name}")
         return self.place.write(f"{name}-{self.port}.conninfo", self.conninfo(name))
+
+
+class VectorPostgres(Postgres):
+    """The current PostgreSQL of conda-forge, with pgvector, which Debian 12 lacks."""
+
+    PACKAGES = ("postgresql>=17", "pgvector>=0.8")
+
+    def programs(self):
+        if not shutil.which("micromamba"):
+            raise RuntimeError("put micromamba on PATH: it installs PostgreSQL with pgvector")
+
+        def mamba(folder, *words):
+            return output(["micromamba", *words, "--root-prefix", folder],
+                          env={**os.environ, "MAMBA_REGISTER_ENVS": "false"})
+
+        def download(folder):
+            mamba(folder, "create", "-qy", "-n", "pg", "--override-channels", "-c", "conda-forge",
+                  *self.PACKAGES)
+            (folder / "packages.txt").write_text(
+                mamba(folder, "env", "export", "-n", "pg", "--explicit"))
+
+        cache = installed("connect-tools/pgvector", " ".join(self.PACKAGES), download)
+        # The server's user may be unable to read the checkout.
+        prefix = self.place.path("pgvector")
+        if not os.path.exists(prefix):
+            mamba(cache, "create", "-qy", "--offline", "-p", prefix, "-f", cache / "packages.txt")
+        return f"{prefix}/bin"
+
+
+class PgBouncer(Server):
+    """A transaction pooler for all databases of a server. Keywords are its settings, and `users`
+    maps names to passwords."""
+
+    def __init__(self, server, users=(("postgres", ""),), **settings):
+        super().__init__(server.place)
+        self.bin = server.bin
+        self.options.update(unprivileged())
+        logins = "".join(f'"{name}" "{password}"\n' for name, password in dict(users).items())
+        settings = {"listen_addr": "127.0.0.1", "listen_port": self.port, "unix_socket_dir": "",
+                    "pool_mode": "transaction", "default_pool_size": 2, "server_round_robin": 1,
+                    "server_login_retry": 1, "auth_type": "trust", "admin_users": "postgres",
+                    "auth_file": self.write("users", logins), **settings}
+        self.config = self.write("pgbouncer.ini", (
+            f"[databases]\n* = host=127.0.0.1 port={server.port}\n[pgbouncer]\n"
+            + "".join(f"{key} = {value}\n" for key, value in settings.items())))
+
+    def argv(self):
+        return [shutil.which("pgbouncer") or "/usr/sbin/pgbouncer", self.config]
+
+    conninfo, sql, rows = Postgres.conninfo, Postgres.sql, Postgres.rows
 
 
 class Kafka(Server):
