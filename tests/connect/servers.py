@@ -92,11 +92,12 @@ class VectorPostgres(Postgres):
 
     def programs(self):
         if not shutil.which("micromamba"):
-            raise RuntimeError("put micromamba on PATH: it installs PostgreSQL with pgvector")
+            print("micromamba, which installs PostgreSQL with pgvector, is not on PATH")
+            raise SystemExit(77)  # The runner lists the test as skipped.
 
         def mamba(folder, *words):
-            return output(["micromamba", *words, "--root-prefix", folder],
-                          env={**os.environ, "MAMBA_REGISTER_ENVS": "false"})
+            (folder / ".mambarc").write_text("register_envs: false\n")
+            return output(["micromamba", *words, "--root-prefix", folder])
 
         def download(folder):
             mamba(folder, "create", "-qy", "-n", "pg", "--override-channels", "-c", "conda-forge",
