@@ -95,9 +95,8 @@ class VectorPostgres(Postgres):
             print("micromamba, which installs PostgreSQL with pgvector, is not on PATH")
             raise SystemExit(77)  # The runner lists the test as skipped.
 
-        def mamba(folder, *words):
-            (folder / ".mambarc").write_text("register_envs: false\n")
-            return output(["micromamba", *words, "--root-prefix", folder])
+        def mamba(folder, *words, **options):
+            return output(["micromamba", *words, "--root-prefix", folder], **options)
 
         def download(folder):
             mamba(folder, "create", "-qy", "-n", "pg", "--override-channels", "-c", "conda-forge",
@@ -109,7 +108,8 @@ class VectorPostgres(Postgres):
         # The server's user may be unable to read the checkout.
         prefix = self.place.path("pgvector")
         if not os.path.exists(prefix):
-            mamba(cache, "create", "-qy", "--offline", "-p", prefix, "-f", cache / "packages.txt")
+            mamba(cache, "create", "-qy", "--offline", "-p", prefix, "-f", cache / "packages.txt",
+                  env={**os.environ, "HOME": self.place.folder})  # It lists prefixes there.
         return f"{prefix}/bin"
 
 
