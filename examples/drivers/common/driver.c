@@ -221,3 +221,57 @@ void driver_lag(struct driver *driver, int64_t lag)
     text_add_int(&driver->out, lag > 0 ? lag : 0);
     driver_end_object(driver);
 }
+
+/* Ends and flushes the line of a warning or a finding. */
+__attribute__((format(printf, 3, 0))) static void
+driver_explain(struct driver *driver, const char *remedy, const char *format, va_list arguments)
+{
+    char text[LOG_BYTES_MAX] = "";
+    (void)vsnprintf(text, sizeof text, format, arguments);
+    text_add_str(&driver->out, ",\"text\":");
+    text_add_quoted(&driver->out, span_of(text));
+    if (remedy != NULL) {
+        text_add_str(&driver->out, ",\"remedy\":");
+        text_add_quoted(&driver->out, span_of(remedy));
+    }
+    driver_end_object(driver);
+    driver_flush(driver);
+}
+
+void driver_warn(struct driver *driver, const char *id, const char *remedy, const char *format, ...)
+{
+    va_list arguments;
+    text_add_str(&driver->out, "{\"warning\":");
+    text_add_quoted(&driver->out, span_of(id));
+    va_start(arguments, format);
+    driver_explain(driver, remedy, format, arguments);
+    va_end(arguments);
+}
+
+void driver_withdraw(struct driver *driver, const char *id)
+{
+    text_add_str(&driver->out, "{\"warning\":");
+    text_add_quoted(&driver->out, span_of(id));
+    driver_end_object(driver);
+    driver_flush(driver);
+}
+
+void driver_finding(struct driver *driver, enum driver_finding kind, const char *subject,
+                    const char *remedy, const char *format, ...)
+{
+    static const char *const kinds[] = {"copy",    "exclude", "overwrite", "note",
+                                        "warning", "problem", "unknown"};
+    va_list arguments;
+    text_printf(&driver->out, "{\"finding\":\"%s\",\"subject\":", kinds[kind]);
+    text_add_quoted(&driver->out, span_of(subject));
+    va_start(arguments, format);
+    driver_explain(driver, remedy, format, arguments);
+    va_end(arguments);
+}
+
+void driver_inspected(struct driver *driver)
+{
+    text_add_str(&driver->out, "{\"inspected\":true}\n");
+    driver_flush(driver);
+    _exit(0);
+}

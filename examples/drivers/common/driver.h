@@ -26,6 +26,9 @@ struct driver_setting {
 /* Give it static storage: its memory lasts until the process exits. */
 struct driver {
     bool is_source, check;
+    bool inspect;     /* 'meshnode connector check' asks for findings. `check` is set too. */
+    bool can_inspect; /* Set this before driver_settings_done() if the driver handles `inspect`. */
+    struct span collections; /* With `inspect`: a JSON array of the names that a sink would send. */
     const char *name, *space;
     struct span position; /* Zero-terminated JSON, or absent for null. Not to be trusted. */
     struct driver_setting *settings;
@@ -62,7 +65,8 @@ const char *driver_get_certificate(struct driver *driver, const char **key);
 /* Returns the file's text without final line breaks, or NULL if the key is not set. The caller may
  * free it. */
 char *driver_get_secret(struct driver *driver, const char *key);
-/* Fails if any setting is unused. Exits with 0 if the node asked only for a check. */
+/* Fails if any setting is unused. Exits with 0 if the node asked only for a check, unless `inspect`
+ * and `can_inspect` are set. */
 void driver_settings_done(struct driver *driver);
 
 /* Returns the next line, which is zero-terminated and valid until more input is read. Flushes the
@@ -90,6 +94,30 @@ void driver_ack(struct driver *driver, const char *id);
 void driver_reject(struct driver *driver, const char *id, const char *reason, struct span raw);
 void driver_commit(struct driver *driver, const char *position_json);
 void driver_lag(struct driver *driver, int64_t lag);
+
+/* Raises a warning that the node stores and 'doctor' shows, until the driver withdraws it or an
+ * operator discards it. It replaces the one with the same id. Both functions flush. */
+void driver_warn(struct driver *driver, const char *id, const char *remedy, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+void driver_withdraw(struct driver *driver, const char *id);
+
+/* With `inspect`, a driver connects, changes nothing, and reports findings. DRIVER_PROBLEM and
+ * DRIVER_UNKNOWN fail the check, as does driver_fail(). */
+enum driver_finding {
+    DRIVER_COPY,      /* The subject is a collection that would be written or sent. */
+    DRIVER_EXCLUDE,   /* The subject would be left out. */
+    DRIVER_OVERWRITE, /* The subject holds data in the other system that would be replaced. */
+    DRIVER_NOTE,
+    DRIVER_WARNING, /* The connector would work, but the subject needs attention. */
+    DRIVER_PROBLEM, /* The connector would not work, or would do harm. */
+    DRIVER_UNKNOWN  /* The driver cannot tell whether it would. */
+};
+/* `remedy` may be NULL for the first four kinds. */
+void driver_finding(struct driver *driver, enum driver_finding kind, const char *subject,
+                    const char *remedy, const char *format, ...)
+    __attribute__((format(printf, 5, 6)));
+/* Says that the findings are complete, and exits. */
+void driver_inspected(struct driver *driver) __attribute__((noreturn));
 
 enum { EVENT_ID_BYTES = 96 };
 /* Copies the id of a sink's event. Fails with DRIVER_FATAL if the line is not an event. */

@@ -28,6 +28,16 @@ static const char *settings_copy(struct span value)
     return text_str(&copy);
 }
 
+static struct span settings_copy_json(struct span value)
+{
+    struct text copy = {.len = 0};
+    if (value.data == NULL || span_is(value, "null")) {
+        return span_of(NULL);
+    }
+    text_add(&copy, value.data, value.len);
+    return text_span(&copy);
+}
+
 void driver_start(struct driver *driver)
 {
     struct span line;
@@ -39,13 +49,12 @@ void driver_start(struct driver *driver)
     driver->is_source = span_is(scan_member(line, "role"), "\"source\"");
     driver->check = span_is(scan_member(line, "check"), "true");
     driver->name = settings_copy(scan_member(line, "name"));
-    driver->space = driver->check ? "" : settings_copy(scan_member(line, "space"));
-    struct span value = scan_member(line, "position");
-    if (value.data != NULL && !span_is(value, "null")) {
-        struct text copy = {.len = 0};
-        text_add(&copy, value.data, value.len);
-        driver->position = text_span(&copy);
-    }
+    driver->inspect = driver->check && span_is(scan_member(line, "inspect"), "true");
+    driver->space =
+        driver->check && !driver->inspect ? "" : settings_copy(scan_member(line, "space"));
+    driver->position = settings_copy_json(scan_member(line, "position"));
+    driver->collections = settings_copy_json(scan_member(line, "collections"));
+    struct span value;
     struct text settings = {.len = 0};
     struct span name;
     for (struct span rest = scan_member(line, "settings"); scan_next(&rest, &name, &value);) {
@@ -176,7 +185,7 @@ void driver_settings_done(struct driver *driver)
                         driver->settings[i].key, driver->is_source ? "source" : "sink");
         }
     }
-    if (driver->check) {
+    if (driver->check && !(driver->inspect && driver->can_inspect)) {
         _exit(0);
     }
 }

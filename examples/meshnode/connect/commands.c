@@ -10,6 +10,7 @@
 #include "connect/letters.h"
 #include "connect/section.h"
 #include "connect/service.h"
+#include "connect/warnings.h"
 #include "doctor/findings.h"
 #include "print.h"
 
@@ -25,7 +26,16 @@ static json_t *command_text_or_null(const char *text)
     return text[0] != '\0' ? json_of_text(text) : json_null();
 }
 
-static json_t *command_json(const struct connector_status *at)
+static bool command_add_warnings(meshsync_node *node, const char *label, json_t *line)
+{
+    json_t *list = warnings_list(node, label);
+    const bool good = list != NULL &&
+                      (json_array_size(list) == 0 || json_object_set(line, "warnings", list) == 0);
+    json_decref(list);
+    return good;
+}
+
+static json_t *command_json(meshsync_node *node, const struct connector_status *at)
 {
     const char *name = basename(at->label);
     json_t *line = json_object();
@@ -41,7 +51,8 @@ static json_t *command_json(const struct connector_status *at)
         json_put(line, "processed", json_of_u64(at->processed)) &&
         json_put(line, "lag_ms",
                  at->state != CONNECTOR_STOPPED ? json_of_u64(at->lag_ms) : json_null()) &&
-        json_put(line, "dead_letters", json_of_u64(at->dead_letters))) {
+        json_put(line, "dead_letters", json_of_u64(at->dead_letters)) &&
+        command_add_warnings(node, at->label, line)) {
         return line;
     }
     json_decref(line);
@@ -53,7 +64,7 @@ static bool command_print(struct cli_context *ctx, const struct connector_status
     struct io *io = &ctx->io;
     char number[32];
     if (ctx->json) {
-        return json_line(ctx, command_json(at));
+        return json_line(ctx, command_json(ctx->node, at));
     }
     io_printf(io, "%s (%s, space %s): %s", at->label, at->driver, at->space,
               connector_state_name(at->state));
@@ -75,7 +86,14 @@ static bool command_print(struct cli_context *ctx, const struct connector_status
         io_printf(io, "  %s\n", at->error);
     }
     json_t *notes = connectors_notes(at->label);
-    const bool good = notes != NULL;
+    json_t *warnings = warnings_list(ctx->node, at->label);
+    const bool good = notes != NULL && warnings != NULL;
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        const char *remedy = json_text_at(json_array_get(warnings, i), "remedy");
+        io_printf(io, "  warning: %s%s%s\n", json_text_at(json_array_get(warnings, i), "text"),
+                  remedy[0] != '\0' ? "; " : "", remedy);
+    }
+    json_decref(warnings);
     for (size_t i = 0; i < json_array_size(notes); i++) {
         io_printf(io, "  note: %s\n", json_string_value(json_array_get(notes, i)));
     }
@@ -88,7 +106,7 @@ bool connectors_report(struct cli_context *ctx, json_t *line)
     json_t *list = json_array();
     bool good = true;
     for (struct connector_status at = {.pid = 0}; good && connectors_next(&at);) {
-        good = line != NULL ? json_array_append_new(list, command_json(&at)) == 0
+        good = line != NULL ? json_array_append_new(list, command_json(ctx->node, &at)) == 0
                             : command_print(ctx, &at);
     }
     good = good && (json_array_size(list) == 0 || json_object_set(line, "connectors", list) == 0);
@@ -303,7 +321,10 @@ int cmd_connector_discard(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const meshsync_status status = letters_purge(ctx->node, at.label, until_us, &error);
+    size_t warnings = 0;
+    meshsync_status status = letters_purge(ctx->node, at.label, until_us, &error);
+    status =
+        status == MESHSYNC_OK ? warnings_discard(ctx->node, at.label, &warnings, &error) : status;
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -314,5 +335,8 @@ int cmd_connector_discard(struct cli_context *ctx, int argc, char **argv)
         return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     io_printf(&ctx->io, "discarded %zu dead letter%s of %s\n", count, plural_s(count), at.label);
+    if (warnings > 0) {
+        io_printf(&ctx->io, "discarded %zu warning%s\n", warnings, plural_s(warnings));
+    }
     return CLI_EXIT_DONE;
 }

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "audit/local.h"
+#include "connect/warnings.h"
 
 enum {
     SUPERVISOR_SPACE_MS = 500,        /* Interval between checks of the space; no event tells. */
@@ -219,7 +220,8 @@ char *connector_line(struct connector *connector, size_t *len)
             connector_log(connector, MESHSYNC_LOG_INFO, "running");
         }
         if (!supervisor_line_is(line, *len, "") &&
-            !supervisor_line_is(line, *len, "{\"ready\":true}")) {
+            !supervisor_line_is(line, *len, "{\"ready\":true}") &&
+            !warnings_take_line(connector, line, *len)) {
             return line;
         }
     }

@@ -4,11 +4,30 @@
 #include <string.h>
 
 #include "connect/service.h"
+#include "connect/warnings.h"
 #include "doctor/checks.h"
 
 enum { CHECK_LAG_MS_MAX = 5 * 60 * 1000 }; /* As in the alert ConnectorStalled. */
 
-void check_connectors(struct report *report, struct finding_origin origin, bool replicated)
+static void check_connector_warnings(struct report *report, meshsync_node *node,
+                                     const struct finding_origin *origin, const char *label,
+                                     bool replicated)
+{
+    json_t *list = warnings_list(node, label);
+    if (list == NULL || json_array_size(list) > 0) {
+        report_add(report, origin, FINDING_CONNECTOR_WARNING, NULL, "%s needs attention", label);
+        report_evidence(report, "warnings: %zu", json_array_size(list));
+    }
+    for (size_t i = 0; !replicated && i < json_array_size(list); i++) {
+        const char *remedy = json_text_at(json_array_get(list, i), "remedy");
+        report_evidence(report, "%s%s%s", json_text_at(json_array_get(list, i), "text"),
+                        remedy[0] != '\0' ? "; " : "", remedy);
+    }
+    json_decref(list);
+}
+
+void check_connectors(struct report *report, meshsync_node *node, struct finding_origin origin,
+                      bool replicated)
 {
     const char *only = origin.space;
     for (struct connector_status at = {.pid = 0}; connectors_next(&at);) {
@@ -32,6 +51,7 @@ void check_connectors(struct report *report, struct finding_origin origin, bool 
                             connector_state_name(at.state), at.lag_ms / 1000,
                             at.restarts + (at.state == CONNECTOR_FAILED));
         }
+        check_connector_warnings(report, node, &origin, at.label, replicated);
         if (at.dead_letters > 0) {
             report_add(report, &origin, FINDING_DEAD_LETTERS, NULL, "%s has rejected messages",
                        at.label);

@@ -10,7 +10,8 @@ void check_space(struct probe *probe);
 
 /* Checks the connectors of origin.space, or all if it is NULL. A report that will be `replicated`
  * omits their errors, which may describe systems that the other members must not know. */
-void check_connectors(struct report *report, struct finding_origin origin, bool replicated);
+void check_connectors(struct report *report, meshsync_node *node, struct finding_origin origin,
+                      bool replicated);
 
 /* Returns false if the node hosts no mailboxes. */
 bool check_mailboxes(struct report *report, meshsync_node *node, struct finding_origin origin);

@@ -80,6 +80,8 @@ static const struct kind {
                                   "M connector list"},
     [FINDING_CONNECTOR_STALLED] = {"connector-stalled", KIND_SPACE, "connector-stalled",
                                    "M connector list"},
+    [FINDING_CONNECTOR_WARNING] = {"connector-warning", KIND_SPACE, "connector-stalled",
+                                   "M connector list"},
     [FINDING_DEAD_LETTERS] = {"dead-letters", KIND_SPACE, "dead-letters",
                               "M connector dead-letters"},
     [FINDING_MAILBOXES_UNREADABLE] = {"mailboxes-unreadable", KIND_ERROR, "mailbox-full",
