@@ -25,6 +25,8 @@ struct broker {
 /* Reads the settings format, value, keep, collection and collections. Give `broker` static
  * storage. */
 void broker_configure(struct broker *broker, struct driver *driver);
+/* Reports the findings that follow from the settings above. */
+void broker_inspect(struct broker *broker, const char *topic);
 
 /* A message that a source received. */
 struct broker_input {
@@ -33,7 +35,7 @@ struct broker_input {
     struct span body; /* Absent for a delete. Where a broker has no null, pass an empty body as
                          absent: a header then identifies a sink's empty value. */
     /* Set by broker_input_header(). */
-    struct span specversion, source, subject, event_id, content_type, value_type, due_ms;
+    struct span specversion, type, source, subject, event_id, content_type, value_type, due_ms;
 };
 
 /* Call it for each header. It accepts the prefixes "ce_", "ce-" and none, in any case, and borrows

@@ -95,15 +95,46 @@ void broker_configure(struct broker *broker, struct driver *driver)
     }
 }
 
+void broker_inspect(struct broker *broker, const char *topic)
+{
+    struct driver *driver = broker->driver;
+    struct text *text = &broker->name;
+    struct span name;
+    size_t sent = 0;
+    if (broker->collection != NULL) {
+        driver_finding(driver, DRIVER_COPY, broker->collection, NULL, "%s from %s",
+                       broker->keep_all ? "every message" : "each key's latest message", topic);
+    }
+    for (const char *list = broker->collections; name_next(&list, &name);) {
+        text->len = 0;
+        text_add(text, name.data, name.len);
+        driver_finding(driver, span_is(name, "*") ? DRIVER_NOTE : DRIVER_COPY, text_str(text), NULL,
+                       "the events of meshsync sinks from %s", topic);
+    }
+    for (struct span rest = driver->collections; scan_next(&rest, NULL, &name);) {
+        sent++;
+    }
+    if (sent > 1 && broker->format == BROKER_RAW) {
+        driver_finding(driver, DRIVER_WARNING, "collections", "give each its own sink and topic",
+                       "equal keys of these collections overwrite and delete each other in %s",
+                       topic);
+    }
+}
+
 void broker_input_header(struct broker_input *input, struct span name, struct span value)
 {
     const struct {
         const char *name;
         struct span *value;
-    } known[] = {{"specversion", &input->specversion},   {"source", &input->source},
-                 {"subject", &input->subject},           {"id", &input->event_id},
-                 {"content-type", &input->content_type}, {"datacontenttype", &input->content_type},
-                 {"valuetype", &input->value_type},      {"duems", &input->due_ms}};
+    } known[] = {{"specversion", &input->specversion},
+                 {"source", &input->source},
+                 {"subject", &input->subject},
+                 {"id", &input->event_id},
+                 {"content-type", &input->content_type},
+                 {"datacontenttype", &input->content_type},
+                 {"valuetype", &input->value_type},
+                 {"duems", &input->due_ms},
+                 {"type", &input->type}};
     const bool prefixed = has_prefix(name, "ce_") || has_prefix(name, "ce-");
     if (prefixed) {
         name = (struct span){name.data + 3, name.len - 3};
@@ -248,10 +279,11 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
     if (span_is(input->source, broker->driver->space)) {
         return NULL;
     }
-    if (input->body.data == NULL && !typed) {
-        if (broker->keep_all) {
-            return NULL;
-        }
+    const bool empty = input->body.data == NULL && !typed;
+    /* Another producer's event needs no data, and is then no delete. */
+    const bool foreign = broker->format == BROKER_CLOUDEVENTS && input->type.len > 0 &&
+                         !has_prefix(input->type, "meshsync.");
+    if (empty && !broker->keep_all && !foreign) {
         return input->key.data == NULL && input->subject.len == 0
                    ? "the message has neither a key nor a body"
                    : decode_begin(broker, false, broker->collection,
@@ -268,6 +300,12 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
     const char *problem = decode_begin(broker, true, broker->collection, key);
     if (problem != NULL) {
         return problem;
+    }
+    if (broker->keep_all || span_is(key, input->id)) {
+        text_add_str(out, ",\"archive\":true"); /* A broker's addresses can start again. */
+    }
+    if (empty) {
+        return decode_body(out, BROKER_JSON, span_of("null"));
     }
     if (typed) {
         problem = decode_typed_body(out, input->value_type,

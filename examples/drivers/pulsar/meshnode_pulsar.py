@@ -52,6 +52,10 @@ def write(*lines: str) -> None:
         data = data[os.write(sys.stdout.fileno(), data):]
 
 
+def finding(kind: str, subject: str, text: str, **remedy: str) -> None:
+    write(to_json({"finding": kind, "subject": subject, "text": text, **remedy}))
+
+
 def utf8(data: bytes) -> str | None:
     try:
         return data.decode()
@@ -285,9 +289,10 @@ class Decoder(Format):
         kind, subject = headers.get("valuetype"), headers.get("subject", "").encode()
         if headers.get("source") == self.space:
             return {}
-        if body is None and kind is None:
-            if self.keep_all:
-                return {}
+        empty = body is None and kind is None
+        # Another producer's event needs no data, and is then no delete.
+        foreign = not self.raw and headers.get("type", "").lower()[:9] not in ("", "meshsync.")
+        if empty and not self.keep_all and not foreign:
             if key is None and not subject:
                 raise Rejected("the message has neither a key nor a body")
             return operation("del", self.collection, subject if key is None else key)
@@ -297,6 +302,10 @@ class Decoder(Format):
         if self.keep_all and key != name.encode():
             key += b"/" + name.encode()
         put, body = operation("put", self.collection, key), body or b""
+        if self.keep_all or key == name.encode():
+            put["archive"] = "true"  # A broker's addresses can start again.
+        if empty:
+            return put | body_value(b"null", "json")
         due = None if kind is None else headers.get("duems")
         if kind is None:
             kind = self.value if self.raw else media_kind(headers.get("content-type", ""), body)
@@ -458,7 +467,7 @@ class Connection(logging.Handler):
         if not self.warning:
             self.warning = " ".join(record.getMessage().split())
 
-    def open(self) -> None:
+    def open(self, inspect: bool) -> None:
         logger = logging.getLogger("pulsar")
         logger.setLevel(logging.WARNING)
         logger.addHandler(self)
@@ -470,7 +479,8 @@ class Connection(logging.Handler):
             "cannot connect" if self.warning else
             "the broker refuses the login or does not answer; check the credentials and url"))
         timer.start()
-        self.client.get_topic_partitions(self.topic)
+        # Looking up a topic may create it, unless the name is that of a partition.
+        self.client.get_topic_partitions(self.topic + "-partition-0" * inspect)
         timer.cancel()
 
     def fail(self, problem: object) -> NoReturn:
@@ -510,6 +520,7 @@ class Source:
     def __init__(self, hello: dict[str, Any], settings: Settings, connection: Connection) -> None:
         self.connection, self.position = connection, hello.get("position")
         self.decoder = Decoder(settings, hello["space"])
+        self.named = "subscription" in settings.unused
         self.subscription = (settings.get("subscription")
                              or f"meshsync-{hello['space'][:16]}-{hello['name']}")
         self.latest = settings.choice("start", "earliest", "now") == "now"
@@ -533,6 +544,15 @@ class Source:
             self.connection.watch(self.readers)
             self.discover(False)
 
+    def inspect(self) -> None:
+        topic = self.connection.topic
+        if self.position is not None:
+            self.resume(self.position if isinstance(self.position, dict) else {})
+        for name in filter(None, (self.decoder.collection, *self.decoder.collections)):
+            finding("note" if name == "*" else "copy", name, f"from {topic}")
+        finding("note", self.subscription, "the source acknowledges this subscription's messages, "
+                "so no other consumer may use it")
+
     def resume(self, position: dict[str, Any]) -> None:
         marks = position.get("partitions")
         if position.get("topic") != self.connection.topic or not isinstance(marks, list) or not all(
@@ -551,7 +571,9 @@ class Source:
             fail(FATAL, f"the topic has more than {PARTITIONS_MAX} partitions; use a smaller one")
         for index in range(len(self.readers), len(topics)):
             self.subscriptions.append(client.subscribe(
-                topics[index], self.subscription, pulsar.ConsumerType.Failover,
+                # The broker refuses this while another consumer has the subscription.
+                topics[index], self.subscription, pulsar.ConsumerType.Exclusive if self.named
+                else pulsar.ConsumerType.Failover,
                 receiver_queue_size=1, initial_position=pulsar.InitialPosition.Earliest))
             end = self.subscriptions[index].get_last_message_id()
             if index == len(self.marks):
@@ -579,7 +601,11 @@ class Source:
                    "so later ones may be lost")
         if not self.skip_gaps:
             fail(FATAL, f"{problem}; {self.remedy}, or set on_gap = skip")
-        print(problem, file=sys.stderr)
+        with self.changed:
+            self.lines.append(to_json({"warning": "gap", "text": problem, "remedy":
+                                       "raise the topic's message TTL and backlog quota"}))
+            self.size += 1
+            self.changed.notify_all()
 
     def read(self, index: int, topic: str) -> None:
         reader, mark = self.readers[index], self.marks[index] or [-1] * 6
@@ -710,11 +736,20 @@ def main() -> None:
     role = (Source(hello, settings, connection) if hello["role"] == "source"
             else Sink(settings, connection))
     settings.done()
-    if not hello.get("check"):
+    inspect = bool(hello.get("inspect"))
+    if inspect or not hello.get("check"):
         # An exception in any thread ends the process. The node retries from its position.
         threading.excepthook = lambda failure: connection.fail(failure.exc_value)
         sys.excepthook = lambda _, problem, __: connection.fail(problem)
-        connection.open()
+        connection.open(inspect)
+        if inspect:
+            if isinstance(role, Source):
+                role.inspect()
+            finding("warning", connection.topic, "the client protocol does not show whether the "
+                    "topic exists, nor its message TTL, backlog quota and size limit",
+                    remedy="review them with pulsar-admin")
+            write('{"inspected":true}')
+            os._exit(0)
         role.run()
 
 

@@ -216,6 +216,21 @@ void endpoint_open(struct endpoint *endpoint, struct driver *driver, bool batche
     endpoint_need(curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L));
 }
 
+void endpoint_inspect(struct endpoint *endpoint)
+{
+    endpoint_need(curl_easy_setopt(endpoint->curl, CURLOPT_CONNECT_ONLY, 1L));
+    const CURLcode code = curl_easy_perform(endpoint->curl);
+    if (code != CURLE_OK) {
+        driver_finding(endpoint->driver, DRIVER_PROBLEM, "url",
+                       "check url, ca_file and the receiver", "cannot connect: %s",
+                       endpoint->error[0] != '\0' ? endpoint->error : curl_easy_strerror(code));
+    } else {
+        driver_finding(endpoint->driver, DRIVER_NOTE, "url", NULL,
+                       "accepts connections; no request was sent, so the path and the credentials "
+                       "are untested");
+    }
+}
+
 static void endpoint_sign(struct endpoint *endpoint, const char *id, long long now,
                           struct span body)
 {

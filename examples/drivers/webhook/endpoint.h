@@ -27,6 +27,8 @@ struct endpoint {
 
 /* Reads and validates the settings, and contacts nothing. */
 void endpoint_open(struct endpoint *endpoint, struct driver *driver, bool batched);
+/* Reports whether a connection succeeds. It sends no request, which might start work. */
+void endpoint_inspect(struct endpoint *endpoint);
 /* Returns the HTTP status. Ends the process if there is no response. Flushes the driver's
  * output while it waits, and after any failure. */
 long endpoint_post(struct endpoint *endpoint, const char *id, struct span body);

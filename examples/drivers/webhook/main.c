@@ -8,7 +8,9 @@
 enum {
     WEBHOOK_BATCH_MAX = 10000,
     WEBHOOK_BATCH_BYTES_MAX = 1000000, /* Below the default body limit of common servers. */
-    WEBHOOK_WAIT_S_MAX = 300           /* Two such waits fit in the node's stall_timeout. */
+    WEBHOOK_TRIES = 5,                 /* Refusals that make an event a dead letter. */
+    WEBHOOK_PAUSE_MS = 250,  /* After the first refusal. It doubles, so a brief lock passes. */
+    WEBHOOK_WAIT_S_MAX = 300 /* Two such waits fit in the node's stall_timeout. */
 };
 
 struct webhook {
@@ -19,17 +21,25 @@ struct webhook {
     size_t starts[WEBHOOK_BATCH_MAX + 1];
     size_t count;
     struct text body;
+    int64_t pause_ms; /* Halves with each dead letter in a row, as for the repeats after a crash. */
 };
 
-static void webhook_wait(int64_t seconds)
+static void webhook_wait(int64_t wait_ms)
 {
-    const int64_t until_ms = driver_now_ms() + 1000 * seconds;
+    const int64_t until_ms = driver_now_ms() + wait_ms;
     struct pollfd input = {.fd = 0}; /* Reports only that the node has closed the pipe. */
     for (int64_t now_ms = driver_now_ms(); now_ms < until_ms; now_ms = driver_now_ms()) {
         if (poll(&input, 1, (int)(until_ms - now_ms)) > 0) {
-            driver_fail(DRIVER_RETRY, "stopped while waiting for Retry-After");
+            driver_fail(DRIVER_RETRY, "stopped while waiting to repeat a request");
         }
     }
+}
+
+/* The other statuses are about the receiver, the credentials or a proxy, and not about the event. */
+static bool webhook_is_refusal(long status)
+{
+    return status / 100 == 4 && status != 401 && status != 403 && status != 404 && status != 407 &&
+           status != 408 && status != 410 && status != 429;
 }
 
 /* Returns 0 if the body was accepted, or the status that rejected it. Anything else ends the
@@ -38,7 +48,7 @@ static long webhook_post(struct webhook *hook, const char *id, struct span body)
 {
     for (bool repeated = false;; repeated = true) {
         const long status = endpoint_post(&hook->endpoint, id, body);
-        if (status / 100 == 2 || status == 400 || status == 413 || status == 422) {
+        if (status / 100 == 2 || webhook_is_refusal(status)) {
             return status / 100 == 2 ? 0 : status;
         }
         if (status == 410) {
@@ -50,7 +60,7 @@ static long webhook_post(struct webhook *hook, const char *id, struct span body)
             seconds = seconds < WEBHOOK_WAIT_S_MAX ? seconds : WEBHOOK_WAIT_S_MAX;
             driver_log("the webhook answered HTTP %ld with Retry-After; waiting %d s", status,
                        (int)seconds);
-            webhook_wait(seconds);
+            webhook_wait(1000 * seconds);
         }
         if (seconds <= 0 || repeated) {
             driver_fail(DRIVER_RETRY, "the webhook answered HTTP %ld; %s", status,
@@ -61,9 +71,29 @@ static long webhook_post(struct webhook *hook, const char *id, struct span body)
     }
 }
 
+/* Posts one event, and repeats it after a refusal that may pass. */
+static long webhook_post_event(struct webhook *hook, const char *id, struct span body)
+{
+    for (int tries = 1;; tries++) {
+        const long status = webhook_post(hook, id, body);
+        if (status == 0 || status == 400 || status == 413 || status == 422) {
+            return status;
+        }
+        if (tries == WEBHOOK_TRIES) {
+            hook->pause_ms /= 2;
+            return status;
+        }
+        const int64_t most_s = 2 * WEBHOOK_WAIT_S_MAX / WEBHOOK_TRIES;
+        const int64_t asked_s = endpoint_retry_after(&hook->endpoint);
+        webhook_wait(asked_s > 0 ? 1000 * (asked_s < most_s ? asked_s : most_s)
+                                 : hook->pause_ms << (tries - 1));
+    }
+}
+
 static void webhook_settle(struct webhook *hook, const char *id, long rejection)
 {
     if (rejection == 0) {
+        hook->pause_ms = WEBHOOK_PAUSE_MS;
         driver_ack(&hook->driver, id);
     } else {
         struct text reason = {.len = 0};
@@ -101,7 +131,8 @@ static bool webhook_send_range(struct webhook *hook, size_t from, size_t to)
     text_add_str(&hook->body, "[");
     text_add(&hook->body, events.data, events.len);
     text_add_str(&hook->body, "]");
-    const long rejection = webhook_post(hook, id, text_span(&hook->body));
+    const long rejection =
+        (to - from > 1 ? webhook_post : webhook_post_event)(hook, id, text_span(&hook->body));
     if (rejection != 0 && to - from > 1) {
         return false;
     }
@@ -132,7 +163,7 @@ static void webhook_take(struct webhook *hook, struct span event)
     if (hook->batch == 0) {
         char id[EVENT_ID_BYTES];
         driver_event_id(event, id);
-        webhook_settle(hook, id, webhook_post(hook, id, event));
+        webhook_settle(hook, id, webhook_post_event(hook, id, event));
         return;
     }
     if (hook->events.len + event.len + 2 > WEBHOOK_BATCH_BYTES_MAX) {
@@ -157,7 +188,13 @@ int main(void)
     }
     hook.batch = (size_t)driver_get_int(driver, "batch", 0, 1, WEBHOOK_BATCH_MAX);
     endpoint_open(&hook.endpoint, driver, hook.batch > 0);
+    driver->can_inspect = true;
     driver_settings_done(driver);
+    if (driver->inspect) {
+        endpoint_inspect(&hook.endpoint);
+        driver_inspected(driver);
+    }
+    hook.pause_ms = WEBHOOK_PAUSE_MS;
     driver_ready(driver);
     while (driver_read_line(driver, &line)) {
         if (driver_is_flush(line)) {

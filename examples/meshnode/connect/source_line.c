@@ -13,14 +13,15 @@
 #define STRINGS (BIT(COLLECTION) | BIT(TYPE) | BIT(ID) | BIT(REASON))
 
 static const char *const member_names[SOURCE_MEMBERS] = {
-    "op",    "collection", "key",    "value",  "type", "id",      "if_refused", "from",   "field",
-    "delta", "due_ms",     "update", "reason", "raw",  "columns", "repeatable", "partial"};
+    "op",         "collection", "key",     "value",      "type",    "id",
+    "if_refused", "from",       "field",   "delta",      "due_ms",  "update",
+    "reason",     "raw",        "columns", "repeatable", "partial", "archive"};
 
 static const struct {
     const char *name;
     unsigned required, optional;
 } kinds[SOURCE_KINDS] = {
-    {"put", TARGET | BIT(VALUE), STORING | BIT(FIELD) | BIT(UPDATE)},
+    {"put", TARGET | BIT(VALUE), STORING | BIT(FIELD) | BIT(UPDATE) | BIT(ARCHIVE)},
     {"del", TARGET, BIT(ID) | BIT(IF_REFUSED) | BIT(FIELD)},
     {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM)},
     {"incr", TARGET, BIT(ID) | BIT(FIELD) | BIT(DELTA)},
@@ -116,8 +117,8 @@ static bool line_add(struct source_line *line, struct msy_json_span name,
     if ((STRINGS >> member & 1) != 0 && value.at[0] != '"') {
         return line_fail(problem, member_names[member], "must be a string");
     }
-    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL) && value.at[0] != 't' &&
-        value.at[0] != 'f') {
+    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_ARCHIVE) &&
+        value.at[0] != 't' && value.at[0] != 'f') {
         return line_fail(problem, member_names[member], "must be true or false");
     }
     *given |= 1U << member;
@@ -137,6 +138,10 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
     if ((missing | extra) != 0) {
         return line_fail(problem, member_names[__builtin_ctz(missing != 0 ? missing : extra)],
                          missing != 0 ? "is missing" : "does not apply to this line");
+    }
+    if ((given & BIT(ARCHIVE)) != 0 &&
+        (given & (BIT(FIELD) | BIT(UPDATE) | BIT(IF_REFUSED))) != 0) {
+        return line_fail(problem, "archive", "does not apply to this line");
     }
     if (line->kind < SOURCE_COMMIT) {
         return !source_has(line, MEMBER_IF_REFUSED) ||

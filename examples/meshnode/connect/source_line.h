@@ -45,6 +45,7 @@ enum source_member {
     MEMBER_COLUMNS,
     MEMBER_REPEATABLE,
     MEMBER_PARTIAL,
+    MEMBER_ARCHIVE,
     SOURCE_MEMBERS
 };
 

@@ -4,8 +4,11 @@
 #include "connect/source_write.h"
 #include "ml/rules.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { ARCHIVE_KEY_BYTES = MESHSYNC_PATH_BYTES_MAX }; /* Reserved for archive_rename(). */
 
 bool source_is_full(const struct row_error *error)
 {
@@ -91,10 +94,11 @@ bool source_locate(struct source_writer *writer, const struct source_line *line)
     writer->no_base = writer->torn = false;
     writer->room_used = 0;
     /* JSON that comes as a string is decoded, and then compacted or split into cells. */
-    if (writer->room_cap < 2 * line->len) {
+    const size_t needed = 2 * line->len + ARCHIVE_KEY_BYTES;
+    if (writer->room_cap < needed) {
         free(writer->room);
-        writer->room = malloc(2 * line->len);
-        writer->room_cap = writer->room != NULL ? 2 * line->len : 0;
+        writer->room = malloc(needed);
+        writer->room_cap = writer->room != NULL ? needed : 0;
     }
     if (writer->room == NULL) {
         return write_no_memory(writer);
@@ -420,7 +424,8 @@ static bool write_operation(struct source_writer *writer, meshsync_txn *txn,
            (line->kind == SOURCE_PUT ? write_value : write_patch)(writer, txn, value);
 }
 
-bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct source_line *line)
+static bool write_line(struct source_writer *writer, meshsync_txn *txn,
+                       const struct source_line *line)
 {
     const size_t room_used = writer->room_used;
     struct owned_value value = {.memory = NULL};
@@ -442,4 +447,101 @@ bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct 
     return (!source_has(line, MEMBER_DUE_MS) ||
             row_check(&writer->error, meshsync_txn_set_ttl(txn, 0, &error), &error)) &&
            good;
+}
+
+/* ---- Archives: an upstream address may be used again, for another message ---- */
+
+static void archive_hash_value(crypto_generichash_state *state, const meshsync_value *value)
+{
+    int64_t fixed[4] = {value->type, value->integer, (int64_t)value->bytes.len};
+    memcpy(&fixed[3], &value->real, sizeof fixed[3]);
+    (void)crypto_generichash_update(state, (const uint8_t *)fixed, sizeof fixed);
+    (void)crypto_generichash_update(state, value->bytes.data, value->bytes.len);
+}
+
+/* Hashes the value of the located key. A set or a map has no single value, so it equals nothing. */
+static meshsync_status archive_read(struct source_writer *writer, meshsync_snapshot *view,
+                                    uint8_t hash[crypto_generichash_BYTES])
+{
+    struct source_target *target = writer->target;
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_entry entry = {.kind = 0};
+    crypto_generichash_state state;
+    const meshsync_status status = patch_read(writer, view, MESHSYNC_RULES_IGNORE, &row, &entry);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    json_t *json = row.is_row != 0 ? row_json(&target->tables, &row) : NULL;
+    char *text = json != NULL ? json_text(json, JSON_ONE_LINE) : NULL;
+    entry.value.bytes = text != NULL ? meshsync_bytes_of(text) : entry.value.bytes;
+    (void)crypto_generichash_init(&state, NULL, 0, crypto_generichash_BYTES);
+    archive_hash_value(&state, &entry.value);
+    (void)crypto_generichash_final(&state, hash, crypto_generichash_BYTES);
+    if (target->table->typed ? text == NULL
+                             : target->type == MESHSYNC_SET || target->type == MESHSYNC_MAP) {
+        randombytes_buf(hash, crypto_generichash_BYTES);
+    }
+    free(text);
+    json_decref(json);
+    return MESHSYNC_OK;
+}
+
+/* Finds out whether the located key holds another value than the line's. */
+static bool archive_is_taken(struct source_writer *writer, const struct source_line *line,
+                             bool *taken)
+{
+    meshsync_error *error = &writer->target->tables.error;
+    uint8_t stored[crypto_generichash_BYTES] = {0};
+    uint8_t given[crypto_generichash_BYTES] = {0};
+    meshsync_snapshot *view = NULL;
+    meshsync_txn *trial = NULL; /* Shows how the value would be stored. */
+    meshsync_status status = meshsync_snapshot_open(writer->space, &view, error);
+    status = status == MESHSYNC_OK ? archive_read(writer, view, stored) : status;
+    meshsync_snapshot_close(view);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return true;
+    }
+    status = status == MESHSYNC_OK ? meshsync_txn_begin(writer->space, &trial, error) : status;
+    const bool good = row_check(&writer->error, status, error) && write_line(writer, trial, line) &&
+                      row_check(&writer->error, meshsync_txn_snapshot(trial, &view, error), error);
+    *taken = good && (archive_read(writer, view, given) != MESHSYNC_OK ||
+                      memcmp(stored, given, sizeof given) != 0);
+    meshsync_txn_abort(trial);
+    return good;
+}
+
+/* The new key depends only on the message, so reading it again adds no further key. */
+static bool archive_rename(struct source_writer *writer, const struct source_line *line)
+{
+    enum { DIGITS = 16 };
+    struct source_target *target = writer->target;
+    struct table_key buffer;
+    uint8_t hash[crypto_generichash_BYTES];
+    const meshsync_bytes value = span_bytes(source_member(line, MEMBER_VALUE));
+    const meshsync_bytes key =
+        key_to_text(&target->tables, target->name, writer->key.bytes, &buffer);
+    char *text = writer->room + writer->room_used;
+    if (key.len + DIGITS + 2 > ARCHIVE_KEY_BYTES) {
+        return row_fail(&writer->error, "key",
+                        "holds another message, and is too long for a suffix");
+    }
+    (void)crypto_generichash(hash, sizeof hash, value.data, value.len, NULL, 0);
+    memmove(text, key.data, key.len);
+    text[key.len] = '~';
+    (void)sodium_bin2hex(text + key.len + 1, DIGITS + 1, hash, DIGITS / 2);
+    writer->room_used += key.len + 1 + DIGITS;
+    const meshsync_bytes renamed = {(const uint8_t *)text, key.len + 1 + DIGITS};
+    const meshsync_status status =
+        key_from_text(&target->tables, target->name, renamed, KEY_WHOLE, &writer->key);
+    writer->key.bytes.data = status == MESHSYNC_OK ? writer->key.bytes.data : NULL;
+    writer->from.bytes = writer->key.bytes;
+    return row_check(&writer->error, status, &target->tables.error);
+}
+
+bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct source_line *line)
+{
+    bool taken = false;
+    return (!source_member_is_true(line, MEMBER_ARCHIVE) ||
+            archive_is_taken(writer, line, &taken)) &&
+           (!taken || archive_rename(writer, line)) && write_line(writer, txn, line);
 }
