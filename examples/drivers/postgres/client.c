@@ -46,16 +46,23 @@ const char *pg_conninfo(struct driver *driver)
     return conninfo;
 }
 
-PGconn *pg_try_connect(const char *conninfo, bool replication)
+PGconn *pg_open(const char *conninfo, bool replication)
 {
+    /* Poolers refuse this parameter, so it is sent only to override the connection string. */
+    const char *plain = strstr(conninfo, "replication=") != NULL ? "false" : NULL;
     /* The connection string overrides the entries before it, but not those after it. */
     const char *const keys[] = {"fallback_application_name", "connect_timeout",  "keepalives_idle",
                                 "keepalives_interval",       "tcp_user_timeout", "dbname",
                                 "client_encoding",           "replication",      NULL};
     const char *const values[] = {"meshnode", "30",     "30",   "10",
-                                  "60000",    conninfo, "UTF8", replication ? "database" : "false",
+                                  "60000",    conninfo, "UTF8", replication ? "database" : plain,
                                   NULL};
-    PGconn *connection = PQconnectdbParams(keys, values, 1);
+    return PQconnectdbParams(keys, values, 1);
+}
+
+PGconn *pg_try_connect(const char *conninfo, bool replication)
+{
+    PGconn *connection = pg_open(conninfo, replication);
     if (PQstatus(connection) != CONNECTION_OK) {
         return connection;
     }

@@ -15,6 +15,8 @@ const char *pg_conninfo(struct driver *driver);
 PGconn *pg_connect(const char *conninfo, bool replication);
 /* Leaves it to the caller to check PQstatus(). */
 PGconn *pg_try_connect(const char *conninfo, bool replication);
+/* The same, but changes no setting of the session. */
+PGconn *pg_open(const char *conninfo, bool replication);
 
 bool pg_succeeded(const PGresult *result);
 /* Returns whether the result's SQLSTATE starts with `prefix`. */

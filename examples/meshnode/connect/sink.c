@@ -39,6 +39,10 @@ static bool sink_step_other(struct sink *sink)
 static bool sink_step(struct sink *sink, enum sink_pause *pause)
 {
     const struct sink_feed *feed = &sink->feed;
+    if (sink->replica.paused) {
+        *pause = PAUSE_DRIVER;
+        return true;
+    }
     if (sink->read.phase != SINK_FEED) {
         return sink_reset_step(sink);
     }
@@ -101,6 +105,8 @@ static void sink_report(struct sink *sink, enum sink_pause pause)
     const struct sink_mark *oldest = sink->window.first;
     if (sink->acked.phase != SINK_FEED) {
         connector_behind(sink->connector, sink->reset.since_ms);
+    } else if (sink->replica.pending_ms != 0) {
+        connector_behind(sink->connector, sink->replica.pending_ms);
     } else if (oldest != NULL) {
         connector_behind(sink->connector, oldest->since_ms);
         if (oldest->lsn > 0) {
@@ -201,7 +207,7 @@ void sink_run(struct connector *connector)
     bool intact = false; /* A failed burst may have taken an event without sending it. */
     while (good) {
         enum sink_pause pause = PAUSE_NONE;
-        good = sink_skip_if_due(&sink) && sink_burst(&sink, &pause);
+        good = sink_skip_if_due(&sink) && sink_burst(&sink, &pause) && sink_replica_tend(&sink);
         intact = good;
         if (good) {
             sink_report(&sink, pause);
@@ -218,6 +224,7 @@ void sink_run(struct connector *connector)
     meshsync_queue_close(sink.notices);
     sink_window_fini(&sink.window);
     json_decref(sink.reset.collections);
+    json_decref(sink.replica.missing);
     free(sink.made);
     free(sink.line.data);
     free(sink.change.data);

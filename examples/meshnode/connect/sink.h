@@ -94,6 +94,18 @@ struct sink_reset {
     bool before_first; /* read.key names only a collection, and not its empty key. */
 };
 
+struct sink_replica {
+    json_t
+        *missing; /* By node, the written versions that this node lacks. NULL for most drivers. */
+    char self[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    bool paused;  /* No event may be sent. */
+    bool unswept; /* A reset could not delete keys, so another is due. */
+    bool holds;
+    size_t letters;      /* Held rows that are dead letters. */
+    uint64_t pending_ms; /* Unix time since which other rows are held, or 0. */
+    char problem[400], shown[400];
+};
+
 struct sink {
     struct connector *connector;
     struct record *record;
@@ -107,6 +119,7 @@ struct sink {
     struct sink_feed feed;
     struct sink_ahead ahead;
     struct sink_reset reset;
+    struct sink_replica replica;
     struct sink_values values;
     meshsync_queue *notices; /* Node events, or NULL. */
     bool others;             /* Node events or retries may be waiting. */
@@ -175,6 +188,13 @@ bool sink_position_load(struct sink *sink);
 bool sink_position_save(struct sink *sink);
 /* A record_adopt_fn. */
 bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool takeover);
+
+/* ---- sink_replica.c ---- */
+/* Returns whether the line is a replica's, and then sets *good. */
+bool sink_replica_answer(struct sink *sink, const json_t *line, bool *good);
+/* Call it after each burst. */
+bool sink_replica_tend(struct sink *sink);
+bool sink_replica_flush(struct sink *sink);
 
 /* ---- sink_window.c ---- */
 /* Sends and clears `made` if it fits. */

@@ -247,7 +247,9 @@ bool sink_event_reset(struct sink *sink, enum sink_kind kind)
         return false;
     }
     event_add(line, ",\"version\":", sink->reset.version);
-    json_buffer_text(line, settings->start_now ? ",\"keys\":false" : ",\"keys\":true");
+    /* A node that is behind its receiver cannot tell which keys are gone. */
+    const bool partial = settings->start_now || json_object_size(sink->replica.missing) > 0;
+    json_buffer_text(line, partial ? ",\"keys\":false" : ",\"keys\":true");
     json_buffer_text(line, ",\"collections\":");
     json_buffer_take(line, json_incref(sink->reset.collections));
     json_buffer_text(line, !settings->all_collections ? ",\"all\":false" : ",\"all\":true");

@@ -11,7 +11,9 @@ bool sink_window_flush(struct sink *sink)
     static const char flush[] = "{\"flush\":true}\n";
     const bool empty = sink->window.batch_bytes == 0;
     sink->window.batch_bytes = 0;
-    return empty || connector_send(sink->connector, flush, sizeof flush - 1);
+    return empty || (sink->replica.missing != NULL
+                         ? sink_replica_flush(sink)
+                         : connector_send(sink->connector, flush, sizeof flush - 1));
 }
 
 bool sink_window_send(struct sink *sink)
@@ -142,7 +144,7 @@ static bool window_answer(struct sink *sink, const char *line, size_t len)
         good = connector_resync(sink->connector, json_string_value(resync));
     } else if (json_is_text(reject) && json_is_text(reason) && json_object_size(json) == 2) {
         good = window_reject(sink, json_string_value(reject), json_string_value(reason));
-    } else {
+    } else if (!sink_replica_answer(sink, json, &good)) {
         (void)connector_fail(sink->connector,
                              "malformed output of the driver: expected {\"ack\":ID} or "
                              "{\"reject\":ID,\"reason\":TEXT}; write other text to standard error");
