@@ -1,15 +1,17 @@
 # SPDX-License-Identifier: Apache-2.0
 # The connectors' drivers: examples/drivers/NAME becomes the program meshnode-NAME.
 
-# Each driver's client library: its name for pkg-config, and its Debian package.
+# Each driver's client libraries: their names for pkg-config, and their Debian packages.
 CLIENT_webhook := libcurl libcurl4-openssl-dev
 CLIENT_postgres := libpq libpq-dev
 CLIENT_kafka := rdkafka librdkafka-dev
 CLIENT_nats := libnats libnats-dev
 CLIENT_mqtt := libmosquitto libmosquitto-dev
-client = $(firstword $(CLIENT_$(1)))
+CLIENT_decode := avro-c libcurl libavro-dev libcurl4-openssl-dev
+client = $(filter-out %-dev,$(CLIENT_$(1)))
+client_flags = $(foreach library,$(call client,$(2)),$(CLIENT_$(1)_$(library)))
 client_missing = pkg-config does not find $(call client,$(1)); \
-    on Debian and Ubuntu, install $(lastword $(CLIENT_$(1)))
+    on Debian and Ubuntu, install $(filter %-dev,$(CLIENT_$(1)))
 
 DRIVERS_IN_C := $(sort $(patsubst examples/drivers/%/main.c,%, \
     $(wildcard examples/drivers/*/main.c)))
@@ -33,13 +35,14 @@ $(O)/libdriver-common.a: $(call driver_objects,common) \
     $(call objects,$(addprefix lib/base/,bytes.c calendar.c date.c duration.c error.c \
         json_scan.c)) \
     $(call objects,$(addprefix lib/reader/,json_read.c json_write.c))
-# For the fuzz targets of the drivers' parsers, which must not call a client library.
+# For the fuzz targets of the drivers' parsers. Only the decoder's may call a client library.
+$(O)/tests/%/fuzz_decode: private MESHNODE_LIBS += $(call client_flags,LIBS,decode)
 $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
 
 define driver_rules
-$(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(CLIENT_CFLAGS_$(call client,$(1)))
+$(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(call client_flags,CFLAGS,$(1))
 $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
-	$$(call say,LD)$$(LINK) $$^ -Wl,--as-needed $(CLIENT_LIBS_$(call client,$(1))) \
+	$$(call say,LD)$$(LINK) $$^ -Wl,--as-needed $(call client_flags,LIBS,$(1)) \
 	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm -o $$(PUBLISH)
 endef
 $(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))

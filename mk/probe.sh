@@ -138,7 +138,7 @@ for name in jansson libpcre2-8 inih cmocka libmicrohttpd; do
 done
 # The drivers' client libraries are optional: see mk/drivers.mk.
 echo "SODIUM_LIBS := $(libs_of libsodium)"
-for name in libcurl libpq rdkafka libnats libmosquitto; do
+for name in libcurl libpq rdkafka libnats libmosquitto avro-c; do
     if exists "$name"; then
         echo "FOUND += $name"
         echo "CLIENT_CFLAGS_$name := $(cflags_of "$name")"

@@ -18,15 +18,22 @@ struct broker {
     const char *collection;  /* Source: receives raw messages and other producers' events. */
     const char *collections; /* Source: the collections that meshsync's events may write. */
     bool keep_all;           /* Source: each message has its own key. */
+    bool forwards;           /* Source: meshnode-decode converts the messages. */
+    uint64_t forwarded;
     bool filter_logged;
     struct text key, unique, name, body, scratch, header_values[BROKER_HEADERS_MAX];
 };
 
 /* Reads the settings format, value, keep, collection and collections. Give `broker` static
- * storage. */
+ * storage. It may fork, so call it before any thread starts and before more input is read. */
 void broker_configure(struct broker *broker, struct driver *driver);
 /* Reports the findings that follow from the settings above. */
 void broker_inspect(struct broker *broker, const char *topic);
+/* Takes the next name from a list with commas, which may be NULL. */
+bool broker_next_name(const char **list, struct span *name);
+bool broker_is_decoder_setting(const char *key);
+/* Returns true in a new process whose output meshnode-decode reads, if the settings need that. */
+bool broker_start_decoder(struct driver *driver);
 
 /* A message that a source received. */
 struct broker_input {
@@ -34,6 +41,7 @@ struct broker_input {
     struct span key;  /* If absent or empty, the CloudEvent's subject or `id` is the key. */
     struct span body; /* Absent for a delete. Where a broker has no null, pass an empty body as
                          absent: a header then identifies a sink's empty value. */
+    bool unordered;   /* It is from one of several partitions. */
     /* Set by broker_input_header(). */
     struct span specversion, type, source, subject, event_id, content_type, value_type, due_ms;
 };

@@ -16,6 +16,7 @@ enum {
      * which needs the same order after a restart, and partitions have no order. */
     BATCH_BYTES = 256 << 10,
     OPERATION_BYTES_MAX = 7 << 20,
+    FORWARD_BYTES_MAX = 24 << 20, /* An envelope may hold the largest value several times. */
 };
 static const char too_large[] = "the value exceeds the store's limit of 4 MiB";
 
@@ -37,8 +38,7 @@ static bool name_is_writable(struct span name)
            memchr(name.data, '\0', name.len) == NULL;
 }
 
-/* Takes the next name from a list with commas. */
-static bool name_next(const char **list, struct span *name)
+bool broker_next_name(const char **list, struct span *name)
 {
     if (*list == NULL) {
         return false;
@@ -67,6 +67,10 @@ void broker_configure(struct broker *broker, struct driver *driver)
     broker->driver = driver;
     broker->format = (enum broker_format)driver_get_choice(driver, "format", "cloudevents|raw");
     broker->value = (enum broker_value)driver_get_choice(driver, "value", "bytes|text|json");
+    broker->forwards = broker_start_decoder(driver);
+    if (broker->forwards && driver_get(driver, "format", NULL) == NULL) {
+        broker->format = BROKER_RAW;
+    }
     const bool raw = broker->format == BROKER_RAW;
     if (!raw && driver_get(driver, "value", NULL) != NULL) {
         driver_fail(DRIVER_FATAL, "'value' applies only to format = raw; set that, or remove it");
@@ -90,7 +94,7 @@ void broker_configure(struct broker *broker, struct driver *driver)
     }
     struct span name = span_of(broker->collection);
     name_check(name);
-    for (const char *list = broker->collections; name_next(&list, &name);) {
+    for (const char *list = broker->collections; broker_next_name(&list, &name);) {
         name_check(name);
     }
 }
@@ -105,7 +109,7 @@ void broker_inspect(struct broker *broker, const char *topic)
         driver_finding(driver, DRIVER_COPY, broker->collection, NULL, "%s from %s",
                        broker->keep_all ? "every message" : "each key's latest message", topic);
     }
-    for (const char *list = broker->collections; name_next(&list, &name);) {
+    for (const char *list = broker->collections; broker_next_name(&list, &name);) {
         text->len = 0;
         text_add(text, name.data, name.len);
         driver_finding(driver, span_is(name, "*") ? DRIVER_NOTE : DRIVER_COPY, text_str(text), NULL,
@@ -271,6 +275,22 @@ static struct span decode_key(struct broker *broker, const struct broker_input *
     return text_span(&broker->key);
 }
 
+static void decode_forward(struct text *out, const struct broker_input *input, struct span body)
+{
+    text_add_str(out, "{\"message\":");
+    if (body.data == NULL) {
+        text_add_str(out, "null");
+    } else {
+        text_add_bytes(out, body);
+    }
+    const struct span key = input->key.len > 0 ? input->key : input->subject;
+    if (key.len > 0) {
+        text_add_str(out, ",\"key\":");
+        text_add_bytes(out, key);
+    }
+    text_add_str(out, input->unordered ? ",\"unordered\":true" : "");
+}
+
 /* A raw message, or a CloudEvent in binary mode. */
 static const char *decode_plain(struct broker *broker, const struct broker_input *input)
 {
@@ -283,6 +303,12 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
     /* Another producer's event needs no data, and is then no delete. */
     const bool foreign = broker->format == BROKER_CLOUDEVENTS && input->type.len > 0 &&
                          !has_prefix(input->type, "meshsync.");
+    if (broker->forwards) {
+        broker->forwarded++;
+        decode_forward(out, input,
+                       input->body.data == NULL && (foreign || typed) ? span_of("") : input->body);
+        return NULL;
+    }
     if (empty && !broker->keep_all && !foreign) {
         return input->key.data == NULL && input->subject.len == 0
                    ? "the message has neither a key nor a body"
@@ -322,7 +348,7 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
 static bool decode_allows(const struct broker *broker, const char *collection)
 {
     struct span name;
-    for (const char *list = broker->collections; name_next(&list, &name);) {
+    for (const char *list = broker->collections; broker_next_name(&list, &name);) {
         if (span_is(name, "*") || span_is(name, collection)) {
             return true;
         }
@@ -433,6 +459,7 @@ static const char *decode_event(struct broker *broker, const struct broker_input
         return decode_change(broker, event[DATA]);
     }
     struct broker_input plain = {.id = input->id,
+                                 .unordered = input->unordered,
                                  .key = input->key,
                                  .source = event[SOURCE],
                                  .subject = event[SUBJECT],
@@ -469,7 +496,8 @@ void broker_decode(struct broker *broker, const struct broker_input *input)
     const bool binary = input->specversion.data != NULL &&
                         !has_prefix(input->content_type, "application/cloudevents");
     /* Without specversion, headers such as "id" and "subject" are the application's own. */
-    const struct broker_input bare = {.id = input->id, .key = input->key, .body = input->body};
+    const struct broker_input bare = {
+        .id = input->id, .key = input->key, .body = input->body, .unordered = input->unordered};
     const char *problem = NULL;
     if (binary) {
         problem = decode_plain(broker, input);
@@ -478,7 +506,8 @@ void broker_decode(struct broker *broker, const struct broker_input *input)
     } else if (input->body.data == NULL || !decode_is_echo(broker, input->body)) {
         problem = decode_plain(broker, &bare);
     }
-    if (problem != NULL || out->len - start > OPERATION_BYTES_MAX) {
+    if (problem != NULL ||
+        out->len - start > (broker->forwards ? FORWARD_BYTES_MAX : OPERATION_BYTES_MAX)) {
         out->len = start;
         driver_reject(broker->driver, input->id,
                       problem != NULL ? problem : "the value exceeds 7 MiB as JSON", input->body);
@@ -491,5 +520,7 @@ void broker_decode(struct broker *broker, const struct broker_input *input)
 
 bool broker_batch_full(const struct broker *broker)
 {
-    return broker->driver->out.len >= BATCH_BYTES;
+    /* The decoder needs an earlier position for a truncate, so the first message ends a batch. */
+    const bool first = broker->forwarded == 1 && broker->driver->position.data == NULL;
+    return broker->driver->out.len >= (first ? 1 : BATCH_BYTES);
 }

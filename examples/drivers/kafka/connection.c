@@ -77,6 +77,13 @@ static int kafka_count_partitions(struct kafka *kafka)
         if (!error) {
             error = about->topic_cnt == 1 ? about->topics[0].err : RD_KAFKA_RESP_ERR__UNKNOWN_TOPIC;
             count = error ? 0 : about->topics[0].partition_cnt;
+            for (int i = 0; i < count; i++) {
+                const struct rd_kafka_metadata_partition *one = &about->topics[0].partitions[i];
+                if (i == 0 || one->isr_cnt < kafka->replicas) {
+                    kafka->leader = one->leader;
+                    kafka->replicas = one->isr_cnt;
+                }
+            }
             rd_kafka_metadata_destroy(about);
         }
         if (count > 0) {

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The source: reads all partitions from the offsets that the node has stored. */
 #include <inttypes.h>
+#include <string.h>
+#include <time.h>
 
 #include "drivers/kafka/kafka.h"
 #include "drivers/kafka/position.h"
@@ -25,6 +27,7 @@ struct consumer {
     bool group_behind;
     int64_t lag, group_updated_ms;
     size_t taken_bytes;
+    bool was_current, warned; /* In this run. */
 };
 
 static _Noreturn void consumer_recreated(const struct kafka *kafka, int partition)
@@ -90,18 +93,58 @@ static uint32_t consumer_hash(uint32_t hash, const unsigned char *data, size_t l
     return hash ^ (uint32_t)len;
 }
 
+static int64_t consumer_unix_ms(void)
+{
+    struct timespec now = {.tv_sec = 0};
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+/* Handles absent offsets. They look the same whether they held a transaction's marker, an outdated
+ * value or a delete, so only the age of the backlog can show that nothing is lost. */
+static void consumer_gap(struct consumer *consumer, int partition)
+{
+    struct kafka *kafka = consumer->kafka;
+    const int64_t current_ms = consumer->position.current_ms;
+    const int64_t margin_ms = consumer->was_current ? kafka->probe_ms + kafka->timeout_ms : 0;
+    if (kafka->limits.compacts && current_ms > 0 && !consumer->warned &&
+        consumer_unix_ms() - current_ms - margin_ms > kafka_compaction_ms(kafka)) {
+        consumer->warned = true;
+        driver_warn(&kafka->driver, "compaction",
+                    kafka->broker.keep_all
+                        ? "raise the topic's min.compaction.lag.ms"
+                        : "raise the topic's delete.retention.ms, empty the collection, and resync",
+                    "compaction may have removed unread %s of %s/%d from offset %" PRId64
+                    " on: the source was behind for longer than %s",
+                    kafka->broker.keep_all ? "messages" : "deletes", kafka->topic_name, partition,
+                    consumer->position.partitions[partition].next, kafka_compaction_setting(kafka));
+    }
+}
+
+/* Returns the message's checksum. Fails if another message was read in its place. */
+static uint32_t consumer_compare(const struct consumer *consumer, const rd_kafka_message_t *message)
+{
+    const struct kafka_partition *partition = &consumer->position.partitions[message->partition];
+    uint32_t checksum = (uint32_t)rd_kafka_message_timestamp(message, NULL);
+    checksum = consumer_hash(checksum, message->key, message->key_len);
+    checksum = consumer_hash(checksum, message->payload, message->len);
+    if (message->offset < partition->next &&
+        (message->offset != partition->last || checksum != partition->checksum)) {
+        consumer_recreated(consumer->kafka, message->partition);
+    }
+    return checksum;
+}
+
 static void consumer_message(struct consumer *consumer, const rd_kafka_message_t *message)
 {
     struct kafka *kafka = consumer->kafka;
     struct kafka_partition *partition = &consumer->position.partitions[message->partition];
-    uint32_t checksum = (uint32_t)rd_kafka_message_timestamp(message, NULL);
-    checksum = consumer_hash(checksum, message->key, message->key_len);
-    checksum = consumer_hash(checksum, message->payload, message->len);
+    const uint32_t checksum = consumer_compare(consumer, message);
     if (message->offset < partition->next) {
-        if (message->offset != partition->last || checksum != partition->checksum) {
-            consumer_recreated(kafka, message->partition);
-        }
         return;
+    }
+    if (message->offset > partition->next) {
+        consumer_gap(consumer, message->partition);
     }
     struct text *id = &consumer->id;
     id->len = 0;
@@ -111,6 +154,7 @@ static void consumer_message(struct consumer *consumer, const rd_kafka_message_t
     text_add_str(id, "/");
     text_add_int(id, message->offset);
     struct broker_input input = {.id = text_str(id),
+                                 .unordered = consumer->position.count > 1,
                                  .key = {message->key, message->key_len},
                                  .body = {message->payload, message->len}};
     rd_kafka_headers_t *headers = NULL;
@@ -139,6 +183,7 @@ static void consumer_error(struct consumer *consumer, rd_kafka_event_t *event)
         /* Passes transaction markers and aborted messages, whose expiry would look like a loss. */
         struct kafka_partition *partition = &consumer->position.partitions[where->partition];
         if (where->offset > partition->next) {
+            consumer_gap(consumer, where->partition);
             partition->next = where->offset;
             consumer->moved = true;
         }
@@ -146,6 +191,10 @@ static void consumer_error(struct consumer *consumer, rd_kafka_event_t *event)
     } else if (where != NULL || rd_kafka_event_error_is_fatal(event)) {
         /* The library may skip a batch after an error. The next start checks the offsets. */
         kafka_fail(consumer->kafka, "read", rd_kafka_event_error_string(event));
+    } else if (strstr(rd_kafka_event_error_string(event), "receive.message.max.bytes") != NULL) {
+        /* The library would fetch the same batch forever. */
+        kafka_fail(consumer->kafka, "read",
+                   "a batch is too large; raise kafka.receive.message.max.bytes");
     } else if (error == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN) {
         consumer->reassign = true;
     } else if (error != RD_KAFKA_RESP_ERR__TRANSPORT) {
@@ -177,6 +226,15 @@ static void consumer_commit(struct consumer *consumer)
 {
     struct kafka *kafka = consumer->kafka;
     const int64_t begin_ms = driver_now_ms();
+    uint64_t behind = kafka->end_offsets_sum;
+    for (int i = 0; i < consumer->position.count; i++) {
+        behind -= (uint64_t)consumer->position.partitions[i].next;
+    }
+    const int64_t lag = behind <= INT64_MAX ? (int64_t)behind : 0;
+    if (kafka->limits.compacts && (lag == 0 || consumer->position.current_ms == 0)) {
+        consumer->position.current_ms = consumer_unix_ms();
+        consumer->was_current = true;
+    }
     if (consumer->moved) {
         consumer->moved = false;
         text_add_str(&kafka->driver.out, "{\"commit\":");
@@ -184,11 +242,6 @@ static void consumer_commit(struct consumer *consumer)
         /* After a restart, the partitions interleave differently. */
         text_add_str(&kafka->driver.out, ",\"repeatable\":false}\n");
     }
-    uint64_t behind = kafka->end_offsets_sum;
-    for (int i = 0; i < consumer->position.count; i++) {
-        behind -= (uint64_t)consumer->position.partitions[i].next;
-    }
-    const int64_t lag = behind <= INT64_MAX ? (int64_t)behind : 0;
     if (lag != consumer->lag) {
         consumer->lag = lag;
         driver_lag(&kafka->driver, lag);
@@ -234,6 +287,30 @@ static int consumer_update_group(struct consumer *consumer)
     return -1;
 }
 
+/* Reads once from each partition, which shows a missing right or a recreated topic. */
+static _Noreturn void consumer_inspect(struct consumer *consumer)
+{
+    struct kafka *kafka = consumer->kafka;
+    bool seen[KAFKA_PARTITIONS_MAX] = {false};
+    for (int left = consumer->position.count; left > 0;) {
+        rd_kafka_message_t *message = rd_kafka_consume_queue(kafka->queue, kafka->timeout_ms);
+        if (message == NULL) {
+            kafka_fail(kafka, "read", "no answer");
+        }
+        if (!message->err) {
+            (void)consumer_compare(consumer, message);
+        } else if (message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF && message->rkt != NULL) {
+            kafka_fail(kafka, "read", rd_kafka_message_errstr(message));
+        }
+        if (message->rkt != NULL && !seen[message->partition]) {
+            seen[message->partition] = true;
+            left--;
+        }
+        rd_kafka_message_destroy(message);
+    }
+    driver_inspected(&kafka->driver);
+}
+
 void kafka_source_run(struct kafka *kafka)
 {
     static struct consumer consumer;
@@ -247,6 +324,9 @@ void kafka_source_run(struct kafka *kafka)
     }
     text_add(&consumer.acknowledged, kafka->driver.position.data, kafka->driver.position.len);
     consumer_assign(&consumer);
+    if (kafka->driver.inspect) {
+        consumer_inspect(&consumer);
+    }
     consumer_commit(&consumer);
     driver_ready(&kafka->driver);
     for (;;) {

@@ -9,12 +9,22 @@
 
 #include "drivers/common/broker.h"
 
+/* The server's settings when the driver started. */
+struct kafka_limits {
+    rd_kafka_resp_err_t error; /* Why the topic's settings are unknown. */
+    bool compacts, deletes, unclean;
+    int64_t retention_ms, retention_bytes, tombstone_ms, compaction_lag_ms;
+    int64_t message_bytes, request_bytes, replicas_min;
+};
+
 struct kafka {
     struct driver driver;
     struct broker broker;
     const char *brokers, *topic_name;
     int timeout_ms, probe_ms;
     bool start_now;
+    int64_t receive_bytes;
+    struct kafka_limits limits;
     rd_kafka_t *client;
     rd_kafka_topic_t *topic;
     rd_kafka_queue_t *queue; /* Messages, delivery reports and errors. */
@@ -22,6 +32,7 @@ struct kafka {
     /* A thread probes the partitions' leaders, because the library would retry silently forever. */
     sem_t probe_now;
     atomic_int partitions;
+    atomic_int leader, replicas; /* Of the partition with the fewest replicas in sync. */
     _Atomic uint64_t end_offsets_sum;
 };
 
@@ -34,6 +45,21 @@ rd_kafka_topic_partition_list_t *kafka_offsets(struct kafka *kafka, int count, i
 /* Flushes the output, and waits for the queue, a probe or input. Exits at the end of the input. */
 void kafka_wait(struct kafka *kafka, int timeout_ms);
 _Noreturn void kafka_fail(struct kafka *kafka, const char *action, const char *reason);
+
+void kafka_read_limits(struct kafka *kafka);
+/* Reports the findings of 'connector check', apart from those about a source's position. */
+void kafka_inspect(struct kafka *kafka);
+
+/* How long compaction spares the messages that a source needs: all for an archive, or deletes. */
+static inline int64_t kafka_compaction_ms(const struct kafka *kafka)
+{
+    return kafka->broker.keep_all ? kafka->limits.compaction_lag_ms : kafka->limits.tombstone_ms;
+}
+
+static inline const char *kafka_compaction_setting(const struct kafka *kafka)
+{
+    return kafka->broker.keep_all ? "min.compaction.lag.ms" : "delete.retention.ms";
+}
 
 _Noreturn void kafka_source_run(struct kafka *kafka);
 _Noreturn void kafka_sink_run(struct kafka *kafka);

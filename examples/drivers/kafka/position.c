@@ -16,6 +16,10 @@ bool kafka_position_read(struct span json, const char *topic, struct kafka_posit
     }
     struct span item;
     position->count = 0;
+    if (!scan_int(scan_member(json, "current_ms"), &position->current_ms) ||
+        position->current_ms < 0) {
+        position->current_ms = 0;
+    }
     for (struct span rest = scan_member(json, "partitions"); scan_next(&rest, NULL, &item);) {
         struct kafka_partition one;
         if (position->count == KAFKA_PARTITIONS_MAX || !position_number(&item, &one.next) ||
@@ -38,6 +42,11 @@ void kafka_position_write(const struct kafka_position *position, const char *top
         text_add_int(out, position->partitions[i].last);
         text_add_str(out, ",");
         text_add_int(out, position->partitions[i].checksum);
-        text_add_str(out, i + 1 < position->count ? "],[" : "]]}");
+        text_add_str(out, i + 1 < position->count ? "],[" : "]]");
     }
+    if (position->current_ms > 0) {
+        text_add_str(out, ",\"current_ms\":");
+        text_add_int(out, position->current_ms);
+    }
+    text_add_str(out, "}");
 }

@@ -17,6 +17,8 @@ struct kafka_partition {
 
 struct kafka_position {
     int count;
+    /* Only for a compacted topic, or else 0: the Unix time when the source last had no backlog. */
+    int64_t current_ms;
     struct kafka_partition partitions[KAFKA_PARTITIONS_MAX];
 };
 

@@ -12,8 +12,9 @@
 #include "drivers/kafka/kafka.h"
 
 enum {
-    WINDOW_BYTES = 8 << 20, /* Half of what the node sends ahead. */
-    LARGE_BYTES = 900000,   /* An event near the broker's default limit is sent alone. */
+    WINDOW_BYTES = 8 << 20,        /* Half of what the node sends ahead. */
+    LARGE_BYTES = 900000,          /* An event near the broker's default limit is sent alone. */
+    REQUEST_OVERHEAD_BYTES = 2048, /* The headers of a request, a batch and a message. */
 };
 
 enum event_state { EVENT_OPEN, EVENT_REFUSED, EVENT_DELIVERED, EVENT_REJECTED };
@@ -105,6 +106,16 @@ static bool producer_send(struct producer *producer, struct event *event)
         event->state = kafka->driver.out.len > before ? EVENT_REJECTED : EVENT_DELIVERED;
         return true;
     }
+    /* A broker answers a larger request only by closing the connection. */
+    if (output.body.len + output.message_key.len + REQUEST_OVERHEAD_BYTES >
+        (size_t)kafka->limits.request_bytes) {
+        driver_reject(&kafka->driver, event->id,
+                      "the message is too large for Kafka; raise socket.request.max.bytes and "
+                      "max.message.bytes, and restart the connector",
+                      span_of(NULL));
+        event->state = EVENT_REJECTED;
+        return true;
+    }
     /* Partitions have no common order, so each one needs the bounds of a reset. */
     const bool everywhere =
         output.key.data == NULL && (span_is(output.message_key, "meshsync.reset") ||
@@ -146,6 +157,8 @@ static void producer_send_all(struct producer *producer)
     for (struct event *event; (event = producer->unsent) != NULL; producer->unsent = event->next) {
         if (producer->flight_bytes > 0 &&
             (producer->flight_bytes + event->len > producer->window_bytes ||
+             producer->flight_bytes + event->len >
+                 (size_t)producer->kafka->limits.request_bytes / 2 ||
              event->len > LARGE_BYTES ||
              (producer->alone != NULL && producer->alone->len > LARGE_BYTES))) {
             return;

@@ -8,6 +8,7 @@
 
 enum { SOURCE = 1, SINK = 2, FIXED = 4, SECRET = 8 };
 enum { PROPERTY_BYTES = 256, TOPIC_BYTES_MAX = 249, TIMEOUT_MS = 10000, TIMEOUT_MS_MAX = 3600000 };
+enum { INSPECT_MS_MAX = 40000 }; /* The driver names the cause before the node gives up. */
 
 /* Defaults for each role. The guarantees depend on the fixed ones; NULL allows no value at all. */
 static const struct {
@@ -178,6 +179,12 @@ rd_kafka_conf_t *kafka_configure(struct kafka *kafka)
         (void)property_number(conf, "max.in.flight", 1, 5);
         (void)property_number(conf, "retries", 1, INT32_MAX);
     }
+    kafka->receive_bytes = property_number(conf, "receive.message.max.bytes", 0, INT32_MAX);
+    if (driver->inspect) { /* A producer creates a topic by asking for it. */
+        property_set(conf, "allow.auto.create.topics", "false", false);
+        kafka->timeout_ms = timeout_ms < INSPECT_MS_MAX ? kafka->timeout_ms : INSPECT_MS_MAX;
+    }
+    driver->can_inspect = true;
     driver_settings_done(driver);
     return conf;
 }

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import concurrent.futures
+import ctypes
 import dataclasses
 import functools
 import importlib
@@ -17,6 +18,8 @@ import json
 import logging
 import os
 import re
+import shutil
+import signal
 import sys
 import threading
 import time
@@ -119,6 +122,7 @@ class Settings:
 NAME_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX = 64, 478, 4 << 20  # The store's limits.
 # Together, these keep a transaction below the size that the node would commit in parts.
 BATCH_BYTES, OPERATION_BYTES_MAX = 256 << 10, 7 << 20
+FORWARD_BYTES_MAX = 24 << 20  # An envelope may hold the largest value several times.
 TYPES = ("bytes", "json", "int", "float", "msgpack", "array", "row", "counter", "set", "map")
 ATTRIBUTES = ("specversion", "id", "source", "type", "subject", "time")
 DECODER = json.JSONDecoder(parse_int=len, parse_float=len, parse_constant=int)  # int refuses NaN.
@@ -220,6 +224,28 @@ def operation(name: str, collection: str | None, key: bytes) -> dict[str, str]:
     return {"op": f'"{name}"', "collection": to_json(collection), "key": to_json(text_or_b64(key))}
 
 
+def start_decoder(hello: dict[str, Any], settings: Settings) -> bool:
+    """Returns True in a new process whose output meshnode-decode reads, if the settings need it."""
+    keys = [key for key in settings.unused if re.fullmatch(
+        "registry_.*|envelope|key_field|key_format|unavailable_value", key)]
+    if not [settings.get(key) for key in keys]:
+        return False
+    program = (shutil.which("meshnode-decode", path=Path(__file__).resolve().parent)
+               or shutil.which("meshnode-decode")
+               or fail(FATAL, "install meshnode-decode beside the driver, or in PATH"))
+    parent, (reader, writer) = os.getpid(), os.pipe()
+    if os.fork():
+        os.dup2(reader, 0)
+        os.execl(program, program)
+    if ctypes.CDLL(None).prctl(1, signal.SIGKILL) or os.getppid() != parent:  # PR_SET_PDEATHSIG
+        os._exit(RETRY)
+    os.dup2(writer, 1)
+    os.close(reader)
+    write(to_json(hello))
+    settings.unused.setdefault("format", "raw")
+    return True
+
+
 class Format:
     def __init__(self, settings: Settings) -> None:
         self.raw = settings.choice("format", "cloudevents", "raw") == "raw"
@@ -231,8 +257,9 @@ class Format:
 class Decoder(Format):
     """Converts messages into operations. An empty operation means that there is nothing to do."""
 
-    def __init__(self, settings: Settings, space: str) -> None:
+    def __init__(self, settings: Settings, space: str, forwards: bool = False) -> None:
         super().__init__(settings)
+        self.forwards, self.unordered = forwards, False
         self.space = space
         self.collection, listed = settings.get("collection"), settings.get("collections")
         self.collections = [] if listed is None else [name.strip() for name in listed.split(",")]
@@ -256,7 +283,7 @@ class Decoder(Format):
         try:
             parts = self.dispatch(name, message)
             line = "".join(f'"{key}":{value},' for key, value in parts.items())
-            if len(line.encode()) > OPERATION_BYTES_MAX:
+            if len(line.encode()) > (FORWARD_BYTES_MAX if self.forwards else OPERATION_BYTES_MAX):
                 raise Rejected("the value exceeds 7 MiB as JSON")
         except (Rejected, UnicodeError, RecursionError) as problem:
             raw = {} if message.body is None else {"raw": text_or_b64(message.body[:LETTER_BYTES])}
@@ -292,6 +319,10 @@ class Decoder(Format):
         empty = body is None and kind is None
         # Another producer's event needs no data, and is then no delete.
         foreign = not self.raw and headers.get("type", "").lower()[:9] not in ("", "meshsync.")
+        if self.forwards:
+            content = None if empty and not foreign else text_or_b64(body or b"")
+            return {"message": to_json(content), "key": to_json(text_or_b64(key or subject)),
+                    "unordered": to_json(self.unordered)}
         if empty and not self.keep_all and not foreign:
             if key is None and not subject:
                 raise Rejected("the message has neither a key nor a body")
@@ -519,7 +550,7 @@ class Source:
 
     def __init__(self, hello: dict[str, Any], settings: Settings, connection: Connection) -> None:
         self.connection, self.position = connection, hello.get("position")
-        self.decoder = Decoder(settings, hello["space"])
+        self.decoder = Decoder(settings, hello["space"], start_decoder(hello, settings))
         self.named = "subscription" in settings.unused
         self.subscription = (settings.get("subscription")
                              or f"meshsync-{hello['space'][:16]}-{hello['name']}")
@@ -565,6 +596,7 @@ class Source:
     def discover(self, latest: bool) -> None:
         client, pulsar = self.connection.client, self.connection.pulsar
         topics = client.get_topic_partitions(self.connection.topic)
+        self.decoder.unordered = len(topics) > 1
         if len(topics) < len(self.marks):
             fail(FATAL, f"topic {self.connection.topic} was deleted or recreated; {self.remedy}")
         if len(topics) > PARTITIONS_MAX:

@@ -13,9 +13,9 @@
 #define STRINGS (BIT(COLLECTION) | BIT(TYPE) | BIT(ID) | BIT(REASON))
 
 static const char *const member_names[SOURCE_MEMBERS] = {
-    "op",         "collection", "key",     "value",      "type",    "id",
-    "if_refused", "from",       "field",   "delta",      "due_ms",  "update",
-    "reason",     "raw",        "columns", "repeatable", "partial", "archive"};
+    "op",         "collection", "key",        "value",   "type",   "id",     "if_refused",
+    "if_missing", "from",       "field",      "delta",   "due_ms", "update", "reason",
+    "raw",        "columns",    "repeatable", "partial", "archive"};
 
 static const struct {
     const char *name;
@@ -23,7 +23,7 @@ static const struct {
 } kinds[SOURCE_KINDS] = {
     {"put", TARGET | BIT(VALUE), STORING | BIT(FIELD) | BIT(UPDATE) | BIT(ARCHIVE)},
     {"del", TARGET, BIT(ID) | BIT(IF_REFUSED) | BIT(FIELD)},
-    {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM)},
+    {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM) | BIT(IF_MISSING)},
     {"incr", TARGET, BIT(ID) | BIT(FIELD) | BIT(DELTA)},
     {"add", TARGET | BIT(VALUE), BIT(ID)},
     {"remove", TARGET | BIT(VALUE), BIT(ID)},
@@ -142,6 +142,10 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
     if ((given & BIT(ARCHIVE)) != 0 &&
         (given & (BIT(FIELD) | BIT(UPDATE) | BIT(IF_REFUSED))) != 0) {
         return line_fail(problem, "archive", "does not apply to this line");
+    }
+    if (source_has(line, MEMBER_IF_MISSING) &&
+        !source_member_is(line, MEMBER_IF_MISSING, "reject")) {
+        return line_fail(problem, "if_missing", "must be \"reject\"");
     }
     if (line->kind < SOURCE_COMMIT) {
         return !source_has(line, MEMBER_IF_REFUSED) ||

@@ -35,6 +35,7 @@ enum source_member {
     MEMBER_TYPE,
     MEMBER_ID,
     MEMBER_IF_REFUSED,
+    MEMBER_IF_MISSING,
     MEMBER_FROM,
     MEMBER_FIELD,
     MEMBER_DELTA,

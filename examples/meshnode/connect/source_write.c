@@ -161,6 +161,78 @@ static void cell_simplify(meshsync_cell *cell, bool text, struct msy_json_span v
     }
 }
 
+/* Checks that a member of a row has the same value as a column of the key. */
+static bool key_agrees(struct source_writer *writer, size_t column, const meshsync_cell *cell)
+{
+    struct msy_json_span json = {(const char *)cell->bytes.data, cell->bytes.len};
+    enum { TEXT_BYTES = MESHSYNC_PATH_BYTES_MAX };
+    const struct open_table *table = writer->target->table;
+    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
+    meshsync_cell given;
+    uint8_t digits[16];
+    char texts[2][TEXT_BYTES];
+    size_t lens[2] = {TEXT_BYTES, TEXT_BYTES};
+    size_t count = 0;
+    char *decoded = malloc(json.len + 1);
+    if (decoded == NULL) {
+        return write_no_memory(writer);
+    }
+    bool good = json.at[0] != 'n';
+    if (good && json.at[0] == '"') {
+        good = msy_json_decode(json, decoded, &json.len);
+        json.at = decoded;
+    }
+    if (good && table->key[column].kind == MESHSYNC_KIND_BYTES) {
+        good = sodium_base642bin((uint8_t *)texts[0], TEXT_BYTES, json.at, json.len, "=", &json.len,
+                                 NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0;
+        json.at = memcpy(decoded, texts[0], json.len);
+    }
+    good = good &&
+           meshsync_cell_parse(span_bytes(json), &table->key[column], digits, &given, NULL) ==
+               MESHSYNC_OK &&
+           meshsync_table_key_read(table->handle, writer->key.bytes, key, &count, NULL) ==
+               MESHSYNC_OK &&
+           column < count && meshsync_cell_text(&given, texts[0], &lens[0], NULL) == MESHSYNC_OK &&
+           meshsync_cell_text(&key[column], texts[1], &lens[1], NULL) == MESHSYNC_OK &&
+           lens[0] == lens[1] && memcmp(texts[0], texts[1], lens[0]) == 0;
+    free(decoded);
+    return good ||
+           row_fail(&writer->error, cell->name,
+                    "differs from the key: correct the message, or take the key from this field");
+}
+
+/* Many messages repeat their key among their fields. This looks for such cells only once the table
+ * has refused the row, so that other rows cost nothing. */
+static bool write_cells(struct source_writer *writer, meshsync_txn *txn, meshsync_table_write *row)
+{
+    struct source_target *target = writer->target;
+    meshsync_error error;
+    meshsync_table_info info;
+    meshsync_status status = meshsync_table_put(target->table->handle, txn, row, &error);
+    const size_t count = row->cells_count;
+    const bool refused = status == MESHSYNC_E_TYPE || status == MESHSYNC_E_INVALID;
+    for (size_t i = 0; refused && i < target->table->key_count; i++) {
+        if (!row_check(&writer->error, tables_info(&target->tables, target->table, &info),
+                       &target->tables.error)) {
+            return false;
+        }
+        for (size_t k = 0; i < info.key_count && k < row->cells_count; k++) {
+            meshsync_cell *cell = &writer->cells[k];
+            if (strcmp(cell->name, info.key[i].name) == 0 && cell->type.kind != MESHSYNC_KIND_STR) {
+                if (!key_agrees(writer, i, cell)) {
+                    return false;
+                }
+                memmove(cell, cell + 1, (--row->cells_count - k) * sizeof *cell);
+                break;
+            }
+        }
+    }
+    if (row->cells_count < count) {
+        status = meshsync_table_put(target->table->handle, txn, row, &error);
+    }
+    return row_check(&writer->error, status, &error);
+}
+
 static bool write_row(struct source_writer *writer, meshsync_txn *txn, const char *object,
                       size_t len)
 {
@@ -168,7 +240,6 @@ static bool write_row(struct source_writer *writer, meshsync_txn *txn, const cha
     struct msy_json_scan scan = {.at = object, .end = object + len};
     struct msy_json_span name;
     struct msy_json_span value;
-    meshsync_error error;
     if (writer->cells == NULL) {
         writer->cells = malloc(MESHSYNC_FIELDS_MAX * sizeof *writer->cells);
     }
@@ -197,8 +268,7 @@ static bool write_row(struct source_writer *writer, meshsync_txn *txn, const cha
             return row_fail(&writer->error, "value", "has a member with an invalid name");
         }
     }
-    return row_check(&writer->error, meshsync_table_put(target->table->handle, txn, &row, &error),
-                     &error);
+    return write_cells(writer, txn, &row);
 }
 
 static bool write_value(struct source_writer *writer, meshsync_txn *txn,
@@ -357,9 +427,39 @@ static json_t *patch_base(struct source_writer *writer, meshsync_txn *txn)
     return base;
 }
 
+static bool patch_omit_key(struct source_writer *writer, json_t *object, size_t column)
+{
+    struct source_target *target = writer->target;
+    meshsync_table_info info;
+    if (!row_check(&writer->error, tables_info(&target->tables, target->table, &info),
+                   &target->tables.error)) {
+        return false;
+    }
+    void *member =
+        column < info.key_count ? json_object_iter_at(object, info.key[column].name) : NULL;
+    if (member == NULL) {
+        return true;
+    }
+    char *text = json_text(json_object_iter_value(member), JSON_ONE_LINE);
+    if (text == NULL) {
+        return write_no_memory(writer);
+    }
+    const meshsync_cell cell = {.name = json_object_iter_key(member),
+                                .bytes = meshsync_bytes_of(text)};
+    const bool good = key_agrees(writer, column, &cell);
+    (void)json_object_del(object, cell.name);
+    free(text);
+    return good;
+}
+
 static bool patch_store(struct source_writer *writer, meshsync_txn *txn, json_t *object)
 {
     struct source_target *target = writer->target;
+    for (size_t i = 0; i < target->table->key_count; i++) {
+        if (!patch_omit_key(writer, object, i)) {
+            return false;
+        }
+    }
     if (target->table->typed) {
         const struct row_write row = {
             .collection = target->name, .path = {&writer->key.bytes, 1}, .value = object};
@@ -420,8 +520,13 @@ static bool write_operation(struct source_writer *writer, meshsync_txn *txn,
     if (line->kind == SOURCE_DEL) {
         return write_delete(writer, txn, writer->key.bytes);
     }
-    return write_expiry(writer, txn, line) &&
-           (line->kind == SOURCE_PUT ? write_value : write_patch)(writer, txn, value);
+    const bool good = write_expiry(writer, txn, line) &&
+                      (line->kind == SOURCE_PUT ? write_value : write_patch)(writer, txn, value);
+    if (!writer->no_base || !source_has(line, MEMBER_IF_MISSING)) {
+        return good;
+    }
+    writer->from.bytes = writer->key.bytes; /* The upstream may have repeated a move. */
+    return write_patch(writer, txn, value);
 }
 
 static bool write_line(struct source_writer *writer, meshsync_txn *txn,
@@ -444,6 +549,12 @@ static bool write_line(struct source_writer *writer, meshsync_txn *txn,
                                 write_operation(writer, txn, line, &value.value);
     owned_value_fini(&value);
     writer->room_used = room_used;
+    if (writer->no_base && source_has(line, MEMBER_IF_MISSING)) {
+        writer->no_base = false;
+        (void)source_error(writer, MESHSYNC_E_INVALID,
+                           "the change omits unchanged values, and no stored row has them: send "
+                           "the whole row again");
+    }
     return (!source_has(line, MEMBER_DUE_MS) ||
             row_check(&writer->error, meshsync_txn_set_ttl(txn, 0, &error), &error)) &&
            good;
