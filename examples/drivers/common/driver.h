@@ -31,6 +31,8 @@ struct driver {
     struct span collections; /* With `inspect`: a JSON array of the names that a sink would send. */
     const char *name, *space;
     struct span position; /* Zero-terminated JSON, or absent for null. Not to be trusted. */
+    struct span kept;     /* Likewise, a source's last "keep". */
+    struct span tables;   /* Likewise, the column types of the space's tables. */
     struct driver_setting *settings;
     size_t settings_count;
     struct text out; /* Output that is not yet written. Append a line, then driver_end_line(). */

@@ -53,6 +53,8 @@ void driver_start(struct driver *driver)
     driver->space =
         driver->check && !driver->inspect ? "" : settings_copy(scan_member(line, "space"));
     driver->position = settings_copy_json(scan_member(line, "position"));
+    driver->kept = settings_copy_json(scan_member(line, "kept"));
+    driver->tables = settings_copy_json(scan_member(line, "tables"));
     driver->collections = settings_copy_json(scan_member(line, "collections"));
     struct span value;
     struct text settings = {.len = 0};
