@@ -44,14 +44,22 @@ def sessions(checks, server):
         checks.equal(source.keys(1), ["next"], "a restart does not repeat retained messages")
     with start() as source:
         checks.that("0" in source.keys(1500), "a resync repeats them")
-    with start(topic="$share/group/other/+", strip_prefix=None) as source:
-        source.commit()
-        server.publish("kept", texts("old"))
+    with start(source.position, topic="$share/group/other/+", strip_prefix=None) as source:
+        subscribed(source)
+        server.publish("kept", [("old", b"old", {})])
         server.publish("other", texts("new"))
-        checks.equal(source.keys(1), ["other/new"], "an earlier subscription no longer applies")
+        lines = []
+        while "other/new" not in str(lines):
+            lines += source.commit()
+        checks.that("'old'" not in str(lines), "an earlier subscription no longer applies", lines)
     with start(source.position, client_id="unknown") as source:
-        source.until(lambda line: "ready" in line)
-    checks.that("no session" in source.failure()[1], "a lost session is reported")
+        checks.that("no session" in str(source.until(lambda line: "ready" in line)),
+                    "a lost session is reported")
+
+
+def subscribed(source):
+    while "commit" in (line := source.until(lambda line: {"ready", "commit"} & {*line})[-1]):
+        source.send({"ack": line["commit"]})
 
 
 def keepalive(checks, server):

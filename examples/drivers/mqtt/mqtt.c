@@ -7,10 +7,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <unistd.h>
 
 /* Covers a TLS handshake on a slow link. */
 enum { CONNECT_TIMEOUT_MS = 30000 };
+enum { HURRIED_STEP_MS = 100 };
 
 void mqtt_check(const struct mqtt *mqtt, int code, const char *action)
 {
@@ -22,8 +24,12 @@ void mqtt_check(const struct mqtt *mqtt, int code, const char *action)
     }
 }
 
-static void check_io(const struct mqtt *mqtt, int code)
+static void check_io(struct mqtt *mqtt, int code)
 {
+    if (code != MOSQ_ERR_SUCCESS && mqtt->may_close) {
+        mqtt->closed = true;
+        return;
+    }
     mqtt_check(mqtt, code, mqtt->connected ? "stay connected to" : "connect to");
 }
 
@@ -46,13 +52,20 @@ static void on_connect(struct mosquitto *client, void *user, int reason, int fla
             reason == MQTT_RC_NOT_AUTHORIZED || reason == MQTT_RC_BAD_USERNAME_OR_PASSWORD;
         driver_fail(DRIVER_RETRY, "cannot connect to %s: %s; check %s", mqtt->url,
                     mosquitto_reason_string(reason),
-                    denied ? "the credentials" : "the broker's log, and that it supports MQTT 5");
+                    denied ? "the credentials"
+                    : reason == MQTT_RC_CLIENTID_NOT_VALID
+                        ? "client_id"
+                        : "the broker's log, and that it supports MQTT 5");
     }
     mqtt->connected = true;
     mqtt->session_present = (flags & 1) != 0;
     mqtt->retain_available = 1;
     mqtt->packet_bytes_max = MQTT_MAX_PAYLOAD;
+    mqtt->qos_max = 2;
     uint16_t keepalive_s = 0;
+    (void)mosquitto_property_read_byte(properties, MQTT_PROP_MAXIMUM_QOS, &mqtt->qos_max, false);
+    (void)mosquitto_property_read_int32(properties, MQTT_PROP_SESSION_EXPIRY_INTERVAL,
+                                        &mqtt->expiry_s, false);
     (void)mosquitto_property_read_byte(properties, MQTT_PROP_RETAIN_AVAILABLE,
                                        &mqtt->retain_available, false);
     (void)mosquitto_property_read_int32(properties, MQTT_PROP_MAXIMUM_PACKET_SIZE,
@@ -69,7 +82,11 @@ static void on_disconnect(struct mosquitto *client, void *user, int reason,
 {
     (void)client;
     (void)properties;
-    const struct mqtt *mqtt = user;
+    struct mqtt *mqtt = user;
+    if (mqtt->may_close && reason != MQTT_RC_SESSION_TAKEN_OVER) {
+        mqtt->closed = true;
+        return;
+    }
     if (reason < MQTT_RC_UNSPECIFIED) {
         check_io(mqtt, reason); /* The library's own error. */
     }
@@ -127,7 +144,7 @@ static void set_tls(struct mosquitto *client, struct driver *driver, bool tls)
     }
 }
 
-void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id, bool clean)
+void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id)
 {
     const char *action = "create a client for";
     mqtt->url = driver_require(driver, "url");
@@ -138,7 +155,9 @@ void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id, bool cl
     }
     mqtt->keepalive_s = (int)keepalive_s;
     mqtt_check(mqtt, mosquitto_lib_init(), action);
-    mqtt->client = mosquitto_new(id, clean, mqtt);
+    /* A clean start would delete the session of any other client with this id. */
+    id = driver->inspect ? NULL : id;
+    mqtt->client = mosquitto_new(id, id == NULL, mqtt);
     check_option(mqtt->client == NULL ? MOSQ_ERR_ERRNO : MOSQ_ERR_SUCCESS, "client_id");
     mqtt_check(mqtt,
                mosquitto_int_option(mqtt->client, MOSQ_OPT_PROTOCOL_VERSION, MQTT_PROTOCOL_V5),
@@ -152,16 +171,40 @@ void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id, bool cl
         mosquitto_username_pw_set(mqtt->client, driver_get(driver, "username", NULL), password),
         "username");
     free(password);
+    driver->can_inspect = true;
     driver_settings_done(driver);
     mosquitto_connect_v5_callback_set(mqtt->client, on_connect);
     mosquitto_disconnect_v5_callback_set(mqtt->client, on_disconnect);
 }
 
-void mqtt_connect(struct mqtt *mqtt, const mosquitto_property *properties)
+/* Closing a socket with unread data resets it, and the broker would miss the last confirmations. */
+static void hang_up(const struct mqtt *mqtt)
 {
+    static char unread[1 << 16];
+    struct pollfd broker = {.fd = mosquitto_socket(mqtt->client), .events = POLLIN};
+    const int64_t deadline_ms = driver_now_ms() + CONNECT_TIMEOUT_MS;
+    bool open = broker.fd >= 0 && shutdown(broker.fd, SHUT_WR) == 0;
+    while (open && driver_now_ms() < deadline_ms) {
+        open =
+            poll(&broker, 1, CONNECT_TIMEOUT_MS) > 0 && read(broker.fd, unread, sizeof unread) > 0;
+    }
+}
+
+void mqtt_connect(struct mqtt *mqtt, uint32_t expiry_s)
+{
+    mosquitto_property *properties = NULL;
+    hang_up(mqtt);
+    mqtt->connected = mqtt->may_close = mqtt->closed = false;
+    mqtt->expiry_s = expiry_s;
+    check_io(mqtt, mosquitto_property_add_int32(&properties, MQTT_PROP_SESSION_EXPIRY_INTERVAL,
+                                                expiry_s));
+    /* A broker drops the messages, also retained ones, that fit neither here nor in its queue. */
+    check_io(mqtt,
+             mosquitto_property_add_int16(&properties, MQTT_PROP_RECEIVE_MAXIMUM, UINT16_MAX));
     mosquitto_log_callback_set(mqtt->client, on_log);
     check_io(mqtt, mosquitto_connect_bind_v5(mqtt->client, text_str(&mqtt->host), mqtt->port,
                                              mqtt->keepalive_s, NULL, properties));
+    mosquitto_property_free_all(&properties);
     int64_t deadline_ms = driver_now_ms() + CONNECT_TIMEOUT_MS;
     while (!mqtt->connected) {
         if (driver_now_ms() > deadline_ms) {
@@ -203,10 +246,20 @@ bool mqtt_step(struct mqtt *mqtt, bool input)
         {.fd = input ? STDIN_FILENO : -1, .events = POLLIN},
     };
     /* The broker allows a ping to be half an interval late. */
-    if (poll(fds, 2, mqtt->keepalive_s * 1000 / 4) < 0 && errno != EINTR) {
+    if (poll(fds, 2,
+             mqtt->closed    ? 0
+             : mqtt->hurried ? HURRIED_STEP_MS
+                             : mqtt->keepalive_s * 1000 / 4) < 0 &&
+        errno != EINTR) {
         check_io(mqtt, MOSQ_ERR_ERRNO);
     }
     (void)receive(mqtt, fds[0].revents);
     check_io(mqtt, mosquitto_loop_misc(mqtt->client));
     return fds[1].revents != 0;
+}
+
+void mqtt_refuse_session(void)
+{
+    driver_fail(DRIVER_FATAL, "the session of this client_id receives other topics, so it may be "
+                              "another client's; set a client_id that is not in use");
 }

@@ -92,6 +92,13 @@ static void on_publish(struct mosquitto *client, void *user, int packet_id, int 
     }
 }
 
+static void on_foreign(struct mosquitto *client, void *user,
+                       const struct mosquitto_message *message)
+{
+    (void)client, (void)user, (void)message;
+    mqtt_refuse_session();
+}
+
 static void wait_for_replies(void)
 {
     (void)mqtt_step(&mqtt, false);
@@ -122,9 +129,18 @@ void mqtt_sink(struct broker *broker)
     publisher.idle = wait_for_input;
     publisher_configure(&publisher, broker, topic);
     retain = driver_get_bool(driver, "retain", true);
-    mqtt_open(&mqtt, driver, driver_get(driver, "client_id", NULL), true);
+    const char *id = driver_get(driver, "client_id", NULL);
+    mqtt_open(&mqtt, driver, id);
+    if (driver->inspect) {
+        text_printf(&publisher.topic, "%s/#", topic);
+        mqtt_inspect(&mqtt, broker, text_str(&publisher.topic), retain);
+    }
+    mosquitto_message_callback_set(mqtt.client, on_foreign);
     mosquitto_publish_v5_callback_set(mqtt.client, on_publish);
-    mqtt_connect(&mqtt, NULL);
+    mqtt_connect(&mqtt, id != NULL ? MQTT_SESSION_EXPIRY_S : 0);
+    if (mqtt.qos_max == 0) {
+        driver_fail(DRIVER_RETRY, "the broker confirms no messages; raise its max_qos to 1");
+    }
     if (retain && !mqtt.retain_available) {
         driver_fail(DRIVER_FATAL, "the broker does not retain messages; set retain = false");
     }

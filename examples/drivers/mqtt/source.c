@@ -12,15 +12,19 @@
 #include <time.h>
 
 #include "drivers/common/topic.h"
+#include "drivers/mqtt/gaps.h"
 #include "drivers/mqtt/mqtt.h"
 
 enum {
     /* Bounds the queue of PUBACK packets, also if the messages are echoes. */
     BATCH_PACKETS_MAX = 8192,
-    /* This many consecutive packet ids show that the broker numbers its messages in order. */
-    CONSECUTIVE_IDS_MIN = 500,
-    /* Outlasts a long outage, yet frees the session of a connector that was removed. */
-    SESSION_EXPIRY_MS = 7 * 24 * 3600 * 1000,
+    /* After this pause, the source asks whether the end of a burst is missing. */
+    QUIET_MS = 500,
+    BURST_MESSAGES = 8,
+    /* Later passes over the retained messages store little, so they drain the socket faster. */
+    PASSES_MAX = 12,
+    /* Mosquitto updates its count of dropped messages every 10 seconds by default. */
+    DROPPED_DELAY_MS = 25000,
 };
 
 static struct mqtt mqtt;
@@ -29,13 +33,36 @@ static struct {
     const char *topic;
     const char *filter; /* `topic` without the prefix of a shared subscription. */
     bool strip_prefix, uncommitted;
-    uint64_t run, received;
+    bool latest; /* No retained messages are wanted. */
+    uint32_t expiry_s;
+    uint64_t run, commits;
     int64_t received_us;
-    uint64_t stored, consecutive;
-    int packet_id;
+    struct gaps gaps;
+    uint64_t lost_reported;
+    bool resumable;                    /* The session outlives a connection. */
+    bool no_sys;                       /* The source must not subscribe below $SYS. */
+    int64_t due_ms;                    /* Of the next audit(), or 0. */
+    int64_t unconfirmed_ms, behind_ms; /* The last live message with QoS 0, and backlog of them. */
+    int64_t dropped;
     struct text scratch, key;
     struct text strings; /* The pointers to the current message's properties. */
 } source;
+
+static struct connection {
+    uint64_t bytes;
+    uint64_t burst, burst_bytes; /* With packet ids, since the last probe. */
+    int subscription, probe;     /* The ids of unanswered requests, or 0. */
+    bool has_version, audited;
+    bool broken; /* Nothing more may be confirmed. */
+} connection;
+
+static struct retained {
+    int pass; /* 0 unless retained messages are being read. */
+    struct gaps_topics topics;
+    uint64_t count, previous, added; /* In this pass, in the largest before it, and new ones. */
+    bool unconfirmed;                /* Some have QoS 0, so the session does not keep them. */
+    bool cut;                        /* This pass is known to be incomplete. */
+} retained;
 
 /* Frees `string` once the current message is decoded. */
 static struct span keep(char *string)
@@ -60,20 +87,6 @@ static void read_properties(struct broker_input *input, const mosquitto_property
     }
 }
 
-/* When its output queue overflows, Mosquitto omits messages but keeps them in the session. It would
- * send them at the next connection, where they would overwrite later values, so reconnect now.
- * Some gaps are permanent, so do that only if this connection has made progress. */
-static void check_packet_id(int id)
-{
-    bool next = id == source.packet_id + 1 || id == 1;
-    if (!next && source.consecutive >= CONSECUTIVE_IDS_MIN && source.stored > 0) {
-        driver_fail(DRIVER_RETRY, "the broker omitted messages; raise the limit of its queue, such "
-                                  "as max_queued_messages");
-    }
-    source.consecutive = next ? source.consecutive + 1 : 0;
-    source.packet_id = id;
-}
-
 /* MQTT gives a message no address, so its time of arrival, made unique, serves as one. */
 static const char *next_address(void)
 {
@@ -90,22 +103,91 @@ static const char *next_address(void)
     return text_str(&source.scratch);
 }
 
+static void take_dropped(struct span text)
+{
+    int64_t dropped = 0;
+    if (scan_int(text, &dropped) && source.dropped >= 0 && dropped > source.dropped &&
+        source.behind_ms > 0 && driver_now_ms() < source.behind_ms + DROPPED_DELAY_MS) {
+        driver_warn(source.broker->driver, "overflow", "publish with QoS 1, or " MQTT_QUEUE_REMEDY,
+                    "the broker dropped messages while this source was behind, so some with QoS 0 "
+                    "may be lost");
+    }
+    source.dropped = dropped;
+}
+
+/* Looks for gaps. Returns false if the message is not to be stored. */
+static bool take_account(const struct mosquitto_message *message, bool matches)
+{
+    const struct span body = {message->payload, (size_t)message->payloadlen};
+    const size_t bytes = body.len + strlen(message->topic) + 8; /* With the packet's header. */
+    const bool version = !matches && strcmp(message->topic, MQTT_VERSION_TOPIC) == 0;
+    const bool recoverable = source.resumable && connection.bytes > GAPS_SOCKET_BYTES;
+    connection.bytes += bytes;
+    if (message->qos > 0) {
+        const enum gaps_verdict verdict =
+            connection.broken ? GAPS_OMITTED : gaps_take(&source.gaps, message->mid, recoverable);
+        connection.broken = verdict == GAPS_OMITTED;
+        connection.burst++;
+        connection.burst_bytes += bytes;
+        if (verdict != GAPS_NEW) {
+            return false;
+        }
+        source.uncommitted = true; /* The position has the id. */
+    }
+    if (version) {
+        connection.burst = connection.burst_bytes = 0;
+        connection.has_version =
+            message->qos > 0 && body.len > 9 && memcmp(body.data, "mosquitto", 9) == 0;
+        source.gaps.ordered |= connection.has_version;
+        source.gaps.consecutive += connection.has_version ? UINT16_MAX : 0;
+        return false;
+    }
+    if (!matches && strcmp(message->topic, MQTT_DROPPED_TOPIC) == 0) {
+        take_dropped(body);
+        return false;
+    }
+    if (message->qos == 0 && !message->retain) {
+        source.unconfirmed_ms = driver_now_ms();
+    } else if (retained.pass > 0 ? message->retain
+                                 : connection.burst >= BURST_MESSAGES ||
+                                       connection.burst_bytes > GAPS_SOCKET_BYTES) {
+        source.due_ms = driver_now_ms() + QUIET_MS;
+    }
+    if (retained.pass == 0) {
+        return true;
+    }
+    const bool added = gaps_topics_add(&retained.topics, message->topic);
+    retained.count += message->retain;
+    retained.added += message->retain && added;
+    retained.unconfirmed |= message->retain && message->qos == 0;
+    return added || !message->retain || retained.pass == 1;
+}
+
 static void on_message(struct mosquitto *client, void *user,
                        const struct mosquitto_message *message,
                        const mosquitto_property *properties)
 {
     (void)client;
     (void)user;
-    if (message->qos > 0) {
-        check_packet_id(message->mid);
-    }
-    /* A session with a fixed client_id keeps the subscriptions of earlier configurations. */
+    struct driver *driver = source.broker->driver;
     bool matches = false;
-    if (mosquitto_topic_matches_sub(source.filter, message->topic, &matches) == MOSQ_ERR_SUCCESS &&
-        !matches) {
+    matches =
+        mosquitto_topic_matches_sub(source.filter, message->topic, &matches) != MOSQ_ERR_SUCCESS ||
+        matches;
+    if (!take_account(message, matches)) {
         return;
     }
-    source.received++;
+    source.uncommitted = true;
+    if (!matches) {
+        if (driver->position.data == NULL && source.commits == 0) {
+            mqtt_refuse_session();
+        }
+        driver_reject(driver, next_address(),
+                      "the message is from an earlier subscription of this session; if more "
+                      "follow, set a new client_id",
+                      (struct span){message->payload, (size_t)message->payloadlen});
+        return;
+    }
     struct broker_input input = {
         .id = next_address(),
         .key = source.strip_prefix
@@ -115,7 +197,6 @@ static void on_message(struct mosquitto *client, void *user,
     };
     read_properties(&input, properties);
     broker_decode(source.broker, &input);
-    source.uncommitted = true;
     while (source.strings.len > 0) {
         char *string = NULL;
         source.strings.len -= sizeof string;
@@ -129,7 +210,10 @@ static void on_subscribe(struct mosquitto *client, void *user, int packet_id, in
 {
     (void)client;
     (void)user;
-    (void)packet_id;
+    if (packet_id != connection.subscription) {
+        return;
+    }
+    connection.subscription = 0;
     int reason = count == 1 ? granted[0] : MQTT_RC_PROTOCOL_ERROR;
     if (reason >= MQTT_RC_UNSPECIFIED) {
         driver_fail(DRIVER_RETRY,
@@ -137,36 +221,204 @@ static void on_subscribe(struct mosquitto *client, void *user, int packet_id, in
                     source.topic, mosquitto_reason_string(reason));
     }
     if (reason == 0) {
-        driver_log("the broker grants only QoS 0, so a restart loses messages");
+        driver_warn(source.broker->driver, "qos", "raise the broker's max_qos to 1",
+                    "the broker grants only QoS 0, so a restart loses messages");
     }
-    /* The position only records that a session exists. */
-    source.uncommitted |= source.broker->driver->position.data == NULL;
+    source.uncommitted |= source.no_sys && source.commits == 0;
     driver_ready(source.broker->driver);
+}
+
+static void on_unsubscribe(struct mosquitto *client, void *user, int packet_id)
+{
+    (void)client, (void)user;
+    if (connection.probe != 0 && (uint16_t)(packet_id - connection.probe) < INT16_MAX) {
+        retained.cut |= packet_id != connection.probe;
+        connection.probe = 0;
+        mqtt.may_close = false;
+        source.uncommitted |= source.commits == 0; /* The position records that a session exists. */
+    }
+}
+
+static void subscribe_to(const char *filter, int qos, int options, int *id)
+{
+    mqtt_check(&mqtt, mosquitto_subscribe_v5(mqtt.client, id, filter, qos, options, NULL),
+               "subscribe at");
+}
+
+static void unsubscribe_from(const char *filter, int *id)
+{
+    mqtt_check(&mqtt, mosquitto_unsubscribe(mqtt.client, id, filter), "unsubscribe at");
+}
+
+/* Asks for one more message, whose id shows a gap before it. A full queue drops the answers too. */
+static void probe(void)
+{
+    source.due_ms = driver_now_ms() + (connection.probe != 0 ? 4 * QUIET_MS : QUIET_MS);
+    if (!source.no_sys) {
+        /* Some brokers disconnect a client that asks for a forbidden topic. */
+        mqtt.may_close = !connection.has_version;
+        subscribe_to(MQTT_DROPPED_TOPIC, 0, 0, NULL);
+        subscribe_to(MQTT_VERSION_TOPIC, 1, 0, NULL);
+        unsubscribe_from(MQTT_VERSION_TOPIC, connection.probe == 0 ? &connection.probe : NULL);
+    }
+}
+
+/* Reading retained messages at each restart would overwrite later writes in the space. */
+static void subscribe(bool read_retained)
+{
+    if (read_retained && !source.latest) {
+        retained.pass++;
+        retained.previous = retained.count > retained.previous ? retained.count : retained.previous;
+        retained.count = retained.added = 0;
+        retained.cut = connection.audited = false;
+    }
+    subscribe_to(source.topic, 1,
+                 source.latest   ? MQTT_SUB_OPT_SEND_RETAIN_NEVER
+                 : read_retained ? MQTT_SUB_OPT_SEND_RETAIN_ALWAYS
+                                 : MQTT_SUB_OPT_SEND_RETAIN_NEW,
+                 &connection.subscription);
+    probe();
+}
+
+static void open_session(bool expected)
+{
+    connection = (struct connection){.bytes = 0};
+    source.gaps.fresh = true;
+    mqtt_connect(&mqtt, source.expiry_s);
+    source.resumable = mqtt.expiry_s > 0 && (mqtt.session_present || source.commits == 0);
+    if (mqtt.session_present) {
+        return;
+    }
+    source.gaps = (struct gaps){.ordered = true, .fresh = true, .lost = source.gaps.lost};
+    gaps_topics_fini(&retained.topics);
+    if (expected) {
+        driver_warn(source.broker->driver, "session",
+                    "enable the broker's persistence, and raise session_expiry and the broker's "
+                    "limit for it",
+                    "the broker has no session for this source, so messages since its last run may "
+                    "be lost");
+    }
+}
+
+/* Omitted messages would otherwise arrive at the next start, and overwrite later values. */
+static void reconnect(void)
+{
+    struct gaps *gaps = &source.gaps;
+    source.no_sys |= mqtt.closed;
+    if (source.unconfirmed_ms > 0 && driver_now_ms() < source.unconfirmed_ms + DROPPED_DELAY_MS) {
+        driver_warn(
+            source.broker->driver, "overflow", "publish with QoS 1, or " MQTT_QUEUE_REMEDY,
+            "the source reconnected to read its backlog, so messages with QoS 0 may be lost");
+    }
+    gaps->stored = !gaps->ordered || mqtt.closed ? 0
+                   : gaps->last > gaps->stored   ? gaps->last
+                                                 : gaps->stored;
+    gaps->last = gaps->confirmed;
+    retained.cut = true;
+    open_session(source.commits > 0);
+    subscribe(!mqtt.session_present);
+}
+
+static void end_pass(void)
+{
+    struct driver *driver = source.broker->driver;
+    const bool agreed = retained.added == 0 && retained.count >= retained.previous;
+    const bool few = retained.pass == 1 && connection.bytes <= GAPS_SOCKET_BYTES;
+    /* Without a probe, the ids of a second pass show whether the end of the first is missing. */
+    const bool whole = retained.unconfirmed
+                           ? !retained.cut && (agreed || few)
+                           : connection.has_version || retained.pass > 1 || retained.count == 0;
+    if (!whole && retained.pass < PASSES_MAX) {
+        subscribe(true);
+        return;
+    }
+    if (!whole) {
+        driver_warn(driver, "retained", MQTT_QUEUE_REMEDY ", and resync the source",
+                    "the broker drops retained messages with QoS 0, so some may be missing");
+    } else {
+        driver_withdraw(driver, "retained");
+    }
+    source.uncommitted |= retained.unconfirmed;
+    gaps_topics_fini(&retained.topics);
+    retained = (struct retained){.pass = 0};
+}
+
+/* Runs when a burst has ended. */
+static void audit(void)
+{
+    const bool large = connection.burst_bytes > GAPS_SOCKET_BYTES;
+    source.due_ms = 0;
+    if (connection.probe != 0 ||
+        (connection.has_version && (large || connection.burst >= BURST_MESSAGES))) {
+        connection.burst = 0;
+        connection.burst_bytes = connection.has_version ? 0 : connection.burst_bytes;
+        probe();
+    } else if (!connection.has_version && !connection.audited && source.resumable &&
+               source.gaps.ordered && large) {
+        connection.broken = true; /* Only a new connection shows whether the backlog has ended. */
+    } else {
+        connection.audited = true;
+        if (retained.pass > 0) {
+            end_pass();
+        }
+    }
+}
+
+/* Returns false at the end of standard input. */
+static bool commit(struct driver *driver)
+{
+    struct span line;
+    char id[48];
+    if (source.gaps.lost > source.lost_reported) {
+        source.lost_reported = source.gaps.lost;
+        driver_warn(driver, "gap", MQTT_QUEUE_REMEDY ", and resync to read the retained messages",
+                    "about %" PRIu64
+                    " messages are missing: the broker dropped them, they expired, "
+                    "or another client has the same client_id",
+                    source.gaps.lost);
+    }
+    (void)snprintf(id, sizeof id, "\"%016" PRIx64 "-%" PRIu64 "\"", source.run, ++source.commits);
+    text_printf(&driver->out, "{\"commit\":{\"id\":%s,\"packet\":%d,%s\"topic\":", id,
+                source.gaps.ordered && source.gaps.last > 0
+                    ? (int)((source.gaps.last - 1) % UINT16_MAX + 1)
+                    : 0,
+                retained.unconfirmed ? "\"reading\":true," : "");
+    text_add_quoted(&driver->out, span_of(source.topic));
+    text_add_str(&driver->out, "},\"repeatable\":false}\n");
+    do {
+        if (!driver_read_line(driver, &line)) {
+            return false;
+        }
+    } while (!span_is(scan_member(scan_member(line, "ack"), "id"), id));
+    source.uncommitted = false;
+    source.due_ms =
+        source.due_ms > 0 && retained.pass == 0 ? driver_now_ms() + QUIET_MS : source.due_ms;
+    return true;
 }
 
 static void follow(struct driver *driver)
 {
-    struct span line;
-    for (uint64_t commits = 1;; commits++) {
-        while (!source.uncommitted) {
-            if (mqtt_step(&mqtt, true) && !driver_fill(driver)) {
-                return;
+    for (bool open = true; open;) {
+        if (source.uncommitted) {
+            int count = 0;
+            while (count < BATCH_PACKETS_MAX && !broker_batch_full(source.broker) &&
+                   !connection.broken && !mqtt.closed && mqtt_read(&mqtt)) {
+                count++;
+            }
+            source.behind_ms =
+                broker_batch_full(source.broker) ? source.unconfirmed_ms : source.behind_ms;
+            open = commit(driver);
+        } else if (connection.broken || mqtt.closed) {
+            reconnect();
+        } else {
+            source.gaps.confirmed = source.gaps.last;
+            mqtt.hurried = source.due_ms > 0;
+            open = !mqtt_step(&mqtt, true) || driver_fill(driver);
+            if (source.due_ms > 0 && driver_now_ms() >= source.due_ms && !connection.broken &&
+                !mqtt.closed) {
+                audit();
             }
         }
-        for (int i = 0;
-             i < BATCH_PACKETS_MAX && !broker_batch_full(source.broker) && mqtt_read(&mqtt); i++) {
-        }
-        char position[48];
-        (void)snprintf(position, sizeof position, "\"%016" PRIx64 "-%" PRIu64 "\"", source.run,
-                       commits);
-        text_printf(&driver->out, "{\"commit\":%s,\"repeatable\":false}\n", position);
-        do {
-            if (!driver_read_line(driver, &line)) {
-                return;
-            }
-        } while (!span_is(scan_member(line, "ack"), position));
-        source.uncommitted = false;
-        source.stored = source.received;
     }
 }
 
@@ -206,6 +458,16 @@ static void read_topic(struct driver *driver)
     }
 }
 
+/* A session's first message shows whether it is another client's, before the source changes it. */
+static void await_backlog(void)
+{
+    const int64_t deadline_ms = driver_now_ms() + QUIET_MS;
+    mqtt.hurried = true;
+    while (connection.bytes == 0 && driver_now_ms() < deadline_ms) {
+        (void)mqtt_step(&mqtt, false);
+    }
+}
+
 void mqtt_source(struct broker *broker)
 {
     struct driver *driver = broker->driver;
@@ -215,34 +477,38 @@ void mqtt_source(struct broker *broker)
     source.broker = broker;
     randombytes_buf(&source.run, sizeof source.run);
     read_topic(driver);
-    bool latest = driver_get_choice(driver, "start", "earliest|now") == 1;
-    int64_t expiry_s = (driver_get_ms(driver, "session_expiry", SESSION_EXPIRY_MS) + 999) / 1000;
-    mqtt_open(&mqtt, driver, driver_get(driver, "client_id", default_client_id(driver)), false);
+    source.latest =
+        driver_get_choice(driver, "start", "earliest|now") == 1 || source.filter != source.topic;
+    const int64_t expiry_s =
+        (driver_get_ms(driver, "session_expiry", MQTT_SESSION_EXPIRY_S * 1000LL) + 999) / 1000;
+    source.expiry_s = expiry_s < UINT32_MAX ? (uint32_t)expiry_s : UINT32_MAX;
+    source.no_sys = strncmp(source.filter, "$SYS", 4) == 0;
+    source.dropped = -1;
+    mqtt_open(&mqtt, driver, driver_get(driver, "client_id", default_client_id(driver)));
+    if (driver->inspect) { /* Joining a shared subscription would take messages from its members. */
+        mqtt_inspect(&mqtt, broker, source.filter, !source.latest);
+    }
     mosquitto_message_v5_callback_set(mqtt.client, on_message);
     mosquitto_subscribe_callback_set(mqtt.client, on_subscribe);
+    mosquitto_unsubscribe_callback_set(mqtt.client, on_unsubscribe);
 
-    mosquitto_property *properties = NULL;
-    mqtt_check(
-        &mqtt,
-        mosquitto_property_add_int32(&properties, MQTT_PROP_SESSION_EXPIRY_INTERVAL,
-                                     expiry_s < UINT32_MAX ? (uint32_t)expiry_s : UINT32_MAX),
-        "connect to");
-    /* A broker drops the messages, also retained ones, that fit neither here nor in its queue. */
-    mqtt_check(&mqtt,
-               mosquitto_property_add_int16(&properties, MQTT_PROP_RECEIVE_MAXIMUM, UINT16_MAX),
-               "connect to");
-    mqtt_connect(&mqtt, properties);
-    mosquitto_property_free_all(&properties);
-    bool resumed = driver->position.data != NULL;
-    if (resumed && !mqtt.session_present) {
-        driver_log("the broker has no session for this source, so messages since its last run may "
-                   "be lost");
+    const struct span position = driver->position;
+    int64_t packet = 0;
+    if (scan_int(scan_member(position, "packet"), &packet) && packet > 0 && packet <= UINT16_MAX) {
+        source.gaps = (struct gaps){.last = packet, .confirmed = packet, .ordered = true};
     }
-    /* Reading retained messages at each restart would overwrite later writes in the space. */
-    int options = latest    ? MQTT_SUB_OPT_SEND_RETAIN_NEVER
-                  : resumed ? MQTT_SUB_OPT_SEND_RETAIN_NEW
-                            : MQTT_SUB_OPT_SEND_RETAIN_ALWAYS;
-    mqtt_check(&mqtt, mosquitto_subscribe_v5(mqtt.client, NULL, source.topic, 1, options, NULL),
-               "subscribe at");
+    open_session(position.data != NULL);
+    if (position.data == NULL && mqtt.session_present) {
+        await_backlog();
+    }
+    struct text *earlier = &source.scratch;
+    earlier->len = 0;
+    const bool changed = scan_string(scan_member(position, "topic"), earlier) &&
+                         !span_is(text_span(earlier), source.topic);
+    if (changed) { /* The library refuses an invalid filter, to which nobody has subscribed. */
+        (void)mosquitto_unsubscribe(mqtt.client, NULL, text_str(earlier));
+    }
+    retained.unconfirmed = !source.latest && scan_member(position, "reading").data != NULL;
+    subscribe(position.data == NULL || !mqtt.session_present || changed || retained.unconfirmed);
     follow(driver);
 }

@@ -183,6 +183,7 @@ natsConnection *jetstream_connect(struct driver *driver)
     jetstream_check(natsOptions_Create(&options), action);
     set_tls(options, driver, set_servers(options, url));
     set_credentials(options, driver);
+    driver->can_inspect = true;
     driver_settings_done(driver);
 
     /* The node restarts the driver from a known position, which a reconnection would not do. */

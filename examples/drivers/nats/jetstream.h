@@ -15,6 +15,10 @@ void jetstream_check_subject(const char *subject, bool wildcards);
 const char *jetstream_get_name(struct driver *driver, const char *key);
 /* Reads the remaining settings and connects. The process ends when the connection does. */
 natsConnection *jetstream_connect(struct driver *driver);
+/* Reports the limits of a stream that matter to the connector. */
+void jetstream_inspect_stream(struct broker *broker, const jsStreamInfo *info);
+/* Finds the stream that stores a sink's subjects, and reports on it. */
+void jetstream_inspect_sink(struct broker *broker, natsConnection *connection, const char *prefix);
 
 /* Both return at the end of standard input. */
 void jetstream_source(struct broker *broker);

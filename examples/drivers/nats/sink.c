@@ -118,6 +118,10 @@ void jetstream_sink(struct broker *broker)
                     "subject must not be below $JS or $SYS, where keys would be commands");
     }
     connection = jetstream_connect(broker->driver);
+    if (broker->driver->inspect) {
+        jetstream_inspect_sink(broker, connection, publisher.prefix);
+        driver_inspected(broker->driver);
+    }
     jetstream_check(natsInbox_Create(&inbox), "create an inbox");
     text_printf(&scratch, "%s.*", inbox);
     jetstream_check(natsConnection_SubscribeSync(&replies, connection, text_str(&scratch)),

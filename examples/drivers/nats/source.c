@@ -6,6 +6,8 @@
  */
 #include <poll.h>
 #include <pthread.h>
+#include <signal.h>
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -17,12 +19,17 @@ enum {
     /* One pull is all that the driver buffers under back-pressure. */
     PULL_MESSAGES = 8192,
     PULL_BYTES = 8 << 20,
+    MESSAGE_OVERHEAD_BYTES = 128, /* The reply subject and the protocol's line. */
     /* An idle source checks its stream this often. */
     IDLE_MS = 5000,
     /* Allows for the election of a stream's leader. */
     REQUEST_TIMEOUT_MS = 15000,
     /* The server then removes the consumer of a driver that died or is blocked. */
     CONSUMER_IDLE_MS = 60000,
+    /* Within the time that the node gives a driver to stop. */
+    DELETE_TIMEOUT_MS = 500,
+    /* From server 2.10 on, a stream can limit CONSUMER_IDLE_MS. */
+    INACTIVE_THRESHOLD_EXCESS = 10153,
 };
 
 static const int64_t NS_PER_MS = 1000000;
@@ -50,8 +57,12 @@ static struct {
     bool following;      /* A pull waits at the end of the stream, so it misses nothing. */
     bool uncommitted;
     uint64_t hole; /* The first sequence number that the open transaction skips, or 0. */
-    uint64_t delivered, pull_limit, pending;
-    bool stalled; /* The last check found no working pull, and nothing has arrived since. */
+    uint64_t delivered, pull_start, pull_limit, pending;
+    int64_t pulls, round_trip_ms;
+    bool oversize;  /* The next message exceeds the usual size of a pull. */
+    bool thinned;   /* The warning about messages removed from the middle was sent. */
+    char owner[48]; /* The description of this source's consumers. */
+    bool stalled;   /* The last check found no working pull, and nothing has arrived since. */
     struct text pull_subject, scratch, key;
 } source;
 
@@ -90,8 +101,27 @@ static void check_retained(const jsStreamInfo *info, uint64_t wanted)
                     "on_gap = skip",
                     source.stream, wanted, first - 1, source.driver->name);
     }
-    driver_log("skipping messages %" PRIu64 " to %" PRIu64 ", which stream %s discarded", wanted,
-               first - 1, source.stream);
+    if (!source.driver->inspect) {
+        driver_warn(source.driver, "gap", "raise the stream's limits",
+                    "skipped messages %" PRIu64 " to %" PRIu64
+                    ", which stream %s discarded before they were read",
+                    wanted, first - 1, source.stream);
+    }
+}
+
+/* An archive also misses the messages that later ones of their subject have displaced. */
+static void check_thinned(const jsStreamInfo *info)
+{
+    const jsStreamConfig *config = info->Config;
+    const bool whole = source.filter == NULL || (config->SubjectsLen == 1 &&
+                                                 strcmp(config->Subjects[0], source.filter) == 0);
+    if (source.broker->keep_all && !source.thinned && info->State.FirstSeq <= source.hole &&
+        (whole || (config->MaxMsgsPerSubject > 0 && info->State.NumDeleted > 0))) {
+        source.thinned = true;
+        driver_warn(source.driver, "removed", "raise the stream's max_msgs_per_subject",
+                    "stream %s has removed messages, so some from %" PRIu64 " on may be missing",
+                    source.stream, source.hole);
+    }
 }
 
 static void commit(void)
@@ -102,6 +132,7 @@ static void commit(void)
     if (source.hole != 0) {
         jsStreamInfo *info = stream_info();
         check_retained(info, source.hole);
+        check_thinned(info);
         jsStreamInfo_Destroy(info);
     }
     source.scratch.len = 0;
@@ -126,20 +157,47 @@ static void advance(struct position to)
     source.uncommitted = true;
 }
 
+/* A limit of 0 means none. */
+static int64_t at_most(int64_t value, int64_t limit)
+{
+    return limit > 0 && limit < value ? limit : value;
+}
+
+/* The server disconnects a client whose backlog exceeds max_pending, which it does not announce,
+ * but which is at least max_payload. Only a distant server needs larger pulls. */
+static int64_t pull_bytes(void)
+{
+    const int64_t factor = at_most(++source.pulls, 1 + source.round_trip_ms / 2);
+    return at_most(
+        at_most(factor * natsConnection_GetMaxPayload(source.connection) * 3 / 4, PULL_BYTES),
+        source.consumer->Config->MaxRequestMaxBytes);
+}
+
 static void pull(void)
 {
     commit();
+    const int64_t asked_ms = driver_now_ms();
     jsStreamInfo *info = stream_info();
+    source.round_trip_ms = at_most(1 + driver_now_ms() - asked_ms, source.round_trip_ms);
+    const int64_t bytes = source.oversize ? 0 : pull_bytes();
+    /* The count should end a pull: server 2.9 sends no notice if the bytes fit exactly. */
+    const int64_t each =
+        MESSAGE_OVERHEAD_BYTES +
+        (info->State.Msgs > 0 ? (int64_t)(info->State.Bytes / info->State.Msgs) : 0);
+    const int64_t count = at_most(at_most(bytes > each ? bytes / each : 1, PULL_MESSAGES),
+                                  source.consumer->Config->MaxRequestBatch);
+    source.oversize = false;
     if (source.placed) {
         check_retained(info, source.at.sequence + 1);
     }
     source.end = end_of(info);
     jsStreamInfo_Destroy(info);
     source.following = source.filter != NULL && source.end.sequence == source.at.sequence;
-    source.pull_limit = source.delivered + PULL_MESSAGES;
+    source.pull_start = source.delivered;
+    source.pull_limit = source.delivered + (uint64_t)count;
     char request[128];
-    (void)snprintf(request, sizeof request, "{\"batch\":%d,\"max_bytes\":%" PRId64 "}",
-                   PULL_MESSAGES, PULL_BYTES + natsConnection_GetMaxPayload(source.connection));
+    (void)snprintf(request, sizeof request, "{\"batch\":%" PRId64 ",\"max_bytes\":%" PRId64 "}",
+                   count, bytes);
     jetstream_check(natsConnection_PublishRequestString(
                         source.connection, text_str(&source.pull_subject), source.inbox, request),
                     "request messages");
@@ -181,10 +239,7 @@ static void on_status(natsMsg *msg)
     const char *text = NULL;
     (void)natsMsgHeader_Get(msg, "Description", &text);
     if (span_is(span_of(text), "Message Size Exceeds MaxBytes")) {
-        if (source.pull_limit == source.delivered + PULL_MESSAGES) {
-            driver_fail(DRIVER_RETRY,
-                        "a stored message exceeds the server's max_payload; raise it");
-        }
+        source.oversize = source.delivered == source.pull_start;
         pull();
     } else if (!span_is(span_of(text), "Batch Completed")) {
         driver_fail(DRIVER_RETRY, "NATS stopped delivering stream %s: %s", source.stream,
@@ -314,6 +369,75 @@ static void resume(const jsStreamInfo *info)
     }
 }
 
+static void name_owner(void)
+{
+    char host[256] = "";
+    unsigned char hash[crypto_hash_sha256_BYTES];
+    const char *folder = getenv("MESHNODE_DIR");
+    struct text text = {.len = 0};
+    (void)gethostname(host, sizeof host - 1);
+    text_printf(&text, "%s %s %s %s", source.driver->space, source.driver->name, host,
+                folder != NULL ? folder : "");
+    (void)crypto_hash_sha256(hash, (const unsigned char *)text.data, text.len);
+    (void)snprintf(source.owner, sizeof source.owner, "meshnode %s",
+                   sodium_bin2hex(host, sizeof host, hash, 16));
+    text_fini(&text);
+}
+
+/* The consumers of this source's crashed drivers count against the server's limits for a while. */
+static void delete_abandoned(void)
+{
+    jsConsumerInfoList *list = NULL;
+    const natsStatus status = js_Consumers(&list, source.js, source.stream, NULL, NULL);
+    for (int i = 0; status == NATS_OK && i < list->Count; i++) {
+        const jsConsumerInfo *consumer = list->List[i];
+        if (consumer->NumWaiting == 0 &&
+            span_is(span_of(consumer->Config->Description), source.owner)) {
+            (void)js_DeleteConsumer(source.js, source.stream, consumer->Name, NULL, NULL);
+        }
+    }
+    jsConsumerInfoList_Destroy(list);
+}
+
+static void add_consumer(jsConsumerConfig *config)
+{
+    jsErrCode code = 0;
+    natsStatus status =
+        js_AddConsumer(&source.consumer, source.js, source.stream, config, NULL, &code);
+    if ((int)code == INACTIVE_THRESHOLD_EXCESS) {
+        config->InactiveThreshold = 0;
+        status = js_AddConsumer(&source.consumer, source.js, source.stream, config, NULL, &code);
+    }
+    if (status != NATS_OK && code == JSMaximumConsumersLimitErr) {
+        delete_abandoned();
+        status = js_AddConsumer(&source.consumer, source.js, source.stream, config, NULL, &code);
+    }
+    if (status != NATS_OK && code == JSMaximumConsumersLimitErr) {
+        driver_fail(DRIVER_RETRY,
+                    "stream %s or its account allows no further consumer; raise max_consumers",
+                    source.stream);
+    }
+    jetstream_check(status, "create a consumer");
+}
+
+static _Noreturn void inspect(const jsStreamInfo *info, bool latest)
+{
+    struct driver *driver = source.driver;
+    jetstream_inspect_stream(source.broker, info);
+    if (source.placed) {
+        check_retained(info, source.at.sequence + 1);
+    } else if (latest) {
+        driver_finding(driver, DRIVER_EXCLUDE, source.stream, NULL,
+                       "its present messages, because of start = now");
+    }
+    if (info->Config->MaxConsumers > 0 && info->State.Consumers >= info->Config->MaxConsumers) {
+        /* One of them may be that of this source, if it has run. */
+        driver_finding(driver, source.placed ? DRIVER_WARNING : DRIVER_PROBLEM, "max_consumers",
+                       "raise it", "stream %s allows no further consumer", source.stream);
+    }
+    driver_inspected(driver);
+}
+
 static void consume(bool latest)
 {
     jsStreamInfo *info = stream_info();
@@ -325,7 +449,15 @@ static void consume(bool latest)
     }
     if (source.driver->position.data != NULL) {
         resume(info);
-    } else if (latest || info->State.Msgs == 0) {
+    }
+    if (source.driver->inspect) {
+        inspect(info, latest);
+    }
+    name_owner();
+    if (info->Config->MaxConsumers > 0 && info->State.Consumers > 0) {
+        delete_abandoned();
+    }
+    if (!source.placed && (latest || info->State.Msgs == 0)) {
         advance(end_of(info));
         commit();
     }
@@ -340,8 +472,8 @@ static void consume(bool latest)
     config.InactiveThreshold = CONSUMER_IDLE_MS * NS_PER_MS;
     config.MemoryStorage = true;
     config.Replicas = 1;
-    jetstream_check(js_AddConsumer(&source.consumer, source.js, source.stream, &config, NULL, NULL),
-                    "create a consumer");
+    config.Description = source.owner;
+    add_consumer(&config);
 }
 
 static void locked(void (*function)(void))
@@ -405,5 +537,9 @@ void jetstream_source(struct broker *broker)
                     "subscribe");
     jetstream_check(natsSubscription_SetPendingLimits(subscription, -1, -1), "subscribe");
     driver_ready(driver);
+    (void)signal(SIGTERM, SIG_IGN); /* The node also closes the input. */
     follow(driver);
+    options.Wait = DELETE_TIMEOUT_MS;
+    (void)pthread_mutex_lock(&lock); /* Until the process ends, so that nothing more is read. */
+    (void)js_DeleteConsumer(source.js, source.stream, source.consumer->Name, &options, NULL);
 }

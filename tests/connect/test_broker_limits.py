@@ -1,0 +1,195 @@
+# SPDX-License-Identifier: Apache-2.0
+"""On servers with strict limits, the MQTT, NATS and webhook drivers deliver all that they can and
+report the rest. They harm neither an archive nor another client."""
+
+import json
+import signal
+import subprocess
+
+from broker_cases import RAW, Driver, event, texts
+from broker_servers import Mosquitto, Nats
+from harness import SOAK, WAIT_SECONDS, Place, concurrently, free_port, main, section, wait
+from test_webhook import Receiver, drive
+
+RETAINED = 10000 if SOAK else 1500
+BODY = b"x" * (3000 if SOAK else 8000)  # Together, they exceed the buffers of a socket.
+
+
+def mosquitto(place, *settings):
+    return Mosquitto(place, "\n".join(["allow_anonymous true", "sys_interval 1", *settings])).start()
+
+
+def flood(server, count, qos, retain):
+    with server.client() as client:
+        for n in range(count):
+            client.publish(f"d/{n}", BODY, qos, retain)
+        client.publish("end", b"", 1).wait_for_publish(WAIT_SECONDS)
+
+
+def follow(source, warning):
+    """Plays the node until this warning is raised or withdrawn. Returns keys and warnings."""
+    keys, warnings = [], {}
+    while True:
+        [line] = source.until(bool)
+        if "commit" in line:
+            source.send({"ack": line["commit"]})
+        elif "op" in line:
+            keys.append(line["key"])
+        elif "text" in line:
+            warnings[line["warning"]] = line["text"]
+        if line.get("warning") == warning:
+            return keys, warnings
+
+
+def findings(place, role, settings):
+    with Driver(place, role, settings, check=True, inspect=True) as driver:
+        return {(line["finding"], line["subject"])
+                for line in driver.until(lambda line: "inspected" in line)[:-1]}
+
+
+def retained(checks, place):
+    no_sys = "acl_file " + place.write("acl", "topic readwrite #\n")
+    small = "max_inflight_bytes 20000\nmax_queued_bytes 20000"
+    for qos, settings in ((1, ()), (1, (no_sys,)), (0, ()), (1, (small,)), (1, (small, no_sys))):
+        server = mosquitto(place, *settings, "" if SOAK else "max_queued_messages 50")
+        flood(server, count := 50 if small in settings else RETAINED, qos, True)
+        with Driver(place, "source", server.source("d") | RAW) as source:
+            keys, warnings = follow(source, "retained")
+        print(f"QoS {qos} {settings}: {len(set(keys))} of {count}, {warnings}")
+        if qos == 0 or small in settings:
+            checks.that(len(set(keys)) == count or warnings, f"{settings}: a gap is reported")
+        else:
+            checks.equal((len(set(keys)), warnings), (count, {}), f"{settings}: all arrive")
+        server.stop()
+
+
+def full_session(checks, place):
+    server = mosquitto(place, "max_queued_messages 5")
+    node = place.node("full").configure(section("source", "in", server.source("d") | RAW)).start()
+    server.publish("d", texts("first"), retain=True)
+    wait(lambda: node.values("inbox"))
+    node.stop()
+    server.restart()
+    server.publish("d", texts(*range(30)))
+    node.start()
+    checks.that(wait(lambda: "messages are missing" in str(node.json("doctor").lines()), 0.5),
+                "doctor reports the overflow, although no later message arrives")
+
+
+def unconfirmed_overflow(checks, place):
+    server = mosquitto(place, "max_queued_messages 5")
+    with server.client() as client:  # The counter appears after the first interval.
+        counts = []
+        client.on_message = lambda *_: counts.append(1)
+        client.subscribe("$SYS/broker/publish/messages/dropped")
+        wait(lambda: counts)
+    with Driver(place, "source", server.source("d") | RAW) as source:
+        follow(source, "retained")
+        flood(server, RETAINED, 0, False)
+        checks.that("QoS 0" in follow(source, "overflow")[1]["overflow"], "dropped messages")
+
+
+def foreign_session(checks, place):
+    server = mosquitto(place)
+    command = ["mosquitto_sub", "-h", "127.0.0.1", "-p", str(server.port), "-i", "app", "-c", "-q",
+               "1", "-t", "app/#"]
+    subprocess.run([*command, "-E"], check=True, timeout=WAIT_SECONDS)
+    server.publish("app", texts("job"))
+    server.publish("d", texts("k"), retain=True)
+    for role, settings, wanted in (("source", server.source("d") | RAW, ("copy", "inbox")),
+                                   ("sink", server.sink("d"), ("overwrite", "d/#"))):
+        settings["client_id"] = "app"
+        checks.that(wanted in findings(place, role, settings), f"the check finds {wanted}")
+        Driver(place, role, settings).fails(checks, 2, "another client's")
+    checks.equal(subprocess.check_output([*command, "-v", "-C", "1"], timeout=WAIT_SECONDS),
+                 b"app/job v\n", "the other client keeps its message")
+
+
+def mqtt_sink(checks, place):
+    server = mosquitto(place, "max_inflight_messages 1", "max_queued_messages 2", "max_keepalive 10")
+    with Driver(place, "sink", server.sink("d")) as sink:
+        checks.equal(sink.deliver(*(event(f"e{n}", str(n)) for n in range(50))), {}, "no refusal")
+    checks.equal(len(server.read("d")), 50, "the sink keeps within the broker's window")
+    server = mosquitto(place, "max_qos 0")
+    Driver(place, "sink", server.sink("d")).fails(checks, 1, "max_qos")
+    checks.that(("problem", "max_qos") in findings(place, "sink", server.sink("d")), "the check")
+
+
+def nats_limits(checks, place):
+    server = Nats(place, "max_pending: 150000\nmax_subscriptions: 4\n"
+                  "jetstream {limits {max_request_batch: 7, max_ack_pending: 3}}").start()
+    server.create("s", max_consumers=1)
+    server.publish("s", [(n, b"x" * (99_000 if n > 90 else 9), {}) for n in range(100)])
+    settings = server.source("s") | RAW
+    with Driver(place, "source", settings) as source:
+        checks.equal(source.keys(100), [*map(str, range(100))], "pulls keep within the limits")
+        Driver(place, "source", settings, name="other").fails(checks, 1, "raise max_consumers")
+        checks.that({("copy", "inbox"), ("problem", "max_consumers")}
+                    <= findings(place, "source", settings), "the check names the limit")
+    wait(lambda: not any(c.num_waiting for c in server.call(lambda js: js.consumers_info("s"))))
+    with Driver(place, "source", settings, source.position) as source:
+        server.publish("s", texts("later"))
+        checks.equal(source.keys(1), ["later"], "a crashed driver's consumer is replaced")
+        source.process.send_signal(signal.SIGTERM)
+        source.process.stdin.close()
+        checks.equal(source.failure(), (0, ""), "the source stops")
+    checks.that(("problem", "none.>") in findings(place, "sink", server.sink("none")), "no stream")
+    server.create("thin", max_msgs_per_subject=1, max_msg_size=500)
+    checks.that(("warning", "max_msg_size") in findings(place, "sink", server.sink("thin")), "size")
+    server.publish("thin", texts(*"abbb"))
+    with Driver(place, "source", server.source("thin") | RAW | {"keep": "all"}) as source:
+        checks.that("missing" in follow(source, "removed")[1]["removed"], "displaced messages")
+
+
+def archive(checks, place):
+    server, node = Nats(place).start(), place.node("archive")
+    node.must("table", "create", "s", "rows", "n:i8")
+    settings = server.source("a") | RAW | {"value": "json", "keep": "all"}
+
+    def read(name, *wanted):
+        node.configure(*(section("source", name + target, settings, collection=target)
+                         for target in ("inbox", "rows"))).start()
+        for target in ("inbox", "rows"):
+            wait(lambda t=target: node.connector(name + t).get("processed", 0) >= 2)
+            checks.equal(sorted(row["n"] for row in node.values(target).values() if row), [*wanted],
+                         f"{target} has each message once after the {name} source")
+        node.stop()
+
+    for name, numbers in (("first", (1, 2)), ("second", (3, 4))):
+        if name == "second":
+            server.call(lambda js: js.delete_stream("a"))
+        server.create("a")
+        server.publish("a", [("k", b'{"n": %d}' % n, {}) for n in numbers])
+        read(name, *range(1, numbers[1] + 1))
+    read("renamed", 1, 2, 3, 4)
+    checks.equal(node.values("inbox")["k/a/1"], {"n": 1}, "the first message keeps its key")
+
+    server.create("bell")
+    server.publish("bell", [("k", None, {"ce-specversion": "1.0", "ce-type": "rang"})])
+    for form in (RAW | {"keep": "all"}, {"collection": "c"}):
+        with Driver(place, "source", server.source("bell") | form) as source:
+            checks.equal(source.take(1)[0].get("value"), "null", "a message without data is stored")
+
+
+def webhook(checks, place):
+    locked = iter([423])
+    receiver = Receiver(lambda body: (409 if b"bad" in body else next(locked, 200)
+                                      if len(json.loads(body)) == 1 else 200, {}))
+    with Driver(place, "sink", {"driver": "webhook", "url": receiver.url, "batch": 4}) as sink:
+        checks.equal([*sink.deliver(*({"id": name} for name in ("a", "bad", "c", "d")))], ["bad"],
+                     "only the event that is refused each time becomes a dead letter")
+    for status in (403, 408, 503):
+        checks.equal(drive(url=Receiver(lambda _, s=status: (s, {})).url)[:2], (1, []), "waits")
+    receiver = Receiver()
+    for url, kind in ((receiver.url, "note"), (f"http://127.0.0.1:{free_port()}/", "problem")):
+        checks.equal((findings(place, "sink", {"driver": "webhook", "url": url}),
+                      receiver.requests), ({(kind, "url")}, []), "a check sends no request")
+
+
+def test(checks):
+    with Place("limits") as place:
+        concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
+                              mqtt_sink, nats_limits, archive, webhook], place)
+
+
+main(test)
