@@ -102,6 +102,19 @@ def security(checks, server):
         (tls | {"url": f"pulsar+ssl://localhost:{server.tls_port}"}, "certificate")])
 
 
+def harmless(checks, server):
+    with Driver(server.place, "source", server.source("absent") | RAW, check=True,
+                inspect=True) as check:
+        checks.equal(check.until(lambda line: "inspected" in line)[0]["subject"], "inbox", "check")
+    checks.that("absent" not in str(server.admin("GET", "")), "creates no topic")
+    server.create("used")
+    with server.client() as client:
+        import pulsar
+        consumer = client.subscribe("used", "app", pulsar.ConsumerType.Failover)
+        start(server, "used", subscription="app").fails(checks, 1, "ConsumerBusy")
+        consumer.close()
+
+
 def kills(checks, server):
     server.create("in", 3, retain=False)
     server.create("out", 2)
@@ -112,7 +125,7 @@ def test(checks):
     with Place("pulsar") as place:
         server = Pulsar(place).start()
         os.environ["PATH"] = f"{server.bin}{os.pathsep}{os.environ['PATH']}"
-        concurrently(checks, [*CASES, batches, partitions, retention, security], server)
+        concurrently(checks, [*CASES, batches, partitions, retention, security, harmless], server)
         concurrently(checks, [kills], server)
 
 

@@ -2,21 +2,26 @@
 """On servers with strict limits, the MQTT, NATS and webhook drivers deliver all that they can and
 report the rest. They harm neither an archive nor another client."""
 
+import contextlib
 import json
+import select
 import signal
+import socket
 import subprocess
+import threading
 
 from broker_cases import RAW, Driver, event, texts
 from broker_servers import Mosquitto, Nats
 from harness import SOAK, WAIT_SECONDS, Place, concurrently, free_port, main, section, wait
 from test_webhook import Receiver, drive
 
-RETAINED = 10000 if SOAK else 1500
-BODY = b"x" * (3000 if SOAK else 8000)  # Together, they exceed the buffers of a socket.
+RETAINED = 10000 if SOAK else 400
+BODY = b"x" * (3000 if SOAK else 20000)  # Together, they exceed the buffers of a socket.
 
 
 def mosquitto(place, *settings):
-    return Mosquitto(place, "\n".join(["allow_anonymous true", "sys_interval 1", *settings])).start()
+    lines = ["allow_anonymous true", "sys_interval 1", *settings]
+    return Mosquitto(place, "\n".join(lines)).start()
 
 
 def flood(server, count, qos, retain):
@@ -76,6 +81,60 @@ def full_session(checks, place):
                 "doctor reports the overflow, although no later message arrives")
 
 
+def restarts(checks, place):
+    server, position = mosquitto(place), None
+    for key, before in (("a", None), ("b", server.restart), ("c", None)):
+        if before:
+            before()
+        with Driver(place, "source", server.source("d") | RAW, position) as source:
+            lines = source.until(lambda line: "commit" in line)
+            server.publish("d", texts(key, key, key))
+            while sum(line.get("key") == key for line in lines) < 3:
+                source.send({"ack": lines[-1]["commit"]})
+                lines += source.until(lambda line: "commit" in line)
+            position = lines[-1]["commit"]
+            checks.equal([line for line in lines if "text" in line], [], "a restart is no gap")
+    server.end(signal.SIGKILL)
+    with Driver(place, "source", server.start().source("d") | RAW, position) as source:
+        checks.that("earlier state" in follow(source, "session")[1]["session"], "but a crash is")
+
+
+def over_tls(checks, place):
+    (cert, key), port = place.certificate("tls"), free_port()
+    server = mosquitto(place, "max_queued_messages 20", f"listener {port} 127.0.0.1",
+                       f"certfile {cert}", f"keyfile {key}")
+    tls = {"url": f"mqtts://127.0.0.1:{port}", "ca_file": cert}
+    with Driver(place, "source", server.source("d") | RAW | tls) as source:
+        follow(source, "retained")
+        flood(server, RETAINED, 1, False)
+        keys = {}
+        while len(keys) < RETAINED:
+            keys |= dict.fromkeys(source.keys(1))
+        checks.that([*keys] == [*map(str, range(RETAINED))], "a burst arrives whole and in order")
+
+
+def forbidden_probe(checks, place):
+    """The proxy acts as a broker that disconnects a client for subscribing below $SYS."""
+    server, listener = mosquitto(place), socket.create_server(("127.0.0.1", 0))
+
+    def proxy():
+        while True:
+            with (contextlib.suppress(OSError), listener.accept()[0] as client,
+                  socket.create_connection(("127.0.0.1", server.port)) as broker):
+                while True:
+                    ready = select.select([client, broker], [], [])[0][0]
+                    if not (data := ready.recv(65536)) or b"$SYS" in data:
+                        break
+                    (broker if ready is client else client).sendall(data)
+
+    threading.Thread(target=proxy, daemon=True).start()
+    server.publish("d", texts("k"), retain=True)
+    url = f"mqtt://127.0.0.1:{listener.getsockname()[1]}"
+    with Driver(place, "source", server.source("d") | RAW | {"url": url}) as source:
+        keys, warnings = follow(source, "retained")
+        checks.equal(({*keys}, warnings), ({"k"}, {}), "the source works without its probe")
+
+
 def unconfirmed_overflow(checks, place):
     server = mosquitto(place, "max_queued_messages 5")
     with server.client() as client:  # The counter appears after the first interval.
@@ -106,7 +165,8 @@ def foreign_session(checks, place):
 
 
 def mqtt_sink(checks, place):
-    server = mosquitto(place, "max_inflight_messages 1", "max_queued_messages 2", "max_keepalive 10")
+    server = mosquitto(place, "max_inflight_messages 1", "max_queued_messages 2",
+                       "max_keepalive 10", "allow_zero_length_clientid false")
     with Driver(place, "sink", server.sink("d")) as sink:
         checks.equal(sink.deliver(*(event(f"e{n}", str(n)) for n in range(50))), {}, "no refusal")
     checks.equal(len(server.read("d")), 50, "the sink keeps within the broker's window")
@@ -143,7 +203,7 @@ def nats_limits(checks, place):
 
 def archive(checks, place):
     server, node = Nats(place).start(), place.node("archive")
-    node.must("table", "create", "s", "rows", "n:i8")
+    node.must("collection", "s", "rows", "--columns", "n:i8")
     settings = server.source("a") | RAW | {"value": "json", "keep": "all"}
 
     def read(name, *wanted):
@@ -189,7 +249,8 @@ def webhook(checks, place):
 def test(checks):
     with Place("limits") as place:
         concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
-                              mqtt_sink, nats_limits, archive, webhook], place)
+                              restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
+                              webhook], place)
 
 
 main(test)

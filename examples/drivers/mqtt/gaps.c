@@ -24,6 +24,7 @@ enum gaps_verdict gaps_take(struct gaps *gaps, int id, bool recoverable)
                         (behind && gaps->consecutive < GAPS_CONSECUTIVE_MIN))) {
         /* Unless a new connection repeats messages, this broker chooses its ids in another way. */
         gaps->ordered &= gaps->fresh && behind && gaps->last > 0;
+        gaps->rewound |= behind;
         gaps->consecutive = 0;
         gaps->stored = 0;
     } else if (missing > 0 && recoverable) {

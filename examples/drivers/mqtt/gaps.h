@@ -19,6 +19,7 @@ struct gaps {
     int64_t last, confirmed, stored;
     bool ordered; /* The broker numbers its messages consecutively. */
     bool fresh;   /* This connection has had no message with an id. */
+    bool rewound; /* An id went back, which `last` counts as a wrap-around. */
     uint64_t consecutive, lost;
 };
 

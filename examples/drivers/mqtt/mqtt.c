@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +30,12 @@ static void check_io(struct mqtt *mqtt, int code)
     if (code != MOSQ_ERR_SUCCESS && mqtt->may_close) {
         mqtt->closed = true;
         return;
+    }
+    if (code == MOSQ_ERR_CONN_LOST && mqtt->connected) { /* Mosquitto 2.0.11 gives no reason. */
+        driver_fail(DRIVER_RETRY,
+                    "cannot stay connected to %s; check the broker, and that no other node or "
+                    "client has the same client_id",
+                    mqtt->url);
     }
     mqtt_check(mqtt, code, mqtt->connected ? "stay connected to" : "connect to");
 }
@@ -154,10 +161,16 @@ void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id)
         driver_fail(DRIVER_FATAL, "invalid keepalive: expected 5s to 18h");
     }
     mqtt->keepalive_s = (int)keepalive_s;
-    mqtt_check(mqtt, mosquitto_lib_init(), action);
+    mqtt_check(mqtt, sodium_init() < 0 ? MOSQ_ERR_UNKNOWN : mosquitto_lib_init(), action);
     /* A clean start would delete the session of any other client with this id. */
-    id = driver->inspect ? NULL : id;
-    mqtt->client = mosquitto_new(id, id == NULL, mqtt);
+    const bool temporary = id == NULL || driver->inspect;
+    struct text name = {.len = 0};
+    if (temporary) { /* A broker may refuse an empty id, or one without the usual prefix. */
+        text_printf(&name, "%s%08x%08x", driver_get(driver, "client_id", "mesh"),
+                    randombytes_random(), randombytes_random());
+    }
+    mqtt->client = mosquitto_new(temporary ? text_str(&name) : id, temporary, mqtt);
+    text_fini(&name);
     check_option(mqtt->client == NULL ? MOSQ_ERR_ERRNO : MOSQ_ERR_SUCCESS, "client_id");
     mqtt_check(mqtt,
                mosquitto_int_option(mqtt->client, MOSQ_OPT_PROTOCOL_VERSION, MQTT_PROTOCOL_V5),

@@ -30,7 +30,7 @@ struct mqtt {
     uint32_t packet_bytes_max, expiry_s;
 };
 
-/* Reads the remaining settings, and creates the client. A NULL `id` lets the broker choose, as
+/* Reads the remaining settings, and creates the client. A NULL `id` gets a random one, as
  * does an inspection, which must not displace a running connector. */
 void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id);
 /* A second call replaces the connection, and discards the packets that are not yet sent. */

@@ -39,9 +39,10 @@ static struct {
     int64_t received_us;
     struct gaps gaps;
     uint64_t lost_reported;
-    bool resumable;                    /* The session outlives a connection. */
-    bool no_sys;                       /* The source must not subscribe below $SYS. */
-    int64_t due_ms;                    /* Of the next audit(), or 0. */
+    int64_t resumed_id; /* The packet id in the position, until the first probe has returned. */
+    bool resumable;     /* The session outlives a connection. */
+    bool no_sys;        /* The source must not subscribe below $SYS. */
+    int64_t due_ms;     /* Of the next audit(), or 0. */
     int64_t unconfirmed_ms, behind_ms; /* The last live message with QoS 0, and backlog of them. */
     int64_t dropped;
     struct text scratch, key;
@@ -228,6 +229,18 @@ static void on_subscribe(struct mosquitto *client, void *user, int packet_id, in
     driver_ready(source.broker->driver);
 }
 
+/* The id of a new message is beyond the stored one, unless the broker returned to an old state. */
+static void check_rollback(void)
+{
+    if (source.resumed_id > 0 && mqtt.session_present && connection.has_version &&
+        connection.burst == 0 && source.gaps.rewound &&
+        source.gaps.last <= source.resumed_id + UINT16_MAX) {
+        driver_warn(source.broker->driver, "session", "shorten the broker's autosave_interval",
+                    "the broker has returned to an earlier state, so queued messages may be lost");
+    }
+    source.resumed_id = 0;
+}
+
 static void on_unsubscribe(struct mosquitto *client, void *user, int packet_id)
 {
     (void)client, (void)user;
@@ -235,6 +248,7 @@ static void on_unsubscribe(struct mosquitto *client, void *user, int packet_id)
         retained.cut |= packet_id != connection.probe;
         connection.probe = 0;
         mqtt.may_close = false;
+        check_rollback();
         source.uncommitted |= source.commits == 0; /* The position records that a session exists. */
     }
 }
@@ -495,6 +509,7 @@ void mqtt_source(struct broker *broker)
     const struct span position = driver->position;
     int64_t packet = 0;
     if (scan_int(scan_member(position, "packet"), &packet) && packet > 0 && packet <= UINT16_MAX) {
+        source.resumed_id = packet;
         source.gaps = (struct gaps){.last = packet, .confirmed = packet, .ordered = true};
     }
     open_session(position.data != NULL);
