@@ -99,6 +99,16 @@ def restarts(checks, place):
         checks.that("earlier state" in follow(source, "session")[1]["session"], "but a crash is")
 
 
+def position_of_0_3(checks, place):
+    server = mosquitto(place)
+    settings = server.source("d") | RAW
+    with Driver(place, "source", settings) as source:
+        source.commit()
+    server.publish("d", texts("queued"))
+    with Driver(place, "source", settings, "5f0c1d2e3a4b5c6d-7") as source:
+        checks.equal(source.keys(1), ["queued"], "the session continues")
+
+
 def over_tls(checks, place):
     (cert, key), port = place.certificate("tls"), free_port()
     server = mosquitto(place, "max_queued_messages 20", f"listener {port} 127.0.0.1",
@@ -166,17 +176,17 @@ def foreign_session(checks, place):
 
 def mqtt_sink(checks, place):
     server = mosquitto(place, "max_inflight_messages 1", "max_queued_messages 2",
-                       "max_keepalive 10", "allow_zero_length_clientid false")
+                       "max_keepalive 10")
     with Driver(place, "sink", server.sink("d")) as sink:
         checks.equal(sink.deliver(*(event(f"e{n}", str(n)) for n in range(50))), {}, "no refusal")
     checks.equal(len(server.read("d")), 50, "the sink keeps within the broker's window")
-    server = mosquitto(place, "max_qos 0")
+    server = mosquitto(place, "max_qos 0", "allow_zero_length_clientid false")
     Driver(place, "sink", server.sink("d")).fails(checks, 1, "max_qos")
     checks.that(("problem", "max_qos") in findings(place, "sink", server.sink("d")), "the check")
 
 
 def nats_limits(checks, place):
-    server = Nats(place, "max_pending: 150000\nmax_subscriptions: 4\n"
+    server = Nats(place, "max_pending: 150000\nmax_subscriptions: 4\nmax_control_line: 512\n"
                   "jetstream {limits {max_request_batch: 7, max_ack_pending: 3}}").start()
     server.create("s", max_consumers=1)
     server.publish("s", [(n, b"x" * (99_000 if n > 90 else 9), {}) for n in range(100)])
@@ -194,6 +204,8 @@ def nats_limits(checks, place):
         source.process.stdin.close()
         checks.equal(source.failure(), (0, ""), "the source stops")
     checks.that(("problem", "none.>") in findings(place, "sink", server.sink("none")), "no stream")
+    (sink := Driver(place, "sink", server.sink("s"))).send(event("e", "*" * 400))
+    sink.fails(checks, 1, "max_control_line")
     server.create("thin", max_msgs_per_subject=1, max_msg_size=500)
     checks.that(("warning", "max_msg_size") in findings(place, "sink", server.sink("thin")), "size")
     server.publish("thin", texts(*"abbb"))
@@ -250,7 +262,7 @@ def test(checks):
     with Place("limits") as place:
         concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
                               restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
-                              webhook], place)
+                              position_of_0_3, webhook], place)
 
 
 main(test)

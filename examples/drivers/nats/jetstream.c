@@ -14,6 +14,10 @@ enum {
     PING_INTERVAL_MS = 30000,
 };
 
+/* The server does not announce these, and its last message may not arrive. */
+static const char CLOSED_REMEDY[] =
+    "; if this repeats, check the server's log, and its max_control_line and max_pending";
+
 static const char *reason_of(natsStatus status)
 {
     natsStatus last = NATS_OK;
@@ -26,7 +30,9 @@ static const char *reason_of(natsStatus status)
 void jetstream_check(natsStatus status, const char *action)
 {
     if (status != NATS_OK) {
-        driver_fail(DRIVER_RETRY, "cannot %s: %s", action, reason_of(status));
+        driver_fail(DRIVER_RETRY, "cannot %s: %s%s", action, reason_of(status),
+                    status == NATS_CONNECTION_CLOSED || status == NATS_IO_ERROR ? CLOSED_REMEDY
+                                                                                : "");
     }
 }
 
@@ -160,8 +166,8 @@ static void on_closed(natsConnection *connection, void *user)
     (void)user;
     const char *text = NULL;
     natsStatus status = natsConnection_GetLastError(connection, &text);
-    driver_fail(DRIVER_RETRY, "lost the connection to NATS: %s",
-                text != NULL && text[0] != '\0' ? text : natsStatus_GetText(status));
+    driver_fail(DRIVER_RETRY, "lost the connection to NATS: %s%s",
+                text != NULL && text[0] != '\0' ? text : natsStatus_GetText(status), CLOSED_REMEDY);
 }
 
 static void on_error(natsConnection *connection, natsSubscription *subscription, natsStatus status,
