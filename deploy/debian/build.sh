@@ -30,13 +30,15 @@ cp -R "$root/deploy/debian" "$debian"
 
 # Adds a driver, if it was built. One that needs a client library gets a package of its own, which
 # also serves a meshnode from the Python package.
-# usage: driver NAME PURPOSE [DEPENDENCIES [ARCHITECTURE]]
+# usage: driver NAME PURPOSE [DEPENDENCIES [ARCHITECTURE [SETTING]]]
 driver() {
     [ -x "$build/meshnode-$1" ] || return 0
     package=meshnode${3:+-$1}
     echo "usr/bin/meshnode-$1" >>"$debian/$package.install"
     echo "debian/meshnode-$1.1" >>"$debian/$package.manpages"
-    sed -e "s/@NAME@/$1/" -e "s/@PURPOSE@/$2/" "$debian/driver.1.in" >"$debian/meshnode-$1.1"
+    setting=${5:-driver = $1}
+    sed -e "s/@NAME@/$1/" -e "s/@PURPOSE@/$2/" -e "s/@SETTING@/$setting/" \
+        "$debian/driver.1.in" >"$debian/meshnode-$1.1"
     [ $# -lt 3 ] || cat >>"$debian/control" <<END
 
 Package: $package
@@ -47,7 +49,8 @@ Description: meshnode connector driver for $2
  With meshsync, each node reads and writes its own copy of the data, even
  offline. The copies converge without a central server.
  .
- This package lets a connector of meshnode use "driver = $1".
+ This package lets a connector of meshnode use
+ "$setting".
 END
 }
 # shellcheck disable=SC2016
@@ -60,6 +63,7 @@ driver kafka 'Apache Kafka' "$linked"
 driver nats 'NATS JetStream' "$linked"
 driver mqtt MQTT "$linked"
 driver pulsar 'Apache Pulsar' python3 all
+driver decode 'Avro and Debezium' "$linked" linux-any 'key_field, envelope or registry_url'
 
 cat >"$debian/changelog" <<END
 meshsync ($version-${DEB_REVISION:-1}) unstable; urgency=medium

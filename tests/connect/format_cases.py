@@ -188,16 +188,17 @@ def keys_versions_and_references(checks, place, url, capture):
     item({"price": {"cents": 0}})
     old = serializer(url, record("Order", n="int"))
     new = serializer(url, record("Order", n="long", item="lib.Item"), [("lib.Item", item)])
-    plain = serializer(url, {"title": "date", "type": "object"}, kind="JSON")
+    plain = serializer(url, {"$schema": "http://json-schema.org/draft-07/schema#", "title": "date",
+                             "type": "object"}, kind="JSON")
     key = serializer(url, record("Key", region="string", id="long"))({"region": "a/b", "id": 7})
     order = {"n": 2, "item": {"price": {"cents": 5}}}
     checks.equal(decode([
         (key, old({"n": 1})), ("text", new(order)), (serializer(url, "long")(-3), old({"n": 3})),
         (serializer(url, "bytes")(b"abc"), serializer(url, "string")("é")), (key, None),
-        (plain({"id": "x/y"}), plain({"n": 10 ** 30})), (None, {"unframed": True})],
+        (plain({"id": "x/y"}), plain({"n": 2 ** 63 + 1})), (None, {"unframed": True})],
         registry_url=url), [
         ("a\\/b/7", {"n": 1}), ("text", order), ("-3", {"n": 3}), ("YWJj", '"é"'),
-        ("a\\/b/7", None), ("x/y", {"n": 10 ** 30}), ("6", {"unframed": True})], "operations")
+        ("a\\/b/7", None), ("x/y", {"n": 2 ** 63 + 1}), ("6", {"unframed": True})], "operations")
 
 
 def to_avro(schema, seen):

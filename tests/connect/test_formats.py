@@ -34,6 +34,9 @@ def envelopes(checks, *_):
                          (None, {"op": "d"}), (None, {"op": "c"}), (None, {"ts_ms": 1})],
                         envelope="debezium", key_field="id", unavailable_value="?"),
                  [("2", {"id": 2}), ("1", None), *["rejected"] * 4], "a key field that changes")
+    delete = {"op": "d", "before": {"id": 0, "n": 0}}
+    checks.equal([decode([({"id": 0}, delete)], envelope="debezium", key_field=name)
+                  for name in ("id", "n")], [[("0", None)], ["rejected"]], "a column not logged")
     checks.equal(decode([(None, {"op": "t"})], envelope="debezium", unordered=True), ["rejected"],
                  "a truncate in one of several partitions")
 

@@ -3,6 +3,7 @@
 this is one test, because the broker is slow to start."""
 
 import kafka_cases
+import kafka_limit_cases
 import kill_suite
 import pipeline
 from adapters import KafkaTopics
@@ -18,7 +19,7 @@ def test(checks):
     with Place("kafka") as place:
         kafka = kafka_cases.broker(place).start()
         with Place("kafka-cases") as cases:
-            concurrently(checks, kafka_cases.CASES, cases, kafka)
+            concurrently(checks, kafka_cases.CASES + kafka_limit_cases.CASES, cases, kafka)
         concurrently(checks, [kills_and_pipeline], place, kafka)
 
 

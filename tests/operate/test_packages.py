@@ -11,7 +11,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "packaging"))
 from tools import BUILD, ROOT, attempt, run, support  # noqa: E402
 
 CLIENTS = {"webhook": "libcurl", "postgres": "libpq", "kafka": "librdkafka", "nats": "libnats",
-           "mqtt": "libmosquitto", "pulsar": "python3"}
+           "mqtt": "libmosquitto", "pulsar": "python3", "decode": "libavro"}
 UNIT = "lib/systemd/system/meshnode.service"
 FILES = {
     "libmeshsync0": ["usr/lib/*/libmeshsync.so.0"],
@@ -41,7 +41,8 @@ def test(checks):
         for name, client in CLIENTS.items():
             needing = [path.parts[-3] for path in Path(place.folder).glob("*/DEBIAN/control")
                        if re.search(f"Depends:.*{client}", path.read_text())]
-            checks.equal(needing, [f"meshnode-{name}"], f"the packages that need {client}")
+            wanted = ["meshnode-decode"] * (client == "libcurl") + [f"meshnode-{name}"]
+            checks.equal(sorted(needing), wanted, f"the packages that need {client}")
         root = Path(place.path("meshnode"))
         conf = "/etc/meshnode/meshnode.conf"
         checks.equal((root / "DEBIAN/conffiles").read_text().split(), [conf], "edits are kept")

@@ -13,7 +13,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build"))
 DOWNLOADS = BUILD / "packaging"
-DRIVERS = ("exec", "kafka", "mqtt", "nats", "postgres", "schedule", "webhook")  # Those in C.
+DRIVERS = ("decode", "exec", "kafka", "mqtt", "nats", "postgres", "schedule", "webhook")  # In C.
 SECONDS = 90  # The bound on each wait for a condition.
 
 sys.path.insert(0, str(ROOT / "tests" / "e2e"))

@@ -112,6 +112,11 @@ static const char *debezium_delete(struct decoder *decoder, struct span before, 
 {
     struct text *out = &decoder->driver->out;
     const char *problem = decoder_key(decoder, before, &decoder->held_key);
+    const struct span key = text_span(&decoder->held_key);
+    /* Debezium fills the NOT NULL columns that PostgreSQL did not log with zeros. */
+    if (problem == NULL && (key.len == 0 || span_is(key, "0")) && decoder_key_is_other(decoder)) {
+        return "the delete may lack the value of key_field; set REPLICA IDENTITY FULL";
+    }
     if (problem == NULL) {
         const size_t start = out->len;
         decoder_delete(decoder, text_span(&decoder->held_key));

@@ -181,6 +181,14 @@ const char *decoder_key(struct decoder *decoder, struct span row, struct text *k
                                          : problem;
 }
 
+bool decoder_key_is_other(struct decoder *decoder)
+{
+    struct decoder_part *part = &decoder->message_key;
+    return decoder->key_field != NULL && part_decode(decoder, part) == NULL &&
+           span_starts(text_span(&part->json), '{') &&
+           decoder_key(decoder, text_span(&part->json), &decoder->key) != NULL;
+}
+
 const char *decoder_begin(struct decoder *decoder, const char *op, struct span key,
                           struct span value)
 {

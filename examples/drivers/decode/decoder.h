@@ -42,6 +42,8 @@ void decoder_take(struct decoder *decoder, struct span line);
 
 /* Gets the key from the fields of `row` if key_field is set, or else from the message's key. */
 const char *decoder_key(struct decoder *decoder, struct span row, struct text *key);
+/* Returns true if the message's key is a record that lacks the fields of key_field. */
+bool decoder_key_is_other(struct decoder *decoder);
 /* Appends an operation without its closing brace. `value` may be absent. */
 const char *decoder_begin(struct decoder *decoder, const char *op, struct span key,
                           struct span value);

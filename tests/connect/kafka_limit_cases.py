@@ -1,0 +1,104 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The Kafka driver works within strict limits, and `doctor` and `connector check` report what a
+topic's settings put at risk. test_kafka.py runs these cases."""
+
+import gzip
+import json
+
+from debezium_capture import RECORDING
+from format_cases import Registry, record, rows_of, serializer, settle
+from kafka_cases import PASSWORD, Topic
+
+
+def check(node, name):
+    """Whether `connector check` passes, its findings as (kind, subject), and all of its output."""
+    answer = node.json("connector", "check", name, "--config", node.config, seconds=120)
+    found = {(line["finding"], line["subject"]) for line in answer.one()["findings"]}
+    return answer.code == 0, found, answer.out
+
+
+def login(place, kafka, password=PASSWORD):
+    return {"brokers": kafka.addresses["SASL_SSL"], "kafka.security.protocol": "SASL_SSL",
+            "kafka.ssl.ca.location": kafka.ca, "kafka.sasl.mechanism": "PLAIN",
+            "kafka.sasl.username": "mesh",
+            "kafka.sasl.password_file": place.write(f"{password}.txt", password)}
+
+
+def decoding_and_checks_over_tls(checks, place, kafka):
+    topic, registry, secure = Topic(place, kafka), Registry(), login(place, kafka)
+    capture = json.loads(gzip.decompress(RECORDING.read_bytes()))
+    topic.produce(capture["events"])
+    other = Topic(place, kafka, 2, {"retention.ms": 3600000, "max.message.bytes": 9000,
+                                    "unclean.leader.election.enable": "true"})
+    key = serializer(registry.url, record("Key", id="long"))({"id": 7})
+    other.produce([(key, serializer(registry.url, record("Row", n="int"))({"n": 1}))])
+    sources = [topic.section("source", "cdc", secure, collection="cdc", envelope="debezium"),
+               other.section("source", "avro", secure, collection="avro", registry_url=registry.url)]
+    node = topic.node.configure(*sources, other.section("sink", "out", secure),
+                                other.raw("wrong", login(place, kafka, "wrong"), timeout="2s"))
+    for name, wanted in (("avro", {("copy", "avro"), ("warning", "retention.ms")}), ("out", {
+            ("warning", "max.message.bytes"), ("warning", "unclean.leader.election.enable")})):
+        good, found, text = check(node, name)
+        checks.that(good and wanted <= found, f"the check of {name}", text)
+    checks.that(not check(node, "wrong")[0], "a wrong password fails the check")
+    checks.equal((len(kafka.kcat("-C", "-t", other.name, "-eqf", "x")), node.values("avro")),
+                 (1, {}), "a check changes nothing")
+    topic.start(*sources)
+    checks.equal(settle(node, "cdc", "end/0"), rows_of(capture), "Debezium's topic")
+    checks.equal(settle(node, "avro", "7"), {"7": {"n": 1}}, "Avro")
+    node.stop()
+
+
+def an_archive_survives_a_new_topic(checks, place, kafka):
+    topic = Topic(place, kafka)
+    topic.send("k=1\nk=\n")
+    node = topic.start(topic.raw("c", keep="all"))
+    before = topic.values("c", f"k/{topic.name}/0/1")
+    node.stop()
+    topic.recreate()
+    topic.send("k=2\nk=3\nk=4\n")
+    good, _, text = check(node, "c")
+    checks.that(not good and "recreated" in text, "the check compares the position", text)
+    node.start().wait_state("c", "failed")
+    topic.expect(lambda: "recreated" in node.json("doctor").out, "doctor")
+    node.must("connector", "resync", "source/c")
+    after = topic.values("c", f"k/{topic.name}/0/2")
+    checks.that(before.items() < after.items() and len(after) == 5, "every message", after)
+    node.stop()
+    topic.send("k=5\n")
+    topic.trim(4)
+    node.start().wait_state("c", "failed")
+    topic.expect(lambda: "deleted offsets 3 to 3" in node.json("doctor").out, "doctor")
+    node.stop()
+
+
+def compacted_deletes_are_reported(checks, place, kafka):
+    topic = Topic(place, kafka, 1, {"cleanup.policy": "compact", "segment.ms": 100,
+                                    "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 1})
+    topic.send("a=1\n")
+    node = topic.start(topic.raw("c"))
+    topic.values("c", "a")
+    checks.that(not node.connector("c").get("warnings"), "no warning without a gap")
+    node.stop()
+    topic.send("a=\n")
+    topic.expect(lambda: topic.send("roll=1\n") or kafka.messages(topic.name)[0]["offset"] > 1,
+                 "compaction")
+    node.start()
+    topic.expect(lambda: "delete.retention.ms" in node.json("doctor").out, "doctor")
+    node.stop()
+
+
+def fetch_limits_hide_no_message(checks, place, kafka):
+    topic = Topic(place, kafka)
+    topic.produce([("large", "x" * 200000), ("end", "1")])
+    small = {"kafka.fetch.max.bytes": 1000, "kafka.message.max.bytes": 1000,
+             "kafka.max.partition.fetch.bytes": 100}
+    node = topic.start(topic.raw("c", small),
+                       topic.raw("cut", {**small, "kafka.receive.message.max.bytes": 50000}))
+    checks.equal(len(topic.values("c", "end")["large"]), 200000, "beyond the size of a fetch")
+    topic.error("cut", "raise kafka.receive.message.max.bytes")
+    node.stop()
+
+
+CASES = [decoding_and_checks_over_tls, an_archive_survives_a_new_topic,
+         compacted_deletes_are_reported, fetch_limits_hide_no_message]
