@@ -123,6 +123,8 @@ bool cmd_tag_reads(const struct cli_args *args);
 /* connect/ */
 int cmd_connector_list(struct cli_context *ctx, int argc, char **argv);
 int cmd_connector_restart(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_check(struct cli_context *ctx, int argc, char **argv);
+int cmd_connector_skip(struct cli_context *ctx, int argc, char **argv);
 int cmd_connector_resync(struct cli_context *ctx, int argc, char **argv);
 int cmd_connector_dead_letters(struct cli_context *ctx, int argc, char **argv);
 int cmd_connector_retry(struct cli_context *ctx, int argc, char **argv);

@@ -248,6 +248,16 @@ static int dispatch_on_copy(struct cli_context *ctx)
                                  : dispatch_open_failed(ctx, status, &error);
 }
 
+/* A configuration names programs, so a running node must not get one from a client. */
+static int dispatch_with_config(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = dispatch_open(ctx, &error);
+    return status == MESHSYNC_OK            ? dispatch_on_store(ctx)
+           : status == MESHSYNC_E_NOT_FOUND ? cli_run(ctx)
+                                            : dispatch_open_failed(ctx, status, &error);
+}
+
 /* Sends the command to the running node, or opens the store directly if no node is running. If
  * another process holds the writer lock, retries both, because that process may be a node that is
  * still starting. */
@@ -341,8 +351,9 @@ int cli_dispatch(struct cli_context *ctx)
     struct files files;
     int code = files_open(ctx, &files);
     if (code == CLI_EXIT_DONE) {
-        code = (ctx->command->flags & CLI_LOCAL) != 0 ? dispatch_local(ctx)
-                                                      : dispatch_to_node(ctx, process->in_fd);
+        code = (ctx->command->flags & CLI_LOCAL) != 0  ? dispatch_local(ctx)
+               : cli_given(&ctx->args, CLI_OPT_CONFIG) ? dispatch_with_config(ctx)
+                                                       : dispatch_to_node(ctx, process->in_fd);
     }
     return files_close(ctx, &files, code);
 }

@@ -53,11 +53,10 @@ int find_collection(struct cli_context *ctx, meshsync_space *space, const char *
 
 int refuse_internal_collection(struct cli_context *ctx, const char *name)
 {
-    static const char *const owners[][2] = {{"meshsync.rules", "rules"},
-                                            {"meshsync.rollouts", "rollout"},
-                                            {"meshsync.branches", "merge"},
-                                            {"meshsync.tasks", "task"},
-                                            {"meshsync.budgets", "budget"}};
+    static const char *const owners[][2] = {
+        {"meshsync.rules", "rules"},    {"meshsync.rollouts", "rollout"},
+        {"meshsync.branches", "merge"}, {"meshsync.sources", "connector"},
+        {"meshsync.tasks", "task"},     {"meshsync.budgets", "budget"}};
     for (size_t i = 0; i < sizeof owners / sizeof owners[0]; i++) {
         if (strcmp(name, owners[i][0]) == 0) {
             return cli_fail(ctx, MESHSYNC_E_REFUSED,

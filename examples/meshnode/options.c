@@ -30,6 +30,8 @@ static const struct {
     const char *help;
 } parse_variants[] = {
     {CLI_OPT_FILE, ",text,", "FILE", "read the edited text from FILE, or from standard input if -"},
+    {CLI_OPT_CONFIG, ",connector check,", "FILE",
+     "check this file instead of the running node's settings"},
     {CLI_OPT_DELETE, ",branch,", NULL, "delete the branch with its data"},
     {CLI_OPT_DRY_RUN, ",merge,", NULL,
      "count the changes and list the conflicts, but write nothing"},

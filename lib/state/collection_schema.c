@@ -217,6 +217,7 @@ static meshsync_status schema_choose(struct msy_store_txn *txn, const struct msy
         }
     }
     schema->others = others;
+    schema->records = leaf->entries_count;
     schema->flags |= inherited;
     schema->last_lsn = leaf->last_lsn;
     return found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND;
@@ -352,6 +353,54 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
     return status == MESHSYNC_OK ? schema_name(txn, space, name, schema) : status;
 }
 
+static uint64_t schema_generation(meshsync_bytes payload)
+{
+    struct msy_cursor cursor;
+    meshsync_bytes array;
+    uint32_t count = 0;
+    uint64_t version = 0;
+    uint64_t generation = 0;
+    if (!msy_control_array(payload, &array)) {
+        return 0;
+    }
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && msy_mp_uint(&cursor, &version) && version == 1 &&
+                   msy_mp_uint(&cursor, &generation)
+               ? generation
+               : 0;
+}
+
+meshsync_status msy_schema_drops(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_schema *schema, uint64_t *drops)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    size_t len = 0;
+    uint32_t control = 0;
+    meshsync_bytes value;
+    struct msy_leaf leaf;
+    struct msy_alloc alloc;
+    *drops = 0;
+    if ((schema->flags & MSY_SCHEMA_AFTER_DROP) == 0) {
+        return MESHSYNC_OK;
+    }
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name("layout"));
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(schema->name));
+    meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    const meshsync_bytes state = msy_key_state(key, space, control, msy_bytes(path, len));
+    status = status == MESHSYNC_OK ? msy_store_get(txn, MSY_TABLE_STATE, state, &value) : status;
+    status = status == MESHSYNC_OK ? msy_leaf_read(&leaf, state, value) : status;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf.entries_count; i++) {
+        status = msy_control_payload(txn, &leaf.entries[i], &value);
+        const uint64_t generation = status == MESHSYNC_OK ? schema_generation(value) : 0;
+        *drops = generation > *drops ? generation : *drops;
+    }
+    msy_leaf_fini(&leaf);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 static meshsync_status schema_read_row(const struct msy_control_row *row, void *out)
 {
     struct msy_schema *schema = (struct msy_schema *)out;
@@ -366,9 +415,9 @@ static meshsync_status schema_read_row(const struct msy_control_row *row, void *
 bool msy_collection_is_hidden(meshsync_bytes name)
 {
     /* Earlier releases did not reserve the prefix, so other names with it remain visible. */
-    static const char *const hidden[] = {MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",
-                                         "meshsync.rollouts",        "meshsync.tasks",
-                                         "meshsync.budgets",         "meshsync.branches"};
+    static const char *const hidden[] = {
+        MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",    "meshsync.rollouts", "meshsync.tasks",
+        "meshsync.budgets",         "meshsync.branches", "meshsync.sources"};
     const size_t dot = strlen("meshsync");
     if (name.len <= dot || name.data[dot] != '.') {
         return false;

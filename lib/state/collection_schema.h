@@ -42,6 +42,7 @@ struct msy_schema {
                         meshsync_view). */
     uint32_t flags;    /* enum msy_schema_flag. */
     uint64_t last_lsn; /* LSN of the last change that wrote any of the concurrent records. */
+    uint32_t records;  /* Number of concurrent records. */
     uint32_t fields_count;
     meshsync_bytes fields; /* Columns, for msy_schema_field(). Borrowed from the transaction. */
 };
@@ -80,6 +81,9 @@ meshsync_status msy_schema_has_data(struct msy_store_txn *txn, uint32_t space,
  * such a collection, because its history remains. */
 meshsync_status msy_schema_check_exists(struct msy_store_txn *txn, uint32_t space,
                                         const struct msy_schema *schema);
+/* Gets the generation in the collection's drop record, or 0 if it was never dropped. */
+meshsync_status msy_schema_drops(struct msy_store_txn *txn, uint32_t space,
+                                 const struct msy_schema *schema, uint64_t *drops);
 /* Parses a schema record. Returns false if payload is not one. */
 bool msy_schema_parse(meshsync_bytes payload, struct msy_schema *schema);
 /* Gets the next column. Start with *left = schema->fields. Returns false after the last. */

@@ -39,7 +39,11 @@ meshsync_status msy_collection_describe(struct msy_store_txn *txn, uint32_t spac
     info->fields = schema->fields_count;
     memcpy(info->name, schema->name, sizeof info->name);
     memcpy(info->merge_name, schema->merge_name, sizeof info->merge_name);
-    return msy_collection_digest(txn, space, schema->collection, &info->entries, info->digest);
+    info->definitions = schema->records;
+    const meshsync_status status = msy_schema_drops(txn, space, schema, &info->drops);
+    return status == MESHSYNC_OK
+               ? msy_collection_digest(txn, space, schema->collection, &info->entries, info->digest)
+               : status;
 }
 
 /* Hashes the version vector: tips in ascending order of actor, with their seq and hash. */

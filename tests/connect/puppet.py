@@ -23,7 +23,8 @@ class Puppet:
         self.link = self.listener.accept()[0]
         hello, (self.input, self.output), _, _ = socket.recv_fds(self.link, 1 << 17, 2)
         self.unread = b""
-        return json.loads(hello)["position"]
+        self.hello = json.loads(hello)
+        return self.hello["position"]
 
     def send(self, *lines):
         """Writes objects, or bytes as they are, unless the node has ended the driver."""

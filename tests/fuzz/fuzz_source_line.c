@@ -34,7 +34,9 @@ static void apply(struct source_writer *writer, meshsync_txn *txn, const struct 
     static const char *const names[] = {"register", "counter", "set", "map", "table"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (source_member_is(line, MEMBER_COLLECTION, names[i]) &&
-            !(source_locate(writer, line) && source_write(writer, txn, line))) {
+            !(source_locate(writer, line) &&
+              (line->kind == SOURCE_CLEAR ? source_clear(writer, txn, &(bool){false})
+                                          : source_write(writer, txn, line)))) {
             kit_must(writer->no_base || source_is_refusal(&writer->error));
             kit_must(source_delete(writer, txn) || source_is_full(&writer->error));
         }
@@ -53,7 +55,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static bool declared;
     struct source_writer writer = {.space = place_get()->space};
+    const struct connector_settings settings = {.label = "source/in",
+                                                .owns = {(const char *[]){"*"}, 1}};
+    const struct connector connector = {.settings = &settings, .space = writer.space};
     meshsync_txn *txn = NULL;
+    writer.claims = (struct claims){.connector = &connector, .error = &writer.error, .dry = true};
+    kit_must(claims_load(&writer.claims, false));
     if (!declared) {
         declared = true;
         declare(&writer, "register", "{\"declare\":\"\"}");

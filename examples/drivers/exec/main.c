@@ -52,7 +52,13 @@ static void exec_configure(struct exec *exec)
     if (exec->program.timeout_ms == 0) {
         driver_fail(DRIVER_FATAL, "timeout cannot be 0; give a duration such as 1h");
     }
+    driver->can_inspect = true;
     driver_settings_done(driver);
+    if (driver->inspect) {
+        driver_finding(driver, DRIVER_NOTE, exec->program.argv[0], NULL,
+                       "is executable, and was not run");
+        driver_inspected(driver);
+    }
 }
 
 /* Repeats a single event while it times out. An exit of the driver would lose the count. */

@@ -76,7 +76,13 @@ static struct schedule schedule_read(void)
                                       "one schedule for each time of day");
         }
     }
+    driver.can_inspect = true;
     driver_settings_done(&driver);
+    if (driver.inspect) {
+        driver_finding(&driver, DRIVER_COPY, schedule.collection, NULL, "ticks, at the key %s",
+                       schedule.key);
+        driver_inspected(&driver);
+    }
     return schedule;
 }
 

@@ -156,7 +156,7 @@ static int child_fork(struct child *child, char *path, const char *directory, co
 }
 
 static bool child_greet(struct child *child, const struct connector_settings *settings,
-                        const char *space_id, const char *position)
+                        const char *space_id, const char *position, json_t *more)
 {
     char no_space[2 * MESHSYNC_SPACE_ID_BYTES + 1] = "";
     memset(no_space, '0', sizeof no_space - 1);
@@ -164,6 +164,7 @@ static bool child_greet(struct child *child, const struct connector_settings *se
                               connector_role_name(settings->role), "name", settings->name, "space",
                               space_id != NULL ? space_id : no_space, "settings");
     bool good = space_id != NULL || json_put(hello, "check", json_true());
+    good = good && (more == NULL || json_object_update(hello, more) == 0);
     for (size_t i = 0; good && i < settings->passed_count; i++) {
         good = json_put(json_object_get(hello, "settings"), settings->passed[i].key,
                         json_string(settings->passed[i].value));
@@ -187,7 +188,8 @@ static bool child_greet(struct child *child, const struct connector_settings *se
 }
 
 bool child_start(struct child *child, const struct connector_settings *settings,
-                 const struct connector *connector, const char *position, meshsync_error *error)
+                 const struct connector *connector, const char *position, json_t *more,
+                 meshsync_error *error)
 {
     const char *space_id = connector != NULL ? connector->space_id : NULL;
     char path[PATH_MAX];
@@ -200,7 +202,7 @@ bool child_start(struct child *child, const struct connector_settings *settings,
     }
     *child =
         (struct child){.fds = {-1, -1, -1, -1}, .label = space_id != NULL ? settings->label : NULL};
-    const int number = child_greet(child, settings, space_id, position)
+    const int number = child_greet(child, settings, space_id, position, more)
                            ? child_fork(child, path, settings->directory,
                                         connector != NULL ? connector->daemon->dir : NULL)
                            : ENOMEM;

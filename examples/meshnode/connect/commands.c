@@ -206,8 +206,9 @@ static int command_act(struct cli_context *ctx, const char *name, enum connector
     if (action != CONNECTOR_DO_RESTART && at.state == CONNECTOR_STANDBY) {
         return cli_fail(
             ctx, MESHSYNC_E_STATE,
-            "this node is a standby for %s; run 'meshnode connector resync' on the owner%s%.16s",
-            at.label, at.owner[0] != '\0' ? ", " : "", at.owner);
+            "this node is a standby for %s; run 'meshnode connector %s' on the owner%s%.16s",
+            at.label, action == CONNECTOR_DO_SKIP ? "skip" : "resync",
+            at.owner[0] != '\0' ? ", " : "", at.owner);
     }
     meshsync_status status = connectors_act(at.label, action, &error);
     if (status == MESHSYNC_OK && action == CONNECTOR_DO_RETRY &&
@@ -228,6 +229,12 @@ int cmd_connector_resync(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     return command_act(ctx, argv[0], CONNECTOR_DO_RESYNC, "resyncing");
+}
+
+int cmd_connector_skip(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    return command_act(ctx, argv[0], CONNECTOR_DO_SKIP, "skipping what holds up");
 }
 
 int cmd_connector_retry(struct cli_context *ctx, int argc, char **argv)

@@ -36,8 +36,10 @@ struct connector_settings {
     struct settings_list nodes; /* Node ids or their prefixes: 8 to 64 lower-case hex digits. */
     uint64_t rejections_max;    /* Rejections in a row that fail the connector; 0 means no limit. */
 
-    uint64_t batch;      /* Source: transactions per commit; 0 means as many as fit. */
-    bool oversize_fails; /* Source: oversize = fail. */
+    uint64_t batch;            /* Source: transactions per commit; 0 means as many as fit. */
+    bool oversize_fails;       /* Source: oversize = fail. */
+    struct settings_list owns; /* Source: the collections that its settings give it, or "*". */
+    const struct connector_settings *twin; /* Source: the sink of its bridge, or NULL. */
 
     bool start_now;                   /* Sink: start = now. */
     struct settings_list collections; /* Sink: empty if all_collections is set. */
@@ -67,6 +69,13 @@ struct connector_outages {
     uint64_t patience_ms;      /* Added to the silence that causes a takeover. */
 };
 
+/* What holds a connector up, for 'connector skip'. All zeros means nothing. */
+struct connector_obstacle {
+    char event[96];        /* Sink: the id of the oldest unsettled event. */
+    uint64_t transactions; /* Source: the node has refused one of this many next transactions. */
+    bool isolated;         /* Source: it is the first of them. */
+};
+
 /* The members do not change during an attempt, unless noted. */
 struct connector {
     struct daemon *daemon;
@@ -77,6 +86,7 @@ struct connector {
     meshsync_catch_up catch_up; /* When the attempt began. */
     bool resync; /* Stays set, even across restarts of the node, until connector_resync_done(). */
     struct connector_outages outages; /* Changes at any time, and outlasts attempts. */
+    struct connector_obstacle skip;   /* Likewise. What the operator has asked to skip. */
     struct supervisor *supervisor;
 };
 
@@ -99,6 +109,9 @@ bool connector_resync(struct connector *connector, const char *reason);
 
 /* If the driver's exit has failed the connector, makes that a retry and returns true. */
 bool connector_retract_failure(struct connector *connector);
+/* Whether the node, not the driver's exit, has failed the connector. With `retract`, the next attempt
+ * then starts at once. */
+bool connector_refused(struct connector *connector, bool retract);
 /* Call this once the stored position or cursor itself implies the resync. */
 bool connector_resync_done(struct connector *connector);
 /* Returns false if the attempt has ended or must stop. It is cheap enough for any loop. */
@@ -106,8 +119,8 @@ bool connector_active(struct connector *connector);
 
 /* ---- The driver ---- */
 
-/* Starts the driver and queues the first line. `position` is JSON text, or NULL for null. */
-bool connector_spawn(struct connector *connector, const char *position);
+/* Starts the driver and queues the first line. `position` is JSON text, or NULL for null. `more` has further members of that line, or is NULL. */
+bool connector_spawn(struct connector *connector, const char *position, json_t *more);
 /* Queues bytes for the driver without blocking. The caller adds the line endings. */
 bool connector_send(struct connector *connector, const void *data, size_t len);
 /* Returns the number of queued bytes, which the caller must keep bounded. */
@@ -142,6 +155,7 @@ void connector_blocked(struct connector *connector, const char *reason);
 /* Says whether work is waiting. The lag counts from `since_ms` (Unix time), and keeps growing
  * between attempts. 0 means that the connector has caught up. */
 void connector_behind(struct connector *connector, uint64_t since_ms);
+void connector_held_by(struct connector *connector, const struct connector_obstacle *obstacle);
 /* Shows the connector as a standby until connector_spawn(). `owner` is hexadecimal, or NULL.
  * `problem` says why it cannot take over, or is "". */
 void connector_standby(struct connector *connector, const char *owner, const char *problem);

@@ -283,9 +283,14 @@ bool connector_section_set(struct settings *settings, const struct config_entry 
         own->retry_max_ms = section_span(file, entry);
     } else if (source && strcmp(key, "batch") == 0) {
         own->batch = section_number(file, entry, 1);
+    } else if (source && strcmp(key, "owns") == 0) {
+        settings_list_add(settings, &own->owns, section_name(file, entry));
     } else if (source && strcmp(key, "oversize") == 0) {
         own->oversize_fails = section_choice(file, entry, "split", "fail");
     } else if (source || !section_set_sink(settings, own, entry)) {
+        if (strcmp(key, "collections") == 0 && strcmp(entry->value, "*") != 0) {
+            settings_list_add(settings, &own->owns, entry->value);
+        }
         section_pass(file, own, entry);
     }
     return true;
@@ -320,6 +325,24 @@ static void section_check_twin(struct settings *settings, const struct connector
     }
 }
 
+/* A source is given the collection that its driver's settings name, and those of its bridge. */
+static void section_give(struct settings *settings, struct connector_settings *source)
+{
+    const char *named =
+        source->driver != NULL && strcmp(source->driver, "schedule") == 0 ? "ticks" : NULL;
+    for (size_t i = 0; i < source->passed_count; i++) {
+        named = strcmp(source->passed[i].key, "collection") == 0 ? source->passed[i].value : named;
+    }
+    if (named != NULL && strcmp(named, "*") != 0) {
+        settings_list_add(settings, &source->owns, named);
+    }
+    for (size_t i = 0; i < settings->connectors_count; i++) {
+        if (connector_section_twin(settings, &settings->connectors[i]) == source) {
+            source->twin = &settings->connectors[i];
+        }
+    }
+}
+
 void connector_sections_finish(struct settings *settings)
 {
     for (size_t i = 0; i < settings->connectors_count; i++) {
@@ -336,6 +359,9 @@ void connector_sections_finish(struct settings *settings)
                                settings_list_has(&own->collections, "*");
         own->collections.count = own->all_collections ? 0 : own->collections.count;
         section_check_twin(settings, own);
+        if (own->role == CONNECTOR_SOURCE) {
+            section_give(settings, own);
+        }
         if (own->retry_max_ms == 0) {
             own->retry_max_ms =
                 own->retry_min_ms > SECTION_RETRY_MAX_MS ? own->retry_min_ms : SECTION_RETRY_MAX_MS;

@@ -27,7 +27,7 @@ static void service_check(struct config_file *file, const struct connector_setti
     const char *role = connector_role_name(settings->role);
     meshsync_error error = {.status = MESHSYNC_OK};
     struct child child;
-    if (!child_start(&child, settings, NULL, NULL, &error)) {
+    if (!child_start(&child, settings, NULL, NULL, NULL, &error)) {
         config_problem(file, settings->line, "[%s %s]: %s", role, settings->name, error.message);
         return;
     }
@@ -230,6 +230,8 @@ meshsync_status connectors_act(const char *label, enum connector_action action,
     } else if (action == CONNECTOR_DO_RECOUNT) {
         supervisor_sweep(own);
         supervisor_request(own, SUPERVISOR_DISCARDED);
+    } else if (action == CONNECTOR_DO_SKIP) {
+        status = supervisor_skip(own, error);
     } else if (action != CONNECTOR_DO_RESYNC ||
                (status = supervisor_store_resync(own, error)) == MESHSYNC_OK) {
         supervisor_request(own,

@@ -2,7 +2,9 @@
 /* Runs a sink: makes events in short bursts, and holds no snapshot while it waits in between. */
 #include "connect/sink.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "audit/local.h"
 
@@ -98,6 +100,20 @@ static bool sink_burst(struct sink *sink, enum sink_pause *pause)
         sink->line = (struct json_buffer){.data = NULL};
     }
     return good;
+}
+
+/* A replica would delete a key that its reset lacks, so only a trigger may skip one. */
+static void sink_report_obstacle(const struct sink *sink)
+{
+    const struct sink_mark *oldest = sink->window.first;
+    struct connector_obstacle obstacle = {.transactions = 0};
+    if (oldest != NULL &&
+        (oldest->kind == SINK_OPERATION ||
+         (oldest->kind == SINK_SNAPSHOT && (strcmp(sink->settings->driver, "exec") == 0 ||
+                                            strcmp(sink->settings->driver, "webhook") == 0)))) {
+        (void)snprintf(obstacle.event, sizeof obstacle.event, "%s", oldest->id);
+    }
+    connector_held_by(sink->connector, &obstacle);
 }
 
 static void sink_report(struct sink *sink, enum sink_pause pause)
@@ -203,7 +219,7 @@ void sink_run(struct connector *connector)
         good = sink_check(&sink, meshsync_queue_open(connector->node, NULL, NULL, &sink.notices,
                                                      &sink.values.reading.error));
     }
-    good = good && connector_spawn(connector, NULL);
+    good = good && connector_spawn(connector, NULL, NULL);
     bool intact = false; /* A failed burst may have taken an event without sending it. */
     while (good) {
         enum sink_pause pause = PAUSE_NONE;
@@ -211,9 +227,11 @@ void sink_run(struct connector *connector)
         intact = good;
         if (good) {
             sink_report(&sink, pause);
+            sink_report_obstacle(&sink);
             good = sink_wait(&sink, pause) && sink_window_receive(&sink);
         }
     }
+    sink_report_obstacle(&sink);
     if (intact) {
         sink_skip_to_end(&sink);
     }

@@ -6,6 +6,8 @@
 
 #include "connect/sink.h"
 
+static bool window_leave_out(struct sink *sink, struct sink_mark *mark);
+
 bool sink_window_flush(struct sink *sink)
 {
     static const char flush[] = "{\"flush\":true}\n";
@@ -34,6 +36,9 @@ bool sink_window_send(struct sink *sink)
     window->batch_bytes += mark->bytes;
     window->lsn = mark->lsn;
     sink->made = NULL;
+    if (strcmp(mark->id, sink->connector->skip.event) == 0) {
+        return window_leave_out(sink, mark);
+    }
     return connector_send(sink->connector, sink->line.data, sink->line.len);
 }
 
@@ -127,6 +132,17 @@ static bool window_reject(struct sink *sink, const char *id, const char *reason)
         .id = mark->letter, .reason = reason, .collection = mark->collection, .key = text.bytes};
     mark->rejected = named && connector_reject(sink->connector, &letter);
     return mark->rejected;
+}
+
+/* Rejects the last event of the window instead of sending it. */
+static bool window_leave_out(struct sink *sink, struct sink_mark *mark)
+{
+    sink->window.batch_bytes -= mark->bytes;
+    sink->connector->skip.event[0] = '\0';
+    sink->reset.scan = NULL; /* It closes with the snapshot. */
+    sink_values_release(&sink->values);
+    return window_reject(sink, mark->id, "skipped by an operator") &&
+           (sink->window.first != mark || window_settle(sink)) && sink_position_save(sink);
 }
 
 static bool window_answer(struct sink *sink, const char *line, size_t len)

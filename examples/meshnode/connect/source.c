@@ -2,14 +2,19 @@
 /* Runs a source: queues the driver's lines, decides when to commit, and sends acknowledgements. */
 #include "connect/source.h"
 
+#include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "audit/local.h"
+#include "connect/record_repeats.h"
+#include "connect/warnings.h"
 
 enum {
     /* A transaction with more text is oversize, even if escapes make up most of it. */
     OPEN_BYTES_MAX = CONNECTOR_LINE_BYTES_MAX + MESHSYNC_TXN_BYTES_MAX,
+    KEEP_BYTES_MAX = 1 << 20,                   /* Two copies of it leave room in a transaction. */
     IDLE_BYTES_MAX = 8 * SOURCE_BATCH_BYTES_MAX /* A larger queue is freed when it is empty. */
 };
 
@@ -80,8 +85,11 @@ static bool queue_add(struct source *source, const struct source_line *line, uin
         source->cap = 2 * source->end + size;
     }
     struct source_item *item = source_item_at(source, source->end);
-    *item = (struct source_item){
-        .line = *line, .next = size, .before = source->queued_bytes, .applied = applied};
+    *item = (struct source_item){.line = *line,
+                                 .next = size,
+                                 .before = source->queued_bytes,
+                                 .applied = applied,
+                                 .skipped = source->connector->skip.isolated};
     memcpy(item + 1, line->text, line->len + 1);
     source->end += size;
     source->queued_bytes += line->len;
@@ -104,7 +112,8 @@ static bool take_operation(struct source *source, const struct source_line *line
          source_has(line, MEMBER_UPDATE))) {
         return take_malformed(source, "a snapshot can only put whole values");
     }
-    if (line->kind == SOURCE_INCR && record_has_standbys(source->record)) {
+    if (line->kind == SOURCE_INCR && record_has_standbys(source->record) &&
+        !source->connector->skip.isolated) {
         return source_drain(source) &&
                connector_fail(source->connector,
                               "a failover could repeat an incr: put the total, or remove 'nodes'");
@@ -114,8 +123,21 @@ static bool take_operation(struct source *source, const struct source_line *line
            queue_add(source, line, source->snapshot != NULL ? 0 : source->open_count);
 }
 
+static bool keep_is_valid(const struct source_line *line)
+{
+    const struct msy_json_span given = source_member(line, MEMBER_KEEP);
+    json_t *json = given.len <= KEEP_BYTES_MAX ? json_loadb(given.at, given.len, 0, NULL) : NULL;
+    const bool valid = json_is_object(json);
+    json_decref(json);
+    return valid;
+}
+
 static bool take_commit(struct source *source, const struct source_line *line)
 {
+    if (source_has(line, MEMBER_KEEP) && !keep_is_valid(line)) {
+        return take_malformed(source,
+                              "\"keep\" must be an object of at most 1 MiB, with 64-bit numbers");
+    }
     if ((source->open_count > 0 || source_member_is_true(line, MEMBER_PARTIAL)) &&
         source->open_count < source->skip) {
         return connector_resync(source->connector,
@@ -138,7 +160,11 @@ static bool take_commit(struct source *source, const struct source_line *line)
         return true;
     }
     const bool good = source_drain(source);
-    source_snapshot_free(source->snapshot);
+    if (source_member_is_true(line, MEMBER_MORE)) {
+        source->aside = source->snapshot;
+    } else {
+        source_snapshot_free(source->snapshot);
+    }
     source->snapshot = NULL;
     return good;
 }
@@ -150,6 +176,14 @@ static bool take_snapshot(struct source *source, const struct source_line *line)
     }
     bool good = source_drain(source);
     source->skip = 0;
+    if (source_member_is_true(line, MEMBER_MORE)) {
+        source->snapshot = source->aside;
+        source->aside = NULL;
+        return good && (source->snapshot != NULL ||
+                        take_malformed(source, "there is no snapshot to continue"));
+    }
+    source_snapshot_free(source->aside);
+    source->aside = NULL;
     while (good && (source->snapshot = source_snapshot_new(&source->writer, line)) == NULL) {
         good = source_recover(source, &source->writer.error);
     }
@@ -193,7 +227,7 @@ static bool take_declare(struct source *source, const struct source_line *line)
     bool good =
         source_drain(source) && (source_check_name(writer, name, json_string_length(json)) ||
                                  source_recover(source, &writer->error));
-    while (good && !source_declare(writer, name, line)) {
+    while (good && !source_is_paused(writer, name) && !source_declare(writer, name, line)) {
         if (writer->error.status == MESHSYNC_E_TYPE && !dropped && source->open_count == 0 &&
             source->snapshot != NULL && source_snapshot_lists(source->snapshot, name)) {
             good = declare_drop(source, name, &dropped);
@@ -232,15 +266,90 @@ static bool take_waiting(struct source *source, const struct source_line *line)
     return true;
 }
 
+/* ---- 'connector skip'. The refused commit may have merged several transactions, so one attempt
+ * commits them one by one, and the next skips the one that is refused again. ---- */
+
+static bool skip_line(struct source *source, const char *text, size_t len, const char *reason)
+{
+    char id[32];
+    (void)snprintf(id, sizeof id, "line-%016" PRIx64, record_mark(text, len));
+    const struct dead_letter letter = {
+        .id = id, .reason = reason, .message = {(const uint8_t *)text, len}};
+    source->omitted = true;
+    return connector_reject(source->connector, &letter);
+}
+
+static bool skip_declare(struct source *source, const struct source_line *line)
+{
+    struct source_writer *writer = &source->writer;
+    json_t *json = source_member_json(line, MEMBER_MAIN);
+    const char *name = json_string_value(json);
+    const bool declared = source_check_name(writer, name, json_string_length(json)) &&
+                          (source_is_paused(writer, name) || source_declare(writer, name, line));
+    json_decref(json);
+    return declared || skip_line(source, line->text, line->len, writer->error.message);
+}
+
+static bool skip_commit(struct source *source, const struct source_line *line)
+{
+    struct connector *connector = source->connector;
+    struct connector_obstacle *skip = &connector->skip;
+    const bool counts = source->open_count > 0 || source->snapshot != NULL || source->omitted;
+    source->omitted = source->omits_snapshot = false;
+    if ((skip->isolated && counts &&
+         !connector_warn(
+             connector, "skipped", "an operator has skipped a transaction",
+             "retry its dead letters or resync, and then run 'meshnode connector discard'")) ||
+        !take_commit(source, line) || !source_drain(source)) {
+        return false;
+    }
+    if (counts) {
+        skip->transactions = skip->isolated ? 0 : skip->transactions - 1;
+        skip->isolated = false;
+    }
+    return true;
+}
+
+static void skip_prepare(struct source *source)
+{
+    struct connector *connector = source->connector;
+    struct connector_obstacle obstacle = {.transactions = 1};
+    const bool isolating = connector->skip.transactions > 0 && !connector->skip.isolated;
+    if (!connector_refused(connector, isolating)) {
+        return;
+    }
+    if (isolating) {
+        connector->skip.isolated = true;
+        return;
+    }
+    for (size_t at = source->durable; at < source->end; at += source_item_at(source, at)->next) {
+        obstacle.transactions += source_item_at(source, at)->line.kind == SOURCE_COMMIT;
+    }
+    connector_held_by(connector, &obstacle);
+}
+
 static bool source_take(struct source *source, const char *text, size_t len)
 {
     struct source_line line;
     char problem[JSON_MESSAGE_BYTES];
+    const struct connector_obstacle *skip = &source->connector->skip;
     if (!source_line_parse(text, len, &line, problem)) {
-        return take_malformed(source, problem);
+        return skip->isolated ? skip_line(source, text, len, problem)
+                              : take_malformed(source, problem);
+    }
+    if (skip->isolated && line.kind == SOURCE_SNAPSHOT) {
+        source->omits_snapshot = true;
+        return skip_line(source, text, len, "skipped by an operator");
+    }
+    if (source->omits_snapshot && (line.kind < SOURCE_COMMIT || line.kind == SOURCE_DECLARE)) {
+        return true; /* A resync repeats a snapshot, so its rows need no letters. */
+    }
+    if (skip->isolated && line.kind == SOURCE_DECLARE) { /* Later transactions may need it. */
+        return skip_declare(source, &line);
     }
     switch ((int)line.kind) {
-    case SOURCE_COMMIT: return take_commit(source, &line);
+    case SOURCE_COMMIT: return (skip->transactions > 0 ? skip_commit : take_commit)(source, &line);
+    case SOURCE_REFILLS: source->writer.claims.refills = true; return true;
     case SOURCE_SNAPSHOT: return take_snapshot(source, &line);
     case SOURCE_DECLARE: return take_declare(source, &line);
     case SOURCE_RESYNC: return take_resync(source, &line);
@@ -282,7 +391,23 @@ static bool source_idle(struct source *source)
     return source_acknowledge(source) && record_wait(source->record, true, NULL, 0, -1);
 }
 
-static void source_loop(struct source *source)
+static bool source_launch(struct source *source, bool has_run)
+{
+    struct claims *claims = &source->writer.claims;
+    json_t *more = json_object();
+    bool good = true;
+    while (good && !claims_load(claims, has_run)) {
+        good = source_recover(source, claims->error);
+    }
+    good = good && source_review_pauses(source) &&
+           (source_greeting(claims, more) ||
+            connector_retry(source->connector, "%s", claims->error->message)) &&
+           connector_spawn(source->connector, source->position, more);
+    json_decref(more);
+    return good;
+}
+
+static void source_loop(struct source *source, bool resync)
 {
     struct connector *connector = source->connector;
     const struct record_progress start = record_progress(source->record);
@@ -293,7 +418,7 @@ static void source_loop(struct source *source)
     }
     source->stored = start;
     source->stored.position = source->position;
-    for (bool good = connector_spawn(connector, start.position);
+    for (bool good = source_launch(source, resync || start.position != NULL || start.partial);
          good && connector_active(connector);) {
         size_t len = 0;
         const char *text = NULL;
@@ -305,6 +430,7 @@ static void source_loop(struct source *source)
         }
     }
     (void)source_settle(source);
+    skip_prepare(source);
     if (record_is_rewound(source->record) && connector_retract_failure(connector)) {
         (void)connector_resync(connector,
                                "the driver cannot return to the position of the takeover");
@@ -320,14 +446,17 @@ void source_run(struct connector *connector)
     }
     source->connector = connector;
     source->writer.space = connector->space;
+    source->writer.claims = (struct claims){.connector = connector, .error = &source->writer.error};
+    const bool resync = connector->resync;
     source->record = record_open(connector, NULL);
     if (source->record != NULL) {
         (void)sem_init(&source->finished, 0, 0); /* Cannot fail with these arguments. */
-        source_loop(source);
+        source_loop(source, resync);
         (void)sem_destroy(&source->finished);
         record_close(source->record);
     }
     source_snapshot_free(source->snapshot);
+    source_snapshot_free(source->aside);
     source_writer_fini(&source->writer);
     free(source->position);
     free(source->next_position);

@@ -28,6 +28,7 @@ struct source_item {
     uint64_t before;          /* Bytes of all earlier items' lines. */
     uint64_t applied;         /* The record's count if a commit ends with this item. */
     bool rejected;            /* Its dead letter is queued. */
+    bool skipped;             /* By an operator. */
     bool written;             /* Into a transaction, which may have been discarded. */
     bool compared, unchanged; /* In a snapshot. */
 };
@@ -37,6 +38,7 @@ struct source {
     struct record *record;
     struct source_writer writer;
     struct source_snapshot *snapshot; /* If set, the queue holds nothing else. */
+    struct source_snapshot *aside;    /* A snapshot between two of its pieces. */
     char *position;                   /* Of the last durable transaction, or NULL. */
     struct record_progress stored;    /* Refers to `position`. */
 
@@ -47,6 +49,8 @@ struct source {
     /* The open transaction. */
     uint64_t open_count, open_bytes;
     uint64_t skip; /* Its first items were committed in an earlier attempt. */
+    bool omitted;  /* An operator has skipped some of its lines. */
+    bool omits_snapshot;
 
     /* The commit in progress. Its callback sets `result` and `token`, and posts `finished`. */
     bool committing;
@@ -73,6 +77,13 @@ bool source_submit(struct source *source);
 bool source_settle(struct source *source);
 /* Handles an error of the store. If it may pass, waits a while and returns true. */
 bool source_recover(struct source *source, const struct row_error *error);
+
+/* ---- source_pause.c ---- */
+/* Handles MESHSYNC_E_REFUSED: pauses the collection if a resync can refill it, or else fails. */
+bool source_refused(struct source *source, const struct row_error *error);
+const char *source_remedy(const char *reason);
+/* At the start: resyncs if the cause of a pause is gone, and warns of the others. */
+bool source_review_pauses(struct source *source);
 
 /* ---- source_letters.c ---- */
 /* Queues the dead letter of a reject line, or of an operation that failed with writer.error. */

@@ -15,6 +15,9 @@ enum {
     LINEAGE_POSITION_BYTES_MAX = MESHSYNC_LINEAGE_BYTES_MAX / 2
 };
 
+#define OVERSIZE_MESSAGE                                                                           \
+    "a transaction is too large to be atomic: remove 'oversize = fail' to commit it in parts"
+
 enum outcome {
     BUILD_GOOD,
     BUILD_FULL,  /* The item at batch->at, or the record after it, does not fit. */
@@ -26,6 +29,8 @@ struct batch {
     meshsync_txn *txn;
     size_t end, at;
     const struct source_item *last;
+    const struct source_line *keep; /* The last commit line with that member. */
+    uint64_t applied;               /* For the record, if `last` is NULL. */
     uint64_t operations;
     uint64_t mark; /* See struct record_count. */
     bool reads;    /* The transaction has a view of the store. */
@@ -51,10 +56,7 @@ bool source_recover(struct source *source, const struct row_error *error)
         if (source_is_refusal(error)) { /* The rules changed. The retry makes a dead letter. */
             return connector_retry(connector, "%s", error->message);
         }
-        /* A guard forgets, so retries would get past it bit by bit. */
-        return connector_fail(connector,
-                              "%s; lift the guard or grant the right, and restart the connector",
-                              error->message);
+        return source_refused(source, error);
     default:
         return source_is_refusal(error) ? connector_fail(connector, "%s", error->message)
                                         : connector_retry(connector, "%s", error->message);
@@ -137,9 +139,10 @@ static enum outcome build_settle(struct source *source)
 
 static enum outcome build_error(struct source *source)
 {
-    return source_is_full(&source->writer.error)                                    ? BUILD_FULL
-           : source_settle(source) && source_recover(source, &source->writer.error) ? BUILD_AGAIN
-                                                                                    : BUILD_ENDED;
+    const struct row_error error = source->writer.error; /* Settling may replace it. */
+    return source_is_full(&error)                                    ? BUILD_FULL
+           : source_settle(source) && source_recover(source, &error) ? BUILD_AGAIN
+                                                                     : BUILD_ENDED;
 }
 
 static enum outcome build_reject(struct source *source, struct source_item *item)
@@ -183,6 +186,47 @@ static enum outcome build_failed(struct source *source, struct batch *batch,
                                                     : build_refused(source, batch, item);
 }
 
+static enum outcome build_skipped(struct source *source, struct source_item *item)
+{
+    source->writer.looking = true;
+    (void)source_locate(&source->writer, &item->line); /* A letter need not have a key. */
+    source->writer.looking = false;
+    (void)source_error(&source->writer, MESHSYNC_E_REFUSED, "skipped by an operator");
+    return build_reject(source, item);
+}
+
+static enum outcome build_clear(struct source *source, struct batch *batch,
+                                struct source_item *item)
+{
+    struct source_writer *writer = &source->writer;
+    const char *name = writer->target->name;
+    bool done = true;
+    if (writer->target->type != 0 &&
+        ((!item->written && !claims_admit(&writer->claims, name, CLAIMS_REPLACE)) ||
+         !source_clear(writer, batch->txn, &done))) {
+        return build_error(source);
+    }
+    if (!item->written && !connector_outdate_letters(source->connector, name, NULL)) {
+        return BUILD_ENDED;
+    }
+    item->written = true;
+    if (done) {
+        batch->operations++;
+        return BUILD_GOOD;
+    }
+    if (batch->at > source->submitted) {
+        return BUILD_FULL;
+    }
+    if (source->connector->settings->oversize_fails) {
+        (void)connector_fail(source->connector, OVERSIZE_MESSAGE);
+        return BUILD_ENDED;
+    }
+    batch->end = batch->at; /* The line stays in the queue. */
+    batch->last = NULL;
+    batch->applied = item->applied > 0 ? item->applied - 1 : 0;
+    return BUILD_GOOD;
+}
+
 static enum outcome build_operation(struct source *source, struct batch *batch,
                                     struct source_item *item)
 {
@@ -196,8 +240,9 @@ static enum outcome build_operation(struct source *source, struct batch *batch,
     if (writer->collections > SOURCE_TXN_COLLECTIONS_MAX) {
         return BUILD_FULL;
     }
-    if (!located) {
-        return build_failed(source, batch, item);
+    if (!located || (line->kind != SOURCE_CLEAR && !source_may_change(writer, line))) {
+        return writer->error.status == MESHSYNC_E_CANCELLED ? BUILD_GOOD
+                                                            : build_failed(source, batch, item);
     }
     if (item->rejected) {
         return build_refused(source, batch, item);
@@ -208,6 +253,9 @@ static enum outcome build_operation(struct source *source, struct batch *batch,
             return outcome;
         }
         batch->reads = true;
+    }
+    if (line->kind == SOURCE_CLEAR) {
+        return build_clear(source, batch, item);
     }
     if (source->snapshot != NULL && !item->compared) {
         if (!source_snapshot_lists(source->snapshot, writer->target->name)) {
@@ -244,12 +292,19 @@ static enum outcome build_commit(struct source *source, struct batch *batch)
         const struct msy_json_span position = source_member(line, MEMBER_MAIN);
         batch->mark = record_mark(position.at, position.len);
     }
-    if (source->snapshot != NULL && !source_snapshot_sweep(source->snapshot, batch->txn, &done)) {
+    if (source_has(line, MEMBER_KEEP) &&
+        ++source->writer.collections > SOURCE_TXN_COLLECTIONS_MAX) {
+        return BUILD_FULL;
+    }
+    if (source->snapshot != NULL && !source_member_is_true(line, MEMBER_MORE) &&
+        !source_snapshot_sweep(source->snapshot, batch->txn, &done)) {
         return build_error(source);
     }
     if (!done) { /* The commit line stays in the queue. */
         batch->end = batch->at;
         batch->last = NULL;
+    } else if (source_has(line, MEMBER_KEEP)) {
+        batch->keep = line;
     }
     return BUILD_GOOD;
 }
@@ -269,8 +324,9 @@ static char *position_text(const struct source_line *line)
 static enum outcome build_record(struct source *source, const struct batch *batch)
 {
     const struct source_item *last = batch->last;
-    struct record_progress progress = {
-        .position = source->position, .applied = last != NULL ? last->applied : 0, .partial = true};
+    struct record_progress progress = {.position = source->position,
+                                       .applied = last != NULL ? last->applied : batch->applied,
+                                       .partial = true};
     free(source->next_position);
     source->next_position = NULL;
     if (last != NULL && last->line.kind == SOURCE_COMMIT) {
@@ -281,6 +337,9 @@ static enum outcome build_record(struct source *source, const struct batch *batc
             (void)connector_retry(source->connector, "out of memory");
             return BUILD_ENDED;
         }
+    }
+    if (batch->keep != NULL && !source_keep(&source->writer.claims, batch->txn, batch->keep)) {
+        return build_error(source);
     }
     progress.mark = batch->mark;
     source->next = progress;
@@ -316,6 +375,7 @@ static enum outcome build(struct source *source, struct batch *batch)
         batch->last = item;
         outcome = item->line.kind == SOURCE_COMMIT   ? build_commit(source, batch)
                   : item->line.kind == SOURCE_REJECT ? build_reject(source, item)
+                  : item->skipped                    ? build_skipped(source, item)
                                                      : build_operation(source, batch, item);
         at += item->next;
     }
@@ -383,14 +443,11 @@ bool source_submit(struct source *source)
     for (size_t limit = source->end;;) {
         bool whole = false;
         struct batch batch = {.end = batch_end(source, limit, &whole), .at = source->submitted};
-        if (!whole && source->snapshot == NULL && connector->settings->oversize_fails) {
+        if (!whole && source->snapshot == NULL && connector->settings->oversize_fails &&
+            !connector->skip.isolated) {
             const enum outcome earlier = build_settle(source);
-            return earlier != BUILD_GOOD
-                       ? earlier == BUILD_AGAIN
-                       : connector_fail(
-                             connector,
-                             "a transaction is too large to be atomic: remove 'oversize = "
-                             "fail' to commit it in parts");
+            return earlier != BUILD_GOOD ? earlier == BUILD_AGAIN
+                                         : connector_fail(connector, OVERSIZE_MESSAGE);
         }
         const enum outcome outcome = build(source, &batch);
         if (outcome == BUILD_GOOD) {

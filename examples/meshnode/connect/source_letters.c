@@ -145,7 +145,7 @@ static bool retry_apply(struct source *source, const struct dead_letter *letter,
         return source_error(writer, MESHSYNC_E_CONFLICT, "its key may have been deleted since");
     }
     writer->round++;
-    if (!source_locate(writer, &line) ||
+    if (!source_locate(writer, &line) || !source_may_change(writer, &line) ||
         !retry_last_change(writer, writer->key.bytes, &changed_us) ||
         !retry_last_change(writer, writer->from.bytes, &changed_us)) {
         return false;

@@ -13,9 +13,9 @@
 #define STRINGS (BIT(COLLECTION) | BIT(TYPE) | BIT(ID) | BIT(REASON))
 
 static const char *const member_names[SOURCE_MEMBERS] = {
-    "op",         "collection", "key",        "value",   "type",   "id",     "if_refused",
-    "if_missing", "from",       "field",      "delta",   "due_ms", "update", "reason",
-    "raw",        "columns",    "repeatable", "partial", "archive"};
+    "op",         "collection", "key",   "value", "type",       "id",      "if_refused",
+    "if_missing", "from",       "field", "delta", "due_ms",     "update",  "reason",
+    "raw",        "columns",    "keep",  "more",  "repeatable", "partial", "archive"};
 
 static const struct {
     const char *name;
@@ -29,11 +29,13 @@ static const struct {
     {"remove", TARGET | BIT(VALUE), BIT(ID)},
     {"mset", TARGET | BIT(FIELD) | BIT(VALUE), STORING},
     {"mdel", TARGET | BIT(FIELD), BIT(ID)},
-    {"commit", 0, BIT(REPEATABLE) | BIT(PARTIAL)},
+    {"clear", BIT(COLLECTION), BIT(ID)},
+    {"commit", 0, BIT(KEEP) | BIT(MORE) | BIT(REPEATABLE) | BIT(PARTIAL)},
     {"reject", BIT(REASON), BIT(RAW)},
-    {"snapshot", 0, 0},
+    {"snapshot", 0, BIT(MORE)},
     {"declare", 0, BIT(TYPE) | BIT(KEY) | BIT(COLUMNS)},
     {"resync", 0, 0},
+    {"refills", 0, 0},
     {"lag", 0, 0},
     {"waiting", 0, 0},
 };
@@ -117,7 +119,8 @@ static bool line_add(struct source_line *line, struct msy_json_span name,
     if ((STRINGS >> member & 1) != 0 && value.at[0] != '"') {
         return line_fail(problem, member_names[member], "must be a string");
     }
-    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_ARCHIVE) &&
+    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_MORE ||
+         member == MEMBER_ARCHIVE) &&
         value.at[0] != 't' && value.at[0] != 'f') {
         return line_fail(problem, member_names[member], "must be true or false");
     }
@@ -155,6 +158,9 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
     if (line->kind == SOURCE_COMMIT) {
         return (value[0] != 'n' && len <= CONNECTOR_POSITION_BYTES_MAX && !line->too_deep) ||
                line_fail(problem, name, "needs a position of up to 64 KiB, other than null");
+    }
+    if (line->kind == SOURCE_REFILLS) {
+        return value[0] == 't' || line_fail(problem, name, "must be true");
     }
     if (line->kind == SOURCE_LAG) {
         return strspn(value, "0123456789") == len ||

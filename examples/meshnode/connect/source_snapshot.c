@@ -31,7 +31,8 @@ static bool snapshot_list(struct source_snapshot *snapshot, const json_t *json)
     const char *name = json_is_text(json) ? json_string_value(json) : NULL;
     meshsync_collection_info info = {.size = sizeof info};
     meshsync_error error;
-    if (!source_check_name(writer, name, json_string_length(json))) {
+    if (!source_check_name(writer, name, json_string_length(json)) ||
+        (!source_is_paused(writer, name) && !claims_admit(&writer->claims, name, CLAIMS_REPLACE))) {
         return false;
     }
     const meshsync_status status = meshsync_collection_find(writer->space, name, &info, &error);
@@ -235,6 +236,12 @@ static bool sweep_check_guard(struct source_snapshot *snapshot, const char *name
                          sweep.unseen, sweep.keys, name));
 }
 
+static bool sweep_needs(const struct source_snapshot *snapshot, void *at)
+{
+    return json_is_true(json_object_iter_value(at)) &&
+           !source_is_paused(snapshot->writer, json_object_iter_key(at));
+}
+
 bool source_snapshot_sweep(struct source_snapshot *snapshot, meshsync_txn *txn, bool *done)
 {
     struct sweep sweep = {.txn = txn};
@@ -242,15 +249,16 @@ bool source_snapshot_sweep(struct source_snapshot *snapshot, meshsync_txn *txn, 
     for (void *at = json_object_iter(snapshot->listed);
          at != NULL && good && !snapshot->guards_checked;
          at = json_object_iter_next(snapshot->listed, at)) {
-        good = !json_is_true(json_object_iter_value(at)) ||
-               sweep_check_guard(snapshot, json_object_iter_key(at));
+        good = !sweep_needs(snapshot, at) ||
+               (claims_admit(&snapshot->writer->claims, json_object_iter_key(at), CLAIMS_REPLACE) &&
+                sweep_check_guard(snapshot, json_object_iter_key(at)));
     }
     snapshot->guards_checked = snapshot->guards_checked || good;
     while (good && snapshot->sweeping != NULL && !sweep.stopped &&
            snapshot->writer->collections < SOURCE_TXN_COLLECTIONS_MAX) {
         void *at = snapshot->sweeping;
         const uint64_t unseen = sweep.unseen;
-        good = !json_is_true(json_object_iter_value(at)) ||
+        good = !sweep_needs(snapshot, at) ||
                sweep_collection(snapshot, json_object_iter_key(at), &sweep);
         snapshot->sweeping = sweep.stopped ? at : json_object_iter_next(snapshot->listed, at);
         snapshot->writer->collections += sweep.unseen > unseen;

@@ -70,6 +70,7 @@ static void targets_close(struct source_writer *writer)
 void source_writer_fini(struct source_writer *writer)
 {
     targets_close(writer);
+    claims_fini(&writer->claims);
     free(writer->room);
     free(writer->cells);
 }
@@ -141,13 +142,38 @@ bool source_target_open(struct source_writer *writer, const char *name,
     if (target == NULL) {
         return source_error(writer, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
-    if ((target->table == NULL || target->type == 0 || target->round != writer->round) &&
-        !row_check(&writer->error, target_refresh(writer, target, type), &target->tables.error)) {
-        return false;
+    if (writer->looking) {
+        target->round = 0;
+        return row_check(&writer->error, target_refresh(writer, target, 0), &target->tables.error);
+    }
+    if (target->table == NULL || target->type == 0 || target->round != writer->round) {
+        if (source_is_paused(writer, name)) {
+            return source_error(writer, MESHSYNC_E_CANCELLED, "the collection is paused");
+        }
+        if (!claims_admit(&writer->claims, name, type != 0 ? CLAIMS_WRITE : CLAIMS_DELETE) ||
+            !row_check(&writer->error, target_refresh(writer, target, type),
+                       &target->tables.error)) {
+            return false;
+        }
+        target->contested = claims_is_contested(&writer->claims, name);
     }
     writer->collections += target->round != writer->round;
     target->round = writer->round;
     return true;
+}
+
+bool source_is_paused(const struct source_writer *writer, const char *name)
+{
+    return json_object_get(writer->claims.paused, name) != NULL;
+}
+
+bool source_may_change(struct source_writer *writer, const struct source_line *line)
+{
+    const char *name = writer->target->name;
+    return !writer->target->contested || line->kind == SOURCE_INCR || line->kind == SOURCE_ADD ||
+           (claims_admit_key(&writer->claims, name, writer->key.bytes) &&
+            (!source_has(line, MEMBER_FROM) ||
+             claims_admit_key(&writer->claims, name, writer->from.bytes)));
 }
 
 struct declared_columns {
@@ -226,6 +252,7 @@ bool source_declare(struct source_writer *writer, const char *name, const struct
     struct declared_columns columns = {.count = 0};
     const bool good = declare_columns(writer, line, MEMBER_KEY, &key) &&
                       declare_columns(writer, line, MEMBER_COLUMNS, &columns) &&
+                      claims_admit(&writer->claims, name, CLAIMS_WRITE) &&
                       declare_as(writer, name, type, &key, &columns);
     json_decref(key.json);
     json_decref(columns.json);

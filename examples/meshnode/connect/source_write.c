@@ -78,7 +78,8 @@ static bool locate_key(struct source_writer *writer, const struct source_line *l
 /* Returns the type of collection that an operation creates, or 0 if it only deletes. */
 static meshsync_collection_type locate_type(const struct source_line *line)
 {
-    if (line->kind == SOURCE_DEL || line->kind == SOURCE_MDEL || line->kind == SOURCE_REMOVE) {
+    if (line->kind == SOURCE_DEL || line->kind == SOURCE_MDEL || line->kind == SOURCE_REMOVE ||
+        line->kind == SOURCE_CLEAR) {
         return 0;
     }
     return source_has(line, MEMBER_FIELD) ? MESHSYNC_MAP
@@ -107,7 +108,7 @@ bool source_locate(struct source_writer *writer, const struct source_line *line)
     if (!write_decode(writer, &name) || !source_check_name(writer, name.at, name.len) ||
         !source_target_open(writer, name.at, locate_type(line)) ||
         (moves && !locate_key(writer, line, MEMBER_FROM, &writer->from)) ||
-        !locate_key(writer, line, MEMBER_KEY, &writer->key)) {
+        (line->kind != SOURCE_CLEAR && !locate_key(writer, line, MEMBER_KEY, &writer->key))) {
         return false;
     }
     writer->from.bytes = moves ? writer->from.bytes : writer->key.bytes;
@@ -116,7 +117,8 @@ bool source_locate(struct source_writer *writer, const struct source_line *line)
 
 bool source_reads(const struct source_writer *writer, const struct source_line *line)
 {
-    return line->kind == SOURCE_PATCH || source_has(line, MEMBER_UPDATE) ||
+    return line->kind == SOURCE_PATCH || line->kind == SOURCE_CLEAR ||
+           source_has(line, MEMBER_UPDATE) ||
            (line->kind == SOURCE_PUT && writer->target->type == MESHSYNC_COUNTER) ||
            (writer->target->type == MESHSYNC_MAP && writer->target->table->typed);
 }

@@ -4,6 +4,7 @@
 #ifndef MESHNODE_CONNECT_SOURCE_WRITE_H
 #define MESHNODE_CONNECT_SOURCE_WRITE_H
 
+#include "connect/claims.h"
 #include "connect/source_line.h"
 #include "transfer/rows.h"
 
@@ -28,13 +29,16 @@ struct source_target {
     struct source_column *columns; /* In the table's order. */
     size_t columns_count;
     uint64_t revision; /* Of the columns. */
+    bool contested;    /* See claims_is_contested(). */
     uint64_t round;    /* When the members above were checked. */
 };
 
-/* Set `space`, and the rest to zero. */
+/* Set `space` and `claims`, and the rest to zero. */
 struct source_writer {
     meshsync_space *space;
     struct row_error error;
+    struct claims claims;
+    bool looking;       /* Operations are only located, so no collection is created or claimed. */
     uint64_t round;     /* Increment this for each transaction, so that new columns are noticed. */
     bool created;       /* Set when a collection is created. */
     size_t collections; /* Used by the transaction in progress. */
@@ -58,12 +62,25 @@ bool source_error(struct source_writer *writer, meshsync_status status, const ch
     __attribute__((format(printf, 3, 4)));
 /* Checks that a source may write to a collection of this name, which may be NULL. */
 bool source_check_name(struct source_writer *writer, const char *name, size_t len);
-/* Sets writer->target. A missing collection is created with the given type, unless that is 0. */
+/* Sets writer->target. A missing collection is created with the given type, unless that is 0. Fails with MESHSYNC_E_CANCELLED if the collection is paused. */
 bool source_target_open(struct source_writer *writer, const char *name,
                         meshsync_collection_type type);
 /* Applies a "declare" line. Fails with MESHSYNC_E_TYPE if the collection contradicts it. */
 bool source_declare(struct source_writer *writer, const char *name, const struct source_line *line);
+bool source_is_paused(const struct source_writer *writer, const char *name);
+/* Checks that the located keys do not hold the data of the collection's other creator. */
+bool source_may_change(struct source_writer *writer, const struct source_line *line);
 void source_writer_fini(struct source_writer *writer);
+
+/* ---- source_clear.c ---- */
+/* Deletes the next keys of writer->target. Sets *done unless another transaction is needed. */
+bool source_clear(struct source_writer *writer, meshsync_txn *txn, bool *done);
+
+/* ---- source_kept.c ---- */
+/* Adds "kept" and "tables" to the driver's first line. */
+bool source_greeting(struct claims *claims, json_t *line);
+/* Stores the member "keep" of a commit line. */
+bool source_keep(struct claims *claims, meshsync_txn *txn, const struct source_line *line);
 
 /* ---- source_write.c ---- */
 /* Finds an operation's collection and keys. The functions below need this first. */

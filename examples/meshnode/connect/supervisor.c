@@ -109,6 +109,35 @@ void connector_behind(struct connector *connector, uint64_t since_ms)
     (void)pthread_mutex_unlock(&own->lock);
 }
 
+void connector_held_by(struct connector *connector, const struct connector_obstacle *obstacle)
+{
+    struct supervisor *own = connector->supervisor;
+    (void)pthread_mutex_lock(&own->lock);
+    own->obstacle = *obstacle;
+    (void)pthread_mutex_unlock(&own->lock);
+}
+
+meshsync_status supervisor_skip(struct supervisor *own, meshsync_error *error)
+{
+    const struct connector_settings *settings = own->connector.settings;
+    (void)pthread_mutex_lock(&own->lock);
+    const bool held = own->obstacle.event[0] != '\0' || own->obstacle.transactions > 0;
+    if (held) {
+        own->skip = own->obstacle;
+        supervisor_request(own, SUPERVISOR_RESTART);
+    }
+    (void)pthread_mutex_unlock(&own->lock);
+    return held ? MESHSYNC_OK
+                : daemon_fail(
+                      error, MESHSYNC_E_STATE,
+                      "%s has nothing to skip: %s; 'meshnode connector list' shows its state",
+                      settings->label,
+                      settings->role == CONNECTOR_SOURCE
+                          ? "the node has refused none of its transactions"
+                          : "no event is waiting, or only those of a reset, which a replica needs "
+                            "whole");
+}
+
 void connector_standby(struct connector *connector, const char *owner, const char *problem)
 {
     struct supervisor *own = connector->supervisor;
@@ -166,14 +195,14 @@ void supervisor_request(struct supervisor *own, enum supervisor_request request)
     connector_wake(&own->connector);
 }
 
-bool connector_spawn(struct connector *connector, const char *position)
+bool connector_spawn(struct connector *connector, const char *position, json_t *more)
 {
     struct supervisor *own = connector->supervisor;
     meshsync_error error = {.status = MESHSYNC_OK};
     if (!connector_active(connector)) {
         return false;
     }
-    if (!child_start(&own->child, connector->settings, connector, position, &error)) {
+    if (!child_start(&own->child, connector->settings, connector, position, more, &error)) {
         return connector_retry(connector, "%s", error.message);
     }
     supervisor_show(own, CONNECTOR_STARTING, NULL);
@@ -235,9 +264,8 @@ char *connector_line(struct connector *connector, size_t *len)
     return NULL;
 }
 
-/* Returns the connector's space, or NULL with the reason why it cannot be used. */
-static meshsync_space *supervisor_space(const struct connector *connector,
-                                        meshsync_space_info *info, meshsync_error *error)
+meshsync_space *supervisor_space(const struct connector *connector, meshsync_space_info *info,
+                                 meshsync_error *error)
 {
     const char *name = connector->settings->space;
     const char *label = connector->settings->space_label;
@@ -318,6 +346,14 @@ bool connector_retract_failure(struct connector *connector)
     }
     own->outcome = OUTCOME_RETRY;
     return true;
+}
+
+bool connector_refused(struct connector *connector, bool retract)
+{
+    struct supervisor *own = connector->supervisor;
+    const bool refused = own->outcome == OUTCOME_FAIL && own->child.pid != 0;
+    own->outcome = refused && retract ? OUTCOME_AGAIN : own->outcome;
+    return refused;
 }
 
 bool connector_wait(struct connector *connector, bool lines, struct pollfd *fds, size_t fds_count,
@@ -446,11 +482,16 @@ static void *supervisor_run(void *user)
 {
     struct supervisor *own = user;
     while ((own->requests & SUPERVISOR_STOP) == 0) {
+        (void)pthread_mutex_lock(&own->lock);
         if ((atomic_fetch_and(&own->requests, ~(unsigned)SUPERVISOR_RESTART) &
              SUPERVISOR_RESTART) != 0) {
             own->backoff_ms = 0;
             own->rejections = 0;
+            own->connector.skip = own->skip;
+            own->skip = (struct connector_obstacle){.transactions = 0};
+            own->obstacle = own->skip;
         }
+        (void)pthread_mutex_unlock(&own->lock);
         const uint64_t pause_ms = supervisor_attempt(own);
         const uint64_t due_ms = pause_ms != UINT64_MAX ? monotonic_ms() + pause_ms : UINT64_MAX;
         own->outcome = OUTCOME_NONE;

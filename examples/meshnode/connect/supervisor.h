@@ -35,6 +35,7 @@ struct supervisor {
     pthread_mutex_t lock; /* Guards this group, and is never held during I/O. */
     struct connector_status status;
     uint64_t behind_ms, trouble_ms; /* When the backlog and the failures began, in Unix time. */
+    struct connector_obstacle obstacle, skip; /* `skip` is for the next restart. */
 
     pthread_mutex_t store_lock; /* Orders the thread's and the commands' changes to stored state. */
     uint64_t resyncs;           /* Requests so far. */
@@ -72,6 +73,11 @@ void supervisor_free(struct supervisor *own);
 void supervisor_request(struct supervisor *own, enum supervisor_request request);
 void supervisor_status(struct supervisor *own, struct connector_status *status);
 meshsync_status supervisor_store_resync(struct supervisor *own, meshsync_error *error);
+/* Fails if nothing that can be skipped holds the connector up. */
+meshsync_status supervisor_skip(struct supervisor *own, meshsync_error *error);
+/* Returns the connector's space, or NULL with the reason why it cannot be used. */
+meshsync_space *supervisor_space(const struct connector *connector, meshsync_space_info *info,
+                                 meshsync_error *error);
 /* Deletes the dead letters that have expired or exceed a limit, and counts the others. */
 void supervisor_sweep(struct supervisor *own);
 

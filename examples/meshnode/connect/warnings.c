@@ -56,16 +56,33 @@ json_t *warnings_list(meshsync_node *node, const char *label)
     return list;
 }
 
+static meshsync_status warnings_write(meshsync_node *node, const char *label, const json_t *all,
+                                      meshsync_error *error)
+{
+    char key[STATE_KEY_BYTES];
+    char *text = json_dumps(all, JSON_COMPACT);
+    const meshsync_status status = text != NULL
+                                       ? state_put(node, warnings_key(label, key), text, error)
+                                       : daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    free(text);
+    return status;
+}
+
 meshsync_status warnings_discard(meshsync_node *node, const char *label, size_t *count,
                                  meshsync_error *error)
 {
-    char key[STATE_KEY_BYTES];
     json_t *all = NULL;
     (void)pthread_mutex_lock(&warnings_lock);
     meshsync_status status = warnings_read(node, label, &all, error);
-    *count = json_object_size(all);
+    *count = 0;
+    for (void *at = json_object_iter(all); at != NULL;) {
+        const char *id = json_object_iter_key(at);
+        at = json_object_iter_next(all, at);
+        *count += strncmp(id, WARNINGS_PAUSED, strlen(WARNINGS_PAUSED)) != 0 &&
+                  json_object_del(all, id) == 0;
+    }
     if (status == MESHSYNC_OK && *count > 0) {
-        status = state_put(node, warnings_key(label, key), NULL, error);
+        status = warnings_write(node, label, all, error);
     }
     (void)pthread_mutex_unlock(&warnings_lock);
     json_decref(all);
@@ -77,7 +94,6 @@ static meshsync_status warnings_change(const struct connector *connector, json_t
                                        meshsync_error *error)
 {
     const json_t *old = json_object_get(all, id);
-    char key[STATE_KEY_BYTES];
     if (text == NULL ? json_object_del(all, id) != 0
                      : old != NULL && strcmp(json_text_at(old, "text"), text) == 0) {
         return MESHSYNC_OK;
@@ -90,13 +106,7 @@ static meshsync_status warnings_change(const struct connector *connector, json_t
             json_pack("{s:o,s:o,s:I}", "text", json_of_text(text), "remedy", json_of_text(remedy),
                       "time_ms", (json_int_t)(local_now_us() / 1000)));
     }
-    char *stored = good ? json_dumps(all, JSON_COMPACT) : NULL;
-    const meshsync_status status =
-        stored != NULL ? state_put(connector->node, warnings_key(connector->settings->label, key),
-                                   stored, error)
-                       : daemon_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
-    free(stored);
-    return status;
+    return warnings_write(connector->node, connector->settings->label, good ? all : NULL, error);
 }
 
 bool connector_warn(struct connector *connector, const char *id, const char *text,

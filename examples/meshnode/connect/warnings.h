@@ -5,6 +5,9 @@
 
 #include "connect/connector.h"
 
+/* Begins the id of a paused collection's warning, which an operator cannot discard. */
+#define WARNINGS_PAUSED "paused/"
+
 /* Returns an array of objects with "id", "text", "remedy" and "time_ms", or NULL if out of memory.
  * A read error is itself a warning. Any thread may call these two functions. */
 json_t *warnings_list(meshsync_node *node, const char *label);

@@ -19,7 +19,8 @@ static bool settings_is_list(const char *section, const char *key)
     const struct settings_list node = {(const char *[]){"listen", "peer", "hosts", "origins"}, 4};
     const struct settings_list sink = {
         (const char *[]){"nodes", "collections", "brokers", "events", "tags"}, 5};
-    const struct settings_list source = {sink.items, 3};
+    const struct settings_list source = {
+        (const char *[]){"nodes", "collections", "brokers", "owns"}, 4};
     return settings_list_has(strcmp(section, "source") == 0 ? &source
                              : strcmp(section, "sink") == 0 ? &sink
                                                             : &node,
@@ -191,7 +192,7 @@ static const struct settings_section {
     {"source",
      connector_section_open,
      connector_section_set,
-     {"nodes", "collections", "brokers"},
+     {"nodes", "collections", "brokers", "owns"},
      ""},
     {"sink",
      connector_section_open,

@@ -100,6 +100,8 @@ const struct http_route http_routes[] = {
      "connector restart", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
     {ROUTE("POST", CONNECTOR "/resync"), "resyncConnector", "Make a connector start over",
      "connector resync", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
+    {ROUTE("POST", CONNECTOR "/skip"), "skipConnector", "Skip what holds a connector up",
+     "connector skip", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
     {ROUTE("POST", CONNECTOR "/retry"), "retryConnector", "Retry the dead letters",
      "connector retry", "connector-request", TOKEN_ADMIN, ROUTE_SCOPED, NULL},
     {ROUTE("GET", SPACE "/doctor"), "spaceDoctor", "Explain why a space is not in sync", "doctor",
