@@ -272,4 +272,14 @@ def series(checks, server):
                check=True).fails(checks, 2, "one filter")
 
 
-CASES = [bridge_raw, bridge_cloudevents, foreign_messages, raw_sink, latest, bad_settings, series]
+def the_decoder_is_used(checks, server):
+    server.create("decoded")
+    settings = {**server.source("decoded"), "collection": "c", "key_field": "id"}
+    with Driver(server.place, "source", settings) as source:
+        source.commit()
+        server.publish("decoded", [("a", b'{"id":7}', {}), ("a", b"{}", {}), ("a", b'{"id":8}', {})])
+        checks.equal(source.keys(3), ["7", None, "8"], "keys from a field, and a dead letter")
+
+
+CASES = [the_decoder_is_used,
+         bridge_raw, bridge_cloudevents, foreign_messages, raw_sink, latest, bad_settings, series]

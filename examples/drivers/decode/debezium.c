@@ -115,7 +115,8 @@ static const char *debezium_delete(struct decoder *decoder, struct span before, 
     const struct span key = text_span(&decoder->held_key);
     /* Debezium fills the NOT NULL columns that PostgreSQL did not log with zeros. */
     if (problem == NULL && (key.len == 0 || span_is(key, "0")) && decoder_key_is_other(decoder)) {
-        return "the delete may lack the value of key_field; set REPLICA IDENTITY FULL";
+        return "the delete may lack the value of key_field; delete the key yourself, and use the "
+               "primary key or REPLICA IDENTITY FULL";
     }
     if (problem == NULL) {
         const size_t start = out->len;
