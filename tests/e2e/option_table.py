@@ -407,6 +407,9 @@ COMMANDS = {
         "trust": Option(shown_by="tests/e2e/test_erase.py"), "verbose": PROGRESS}),
     "restore": Command("restore five", {"content-path": CONTENT_PATH, "verbose": PROGRESS}),
     "connector list": Command("connector list"),
+    "connector check": Command("connector check", {
+        "config": Option("conf", "other", "five", shown_by="tests/connect/test_ownership.py")}),
+    "connector skip": Command("connector skip c"),
     "connector restart": Command("connector restart c"),
     "connector resync": Command("connector resync c"),
     "connector dead-letters": Command("connector dead-letters c"),

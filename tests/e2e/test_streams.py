@@ -211,7 +211,8 @@ def test(checks):
     master, terminal = os.openpty()
     with Place("streams") as place:
         world = World(checks, place)
-        elsewhere = (("run", "--config"), ("config check", None))  # In test_config.py.
+        elsewhere = (("run", "--config"), ("connector check", "--config"),
+                     ("config check", None))  # In test_config.py.
         elsewhere += (("task create", None), ("task submit", None))  # In test_federated.py.
         checks.equal({use for use in placeholders.taking(placeholders.uses(), "FILE", "BUNDLE")
                       if "secret-file" not in str(use[1])},  # Those are in test_encryption.py.

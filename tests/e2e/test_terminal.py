@@ -137,6 +137,8 @@ def cases(world):
         "connector restart": [quiet(EVIL)],
         "connector resync": [quiet(EVIL)],
         "connector dead-letters": [quiet(EVIL)],
+        "connector check": [quiet(EVIL), Case("--config", EVIL)],
+        "connector skip": [quiet(EVIL)],
         "connector retry": [quiet(EVIL)],
         "connector discard": [quiet(EVIL)],
         "relay create": [quiet("m", "--address", "unix:a"), quiet(EVIL), quiet("--address", EVIL)],
