@@ -186,7 +186,7 @@ def mqtt_sink(checks, place):
 
 
 def nats_limits(checks, place):
-    server = Nats(place, "max_pending: 150000\nmax_subscriptions: 4\nmax_control_line: 512\n"
+    server = Nats(place, "max_pending: 350000\nmax_subscriptions: 4\nmax_control_line: 512\n"
                   "jetstream {limits {max_request_batch: 7, max_ack_pending: 3}}").start()
     server.create("s", max_consumers=1)
     server.publish("s", [(n, b"x" * (99_000 if n > 90 else 9), {}) for n in range(100)])

@@ -36,7 +36,8 @@ def sessions(checks, server):
     with start() as source:
         checks.equal(len(set(source.keys(1500))), 1500, "a new source reads retained messages")
         server.publish("kept", texts("unstored"))
-        source.commit(ack=False)
+        while not source.commit(ack=False):
+            source.send({"ack": source.position})
     server.publish("kept", texts("away"))
     with start(source.position) as source:
         checks.equal(source.keys(2), ["unstored", "away"], "the session has what was not stored")

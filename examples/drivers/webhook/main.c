@@ -35,7 +35,7 @@ static void webhook_wait(int64_t wait_ms)
     }
 }
 
-/* The other statuses are about the receiver, the credentials or a proxy, and not about the event. */
+/* The other statuses are about the receiver, the credentials or a proxy, not the event. */
 static bool webhook_is_refusal(long status)
 {
     return status / 100 == 4 && status != 401 && status != 403 && status != 404 && status != 407 &&
