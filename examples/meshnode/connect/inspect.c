@@ -7,6 +7,7 @@
 #include "commands.h"
 #include "connect/child.h"
 #include "connect/record_store.h"
+#include "connect/sink.h"
 #include "connect/source.h"
 #include "connect/supervisor.h"
 #include "doctor/findings.h"
@@ -225,6 +226,9 @@ static void inspect_driver(struct inspection *own, json_t *names)
                              "collections", settings->role == CONNECTOR_SINK ? names : NULL);
     if (own->claims.admitted != NULL && !source_greeting(&own->claims, more)) {
         inspect_unreadable(own, settings->space, own->error.message);
+    }
+    if (settings->role == CONNECTOR_SINK && !sink_replica_introduce(&own->connector, more)) {
+        inspect_unreadable(own, settings->space, "out of memory");
     }
     const bool started =
         child_start(&child, settings, NULL, own->view.value.position, more, &error);

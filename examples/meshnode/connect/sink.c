@@ -219,7 +219,11 @@ void sink_run(struct connector *connector)
         good = sink_check(&sink, meshsync_queue_open(connector->node, NULL, NULL, &sink.notices,
                                                      &sink.values.reading.error));
     }
-    good = good && connector_spawn(connector, NULL, NULL);
+    json_t *more = json_object();
+    good = good &&
+           (sink_replica_introduce(connector, more) ? connector_spawn(connector, NULL, more)
+                                                    : connector_retry(connector, "out of memory"));
+    json_decref(more);
     bool intact = false; /* A failed burst may have taken an event without sending it. */
     while (good) {
         enum sink_pause pause = PAUSE_NONE;

@@ -190,6 +190,8 @@ bool sink_position_save(struct sink *sink);
 bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cursor, bool takeover);
 
 /* ---- sink_replica.c ---- */
+/* Adds a sink's members to the driver's first line. Returns false without memory. */
+bool sink_replica_introduce(const struct connector *connector, json_t *more);
 /* Returns whether the line is a replica's, and then sets *good. */
 bool sink_replica_answer(struct sink *sink, const json_t *line, bool *good);
 /* Call it after each burst. */

@@ -13,6 +13,21 @@
 #define REPLICA_HELD_KEY "held"
 #define REPLICA_UNSWEPT_KEY "unswept"
 
+bool sink_replica_introduce(const struct connector *connector, json_t *more)
+{
+    const struct connector_settings *settings = connector->settings;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES] = {0};
+    json_t *names = json_array();
+    (void)meshsync_node_id(connector->node, id);
+    bool good =
+        json_put(more, "selection", names) && json_put(more, "node", json_of_hex(id, sizeof id)) &&
+        (settings->prefix == NULL || json_put(more, "prefix", json_string(settings->prefix)));
+    for (size_t i = 0; good && i < settings->collections.count; i++) {
+        good = json_array_append_new(names, json_string(settings->collections.items[i])) == 0;
+    }
+    return good;
+}
+
 static bool replica_has(const struct sink *sink, const char *version)
 {
     meshsync_space *space = sink->connector->space;

@@ -1,0 +1,318 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The PostgreSQL sink shares a pooler, has one owner, deletes only what is gone, and reaches every
+state that its tables' constraints allow."""
+
+import json
+import os
+import random
+import signal
+from pathlib import Path
+
+from harness import SEED, SOAK, Place, concurrently, main, section
+from postgres_kit import Database
+from postgres_sink_cases import SHAPE, batch, create, put, row, table, write
+from servers import PgBouncer, Postgres
+
+
+def column(name, kind="text"):
+    return f"{name} {kind} generated always as ((value->>'{name}')::{kind}) stored"
+
+
+def gone(key, collection="t"):
+    return {"op": "del", "collection": collection, "key": key, "current": None}
+
+
+def deliver(db, *events, **settings):
+    done = db.once(**batch(*events), **settings)
+    if done.returncode != 0:
+        raise AssertionError(done.stderr)
+
+
+def has(checks, db, wanted, what, name="t"):
+    db.expect(checks, lambda: table(db, name), wanted, what)
+
+
+def says(checks, db, node, words):
+    db.expect(checks, lambda: words in (node.connector("pg").get("error") or ""), True, words)
+
+
+def safety_pooler(checks, server):
+    db = Database(server, "safe_pooler", """
+        create role pooled login password 'secret'; grant create on schema public to pooled""")
+    certificate, key = server.settings["ssl_cert_file"], server.settings["ssl_key_file"]
+    pooler = PgBouncer(server, {"pooled": "secret"}, default_pool_size=1, auth_type="scram-sha-256",
+                       client_tls_sslmode="require", client_tls_cert_file=certificate,
+                       client_tls_key_file=key, server_tls_sslmode="require").start()
+    login = f"user=pooled sslmode=verify-full sslrootcert={certificate} password="
+    for port in (server.port, pooler.port):
+        db.login("pooled", f"port={port} {login}wrong")
+        db.refuses(checks, 1, "authentication failed", **batch())
+        db.login("pooled", f"port={port} {login}secret")
+        deliver(db, row(str(port)))
+    checks.equal(len(table(db, "t")), 2, "TLS and a password, directly and through the pooler")
+
+    def session():
+        return pooler.sql("select name, setting from pg_settings; table pg_prepared_statements;"
+                          "select pg_my_temp_schema(), count(*) from pg_locks where pid = "
+                          "pg_backend_pid() and locktype = 'advisory'", f"{db.name} {login}secret")
+    before = session()
+    db.node = node = server.place.node(db.name)
+    create(node, "a", "b")
+    node.configure(*(section("sink", name, driver="postgres", conninfo_file=db.conninfo,
+                             collections=name) for name in "ab")).start()
+    for i in range(3):
+        write(node, *(put(str(i), name, name) for name in "ab"))
+    for name in "ab":
+        has(checks, db, dict.fromkeys("012", name), "two sinks share one session", name)
+    checks.equal(session(), before, "the session is unchanged for other clients")
+
+
+def safety_timeouts(checks, server):
+    db = Database(server, "safe_timeouts", f"""create table t ({SHAPE});
+        create function slow() returns trigger language plpgsql as
+            'begin perform pg_sleep(2.2); return new; end';
+        create trigger slow before insert on t for each row execute function slow()""")
+    db.login("postgres", "options='-cstatement_timeout=2s -clock_timeout=1 -cidle_in_transaction_"
+             "session_timeout=1 -cstandard_conforming_strings=off'")
+    deliver(db, row("\\'"))
+    checks.equal(table(db, "t"), {"\\'": 1}, "strict timeouts")
+
+
+def safety_exchanges(checks, server):
+    """Each schema needs another way to exchange values. One row stays invalid throughout."""
+    db = Database(server, "safe_exchanges")
+    tight = "not null unique check (n between 0 and 9)"
+    for name, (rule, action, own) in {
+            "blank": ("unique", "cascade", "cascade"),
+            "stand_in": ("not null unique", "restrict", "set null"),
+            "deferred": ("not null unique deferrable initially deferred", "cascade", "cascade"),
+            "exclusion": ("not null, exclude (n with =)", "restrict", "restrict"),
+            "move": (tight, "no action", "no action"),
+            "cascade": (tight, "cascade", None), "restrict": (tight, "restrict", None),
+            "impossible": (tight, "cascade", "cascade")}.items():
+        db.sql(f"""create schema "{name}"; set search_path = "{name}";
+            create table t ({SHAPE}, id int generated always as identity,
+                {column('n', 'int')} {rule});
+            create table c ({SHAPE}, id serial, {column('t')} references t on delete {action});
+            create table own (t text {f'references t on delete {own}' if own else ''})""")
+        first = {key: {"n": n} for n, key in enumerate("abcd")}
+        deliver(db, row("x", {"t": "a"}, "c"), *map(row, first, first.values()), schema=name)
+        rest = f'set search_path = "{name}"; select key, id from t order by 1; table c; table own'
+        before = db.sql(f"insert into \"{name}\".own values ('b'); {rest}")
+        bad = [row("0", {"n": 3}), row("1", {"n": 1})]
+        deliver(db, row("a", {"n": 1}), row("y", {"t": "none"}, "c"), *bad, schema=name)
+        deliver(db, row("b", {"n": 2}), row("c", {"n": 0}), row("z", {"n": "?"}), schema=name)
+        checks.equal(table(db, f'"{name}".t'), first if name == "impossible" else
+                     {key: {"n": n} for n, key in enumerate("cabd")}, f"{name}: the values")
+        checks.equal(db.sql(rest), before, f"{name}: all else is unchanged")
+
+
+def safety_random_states(checks, server):
+    """Moves between valid states, with the events in any order and split between drivers."""
+    db = Database(server, "safe_random")
+    chance = random.Random(SEED)
+    for i, action in enumerate(("no action", "cascade", "restrict")):
+        db.sql(f"create schema s{i}; set search_path = s{i};" + "".join(
+            f"create table {name} ({SHAPE}, {column('n', 'int')} not null unique check (n < 9),"
+            f"{column('other')} not null, {column('up', 'int')} references {name} (n) "
+            f"on delete {action});" for name in "tu") + "".join(
+            f"alter table {a} add foreign key (other) references {b} on delete {action};"
+            for a, b in ("tu", "ut")))
+        for turn in range(60 if SOAK else 3):
+            keys = {name: chance.sample("abcdefgh", 6) for name in "tu"}
+            wanted = {}
+            for name, other in ("tu", "ut"):
+                numbers = chance.sample(range(9), 6)
+                wanted[name] = {key: {"n": n, "other": chance.choice(keys[other]),
+                                      "up": chance.choice([None, chance.choice(numbers)])}
+                                for key, n in zip(keys[name], numbers, strict=True)}
+            events = [row(key, wanted[name][key], name) if key in keys[name] else gone(key, name)
+                      for name in "tu" for key in "abcdefgh"]
+            events.append(row("orphan", {"n": chance.randrange(9), "other": "none"}))
+            chance.shuffle(events)
+            cut = chance.randrange(1, len(events))
+            for part in (events[:cut], events[cut:]):
+                deliver(db, *part, schema=f"s{i}")
+            checks.equal({name: table(db, f"s{i}.{name}") for name in "tu"}, wanted,
+                         f"on delete {action}, seed {SEED}, turn {turn}")
+
+
+def safety_held_rows(checks, server):
+    db = Database(server, "safe_held", f"""create table t ({SHAPE});
+        create table c ({SHAPE}, {column('t')} references t on delete cascade)""")
+    db.node = node = server.place.node(db.name)
+    create(node, "c", "t")
+    count = 1500  # With the padding, the children take several batches.
+    write(node, put("orphan", {"t": "late"}, "c"), *(op for i in map(str, range(count)) for op in (
+        put(i, {"t": i, "pad": "x" * 1500}, "c"), put(i, 1))))
+    db.run("sink")
+
+    def state():
+        return (db.sql("select count(*) from c"), db.sql("select count(*) from t"),
+                [(letter["collection"], letter["key"]) for letter in node.dead_letters("pg")])
+    db.expect(checks, state, ("1500", "1500", [("c", "orphan")]), "children come first")
+    node.restart()
+    write(node, put("late", 1), {"op": "del", "collection": "t", "key": "7"})
+    db.expect(checks, state, ("1501", "1501", [("t", "7")]), "no cascade removes a live row")
+    node.must("del", "s", "c", "7")
+    db.expect(checks, state, ("1500", "1500", []), "the letters disappear")
+
+
+def safety_sweeps(checks, server):
+    db = Database(server, "safe_sweeps", f"""
+        create table t ({SHAPE} check (value <> '13')); create table heir () inherits (t);
+        create function skip() returns trigger language plpgsql as 'begin return null; end';
+        create trigger skip before update on t for each row when (old.value = new.value)
+            execute function skip()""")
+    deliver(db, *map(row, ("refused", "large", "same", "stale")))
+    deliver(db, row("k"), table_prefix="old_")
+    db.sql("insert into heir values ('heir'); insert into t values ('b64:!')")
+    reset = {"op": "snapshot", "version": "r"}
+    deliver(db, row("refused", 13, **reset), row("same", **reset),
+            {**reset, "collection": "t", "key": "large", "too_large": True})
+    end = {**reset, "op": "reset.end", "keys": True, "collections": ["t"], "all": True}
+    for other_rows, more in (("keep", ["b64:!"]), ("delete", [])):
+        deliver(db, end, other_rows=other_rows)
+        checks.equal(sorted(table(db, "t")), [*more, "heir", "large", "refused", "same"],
+                     other_rows)
+    checks.equal(table(db, "old_t"), {"k": 1}, "the tables of another prefix stay")
+
+
+def safety_one_table(checks, server):
+    db = Database(server, "safe_table", "create table theirs (id int)")
+    db.node = node = server.place.node(db.name)
+    create(node, "t", "u", "theirs")
+    write(node, put("k", 1), put("k", 1, "theirs"))
+    db.run("sink")
+    has(checks, db, {"k": 1}, "a foreign table stops no other")
+    db.reports(checks, "is not a table of")
+    db.sql("drop table theirs")
+    has(checks, db, {"k": 1}, "its rows follow", "theirs")
+    with db.transaction("truncate u"):
+        write(node, put("k", 2, "u"))
+        write(node, put("k", 2))
+        has(checks, db, {"k": 2}, "a locked table stops no other")
+        db.reports(checks, "holds a lock")
+    has(checks, db, {"k": 2}, "its rows follow", "u")
+    db.sql("comment on table u is 'meshsync sink other'")
+    write(node, put("k", 3, "u"))
+    db.reports(checks, "is not this sink's")
+    checks.equal(table(db, "u"), {"k": 2}, "a table is handed to another sink")
+
+
+def two_nodes(checks, server, name):
+    db = Database(server, name)
+    db.node = first = server.place.node(name)
+    create(first, "t")
+    write(first, put("a", 1))
+    second = server.place.node(name + "2", None).join(first.start()).start()
+    db.expect(checks, lambda: second.values("t"), {"a": 1}, "the second node has joined")
+    return db, first, second, section("sink", "pg", driver="postgres", conninfo_file=db.conninfo)
+
+
+def safety_owner(checks, server):
+    db, first, second, sink = two_nodes(checks, server, "safe_owner")
+    second.stop()
+    write(first, put("a", 2), put("b", 2))
+    first.configure(sink).must("reload")
+    has(checks, db, {"a": 2, "b": 2}, "the first node writes")
+    first.stop()
+    second.configure(sink).start()
+    says(checks, db, second, "is behind the rows")
+    checks.equal(table(db, "t"), {"a": 2, "b": 2}, "a node that is behind changes nothing")
+    write(first.configure().start(), put("c", 3))
+    has(checks, db, {"a": 2, "b": 2, "c": 3}, "the hand-over completes after a sync")
+    first.configure(sink).must("reload")
+    says(checks, db, first, "owns the tables")
+    frozen = second.connector("pg")["pid"]
+    os.kill(frozen, signal.SIGSTOP)
+    write(second, put("a", 4))
+    has(checks, db, {"a": 4, "b": 2, "c": 3}, "a frozen owner loses the lease")
+    os.kill(frozen, signal.SIGCONT)
+    says(checks, db, second, "owns the tables")
+    checks.that("no longer owns" in Path(second.log).read_text(), "it cannot write afterwards")
+
+
+def safety_failover(checks, server):
+    db, first, second, sink = two_nodes(checks, server, "safe_failover")
+    second.stop()
+    write(first, put("b", 2))
+    first.configure(sink).must("reload")
+    has(checks, db, {"a": 1, "b": 2}, "only the owner has a row")
+    first.stop()
+    db.sql("insert into t values ('stale', '0', 'v')")
+    third = server.place.node("safe_failover3", None).join(second).start()
+    ids = ", ".join(node.run("id").out.split()[0] for node in (second, first))
+    write(second.configure(f"{sink}nodes = {ids}\n").start(), put("c", 3))
+    says(checks, db, second, "has not finished its resync")
+    has(checks, db, {"a": 1, "b": 2, "c": 3, "stale": 0}, "the successor deletes nothing")
+    third.stop()
+    first.configure().start(peers=[second.listen])
+    has(checks, db, {"a": 1, "b": 2, "c": 3}, "it resyncs once it has the owner's changes")
+
+
+def safety_earlier_tables(checks, server):
+    """The tables and the least rights that release 0.3 needed."""
+    db, first, second, sink = two_nodes(checks, server, "safe_earlier")
+    space = first.must("space", "list").one()["id"]
+    db.sql(f"""create table t ({SHAPE}, unique (value)); insert into t values ('a', '0', 'reset-0');
+        comment on table t is 'meshsync sink pg of space {space[:16]}';
+        create role modest login; grant select, insert, update, delete on t to modest""")
+    db.login("modest")
+    first.configure(sink).must("reload")
+    has(checks, db, {"a": 1}, "a role without CREATE")
+    second.configure(sink).must("reload")
+    says(checks, db, second, "owns the tables")
+    second.stop()
+    write(first, put("b", 1))
+    db.expect(checks, lambda: len(first.dead_letters("pg")), 1, "a row is held")
+    first.stop()
+    write(first.start(), put("a", 2))
+    has(checks, db, {"a": 2, "b": 1}, "the loss of a temporary ledger loses no row")
+
+
+def safety_check(checks, server):
+    db = Database(server, "safe_check", "create table theirs (id int); create role idle login")
+    node = db.run("sink")
+    create(node, "t")
+    write(node, put("k", 1))
+    has(checks, db, {"k": 1}, "the sink runs")
+
+    def findings(code):
+        answer = node.json("connector", "check", "pg", "--config", node.config)
+        checks.that((answer.code != 0) == code, "the exit status of the check", answer)
+        return {(one["finding"], one["subject"].replace('"', "")): one.get("remedy")
+                for one in answer.one()["findings"]}
+    found = findings(False)
+    checks.that({("overwrite", "public.t"), ("warning", "fsync")} <= set(found)
+                and ("warning", "owner") not in found, "a running sink", found)
+    node.stop()
+    create(node, "theirs", "fresh")
+    found = findings(True)
+    checks.that({("problem", "public.theirs"), ("note", "public.fresh")} <= set(found),
+                "tables", found)
+    checks.equal(db.sql("select to_regclass('fresh')"), "", "the check creates nothing")
+    db.login("idle", "options=-cdefault_transaction_read_only=on")
+    remedies = json.dumps(list(findings(True).values()))
+    for words in ("GRANT DELETE ON", "GRANT CREATE ON SCHEMA", "read_only = off"):
+        checks.that(words in remedies, words, remedies)
+
+
+CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safety_earlier_tables,
+         safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
+         safety_check]
+
+
+def test(checks):
+    os.environ["PGSSLMODE"] = "disable"
+    with Place("postgres-sink") as place:
+        certificate, key = place.certificate("server")
+        server = Postgres(place, "hostssl all pooled 127.0.0.1/32 scram-sha-256\n"
+                          "host all pooled 127.0.0.1/32 reject", ssl="on", autovacuum="off",
+                          ssl_cert_file=certificate, ssl_key_file=key)
+        server.own(key)
+        concurrently(checks, CASES, server.start(), workers=6)
+
+
+if __name__ == "__main__":
+    main(test)
