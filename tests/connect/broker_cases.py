@@ -277,7 +277,7 @@ def the_decoder_is_used(checks, server):
     settings = {**server.source("decoded"), "collection": "c", "key_field": "id"}
     with Driver(server.place, "source", settings) as source:
         source.commit()
-        server.publish("decoded", [("a", b'{"id":7}', {}), ("a", b"{}", {}), ("a", b'{"id":8}', {})])
+        server.publish("decoded", [("a", body, {}) for body in (b'{"id":7}', b"{}", b'{"id":8}')])
         checks.equal(source.keys(3), ["7", None, "8"], "keys from a field, and a dead letter")
 
 

@@ -46,7 +46,8 @@ insert into t values
     ('far', 1, null, 1e40, 'infinity', '-infinity', '24:00', '-Infinity'),
     ('far', 2, null, null, '-infinity', 'infinity', null, null);
 insert into t (region, id, {",".join(LARGE)})
-    select 'large', i, {",".join(value for _, value in LARGE.values())} from generate_series(1, 3) i;
+    select 'large', i, {",".join(value for _, value in LARGE.values())}
+    from generate_series(1, 3) i;
 update t set price = 1.28 where region = 'large';
 update t set id = 20 where region = 'large' and id = 2;
 delete from t where id = 3;

@@ -105,7 +105,7 @@ def run_decoder(messages, settings, unordered=False, **hello):
     def coded(part):
         return {"b64": b64(part)} if isinstance(part, bytes) else (
             json.dumps(part) if isinstance(part, dict) else part)
-    lines = [{"protocol": 1, "role": "source", "name": "in", "space": "00", "position": 0,
+    lines = [{"protocol": 1, "role": "source", "name": "in", "space": "00",
               "settings": {"collection": "c", **settings}, **hello},
              *({"message": coded(body), "key": coded(key), "id": str(i), "unordered": unordered}
                for i, (key, body) in enumerate(messages)), {"commit": 1}]
@@ -138,7 +138,7 @@ def settle(node, collection, key):
 
 
 def avro_values_are_exact(checks, place, url, capture):
-    moment = datetime.datetime(1969, 12, 31, 23, 59, 59, 999000, datetime.timezone.utc)
+    moment = datetime.datetime(1969, 12, 31, 23, 59, 59, 999000, datetime.UTC)
     name = uuid.UUID(int=7 ** 45)
     numbers = [Decimal(f"{sign * (256 ** power + step)}e-4")
                for sign in (1, -1) for power in range(16) for step in (-1, 0, 1)]

@@ -33,7 +33,8 @@ def decoding_and_checks_over_tls(checks, place, kafka):
     key = serializer(registry.url, record("Key", id="long"))({"id": 7})
     other.produce([(key, serializer(registry.url, record("Row", n="int"))({"n": 1}))])
     sources = [topic.section("source", "cdc", secure, collection="cdc", envelope="debezium"),
-               other.section("source", "avro", secure, collection="avro", registry_url=registry.url)]
+               other.section("source", "avro", secure, collection="avro",
+                             registry_url=registry.url)]
     node = topic.node.configure(*sources, other.section("sink", "out", secure),
                                 other.raw("wrong", login(place, kafka, "wrong"), timeout="2s"))
     for name, wanted in (("avro", {("copy", "avro"), ("warning", "retention.ms")}), ("out", {

@@ -22,14 +22,19 @@ def key_fields(checks, *_):
     checks.equal(decode([({"id": 1}, {})], key_format="json"), [("1", {})], "a key in JSON")
 
 
-def envelopes(checks, *_):
+def envelopes(checks, place, url, _):
+    frame = serializer(url, {"title": "Row", "properties": {"day": {"oneOf": [
+        {"type": "null"}, {"type": "integer", "title": "io.debezium.time.Date"}]}}}, kind="JSON")
+    checks.equal(decode([("k", frame({"day": -1}))], registry_url=url),
+                 [("k", {"day": "1969-12-31"})], "a logical type in JSON Schema")
     day = {"type": "int32", "name": "org.apache.kafka.connect.data.Date"}
     schema = {"type": "struct", "fields": [
         {"field": "m", "type": "map", "keys": day, "values": {"type": "bytes"}}]}
     checks.equal(decode([("k", {"schema": schema, "payload": payload}) for payload in (
         {"m": [[1, "/w=="]]}, {"m": [["x", ""]]}, None)], envelope="connect"),
         [("k", {"m": [["1970-01-02", "_w"]]}), "rejected", ("k", None)], "Kafka Connect")
-    update = {"op": "u", "before": {"id": 1}, "after": {"id": 2, "n": "?"}, "source": {"table": "a"}}
+    update = {"op": "u", "before": {"id": 1}, "after": {"id": 2, "n": "?"},
+              "source": {"table": "a"}}
     checks.equal(decode([(None, update), (None, {"op": "t", "source": {"table": "b"}}),
                          (None, {"op": "d"}), (None, {"op": "c"}), (None, {"ts_ms": 1})],
                         envelope="debezium", key_field="id", unavailable_value="?"),
@@ -56,8 +61,9 @@ def registry_logins_and_outages(checks, place, *_):
                     and "hunter2" not in done.stderr, cause, done)
 
     checks.equal(decode([("k", b"\0\0\0\0\2{}")], **tls), ["rejected"], "Protobuf")
-    for header, login in (("Bearer hunter2", {"registry_token_file": secret}), (
-            "Basic YW5uOmh1bnRlcjI=", {"registry_username": "ann", "registry_password_file": secret})):
+    basic = {"registry_username": "ann", "registry_password_file": secret}
+    for header, login in (("Bearer hunter2", {"registry_token_file": secret}),
+                          ("Basic YW5uOmh1bnRlcjI=", basic)):
         registry.login = header
         checks.equal(decode(messages, **tls, **login), [("k", "1")], header)
     fails(1, "login", tls)

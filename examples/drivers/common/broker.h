@@ -19,7 +19,6 @@ struct broker {
     const char *collections; /* Source: the collections that meshsync's events may write. */
     bool keep_all;           /* Source: each message has its own key. */
     bool forwards;           /* Source: meshnode-decode converts the messages. */
-    uint64_t forwarded;
     bool filter_logged;
     struct text key, unique, name, body, scratch, header_values[BROKER_HEADERS_MAX];
 };

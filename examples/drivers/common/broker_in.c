@@ -304,7 +304,6 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
     const bool foreign = broker->format == BROKER_CLOUDEVENTS && input->type.len > 0 &&
                          !has_prefix(input->type, "meshsync.");
     if (broker->forwards) {
-        broker->forwarded++;
         decode_forward(out, input,
                        input->body.data == NULL && (foreign || typed) ? span_of("") : input->body);
         return NULL;
@@ -520,7 +519,5 @@ void broker_decode(struct broker *broker, const struct broker_input *input)
 
 bool broker_batch_full(const struct broker *broker)
 {
-    /* The decoder needs an earlier position for a truncate, so the first message ends a batch. */
-    const bool first = broker->forwarded == 1 && broker->driver->position.data == NULL;
-    return broker->driver->out.len >= (first ? 1 : BATCH_BYTES);
+    return broker->driver->out.len >= BATCH_BYTES;
 }

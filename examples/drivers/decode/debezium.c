@@ -161,24 +161,16 @@ static const char *debezium_write(struct decoder *decoder, struct span after, st
     return problem;
 }
 
-/* An empty snapshot deletes any number of keys, but needs a transaction of its own. The driver has
- * not sent this message's position yet, so a crash repeats the messages since the previous one. */
 static const char *debezium_truncate(struct decoder *decoder)
 {
     struct text *out = &decoder->driver->out;
-    if (decoder->unordered || decoder->several_tables || decoder->position.len == 0) {
+    if (decoder->unordered || decoder->several_tables) {
         return "the table was truncated, but the rows that this removed are unknown; use one topic "
                "with one partition for each table, and delete those rows yourself";
     }
-    for (int i = 0; i < 2; i++) {
-        if (i == 1) {
-            text_add_str(out, "{\"snapshot\":[");
-            text_add_quoted(out, span_of(decoder->collection));
-            text_add_str(out, "]}\n");
-        }
-        text_printf(out, "{\"commit\":%s,\"partial\":true,\"repeatable\":false}\n",
-                    text_str(&decoder->position));
-    }
+    text_add_str(out, "{\"op\":\"clear\",\"collection\":");
+    text_add_quoted(out, span_of(decoder->collection));
+    text_add_str(out, "}\n");
     return NULL;
 }
 

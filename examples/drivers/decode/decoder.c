@@ -291,16 +291,12 @@ static struct span decoder_bytes(struct span json, struct text *buffer)
 
 void decoder_take(struct decoder *decoder, struct span line)
 {
-    enum { MESSAGE, KEY, ID, UNORDERED, COMMIT, MEMBERS };
-    static const char *const names[] = {"message", "key", "id", "unordered", "commit"};
+    enum { MESSAGE, KEY, ID, UNORDERED, MEMBERS };
+    static const char *const names[] = {"message", "key", "id", "unordered"};
     struct span members[MEMBERS];
     scan_members(line, names, MEMBERS, members);
     if (members[MESSAGE].data == NULL || members[ID].data == NULL) {
         debezium_release(decoder);
-        if (members[COMMIT].data != NULL) {
-            decoder->position.len = 0;
-            text_add(&decoder->position, members[COMMIT].data, members[COMMIT].len);
-        }
         text_add(&decoder->driver->out, line.data, line.len);
         text_add_str(&decoder->driver->out, "\n");
         return;

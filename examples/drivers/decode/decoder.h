@@ -25,7 +25,6 @@ struct decoder {
     enum key_format key_format;
     bool keep_all;
     const struct schema *(*find_schema)(uint32_t id); /* NULL without a registry. */
-    struct text position;                             /* Of the last commit, or empty. */
 
     struct decoder_part message_key, body;
     struct text id, key, old_key, scratch, reason;

@@ -41,7 +41,6 @@ static void configure(struct decoder *decoder, struct driver *driver)
                         driver->settings[i].key);
         }
     }
-    text_add(&decoder->position, driver->position.data, driver->position.len);
 }
 
 int main(void)
