@@ -117,7 +117,8 @@ E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_und
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
-CONNECT_ASAN_DRIVERS = ("test_kafka", "test_formats", "test_nats", "test_mqtt", "test_broker_limits")
+CONNECT_ASAN_DRIVERS = ("test_kafka", "test_formats", "test_nats", "test_mqtt",
+                        "test_broker_limits")
 # The cases of test_kills that run under TSan, which cannot follow client libraries.
 CONNECT_TSAN = ("exec", "schedule")
 # The make targets that a script needs besides meshnode and its drivers.
