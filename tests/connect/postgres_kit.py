@@ -76,6 +76,10 @@ class Database:
         self.expect(checks, lambda: words in (self.node.connector("pg").get("error") or ""), True,
                     f"the connector reports: {words}")
 
+    def warns(self, checks, words, wanted=True):
+        self.expect(checks, lambda: words in str(self.node.connector("pg").get("warnings")), wanted,
+                    f"the warning: {words}")
+
     def hello(self, position=None, role="source", check=False, **settings):
         settings = {**({"publication": "p"} if role == "source" else {}), **settings}
         return json.dumps({"protocol": 1, "role": role, "name": "pg", "space": "ab" * 32,

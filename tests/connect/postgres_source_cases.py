@@ -156,6 +156,7 @@ def refused_rows(checks, server):
     db = Database(server, "refused", """
         create table t (id text primary key, v text, n numeric(4), a int[], j json);
         insert into t select generate_series(1, 6); insert into t (id, n) values (0, 'NaN');
+        update t set a = '{1}' where id = '6';
         create publication p for table t""", "encoding SQL_ASCII")
     node = db.capture()
 
@@ -272,31 +273,29 @@ def interrupted_refresh(checks, server):
         _, during = driver.transaction()
         keys, after = driver.transaction()
         checks.equal(keys, list("1234"), "the table is read again")
-    checks.that("tables changed" in db.once(during).stdout, "an interrupted refresh resyncs")
+    with Driver(db, during) as driver:
+        checks.equal(driver.transaction()[0], list("1234"), "an interrupted refresh is repeated")
     db.sql("insert into t values (5)")
     with Driver(db, after) as driver:
         checks.equal(driver.transaction()[0], ["5"], "a finished one continues")
 
 
 def blocked_snapshots(checks, shared):
-    """An open transaction holds up all snapshots of its server, so this case has its own."""
+    """An open transaction holds up all new slots of its server, so this case has its own."""
     server = Postgres(shared.place, wal_level="replica", max_replication_slots=2).start()
     db = Database(server, "blocked", SIMPLE + "create table other (n int)")
     db.refuses(checks, 1, "SET wal_level = logical")
     server.stop()
     server.settings["wal_level"] = "logical"
     server.start()
-    for held, begin in (("lock t", db.capture),
-                        ("insert into other values (1)", lambda: db.sql("truncate t"))):
-        with db.transaction(held) as pid:
-            begin()
-            db.reports(checks, f"process {pid} ends")
-        db.mirrors(checks, "the snapshot follows the transaction")
-        db.node.wait_state("pg", "running")
-    wait(lambda: db.sql("select count(*) from pg_replication_slots") == "1")
+    with db.transaction("lock t") as pid:
+        db.capture()
+        db.reports(checks, f"process {pid} ends")
+    db.mirrors(checks, "the snapshot follows the transaction")
+    db.node.wait_state("pg", "running")
     db.sql("select pg_create_physical_replication_slot('last');"
-           "alter table t add n int; insert into t values (1)")
-    db.mirrors(checks, "without a spare slot, the source resyncs")
+           "alter table t add n int; insert into t values (3)")
+    db.mirrors(checks, "a refresh needs no spare slot")
     db.node.stop()
     server.kill()
 
@@ -306,7 +305,7 @@ def excluded_tables(checks, server):
         create publication everything for all tables""")
     common = {"driver": "postgres", "conninfo_file": db.conninfo}
     db.node = node = server.place.node(db.name).configure(
-        section("source", "pg", common, publication="everything", exclude_tables="x, log_*"),
+        section("source", "pg", common, publication="everything", exclude_tables="log_*"),
         section("sink", "out", common, schema="mesh")).start()
     db.expect(checks, lambda: db.sql("select to_regclass('mesh.t')"), "mesh.t", "the sink writes")
     db.expect(checks, lambda: db.sql("select count(*) from mesh.t"), "2", "the sink's rows")
@@ -317,7 +316,7 @@ def excluded_tables(checks, server):
                  ["meshsync.connectors", "t"], "neither listed tables nor a sink's are captured")
     checks.that("tables changed" not in db.log(), "they cause no refresh", db.log())
     db.sql("create table late (id int); insert into late values (1)")
-    db.reports(checks, "exclude_tables")
+    db.warns(checks, "exclude_tables")
     db.sql("alter table late add primary key (id)")
     db.mirrors(checks, "the source continues once the table has a key", "late")
 

@@ -57,6 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                         .member = table.collection,
                                         .form = (enum pg_form)(data[1 + i] % PG_FORMS),
                                         .dimensions = data[1 + i] / PG_FORMS % 4,
+                                        .any_depth = (data[0] & 4) != 0,
                                         .in_key = i < table.key_count};
     }
     memcpy(bytes, data + HEAD_BYTES, size - HEAD_BYTES);

@@ -61,9 +61,9 @@ static void take_tuple(struct cursor *in, struct pg_tuple *tuple)
 static void take_relation(struct cursor *in, struct pg_message *message)
 {
     message->relation = (uint32_t)take_number(in, 4);
-    (void)take_string(in); /* The schema, the name and the replica identity. */
-    (void)take_string(in);
-    (void)take(in, 1);
+    message->schema = take_string(in);
+    message->name = take_string(in);
+    (void)take(in, 1); /* The replica identity. */
     message->after.count = take_count(in);
     for (size_t i = 0; i < message->after.count && !in->failed; i++) {
         (void)take(in, 1); /* Flags. */
@@ -120,7 +120,7 @@ bool pg_parse_message(struct span bytes, struct pg_message *message)
     case PG_BEGIN:
         message->lsn = take_number(&in, 8);
         message->time_us = take_number(&in, 8);
-        (void)take(&in, 4); /* The transaction id. */
+        message->xid = (uint32_t)take_number(&in, 4);
         break;
     case PG_COMMIT:
         (void)take(&in, 9); /* Flags, and the LSN that PG_BEGIN had. */

@@ -38,7 +38,9 @@ struct pg_message {
     uint64_t lsn;
     uint64_t time_us; /* Of the commit. */
     bool wants_reply;
+    uint32_t xid; /* Of PG_BEGIN. */
     uint32_t relation;
+    struct span schema, name; /* Of PG_RELATION, zero-terminated. */
     struct span truncated;
     struct pg_tuple before, after; /* For PG_RELATION, `after` has the names of the columns. */
     uint32_t types[PG_COLUMNS_MAX];

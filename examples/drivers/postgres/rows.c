@@ -105,7 +105,63 @@ static const char *add_scalar(struct pg_rows *rows, enum pg_form form, struct sp
     return NULL;
 }
 
-static const char *add_item(struct pg_rows *rows, enum pg_form form, const char **from,
+/* Takes the text up to a delimiter, or all of it. */
+static struct span take_until(struct span *rest, char delimiter)
+{
+    const char *end = memchr(rest->data, delimiter, rest->len);
+    const struct span taken = {rest->data, end != NULL ? (size_t)(end - rest->data) : rest->len};
+    const size_t used = taken.len + (end != NULL);
+    *rest = (struct span){rest->data + used, rest->len - used};
+    return taken;
+}
+
+/* A vector is [1,0,2], and a sparse one is {1:1,3:2}/3. Both become dense. */
+static const char *add_vector(struct pg_rows *rows, bool sparse, struct span value)
+{
+    int64_t size = 0;
+    int64_t count = 0;
+    (void)take_until(&value, sparse ? '{' : '[');
+    struct span items = take_until(&value, sparse ? '}' : ']');
+    (void)take_until(&value, '/');
+    if (sparse && (!scan_int(value, &size) || size > PG_VECTOR_ITEMS_MAX)) {
+        return malformed;
+    }
+    text_add_str(rows->out, "[");
+    while (items.len > 0) {
+        int64_t index = count + 1;
+        if (sparse &&
+            (!scan_int(take_until(&items, ':'), &index) || index <= count || index > size)) {
+            return malformed;
+        }
+        text_add(rows->out, ",", count > 0);
+        while (++count < index) {
+            text_add_str(rows->out, "0.0,");
+        }
+        if (add_scalar(rows, PG_FLOAT, take_until(&items, ',')) != NULL) {
+            return malformed;
+        }
+    }
+    for (; count < size; count++) {
+        text_add_str(rows->out, count > 0 ? ",0.0" : "0.0");
+    }
+    text_add_str(rows->out, "]");
+    return NULL;
+}
+
+static const char *add_element(struct pg_rows *rows, const struct pg_column *column,
+                               struct span value)
+{
+    const enum pg_form form = column->form;
+    /* In JSON, no column type turns quoted digits into a number. */
+    if (column->any_depth && (form == PG_FLOAT || form == PG_VECTOR) && scan_valid(value)) {
+        return add_scalar(rows, PG_JSON, value);
+    }
+    return form == PG_VECTOR || form == PG_SPARSE_VECTOR
+               ? add_vector(rows, form == PG_SPARSE_VECTOR, value)
+               : add_scalar(rows, form, value);
+}
+
+static const char *add_item(struct pg_rows *rows, const struct pg_column *column, const char **from,
                             const char *end)
 {
     const bool quoted = **from == '"';
@@ -120,7 +176,7 @@ static const char *add_item(struct pg_rows *rows, enum pg_form form, const char 
         text_add_str(rows->out, "null");
         return NULL;
     }
-    return add_scalar(rows, form, text_span(&rows->item));
+    return add_element(rows, column, text_span(&rows->item));
 }
 
 static const char *add_array(struct pg_rows *rows, const struct pg_column *column,
@@ -134,9 +190,11 @@ static const char *add_array(struct pg_rows *rows, const struct pg_column *colum
             text_add_str(rows->out, "[");
         }
         if (at < end && (*at != '}' || at[-1] != '{')) {
-            const char *problem = depth == column->dimensions
-                                      ? add_item(rows, column->form, &at, end)
-                                      : "has other dimensions than its declaration" AS_TEXT;
+            if (depth != column->dimensions && !column->any_depth) {
+                rows->misfit = column;
+                return "has other dimensions than its captured rows" AS_TEXT " or json_columns";
+            }
+            const char *problem = add_item(rows, column, &at, end);
             if (problem != NULL) {
                 return problem;
             }
@@ -163,7 +221,7 @@ static const char *add_value(struct pg_rows *rows, const struct pg_column *colum
         return too_large;
     }
     return column->dimensions > 0 ? add_array(rows, column, value)
-                                  : add_scalar(rows, column->form, value);
+                                  : add_element(rows, column, value);
 }
 
 /* ---- Rows ---- */

@@ -7,8 +7,10 @@
 #include "drivers/postgres/pgoutput.h"
 
 enum {
-    PG_KEY_COLUMNS_MAX = 32, /* The server's limit for an index. */
-    PG_TYPED_KEY_MAX = 8     /* A longer key is plain text, and its columns stay in the row. */
+    PG_KEY_COLUMNS_MAX = 32,     /* The server's limit for an index. */
+    PG_DIMENSIONS_MAX = 6,       /* The server's limit for an array. */
+    PG_VECTOR_ITEMS_MAX = 16000, /* The limit of pgvector for a dense vector. */
+    PG_TYPED_KEY_MAX = 8         /* A longer key is plain text, and its columns stay in the row. */
 };
 
 enum pg_form {
@@ -21,6 +23,8 @@ enum pg_form {
     PG_JSON,
     PG_DATE,
     PG_TIMESTAMP,
+    PG_VECTOR,
+    PG_SPARSE_VECTOR,
     PG_FORMS
 };
 
@@ -31,27 +35,26 @@ struct pg_column {
     uint32_t type_oid;
     enum pg_form form;
     int dimensions;
-    bool in_key; /* Part of a typed key, and so not of the row. */
+    bool any_depth; /* An array that becomes JSON. It may have fewer dimensions. */
+    bool in_key;    /* Part of a typed key, and so not of the row. */
 };
 
 struct pg_table {
     uint32_t oid;
     const char *name;       /* Qualified, and quoted for SQL. */
     struct text collection; /* A JSON string. */
-    struct text select;     /* The query for its published rows. */
     struct pg_column *columns;
     size_t count;
     size_t key[PG_KEY_COLUMNS_MAX], key_count; /* Indexes of columns. */
     bool deferrable;
-    uint64_t fingerprint;
-    bool stale; /* The next snapshot reads it, so its changes until then are skipped. */
 };
 
 /* Starts as all zeros, except for `out`. */
 struct pg_rows {
     struct text *out;
     struct text key, old_key, scalar, item;
-    struct text held, held_index; /* Changes to tables with a deferrable key. */
+    struct text held, held_index;   /* Changes to tables with a deferrable key. */
+    const struct pg_column *misfit; /* The last array that had other dimensions. */
 };
 
 /* Appends the lines for one change. Either tuple may be empty, and `after` is completed from

@@ -1,12 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/*
- * Starts the source: checks the position against the server and the replication slot, or creates
- * the slot and sends a snapshot.
- *
- * If tables change while the stream runs, a refresh reads only these. A temporary slot exports a
- * snapshot, the stream brings the other tables up to its LSN, and then the stale ones are copied.
- * The commits in between are partial and have no fingerprint, so an interruption causes a resync.
- */
+/* Starts the source: checks the position against the server and the replication slot, or prepares
+ * the slot for a start without a position. */
 #include "drivers/postgres/source.h"
 
 #include <ctype.h>
@@ -15,10 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum {
-    SLOT_WAIT_MS = 2000,       /* A shorter wait for a snapshot is not reported. */
-    REFRESH_ATTEMPTS_MAX = 100 /* With their pauses, they outlast 20 s of continuous migrations. */
-};
+enum { SLOT_WAIT_MS = 2000 /* A shorter wait for a slot is not reported. */ };
 
 /* ---- Positions ---- */
 
@@ -42,19 +33,9 @@ uint64_t pg_position_lsn(struct span position, const char *member)
     return lsn_parse(position_text(position, member));
 }
 
-void pg_source_commit(struct pg_source *source)
-{
-    const struct pg_position *at = &source->position;
-    const bool partial = source->refresh_lsn != 0;
-    text_printf(&source->driver->out,
-                "{\"commit\":{\"lsn\":\"" PG_LSN "\",\"last\":\"" PG_LSN "\",\"time\":\"%" PRIu64
-                "\",\"system\":\"%s\",\"schema\":\"%" PRIx64 "\"}%s}\n",
-                PG_LSN_PARTS(at->lsn), PG_LSN_PARTS(at->last_lsn), at->last_time_us, source->system,
-                partial ? 0 : source->fingerprint, partial ? ",\"partial\":true" : "");
-}
-
 static void source_close(struct pg_source *source)
 {
+    PQfinish(source->refresh.connection);
     PQfinish(source->stream);
     PQfinish(source->sql);
 }
@@ -79,6 +60,20 @@ uint64_t pg_source_wal_end(struct pg_source *source)
     return lsn;
 }
 
+uint64_t pg_source_wal_mark(struct pg_source *source)
+{
+    /* An idle server leaves the end of its WAL unflushed, until a transaction with an id ends. */
+    PGresult *result = pg_query(
+        source->sql,
+        "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE (SELECT lsn FROM "
+        "pg_current_wal_insert_lsn() lsn WHERE CASE WHEN lsn <= pg_current_wal_flush_lsn() THEN "
+        "true ELSE pg_current_xact_id() IS NOT NULL END) END",
+        NULL, NULL);
+    const uint64_t lsn = lsn_parse(PQgetvalue(result, 0, 0));
+    PQclear(result);
+    return lsn;
+}
+
 static void position_load(struct pg_source *source)
 {
     const struct span stored = source->driver->position;
@@ -95,9 +90,6 @@ static void position_load(struct pg_source *source)
     if (at->lsn > pg_source_wal_end(source)) {
         pg_source_resync(source, "the server was restored to an earlier state");
     }
-    if (strtoull(position_text(stored, "schema"), NULL, 16) != source->fingerprint) {
-        pg_source_resync(source, "the published tables changed");
-    }
 }
 
 /* ---- The slot ---- */
@@ -106,8 +98,13 @@ static void position_load(struct pg_source *source)
 static void slot_name(struct pg_source *source)
 {
     struct text text = {0};
-    PGresult *result = pg_query(source->stream, "IDENTIFY_SYSTEM", NULL, NULL);
-    if (PQntuples(result) != 1 || PQnfields(result) < 4) {
+    /* A check goes on without a replication connection. */
+    PGresult *result =
+        PQstatus(source->stream) == CONNECTION_OK
+            ? pg_query(source->stream, "IDENTIFY_SYSTEM", NULL, NULL)
+            : pg_query(source->sql, "SELECT system_identifier FROM pg_control_system()", NULL,
+                       NULL);
+    if (PQntuples(result) != 1 || PQnfields(result) < 1) {
         driver_fail(DRIVER_RETRY, "the server did not identify itself");
     }
     (void)snprintf(source->system, sizeof source->system, "%llu",
@@ -127,7 +124,7 @@ static void slot_name(struct pg_source *source)
 }
 
 /* Waits up to 2 s until the slot is free, since a previous driver's backend ends a little after it.
- * A slot is inactive during its snapshot, so an advisory lock protects it until the stream runs. */
+ * An advisory lock protects it until the stream runs. */
 static void slot_lock(struct pg_source *source)
 {
     for (int attempt = 0; attempt < 20; attempt++) {
@@ -206,24 +203,18 @@ static long slot_report_wait(struct pg_source *source, const PGconn *connection,
     return blocker;
 }
 
-/* Creates the source's slot, or on any other connection a temporary one. The server first waits for
- * all open write transactions. */
-static PGresult *slot_create(struct pg_source *source, PGconn *connection)
+/* The server first waits for all open write transactions. */
+static PGresult *slot_create(struct pg_source *source)
 {
-    const bool temporary = connection != source->stream;
+    PGconn *connection = source->stream;
     struct pollfd input = {PQsocket(connection), POLLIN, 0};
-    char name[48];
     char sql[160];
-    (void)snprintf(name, sizeof name, "meshsync_%d TEMPORARY", PQbackendPID(connection));
-    (void)snprintf(sql, sizeof sql, "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput EXPORT_SNAPSHOT",
-                   temporary ? name : source->slot);
+    (void)snprintf(sql, sizeof sql, "CREATE_REPLICATION_SLOT %s LOGICAL pgoutput NOEXPORT_SNAPSHOT",
+                   source->slot);
     if (PQsendQuery(connection, sql) != 1) {
         pg_fail(connection, NULL);
     }
     for (long blocker = -1; PQconsumeInput(connection) == 1 && PQisBusy(connection) == 1;) {
-        if (temporary) {
-            pg_stream_keep_alive(source);
-        }
         if (poll(&input, 1, SLOT_WAIT_MS) == 0) {
             blocker = slot_report_wait(source, connection, blocker);
         }
@@ -231,38 +222,41 @@ static PGresult *slot_create(struct pg_source *source, PGconn *connection)
     return PQgetResult(connection);
 }
 
-/* Begins a transaction that sees exactly the changes before a new slot, and returns their end.
- * Frees the result of slot_create(). */
-static uint64_t slot_use_snapshot(struct pg_source *source, PGresult *result)
+/* Moves the slot to the present, which waits for no transaction. Returns its LSN, or 0. The server
+ * could not decode a transaction that is older than the publication. */
+static uint64_t slot_advance(struct pg_source *source)
 {
-    struct text sql = {0};
-    if (PQgetisnull(result, 0, 2)) {
-        driver_fail(DRIVER_RETRY, "the server exported no snapshot");
-    }
-    const uint64_t lsn = lsn_parse(PQgetvalue(result, 0, 1));
-    text_add_str(&sql,
-                 "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT ");
-    pg_add_quoted(&sql, '\'', PQgetvalue(result, 0, 2));
-    pg_run(source->sql, text_str(&sql));
+    const char *const values[] = {source->slot, source->publication};
+    PGresult *result =
+        PQexecParams(source->sql,
+                     "SELECT (pg_replication_slot_advance($1, pg_current_wal_flush_lsn())).end_lsn "
+                     "FROM pg_publication WHERE pubname = $2 "
+                     "AND age(xmin) > age(xid(pg_snapshot_xmin(pg_current_snapshot())))",
+                     2, NULL, values, NULL, NULL, 0);
+    const uint64_t lsn = PQntuples(result) == 1 ? lsn_parse(PQgetvalue(result, 0, 0)) : 0;
     PQclear(result);
-    text_fini(&sql);
     return lsn;
 }
 
-static void slot_replace(struct pg_source *source)
+/* Returns the LSN at which a stream without a position begins. */
+static uint64_t slot_reset(struct pg_source *source)
 {
-    (void)slot_confirmed(source); /* It refuses a slot of another program. */
+    uint64_t lsn = slot_confirmed(source) != 0 ? slot_advance(source) : 0;
+    if (lsn != 0) {
+        return lsn;
+    }
     PQclear(pg_query(source->sql,
                      "SELECT pg_drop_replication_slot(slot_name) "
                      "FROM pg_replication_slots WHERE slot_name = $1",
                      source->slot, NULL));
-    PGresult *slot = slot_create(source, source->stream);
+    PGresult *slot = slot_create(source);
     if (pg_state_is(slot, "55000") && strstr(pg_error(source->stream, slot), "wal_level") != NULL) {
         driver_fail(DRIVER_RETRY, "the server lacks logical decoding; run ALTER SYSTEM SET "
                                   "wal_level = logical, and restart it");
     }
-    source->position.lsn = source->position.last_lsn =
-        slot_use_snapshot(source, pg_check(source->stream, slot));
+    lsn = lsn_parse(PQgetvalue(pg_check(source->stream, slot), 0, 1));
+    PQclear(slot);
+    return lsn;
 }
 
 static void slot_start(struct pg_source *source)
@@ -281,188 +275,112 @@ static void slot_start(struct pg_source *source)
     text_fini(&name);
 }
 
-/* ---- The snapshot ---- */
+/* ---- The start ---- */
 
-/* Checks the role's rights. In a transaction, it also locks the tables against a rewrite, after
- * which they would look empty. LOCK TABLE would need more than rights on the published columns.
- * Returns false if a schema, table or column is gone or locked. */
-static bool snapshot_open_tables(struct pg_source *source)
+static void source_load_tables(struct pg_source *source)
 {
-    struct text sql = {0};
-    bool found = true;
-    for (size_t i = 0; found && i < source->count; i++) {
-        struct pg_table *table = &source->tables[i];
-        sql.len = 0;
-        /* Waiting here with other tables locked could make a migration fail with a deadlock. */
-        text_printf(&sql,
-                    "SET LOCAL lock_timeout = '100ms'; %s LIMIT 0; SET LOCAL lock_timeout = 0",
-                    text_str(&table->select));
-        PGresult *result = PQexec(source->sql, text_str(&sql));
-        if (pg_state_is(result, "42501")) {
-            driver_fail(DRIVER_RETRY,
-                        "cannot read table %s: %s; the role needs SELECT, and BYPASSRLS if "
-                        "the table has row-level security",
-                        table->name, pg_error(source->sql, result));
-        }
-        found = !pg_state_is(result, "3F000") && !pg_state_is(result, "42P01") &&
-                !pg_state_is(result, "42703") && !pg_state_is(result, "55P03");
-        PQclear(found ? pg_check(source->sql, result) : result);
-    }
-    text_fini(&sql);
-    return found;
-}
-
-static void declare_column(struct text *out, struct pg_column *column)
-{
-    text_printf(out, "%s{\"name\":%s,\"type\":\"%s\"}", out->data[out->len - 1] == '[' ? "" : ",",
-                text_str(&column->member), column->type);
-}
-
-static void snapshot_declare(struct text *out, struct pg_table *table)
-{
-    text_printf(out, "{\"declare\":%s,\"columns\":[", text_str(&table->collection));
-    for (size_t i = 0; i < table->count; i++) {
-        if (!table->columns[i].in_key) {
-            declare_column(out, &table->columns[i]);
-        }
-    }
-    if (table->key_count <= PG_TYPED_KEY_MAX) {
-        text_add_str(out, "],\"key\":[");
-        for (size_t i = 0; i < table->key_count; i++) {
-            declare_column(out, &table->columns[table->key[i]]);
-        }
-    }
-    text_add_str(out, "]}\n");
-}
-
-static void snapshot_copy(struct pg_source *source, struct pg_table *table)
-{
-    struct pg_tuple *row = &source->message.after;
-    struct text sql = {0};
-    char *line = NULL;
-    text_printf(&sql, "COPY (%s) TO STDOUT", text_str(&table->select));
-    pg_run(source->sql, text_str(&sql));
-    text_fini(&sql);
-    for (int len = 0; (len = PQgetCopyData(source->sql, &line, 0)) != -1; PQfreemem(line)) {
-        if (len < 0) {
-            pg_fail(source->sql, NULL);
-        }
-        if (!pg_parse_copy(line, (size_t)len, row) || !pg_rows_copy(&source->rows, table, row)) {
-            driver_fail(DRIVER_RETRY, "the server sent a malformed row of table %s", table->name);
-        }
-        if (source->driver->out.len >= PG_FLUSH_BYTES) {
+    static const char locked[] = "the server cannot list the published tables while one is locked";
+    for (int attempt = 1; !pg_catalog_check(source); attempt++) {
+        if (attempt == 5 && source->driver->inspect) {
+            driver_fail(DRIVER_RETRY, "%s; try again later", locked);
+        } else if (attempt == 5) {
+            text_printf(&source->driver->out, "{\"waiting\":\"%s; see pg_locks\"}\n", locked);
             driver_flush(source->driver);
         }
+        (void)poll(NULL, 0, 400);
     }
-    PQclear(pg_check(source->sql, PQgetResult(source->sql)));
 }
 
-/* Sends the stale tables, and ends the snapshot's transaction. */
-static void snapshot_send(struct pg_source *source)
+/* A source that can capture none of its tables must not leave a slot behind. */
+static void source_begin(struct pg_source *source)
 {
-    struct text *out = &source->driver->out;
-    struct pg_table *const end = source->tables + source->count;
-    const char *comma = "";
-    text_add_str(out, "{\"snapshot\":[");
-    for (struct pg_table *table = source->tables; table < end; table++) {
-        if (table->stale) {
-            text_printf(out, "%s%s", comma, text_str(&table->collection));
-            comma = ",";
+    const bool is_new = slot_confirmed(source) == 0;
+    const char *trouble = NULL;
+    bool usable = false;
+    (void)json_object_clear(source->known);
+    source_load_tables(source);
+    for (struct pg_capture *at = source->tables; at < source->tables + source->count; at++) {
+        if (at->misnamed && is_new) {
+            driver_fail(DRIVER_FATAL, "%s", text_str(&at->trouble));
+        } else if (at->status == PG_UNFIT) {
+            trouble = text_str(&at->trouble);
+        } else if (at->status == PG_STALE && !usable) {
+            usable = pg_refresh_open(source, source->sql, at) || !at->progress.refused;
+            trouble = at->progress.failure;
         }
     }
-    text_add_str(out, "]}\n");
-    for (struct pg_table *table = source->tables; table < end; table++) {
-        if (table->stale) {
-            snapshot_declare(out, table);
-        }
+    if (!usable && is_new && source->unmatched.len > 0) {
+        driver_fail(DRIVER_RETRY, PG_UNMATCHED "; " PG_UNMATCHED_REMEDY,
+                    text_str(&source->unmatched));
     }
-    for (struct pg_table *table = source->tables; table < end; table++) {
-        if (table->stale) {
-            snapshot_copy(source, table);
-        }
+    if (!usable && is_new && trouble != NULL) {
+        driver_fail(DRIVER_RETRY, "%s", trouble);
     }
-    pg_run(source->sql, "COMMIT");
-    pg_source_commit(source);
-    driver_flush(source->driver);
+    source->position.lsn = source->position.last_lsn = slot_reset(source);
 }
 
-static void snapshot_all(struct pg_source *source)
+static void source_continue(struct pg_source *source)
 {
-    (void)snapshot_open_tables(source); /* A role that lacks rights must leave no slot behind. */
-    slot_replace(source);
-    if (!snapshot_open_tables(source) || pg_catalog_changed(source)) {
-        driver_fail(DRIVER_RETRY, "the published tables changed while the snapshot began");
-    }
-    driver_ready(source->driver);
-    snapshot_send(source);
-}
-
-/* ---- Refreshes ---- */
-
-/* Returns the LSN of a snapshot that agrees with the catalog, or 0 if that has changed again. */
-static uint64_t refresh_attempt(struct pg_source *source)
-{
-    pg_catalog_load(source);
-    PGconn *connection = pg_try_connect(source->conninfo, true);
-    PGresult *slot = PQstatus(connection) == CONNECTION_OK ? slot_create(source, connection) : NULL;
-    if (!pg_succeeded(slot)) {
-        driver_log("cannot read only the changed tables: %s", pg_error(connection, slot));
-        PQclear(slot);
-        PQfinish(connection);
-        pg_source_resync(source, "the published tables changed");
-    }
-    const uint64_t lsn = slot_use_snapshot(source, slot);
-    PQfinish(connection);
-    if (snapshot_open_tables(source) && !pg_catalog_changed(source)) {
-        return lsn;
-    }
-    pg_run(source->sql, "ROLLBACK; SELECT pg_sleep(0.2)");
-    return 0;
-}
-
-void pg_source_refresh(struct pg_source *source)
-{
-    if (source->refresh_lsn != 0) {
+    const struct span stored = source->driver->position;
+    const bool known =
+        strtoull(position_text(stored, "tables"), NULL, 16) == pg_json_hash(source->known);
+    position_load(source);
+    (void)slot_check(source);
+    source_load_tables(source);
+    if (known) {
         return;
     }
-    for (int attempt = 1; (source->refresh_lsn = refresh_attempt(source)) == 0; attempt++) {
-        if (attempt == REFRESH_ATTEMPTS_MAX) {
-            pg_source_resync(source, "the published tables keep changing");
+    /* A position of release 0.3 has only one fingerprint for all tables. */
+    if (strtoull(position_text(stored, "schema"), NULL, 16) != source->fingerprint) {
+        pg_source_resync(source, "the published tables changed");
+    }
+    for (struct pg_capture *at = source->tables; at < source->tables + source->count; at++) {
+        if (at->status >= PG_STALE) {
+            pg_known_accept(source, at);
         }
     }
-    /* The rest of the open transaction may omit tables, so it could not be repeated. */
+}
+
+/* A transaction pooler would hand the source's session settings and locks to the application. A
+ * pooler makes up the process id that it gives to a client. */
+static void source_refuse_pooler(const struct pg_source *source)
+{
+    PGconn *connection = pg_open(source->conninfo, false);
+    if (PQstatus(connection) != CONNECTION_OK) {
+        pg_fail(connection, NULL);
+    }
+    PGresult *result = pg_query(connection, "SELECT pg_catalog.pg_backend_pid()", NULL, NULL);
+    const bool direct = strtol(PQgetvalue(result, 0, 0), NULL, 10) == PQbackendPID(connection);
+    PQclear(result);
+    PQfinish(connection);
+    if (!direct) {
+        driver_fail(DRIVER_FATAL,
+                    "conninfo_file names a connection pooler; name the server itself, "
+                    "or set session_proxy = yes if clients never share a session");
+    }
+}
+
+static uint64_t source_kept_hash(const struct pg_source *source)
+{
+    return pg_json_hash(source->known) + pg_json_hash(source->followed);
+}
+
+/* A commit that changes nothing is left out, because the node would count it as progress. */
+static void source_announce(struct pg_source *source, uint64_t kept)
+{
+    struct driver *driver = source->driver;
+    pg_source_warn(source);
+    const size_t start = driver->out.len;
     pg_source_commit(source);
-}
-
-/* The stream is closed meanwhile, because nothing would answer the server during a long copy. */
-static void refresh_finish(struct pg_source *source)
-{
-    size_t stale = 0;
-    for (size_t i = 0; i < source->count; i++) {
-        stale += source->tables[i].stale;
+    if (kept == source_kept_hash(source) && source->schema != 0 &&
+        source->schema == strtoull(position_text(driver->position, "schema"), NULL, 16)) {
+        driver->out.len = start;
     }
-    driver_log("the published tables changed; reading %zu of %zu", stale, source->count);
-    PQfinish(source->stream);
-    slot_lock(source);
-    source->position.lsn = source->refresh_lsn;
-    source->refresh_lsn = 0;
-    snapshot_send(source);
-    source->stream = pg_connect(source->conninfo, true);
-}
-
-/* Returns true if a refresh is due. */
-static bool source_follow(struct pg_source *source)
-{
-    for (size_t i = 0; i < source->count; i++) {
-        source->tables[i].stale = false;
-    }
-    slot_start(source);
-    /* The server skips a gap silently, and only now can nobody else advance the slot. */
-    return pg_stream_follow(source, slot_check(source));
 }
 
 void pg_source_run(struct driver *driver)
 {
+    static const char refills[] = "{\"refills\":true}\n";
     static struct pg_source source;
     source.conninfo = pg_conninfo(driver);
     source.driver = driver;
@@ -470,33 +388,47 @@ void pg_source_run(struct driver *driver)
     source.publication = driver_require(driver, "publication");
     source.prefix = driver_get(driver, "collection_prefix", "");
     source.exclude_tables = driver_get(driver, "exclude_tables", "");
+    source.exclude_if_present = driver_get(driver, "exclude_if_present", "");
+    source.json_columns = driver_get(driver, "json_columns", "");
     source.text_columns = driver_get(driver, "text_columns", "");
     source.float_columns = driver_get(driver, "float_columns", "");
     source.check_ms = driver_get_ms(driver, "schema_check", 60000);
     if (source.check_ms < 100) {
         driver_fail(DRIVER_FATAL, "schema_check is too short; give at least 100ms");
     }
+    const bool proxied = driver_get_bool(driver, "session_proxy", false);
+    driver->can_inspect = true;
     driver_settings_done(driver);
+    pg_known_load(&source);
+    const uint64_t kept = source_kept_hash(&source);
+    if (!proxied) {
+        source_refuse_pooler(&source);
+    }
 
     source.sql = pg_connect(source.conninfo, false);
     if (PQserverVersion(source.sql) < 130000) {
         driver_fail(DRIVER_FATAL, "the server is too old; a source needs PostgreSQL 13 or later");
     }
-    /* The stream ignores policies, so a snapshot that they would filter must fail. */
-    pg_run(source.sql, "SET row_security = off");
-    source.stream = pg_connect(source.conninfo, true);
+    pg_run(source.sql, PG_READER_SETTINGS);
+    source.stream = (driver->inspect ? pg_try_connect : pg_connect)(source.conninfo, true);
     slot_name(&source);
+    if (driver->inspect) {
+        text_add_str(&driver->out, refills);
+        pg_inspect_server(&source);
+        driver_flush(driver);
+        source_load_tables(&source);
+        pg_inspect_tables(&source);
+        source_close(&source);
+        driver_inspected(driver);
+    }
+    pg_refuse_synchronous(&source);
     slot_lock(&source);
-    pg_catalog_load(&source);
-    if (driver->position.data == NULL) {
-        snapshot_all(&source);
-    } else {
-        position_load(&source);
-        (void)slot_check(&source);
-        driver_ready(driver);
-    }
-    while (source_follow(&source)) {
-        refresh_finish(&source);
-    }
+    (driver->position.data == NULL ? source_begin : source_continue)(&source);
+    driver_ready(driver);
+    text_add_str(&driver->out, refills);
+    source_announce(&source, kept);
+    slot_start(&source);
+    /* The server skips a gap silently, and only now can nobody else advance the slot. */
+    pg_stream_follow(&source, slot_check(&source));
     source_close(&source);
 }

@@ -17,17 +17,29 @@
 
 enum {
     IDLE_WAL_BYTES = 16 << 20, /* One WAL segment: the server frees nothing smaller. */
-    STATUS_MS_MAX = 10000,     /* As PostgreSQL's own subscriber. */
-    CONFIRM_MS = 100           /* Acknowledgements within this time share a status message. */
+    LAG_MS = 10000,            /* Each report of the lag costs a query. */
+    STATUS_MS_MAX = 1000,      /* How soon the source notices that it could become synchronous. */
+    RECHECK_MS = 250, /* The first delay before the catalog is read again for a missing table. */
+    TICK_MS = 50,     /* How often a refresh looks at its timers. */
+    CONFIRM_MS = 100  /* Acknowledgements within this time share a status message. */
 };
 
 struct stream {
     struct pg_source *source;
     uint64_t received, acknowledged;
-    uint64_t checked;    /* The fingerprint covers the transactions before this LSN. */
-    uint64_t commit_lsn; /* Of the open transaction, or 0. */
-    uint64_t wal_end;    /* The sample behind the reported lag, or 0. */
-    bool replay, skipping, has_changes, ended;
+    struct text unseen;   /* Transactions with a PG_RELATION that the catalog did not show yet. */
+    uint32_t checked_xid; /* The last one that was added. */
+    uint64_t commit_lsn;  /* Of the open transaction, or 0. */
+    uint64_t wal_end;     /* The sample behind the reported lag, or 0. */
+    uint32_t xid;
+    uint32_t described; /* The table of a PG_RELATION since the last change, or 0. */
+    bool described_excluded;
+    bool replay, skipping, ended;
+    bool begun; /* A message after the open transaction's PG_BEGIN has been handled. */
+    bool has_changes, has_captured;
+    bool may_repeat; /* The node may have a part of the next transaction with operations. */
+    bool behind;     /* The reported lag stands for tables that remain to be read. */
+    int64_t recheck_ms;
     int64_t status_ms, status_due_ms, check_due_ms, lag_due_ms;
 };
 
@@ -48,18 +60,49 @@ static void send_status(struct stream *stream, uint64_t confirmed)
     }
 }
 
-void pg_stream_keep_alive(struct pg_source *source)
+/* The server chooses a synchronous standby only among clients whose last message had a flushed LSN.
+ * The second message therefore keeps commits from waiting for this one, even if it hangs. It also
+ * lets the server shut down once its WAL is received. */
+static void confirm(struct stream *stream)
 {
-    send_status(&(struct stream){.source = source}, 0);
+    pg_refuse_synchronous(stream->source);
+    send_status(stream, stream->acknowledged);
+    send_status(stream, 0);
 }
 
+static void check_soon(struct stream *stream, int64_t delay_ms)
+{
+    const int64_t due_ms = driver_now_ms() + delay_ms;
+    stream->check_due_ms = due_ms < stream->check_due_ms ? due_ms : stream->check_due_ms;
+}
+
+/* The next step of a migration often corrects an unfit table, and sends no rows. */
 static void check_catalog(struct stream *stream)
 {
-    stream->checked = pg_source_wal_end(stream->source);
-    if (stream->source->refresh_lsn == 0 && pg_catalog_changed(stream->source)) {
-        pg_source_refresh(stream->source);
+    struct pg_source *source = stream->source;
+    const uint64_t before = source->catalog_hash;
+    const bool loaded = pg_catalog_check(source);
+    if (source->catalog_hash != before) {
+        stream->recheck_ms = RECHECK_MS;
+    } else if (stream->recheck_ms < source->check_ms) {
+        stream->recheck_ms += stream->recheck_ms / 4;
     }
-    stream->check_due_ms = driver_now_ms() + stream->source->check_ms;
+    stream->check_due_ms = driver_now_ms() + source->check_ms;
+    for (size_t i = 0; i < source->count; i++) {
+        if (source->tables[i].status == PG_UNFIT) {
+            check_soon(stream, stream->recheck_ms);
+        }
+    }
+    for (uint32_t xid = 0; stream->unseen.len > 0; stream->unseen.len -= sizeof xid) {
+        memcpy(&xid, stream->unseen.data + stream->unseen.len - sizeof xid, sizeof xid);
+        if (!pg_snapshot_sees(&source->snapshot, xid)) {
+            check_soon(stream, stream->recheck_ms);
+            break;
+        }
+    }
+    if (!loaded) {
+        check_soon(stream, STATUS_MS_MAX);
+    }
 }
 
 /* ---- Messages ---- */
@@ -72,15 +115,12 @@ static void on_keepalive(struct stream *stream, const struct pg_message *message
         if (stream->replay && message->lsn > source->position.last_lsn) {
             pg_source_resync(source, restored);
         }
-        if (message->lsn >= source->position.lsn + IDLE_WAL_BYTES) {
+        if (message->lsn >= source->sent_lsn + IDLE_WAL_BYTES && !source->refresh.in_piece) {
             source->position.lsn = message->lsn;
             pg_source_commit(source);
         }
     }
     if (message->wants_reply) {
-        /* A server that shuts down waits until all its WAL is confirmed, or, if the client
-         * confirms nothing, until it is received. */
-        send_status(stream, stream->acknowledged);
         send_status(stream, 0);
     }
 }
@@ -93,66 +133,163 @@ static void on_begin(struct stream *stream, const struct pg_message *message)
     }
     stream->commit_lsn = message->lsn;
     stream->skipping = stream->replay;
-    stream->replay = stream->has_changes = false;
+    stream->xid = message->xid;
+    stream->replay = stream->has_changes = stream->has_captured = false;
 }
 
 static void on_commit(struct stream *stream, const struct pg_message *message)
 {
     struct pg_source *source = stream->source;
+    /* A table that is skipped now may be read later, so its changes must not come again. */
     if (stream->has_changes) {
         source->position = (struct pg_position){message->lsn, stream->commit_lsn, message->time_us};
+    }
+    if (stream->has_captured || source->position.lsn >= source->sent_lsn + IDLE_WAL_BYTES) {
         pg_rows_commit(&source->rows);
         pg_source_commit(source);
     }
+    stream->may_repeat = stream->may_repeat && !stream->has_captured;
     stream->received = message->lsn;
     stream->commit_lsn = 0;
 }
 
+/* The message describes the table as it was then, and the catalog as it is now. */
 static void on_relation(struct stream *stream, const struct pg_message *message)
 {
-    if (stream->commit_lsn >= stream->checked) {
+    struct pg_source *source = stream->source;
+    const uint64_t before = source->catalog_hash;
+    stream->described = message->relation;
+    stream->described_excluded = pg_exclude_relation(source, message);
+    /* A commit is in the stream before it is visible, as while it waits for a standby. */
+    if (stream->xid != stream->checked_xid && !pg_snapshot_sees(&source->snapshot, stream->xid)) {
+        stream->checked_xid = stream->xid;
+        stream->recheck_ms = RECHECK_MS;
+        text_add(&stream->unseen, &stream->xid, sizeof stream->xid);
+        check_catalog(stream);
+    } else if (source->catalog_hash != before) {
         check_catalog(stream);
     }
-    struct pg_table *table = pg_catalog_find(stream->source, message->relation);
-    if (table == NULL || stream->commit_lsn < stream->source->position.lsn) {
-        return; /* No change that this message describes is sent to the node. */
+    struct pg_capture *capture = pg_catalog_find(source, message->relation);
+    uint64_t layout = 0;
+    for (size_t i = 0; i < message->after.count; i++) {
+        layout = pg_layout_add(layout, message->after.values[i].text, message->types[i]);
     }
-    /* The message describes the table as it was then, and the catalog as it is now. */
-    bool same = table->count == message->after.count;
-    for (size_t i = 0; same && i < table->count; i++) {
-        same = span_is(message->after.values[i].text, table->columns[i].name) &&
-               message->types[i] == table->columns[i].type_oid;
-    }
-    if (!same) {
-        table->stale = true;
-        pg_source_refresh(stream->source);
+    if (capture != NULL) {
+        capture->progress.described = layout;
     }
 }
 
-static void on_change(struct stream *stream, struct pg_message *message)
+bool pg_stream_apply(struct pg_source *source, struct pg_capture *capture)
 {
-    struct pg_source *source = stream->source;
-    struct pg_table *table = pg_catalog_find(source, message->relation);
-    const bool is_past = stream->commit_lsn < source->position.lsn;
-    const char *problem = NULL;
-    if (stream->skipping ||
-        (table == NULL && (is_past || pg_catalog_excludes(source, message->relation)))) {
-        return;
-    }
-    if (is_past) {
-        problem = restored;
-    } else if (table == NULL) {
-        pg_source_refresh(source); /* The table is gone again, or is not visible yet. */
-    } else if (message->kind == PG_TRUNCATE) {
-        table->stale = true;
-        pg_source_refresh(source);
-    } else if (!table->stale) {
-        problem = pg_rows_change(&source->rows, table, &message->before, &message->after);
+    struct pg_message *message = &source->message;
+    struct text *out = &source->driver->out;
+    const size_t start = out->len;
+    source->rows.misfit = NULL;
+    const char *problem =
+        pg_rows_change(&source->rows, &capture->table, &message->before, &message->after);
+    if (source->rows.misfit != NULL &&
+        json_object_get(json_object_get(source->settled, capture->id), source->rows.misfit->name) ==
+            NULL) {
+        problem = "an array has other dimensions than expected";
     }
     if (problem != NULL) {
-        pg_source_resync(source, problem);
+        out->len = start;
+        driver_log("reading table %s again: %s", capture->table.name, problem);
+    }
+    return problem == NULL;
+}
+
+/* The server describes a partition before its first change, which then names only the root. Notes
+ * that the collection has rows of it, in case it is gone before the catalog shows it. */
+static bool note_partition(struct stream *stream, struct pg_capture *capture)
+{
+    struct pg_source *source = stream->source;
+    char oid[16];
+    (void)snprintf(oid, sizeof oid, "%" PRIu32, stream->described);
+    if (json_object_get(capture->parts, oid) != NULL) {
+        return true;
+    }
+    check_soon(stream, RECHECK_MS);
+    if (capture->status != PG_CURRENT) {
+        return false;
+    }
+    (void)pg_json_set(pg_json_child(pg_json_child(source->known, capture->id), "parts"), oid,
+                      json_null());
+    source->catalog_hash = 0;
+    source->changed = true;
+    return true;
+}
+
+/* Returns false if only reading the table gives the result of the change. */
+static bool change_is_usable(struct stream *stream, struct pg_capture *capture,
+                             const struct pg_message *message)
+{
+    const struct pg_progress *progress = &capture->progress;
+    if (message->kind == PG_TRUNCATE) {
+        return !capture->partitioned && !capture->table.deferrable && !progress->reading;
+    }
+    if (stream->described != 0 &&
+        (stream->described_excluded || !note_partition(stream, capture))) {
+        return false;
+    }
+    /* The row to patch may be in a partition that has yet to be read. */
+    for (size_t i = 0; capture->status == PG_EXTENDED && i < message->after.count; i++) {
+        if (message->after.values[i].unchanged) {
+            return false;
+        }
+    }
+    return progress->described == 0 || progress->described == capture->layout;
+}
+
+static void change_capture(struct stream *stream, struct pg_capture *capture, struct span bytes)
+{
+    struct pg_source *source = stream->source;
+    bool usable = change_is_usable(stream, capture, &source->message);
+    if (usable && capture->status != PG_STALE && source->message.kind == PG_TRUNCATE) {
+        text_printf(&source->driver->out, "{\"op\":\"clear\",\"collection\":%s}\n",
+                    text_str(&capture->table.collection));
+        capture->progress.truncated_by = stream->xid;
+    } else if (usable && capture->status != PG_STALE) {
+        usable = pg_stream_apply(source, capture);
+    }
+    if (!usable && capture->status != PG_STALE) {
+        pg_known_discard(source, capture);
+        if (capture->progress.reading) {
+            pg_refresh_cancel(source);
+        }
+    }
+    if (capture->progress.reading) {
+        pg_refresh_hold(source, stream->xid, capture->table.oid, usable ? bytes : span_of(NULL));
+    }
+    stream->has_captured = true;
+}
+
+static void on_change(struct stream *stream, const struct pg_message *message, struct span bytes)
+{
+    struct pg_source *source = stream->source;
+    struct pg_capture *capture = pg_catalog_find(source, message->relation);
+    if (stream->skipping || stream->commit_lsn < source->position.lsn) {
+        if (!stream->skipping && capture != NULL && capture->status > PG_STALE) {
+            pg_source_resync(source, restored);
+        }
+        stream->described = 0;
+        return;
+    }
+    if (capture == NULL) {
+        check_soon(stream, RECHECK_MS); /* The table is gone again, or is not visible yet. */
+    } else if (capture->status >= PG_STALE) {
+        change_capture(stream, capture, bytes);
+    }
+    /* The node skips the operations that it has by their number, so none may be left out. After a
+     * partial commit, it resyncs instead. */
+    if (stream->may_repeat && (capture == NULL || capture->status <= PG_STALE) &&
+        source->lost_table) {
+        stream->may_repeat = false;
+        source->torn = true;
+        pg_source_commit(source);
     }
     stream->has_changes = true;
+    stream->described = 0;
 }
 
 /* Handles a message that libpq has buffered. Returns false if there is none. */
@@ -180,14 +317,15 @@ static bool next_message(struct stream *stream)
     case PG_RELATION: on_relation(stream, message); break;
     case PG_INSERT:
     case PG_UPDATE:
-    case PG_DELETE: on_change(stream, message); break;
+    case PG_DELETE: on_change(stream, message, (struct span){bytes, (size_t)len}); break;
     case PG_TRUNCATE:
         while (pg_next_truncated(message)) {
-            on_change(stream, message);
+            on_change(stream, message, span_of(NULL));
         }
         break;
     default: break;
     }
+    stream->begun = stream->commit_lsn != 0 && message->kind != PG_BEGIN;
     PQfreemem(bytes);
     return true;
 }
@@ -214,6 +352,14 @@ static void report_lag(struct stream *stream, int64_t now_ms)
     struct pg_source *source = stream->source;
     const uint64_t done =
         stream->received > source->position.lsn ? stream->received : source->position.lsn;
+    if (source->partial != stream->behind) {
+        stream->behind = source->partial;
+        stream->lag_due_ms = 0;
+        text_add_str(&source->driver->out, source->partial ? "{\"lag\":1}\n" : "");
+    }
+    if (source->partial) {
+        return;
+    }
     if (stream->wal_end != 0 && done >= stream->wal_end) {
         stream->wal_end = 0;
         text_add_str(&source->driver->out, "{\"lag\":0}\n");
@@ -225,7 +371,7 @@ static void report_lag(struct stream *stream, int64_t now_ms)
             text_printf(&source->driver->out, "{\"lag\":%" PRIu64 "}\n",
                         end > done ? end - done : 0);
         }
-        stream->lag_due_ms = now_ms + STATUS_MS_MAX;
+        stream->lag_due_ms = now_ms + LAG_MS;
     }
 }
 
@@ -233,45 +379,77 @@ static void run_timers(struct stream *stream)
 {
     const int64_t now_ms = driver_now_ms();
     if (now_ms >= stream->status_due_ms) {
-        send_status(stream, stream->acknowledged);
+        confirm(stream);
         stream->status_due_ms = now_ms + stream->status_ms;
     }
     if (now_ms >= stream->check_due_ms) {
         check_catalog(stream);
     }
+    pg_refresh_yield(stream->source);
     report_lag(stream, now_ms);
+}
+
+/* Returns whether a transaction waits for a piece of a snapshot to end. */
+static bool is_paused(const struct stream *stream)
+{
+    return stream->source->refresh.in_piece && stream->commit_lsn != 0;
 }
 
 /* Under back-pressure, the server is not read, but still gets its status messages. */
 static void exchange(struct stream *stream, bool needs_input)
 {
     struct pg_source *source = stream->source;
+    struct pg_refresh *refresh = &source->refresh;
     const bool written = driver_flush_within(source->driver, 0);
-    struct pollfd fds[] = {{0, POLLIN, 0},
-                           {written ? -1 : 1, POLLOUT, 0},
-                           {needs_input ? PQsocket(source->stream) : -1, POLLIN, 0}};
+    const bool reading = refresh->phase >= PG_PROBING && !stream->begun;
+    if (written && source->unreported) {
+        pg_source_warn(source);
+    }
+    struct pollfd fds[] = {
+        {0, POLLIN, 0},
+        {written ? -1 : 1, POLLOUT, 0},
+        {needs_input ? PQsocket(source->stream) : -1, POLLIN, 0},
+        {reading && refresh->needs_input ? PQsocket(refresh->connection) : -1, POLLIN, 0}};
+    const bool has_work =
+        (!needs_input && !is_paused(stream)) || (reading && !refresh->needs_input);
     const int64_t due_ms =
         stream->status_due_ms < stream->check_due_ms ? stream->status_due_ms : stream->check_due_ms;
-    const int64_t wait_ms = written && !needs_input ? 0 : due_ms - driver_now_ms();
-    if (poll(fds, 3, wait_ms > 0 ? (int)wait_ms : 0) < 0 && errno != EINTR) {
+    int64_t wait_ms = written && has_work ? 0 : due_ms - driver_now_ms();
+    if ((source->partial || source->changed || refresh->phase != PG_IDLE) && wait_ms > TICK_MS) {
+        wait_ms = TICK_MS;
+    }
+    if (poll(fds, 4, wait_ms > 0 ? (int)wait_ms : 0) < 0 && errno != EINTR) {
         driver_fail(DRIVER_RETRY, "cannot wait for input: %s", strerror(errno));
     }
     stream->ended = fds[0].revents != 0 && !driver_fill(source->driver);
     if (fds[2].revents != 0 && PQconsumeInput(source->stream) != 1) {
         pg_fail(source->stream, NULL);
     }
+    if (fds[3].revents != 0 && PQconsumeInput(refresh->connection) != 1) {
+        pg_fail(refresh->connection, NULL);
+    }
+    refresh->needs_input = refresh->needs_input && fds[3].revents == 0;
 }
 
-/* Returns whether all transactions that the refresh's snapshot sees have been sent. */
-static bool refresh_reached(const struct stream *stream)
+/* Does the work that must not fall into a transaction. */
+static void between_transactions(struct stream *stream)
 {
-    const uint64_t next = stream->commit_lsn != 0 ? stream->commit_lsn : stream->received;
-    return stream->source->refresh_lsn != 0 && next >= stream->source->refresh_lsn;
+    struct pg_source *source = stream->source;
+    const uint64_t lsn = stream->commit_lsn != 0 ? stream->commit_lsn : stream->received;
+    if (source->loaded_lsn != 0 && lsn >= source->loaded_lsn) {
+        pg_known_settle(source);
+    }
+    if (source->changed && !source->refresh.in_piece) {
+        pg_source_commit(source);
+    }
+    stream->may_repeat = stream->may_repeat && !source->partial;
+    pg_refresh_step(source, lsn, stream->commit_lsn != 0);
 }
 
-bool pg_stream_follow(struct pg_source *source, bool replay)
+void pg_stream_follow(struct pg_source *source, bool replay)
 {
-    struct stream stream = {.source = source, .replay = replay};
+    struct stream stream = {
+        .source = source, .replay = replay, .may_repeat = true, .recheck_ms = RECHECK_MS};
     PGresult *result = pg_query(
         source->sql, "SELECT max(setting) FROM pg_settings WHERE name = 'wal_sender_timeout'", NULL,
         NULL);
@@ -281,14 +459,17 @@ bool pg_stream_follow(struct pg_source *source, bool replay)
     while (!stream.ended) {
         bool needs_input = false;
         read_acks(&stream);
-        while (!needs_input && source->driver->out.len < PG_FLUSH_BYTES) {
+        while (!needs_input && !is_paused(&stream) && source->driver->out.len < PG_FLUSH_BYTES) {
             needs_input = !next_message(&stream);
-            if (refresh_reached(&stream)) {
-                return true;
+            if (!needs_input && !stream.begun && stream.commit_lsn != 0) {
+                between_transactions(&stream);
             }
+        }
+        if (!stream.begun && source->driver->out.len < PG_FLUSH_BYTES) {
+            between_transactions(&stream);
         }
         run_timers(&stream);
         exchange(&stream, needs_input);
     }
-    return false;
+    text_fini(&stream.unseen);
 }
