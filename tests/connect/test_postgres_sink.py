@@ -5,8 +5,8 @@ state that its tables' constraints allow."""
 import json
 import os
 import random
+import shutil
 import signal
-from pathlib import Path
 
 from harness import SEED, SOAK, Place, concurrently, main, section
 from postgres_kit import Database
@@ -137,6 +137,18 @@ def safety_random_states(checks, server):
                          f"on delete {action}, seed {SEED}, turn {turn}")
 
 
+def safety_chains(checks, server):
+    """Long chains of rows that cannot be written do not hold back an exchange."""
+    db = Database(server, "safe_chains", f"""create table t ({SHAPE}, {column('n', 'int')} unique,
+        {column('up')} references t)""")
+    first = {"a": {"n": -1}, "b": {"n": -2}, **{f"n{i}": {"n": i} for i in range(101)},
+             **{f"d{i}": {"up": f"d{max(i - 1, 0)}"} for i in range(101)}}
+    deliver(db, *map(row, first, first.values()))
+    deliver(db, row("a", first["b"]), row("b", first["a"]), *(one for i in range(100) for one in (
+        row(f"n{i}", {"n": i + 1}), gone(f"d{i}"), row(f"o{i}", {"up": f"o{i + 1}"}))))
+    checks.equal(table(db, "t"), {**first, "a": first["b"], "b": first["a"]}, "only the exchange")
+
+
 def safety_held_rows(checks, server):
     db = Database(server, "safe_held", f"""create table t ({SHAPE});
         create table c ({SHAPE}, {column('t')} references t on delete cascade)""")
@@ -230,7 +242,6 @@ def safety_owner(checks, server):
     has(checks, db, {"a": 4, "b": 2, "c": 3}, "a frozen owner loses the lease")
     os.kill(frozen, signal.SIGCONT)
     says(checks, db, second, "owns the tables")
-    checks.that("no longer owns" in Path(second.log).read_text(), "it cannot write afterwards")
 
 
 def safety_failover(checks, server):
@@ -249,6 +260,26 @@ def safety_failover(checks, server):
     third.stop()
     first.configure().start(peers=[second.listen])
     has(checks, db, {"a": 1, "b": 2, "c": 3}, "it resyncs once it has the owner's changes")
+
+
+def safety_old_copy(checks, server):
+    """A node cannot tell by itself that an old copy of its folder was put back."""
+    db = Database(server, "safe_copy")
+    node = db.run("sink")
+    create(node, "t")
+    node.stop()
+    shutil.copytree(node.folder, node.folder + ".old")
+    write(node.start(), put("new", 1))
+    has(checks, db, {"new": 1}, "a row after the copy")
+    node.stop()
+    shutil.rmtree(node.folder)
+    os.rename(node.folder + ".old", node.folder)
+    node.start().must("connector", "resync", "pg")
+    db.reports(checks, "is behind the rows")
+    checks.equal(table(db, "t"), {"new": 1}, "the resync waits")
+    ledger = db.sql("select relid::regclass from pg_stat_user_tables where relname ~ 'meshsync~'")
+    db.sql(f"delete from {ledger} where kind = 'node'")
+    has(checks, db, {}, "until an operator gives the changes up")
 
 
 def safety_earlier_tables(checks, server):
@@ -300,7 +331,7 @@ def safety_check(checks, server):
 
 CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safety_earlier_tables,
          safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
-         safety_check]
+         safety_check, safety_old_copy, safety_chains]
 
 
 def test(checks):

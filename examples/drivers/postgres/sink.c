@@ -88,6 +88,10 @@ static size_t next_string(struct sink *sink)
     "WITH b AS (SELECT DISTINCT ON (key COLLATE \"C\") * FROM unnest($1::text[], $2::text[],"      \
     " $3::jsonb[]) WITH ORDINALITY u (key, version, value, n) ORDER BY key COLLATE \"C\", n DESC)"
 
+/* Without deletes, a batch neither needs that right nor fires their statement triggers. */
+static const char batch_put_sql[] = BATCH_ROWS
+    " INSERT INTO @1 (key, version, value) SELECT key, version, value FROM b ORDER BY n"
+    " ON CONFLICT (key) DO UPDATE SET version = excluded.version, value = excluded.value";
 static const char batch_write_sql[] = BATCH_ROWS
     ", d AS (DELETE FROM @1 WHERE key = ANY (ARRAY(SELECT key FROM b WHERE value IS NULL))"
     " RETURNING 1) INSERT INTO @1 (key, version, value) SELECT key, version, value FROM b WHERE"
@@ -144,19 +148,21 @@ static int64_t batch_run(struct sink *sink, const char *sql, struct target *targ
 static void batch_store(struct sink *sink, struct target *target, const struct change *changes,
                         size_t count, bool hold)
 {
+    bool deletes = false;
     for (size_t i = 0; i < count; i++) {
-        hold = hold || (target->cascades && changes[i].value == 0);
+        deletes = deletes || changes[i].value == 0;
         if (changes[i].too_large) {
             text_add_str(out_cleared(&sink->error), "the value exceeds 4 MiB of JSON");
             out_abandon(sink);
         }
     }
-    if (hold || target->problem.len > 0) {
+    if (hold || (deletes && target->cascades) || target->problem.len > 0) {
         (void)batch_run(sink, batch_hold_sql, target, changes, count);
         sink->holds = sink->held_fresh = true;
         return;
     }
-    if (batch_run(sink, batch_write_sql, target, changes, count) < (int64_t)count &&
+    if (batch_run(sink, deletes ? batch_write_sql : batch_put_sql, target, changes, count) <
+            (int64_t)count &&
         sink->resetting) { /* A trigger may skip rows that have not changed. */
         (void)batch_run(sink, batch_spare_sql, target, changes, count);
     }
@@ -211,7 +217,9 @@ static void batch_sift(struct sink *sink, struct target *target)
 static void batch_write(struct sink *sink)
 {
     for (struct target *at = sink->targets; at != NULL; at = at->next) {
-        (void)target_open(sink, at);
+        if (at->changes.len > 0) {
+            (void)target_open(sink, at);
+        }
     }
     for (struct target *at = sink->targets; at != NULL; at = at->next) {
         if (at->exit_code != 0 && (*sink->node == '\0' || out_count(target_list(sink)) == 0)) {
@@ -234,6 +242,19 @@ static void batch_write(struct sink *sink)
     }
     sink->strings.len = 0;
     sink->held_dirty = true;
+}
+
+/* Creating or sweeping all tables in one transaction could fill the server's lock table. */
+static void batch_limit_locks(struct sink *sink, size_t tables)
+{
+    enum { TABLES_MAX = 16 };
+    if (tables % TABLES_MAX == 0) {
+        lease_commit(sink);
+        lease_begin(sink);
+        for (struct target *at = sink->targets; at != NULL; at = at->next) {
+            at->opened = at->problem.len > 0;
+        }
+    }
 }
 
 /* ---- Resets ---- */
@@ -282,9 +303,11 @@ static void batch_sweep(struct sink *sink, struct span data)
         (void)target_named(sink, PQgetvalue(tables, row, 0));
     }
     PQclear(tables);
+    size_t count = 0;
     for (struct target *at = sink->targets; at != NULL; at = at->next) {
         if (!at->impossible) {
             batch_sweep_table(sink, at, text_str(prefix));
+            batch_limit_locks(sink, ++count);
         }
     }
     /* Rows may still be held for a collection that is no longer selected. */
@@ -312,18 +335,12 @@ static void batch_follow_reset(struct sink *sink)
     sink->reset_begins = false;
 }
 
-/* Creates many tables in several transactions, because each takes several of the server's locks. */
 static void batch_create_tables(struct sink *sink)
 {
-    enum { TABLES_MAX = 16 };
     size_t count = 0;
     for (struct target *at = sink->targets; at != NULL; at = at->next) {
         if (!target_is_known(sink, at) && target_open(sink, at)) {
-            at->opened = false;
-            if (++count % TABLES_MAX == 0) {
-                lease_commit(sink);
-                lease_begin(sink);
-            }
+            batch_limit_locks(sink, ++count);
         }
     }
 }

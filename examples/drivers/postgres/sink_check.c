@@ -41,7 +41,7 @@ static const char review_create_sql[] =
     " AND NOT has_schema_privilege(oid, 'CREATE')";
 
 static const char review_locks_sql[] =
-    "SELECT 'max_locks_per_transaction', false, 'a resync locks @0 tables and their indexes at"
+    "SELECT 'max_locks_per_transaction', false, 'a batch can lock @0 tables and their indexes at"
     " once', 'raise it, or divide the collections among several sinks' WHERE 3 * @0 >"
     " current_setting('max_locks_per_transaction')::int8 * current_setting('max_connections')::int";
 

@@ -7,7 +7,7 @@
 #include "drivers/postgres/sink.h"
 
 enum {
-    SOLVE_ROUNDS_MAX = 1000, /* The longest chain of references that is followed. */
+    SOLVE_ROUNDS_MAX = 32,   /* Only chains of exclusions need more than a few. */
     SOLVE_ANALYZE_ROWS = 200 /* With more rows, plans from outdated statistics become slow. */
 };
 
@@ -155,9 +155,15 @@ static void solve_view(struct sink *sink, const char *table, const char *name,
     PQclear(columns);
 }
 
-/* The rules are zero-terminated statements. Each one drops rows that would break a constraint. */
+struct solve_rules {
+    struct text drops; /* Zero-terminated statements that drop rows which break a constraint. */
+    /* Queries for pairs of table and key: if the first row is dropped, so is the second. Without
+     * them, a chain of rows would take one round for each row. */
+    struct text links;
+};
+
 static void solve_key_rules(struct sink *sink, struct target *target, struct solve_view *own,
-                            struct text *rules)
+                            struct solve_rules *rules)
 {
     struct solve_view other = {.fresh = {0}};
     PGresult *keys = OUT_QUERY(sink, solve_keys_sql, "conrelid", text_str(&target->name));
@@ -165,12 +171,21 @@ static void solve_key_rules(struct sink *sink, struct target *target, struct sol
         if (pg_is_true(keys, i, FK_READABLE)) {
             solve_view(sink, PQgetvalue(keys, i, FK_PARENT), PQgetvalue(keys, i, FK_PARENT_SQL),
                        &other);
-            OUT_ADD(sink, rules,
+            OUT_ADD(sink, &rules->drops,
                     SOLVE_DROP "(SELECT c.key FROM @2 c WHERE @3 AND NOT EXISTS (SELECT FROM @5 p"
                                " WHERE @4) AND NOT EXISTS (SELECT FROM @6 p WHERE @4))",
                     SOLVE_NAMES(target), text_str(&own->fresh), PQgetvalue(keys, i, FK_SET),
                     PQgetvalue(keys, i, FK_JOIN), text_str(&other.fresh), text_str(&other.kept));
-            text_add(rules, "", 1);
+            if (target_named(sink, PQgetvalue(keys, i, FK_PARENT))->solving) {
+                OUT_ADD(sink, &rules->links,
+                        " UNION ALL SELECT #2, min(p.key), #0, c.key FROM @1 c JOIN @3 p ON @4"
+                        " WHERE NOT EXISTS (SELECT FROM @5 p WHERE @4) GROUP BY c.key"
+                        " HAVING count(*) = 1",
+                        text_str(&target->table), text_str(&own->fresh),
+                        PQgetvalue(keys, i, FK_PARENT), text_str(&other.fresh),
+                        PQgetvalue(keys, i, FK_JOIN), PQgetvalue(keys, i, FK_PARENT_SQL));
+            }
+            text_add(&rules->drops, "", 1);
         }
     }
     PQclear(keys);
@@ -181,12 +196,21 @@ static void solve_key_rules(struct sink *sink, struct target *target, struct sol
              strpbrk(PQgetvalue(keys, i, FK_ON_DELETE), "ar") != NULL)) {
             solve_view(sink, PQgetvalue(keys, i, FK_CHILD), PQgetvalue(keys, i, FK_CHILD_SQL),
                        &other);
-            OUT_ADD(sink, rules,
+            OUT_ADD(sink, &rules->drops,
                     SOLVE_DROP "(SELECT p.key FROM @1 p JOIN @2 c ON @3 WHERE NOT EXISTS"
                                " (SELECT FROM @4 p WHERE @3))",
                     SOLVE_NAMES(target), text_str(&other.kept), PQgetvalue(keys, i, FK_JOIN),
                     text_str(&own->fresh));
-            text_add(rules, "", 1);
+            if (target_named(sink, PQgetvalue(keys, i, FK_CHILD))->solving) {
+                OUT_ADD(sink, &rules->links,
+                        " UNION ALL SELECT #2, c.key, #0, p.key FROM @L h JOIN @1 p ON p.key ="
+                        " h.key JOIN @3 c ON @4 WHERE" SOLVE_CHOSEN
+                        " AND NOT EXISTS (SELECT FROM @5 p WHERE @4)",
+                        SOLVE_NAMES(target), PQgetvalue(keys, i, FK_CHILD),
+                        PQgetvalue(keys, i, FK_CHILD_SQL), PQgetvalue(keys, i, FK_JOIN),
+                        text_str(&own->fresh));
+            }
+            text_add(&rules->drops, "", 1);
         }
     }
     PQclear(keys);
@@ -196,29 +220,35 @@ static void solve_key_rules(struct sink *sink, struct target *target, struct sol
 
 /* Of two chosen rows with one value, an existing row wins, because it may be part of a swap. */
 static void solve_unique_rules(struct sink *sink, struct target *target, struct solve_view *own,
-                               struct text *rules)
+                               struct solve_rules *rules)
 {
     PGresult *indexes = OUT_QUERY(
         sink,
-        "SELECT (SELECT string_agg(pg_get_indexdef(indexrelid, i, false), ', ') FROM"
-        " generate_series(1, indnkeyatts) i), coalesce(pg_get_expr(indpred, indrelid), 'true')"
-        " FROM pg_index WHERE indrelid = #1::regclass AND indisunique AND NOT indisprimary",
+        "SELECT string_agg(pg_get_indexdef(indexrelid, i, false), ', '),"
+        " min(coalesce(pg_get_expr(indpred, indrelid), 'true')), string_agg('x' || i, ', ')"
+        " FROM pg_index, generate_series(1, indnkeyatts) i WHERE indrelid = #1::regclass"
+        " AND indisunique AND NOT indisprimary GROUP BY indexrelid",
         SOLVE_NAMES(target));
     for (int i = 0; i < PQntuples(indexes); i++) {
-        OUT_ADD(sink, rules,
+        OUT_ADD(sink, &rules->links,
+                " UNION ALL SELECT #0, a.key, #0, b.key FROM (SELECT key, @2 FROM @1 WHERE @3)"
+                " a (key, @4) JOIN (SELECT key, @2 FROM @5 f WHERE @3) b (key, @4) USING (@4)",
+                SOLVE_NAMES(target), PQgetvalue(indexes, i, 0), PQgetvalue(indexes, i, 1),
+                PQgetvalue(indexes, i, 2), text_str(&own->fresh));
+        OUT_ADD(sink, &rules->drops,
                 SOLVE_DROP "(SELECT key FROM @4 f WHERE @3 AND (@2) IN (SELECT @2 FROM @5 k WHERE"
                            " @3) UNION SELECT key FROM (SELECT key, row_number() OVER (PARTITION BY"
                            " @2 ORDER BY NOT EXISTS (SELECT FROM @1 t WHERE t.key = f.key), key) n"
                            " FROM @4 f WHERE @3 AND (@2) IS NOT NULL) ranked WHERE n > 1)",
                 SOLVE_NAMES(target), PQgetvalue(indexes, i, 0), PQgetvalue(indexes, i, 1),
                 text_str(&own->fresh), text_str(&own->kept));
-        text_add(rules, "", 1);
+        text_add(&rules->drops, "", 1);
     }
     PQclear(indexes);
 }
 
 static void solve_exclusion_rules(struct sink *sink, struct target *target, struct solve_view *own,
-                                  struct text *rules)
+                                  struct solve_rules *rules)
 {
     PGresult *found = OUT_QUERY(
         sink,
@@ -230,45 +260,61 @@ static void solve_exclusion_rules(struct sink *sink, struct target *target, stru
         " GROUP BY conindid",
         SOLVE_NAMES(target));
     for (int i = 0; i < PQntuples(found); i++) {
-        OUT_ADD(sink, rules,
+        OUT_ADD(sink, &rules->drops,
                 SOLVE_DROP
                 "(WITH a AS (SELECT key, NOT EXISTS (SELECT FROM @1 t WHERE t.key = f.key) n, @2"
                 " FROM @5 f WHERE @3) SELECT key FROM a JOIN (SELECT @2 FROM @6 k WHERE @3) b ON @4"
                 " UNION SELECT a.key FROM a JOIN a b ON @4 AND (a.n, a.key) > (b.n, b.key))",
                 SOLVE_NAMES(target), PQgetvalue(found, i, 0), PQgetvalue(found, i, 1),
                 PQgetvalue(found, i, 2), text_str(&own->fresh), text_str(&own->kept));
-        text_add(rules, "", 1);
+        text_add(&rules->drops, "", 1);
     }
     PQclear(found);
 }
+
+/* The links are a JSON object, in which each step of the recursion is one search. */
+static const char solve_links_sql[] =
+    "SELECT coalesce(jsonb_object_agg(id, later), '{}') FROM (SELECT a || chr(1) || b id,"
+    " jsonb_agg(c || chr(1) || d) later FROM (SELECT '' a, '' b, '' c, '' d WHERE false@0) l"
+    " GROUP BY 1) links";
+static const char solve_follow_sql[] =
+    "WITH RECURSIVE lost (id) AS (SELECT target || chr(1) || key FROM @L WHERE kind = 'held' UNION"
+    " SELECT jsonb_array_elements_text($1::jsonb->id) FROM lost) UPDATE @L SET kind = 'held'"
+    " WHERE kind = 'chosen' AND (SELECT jsonb_object_agg(id, 0) FROM lost) ?"
+    " (target || chr(1) || key)";
 
 /* If this fails, all rows stay chosen. The server still enforces the constraints. */
 static void solve_prune(struct sink *sink)
 {
     struct solve_view view = {.fresh = {0}};
-    struct text rules = {0};
+    struct solve_rules rules = {.drops = {0}};
     for (struct target *at = solve_from(sink->targets); at != NULL; at = solve_from(at->next)) {
         solve_view(sink, SOLVE_NAMES(at), &view);
         solve_key_rules(sink, at, &view, &rules);
     }
-    const size_t keys_len = rules.len;
+    const size_t keys_len = rules.drops.len;
     for (struct target *at = solve_from(sink->targets); at != NULL; at = solve_from(at->next)) {
         solve_view(sink, SOLVE_NAMES(at), &view);
         solve_unique_rules(sink, at, &view, &rules);
         solve_exclusion_rules(sink, at, &view, &rules);
     }
     out_try(sink);
+    PGresult *found = OUT_QUERY(sink, solve_links_sql, text_str(&rules.links));
+    const char *const links = solve_cell(found, 0);
     int64_t dropped = 1;
     for (int round = 0; dropped > 0 && round < SOLVE_ROUNDS_MAX; round++) {
+        (void)out_count(out_query(sink, OUT_WORDS(solve_follow_sql), 1, &links));
         dropped = 0;
         /* Foreign keys settle first, so that an orphan cannot win a unique value. */
-        for (size_t at = 0; at < (dropped > 0 ? keys_len : rules.len);
-             at += strlen(rules.data + at) + 1) {
-            dropped += OUT_RUN(sink, "@0", rules.data + at);
+        for (size_t at = 0; at < (dropped > 0 ? keys_len : rules.drops.len);
+             at += strlen(rules.drops.data + at) + 1) {
+            dropped += OUT_RUN(sink, "@0", rules.drops.data + at);
         }
     }
     (void)out_tried(sink);
-    text_fini(&rules);
+    PQclear(found);
+    text_fini(&rules.drops);
+    text_fini(&rules.links);
     text_fini(&view.fresh);
     text_fini(&view.kept);
 }
