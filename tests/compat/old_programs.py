@@ -77,12 +77,15 @@ REWORDED = {
     # The test demands a line for every command, also for one that was added later.
     ("0.3", "tests/e2e/test_times.py"): [
         ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
+    # The test looks for every route in the release's manual, also for one that was added later.
+    ("0.3", "tests/e2e/test_http.py"): [('|" in manual,', '|" in manual or "/skip" in pattern,')],
     # A note about discarded reads may follow the last write, in the release too.
     ("0.3", "tests/e2e/test_audit.py"): [
         ('"--limit", 1)[0].get("key"), "last"',
          '"--kind", "write", "--limit", 1)[0].get("key"), "last"')],
-    # A writer creates its journal when it opens the store.
+    # A writer creates its journal when it opens the store, and a later command takes a file.
     ("0.3", "tests/e2e/test_streams.py"): [
+        ('("config check", None))', '("config check", None), ("connector check", "--config"))'),
         ("sorted(os.listdir(self.node.folder))", '{*os.listdir(self.node.folder), "journal"}')],
     ("0.2", "tests/e2e/rights.py"): [('says="no id"', 'says="not a device ID"')],
     ("0.2", "tests/e2e/versions.py"): [("as its maker had it", "matches its creator's data")],

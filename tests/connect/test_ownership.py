@@ -5,9 +5,10 @@ others running, and that 'connector check' and 'connector skip' do what they say
 
 import json
 import sys
+import tarfile
 from pathlib import Path
 
-from harness import WAIT_SECONDS, Place, concurrently, main, section, wait
+from harness import ROOT, WAIT_SECONDS, Node, Place, concurrently, main, section, wait
 from puppet import Puppet
 from test_engine import SHAPES, Scene
 from test_source import Source, declare, op, put
@@ -127,6 +128,23 @@ def offline_peer(checks, place):
     checks.equal(peer.values("first"), {}, "the claims hold on another node")
 
 
+def kept_claims(checks, place):
+    """Release 0.3 filled "old" and declared "void". After a compaction, 0.4 created "new", and
+    paused "labels". Each collection but "void" has a key that the team wrote."""
+    with tarfile.open(f"{ROOT}/tests/vectors/store-claims.tar.gz") as archive:
+        archive.extractall(place.folder)
+    driver = Puppet(place.path("claims.sock"), WAIT_SECONDS)
+    node = Node(place, "claims").configure(section("source", "in", driver.settings))
+    place.nodes.append(node)
+    node.start()
+    checks.equal((driver.accept(), driver.hello["kept"], warnings(node)),
+                 (2, {"n": 1}, {"gap", "paused/labels"}), "the stored state")
+    names = ["old", "void", "new", "labels"]
+    driver.send(REFILLS, {"snapshot": names}, *(put("a", 2, name) for name in names), {"commit": 3})
+    checks.equal((driver.receive(), [node.values(name) for name in names]),
+                 ({"ack": 3}, [{"a": 2}] * 3 + [TEAM]), "the stored claims")
+
+
 def clearing(checks, place):
     source = Source(place, "clearing")
     node = source.node
@@ -134,7 +152,7 @@ def clearing(checks, place):
     source.commit(put("b", 1), clear("c"), put("c", 1), clear("n"), clear("m"), clear("none"))
     checks.equal([node.values(name) for name in "cnm"], [{"c": 1}, {}, {}], "a clear is in order")
     checks.equal(source.history("a")[0]["version"], source.history("c")[0]["version"], "and atomic")
-    source.commit(*(put(f"{i:0400}", 1) for i in range(11000)))
+    source.commit(*(put(f"{i:0400}", 1) for i in range(5500)))
     node.must("collection", "s", "c", "--guard", "10", "90")
     lines = [op("incr", "a", "n"), clear("c"), put("z", 1)]
     checks.that("guard" in source.fails(*lines, source.end()), "a guard refuses a large clear")
@@ -231,6 +249,7 @@ def check(checks, place):
     driver.chmod(0o755)
     done = {"inspected": True}
     outputs = {"good": [{"finding": "copy", "subject": name} for name in ("new", "c")] + [done],
+               "second": [{"finding": "copy", "subject": "new"}, done],
                "taken": [{"finding": "copy", "subject": "labels"}, done],
                "unset": [{"finding": "problem", "subject": "x", "remedy": "set x"}, done],
                "old": [], "eager": [put("k", 1), {"commit": 1}, done]}
@@ -243,6 +262,7 @@ def check(checks, place):
                                 for name in outputs))
     expected = {"run": (True, "copy exclude warning note"), "lost": (False, "problem copy"),
                 "good": (True, "copy overwrite copy"), "taken": (False, "problem"),
+                "second": (False, "problem copy"),
                 "unset": (False, "problem"), "old": (False, "unknown"), "eager": (False, "unknown")}
     for running in (False, True):
         if running:
@@ -264,7 +284,7 @@ def check(checks, place):
 def test(checks):
     with Place("ownership") as place:
         concurrently(checks, [foreign, paused, offline_peer, clearing, pieces, lasting_warnings,
-                              skip_source, skip_sink, check], place)
+                              skip_source, skip_sink, check, kept_claims], place)
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ struct inspection {
     struct row_error error;
     struct record_view view;
     json_t *findings;
+    json_t *planned; /* Maps SPACE/COLLECTION to the first source that would create it. */
     bool failed, no_memory;
 };
 
@@ -55,6 +56,11 @@ static void inspect_space(struct inspection *own)
                     "create or join the space, or select its node with -d DIR");
     } else if ((connector->space = supervisor_space(connector, &info, &error)) == NULL) {
         inspect_add(own, "problem", name, error.message, NULL);
+    } else if ((info.rights & MESHSYNC_ACTION_WRITE) == 0 &&
+               (connector->settings->role == CONNECTOR_SOURCE ||
+                connector->settings->nodes.count > 0)) {
+        inspect_add(own, "problem", name, "this device may not write to the space",
+                    "ask an administrator for the right");
     } else if (meshsync_space_catch_up_get(connector->space, &state, &error) != MESHSYNC_OK) {
         inspect_unreadable(own, name, error.message);
     } else if (state.caught_up == 0) {
@@ -132,6 +138,25 @@ static void inspect_sink(struct inspection *own, json_t *names)
     }
 }
 
+/* Only the first of two sources would get a new collection. */
+static void inspect_plan(struct inspection *own, const char *name)
+{
+    const struct connector_settings *settings = own->connector.settings;
+    char text[CONNECTOR_ERROR_BYTES];
+    (void)snprintf(text, sizeof text, "%s/%s", own->connector.space_id, name);
+    const char *first = json_string_value(json_object_get(own->planned, text));
+    if (first == NULL) {
+        own->no_memory =
+            !json_put(own->planned, text, json_string(settings->label)) || own->no_memory;
+    } else if (strcmp(first, settings->label) != 0) {
+        const bool given =
+            settings_list_has(&settings->owns, name) || settings_list_has(&settings->owns, "*");
+        (void)snprintf(text, sizeof text, "%s would write to it too", first);
+        inspect_add(own, given ? "note" : "problem", name, text,
+                    given ? NULL : "give each source a collection of its own");
+    }
+}
+
 /* Adds what a source would do to a collection. Returns false if it would not write to it. */
 static bool inspect_target(struct inspection *own, const char *name)
 {
@@ -155,6 +180,8 @@ static bool inspect_target(struct inspection *own, const char *name)
                        "holds %" PRIu64 " value%s, which the source may replace or delete",
                        info.entries, plural_s(info.entries));
         inspect_add(own, "overwrite", name, text, NULL);
+    } else if (info.type == 0) {
+        inspect_plan(own, name);
     }
     return true;
 }
@@ -272,12 +299,14 @@ static bool inspect_print(const struct inspection *own)
     return true;
 }
 
-static int inspect_connector(struct cli_context *ctx, const struct connector_settings *settings)
+static int inspect_connector(struct cli_context *ctx, const struct connector_settings *settings,
+                             json_t *planned)
 {
     struct inspection own = {
         .ctx = ctx,
         .connector = {.node = ctx->node, .settings = settings},
         .claims = {.connector = &own.connector, .error = &own.error, .dry = true},
+        .planned = planned,
         .findings = json_array()};
     json_t *names = json_array();
     inspect_space(&own);
@@ -297,14 +326,16 @@ static int inspect_connector(struct cli_context *ctx, const struct connector_set
 
 static int inspect_all(struct cli_context *ctx, const struct settings *settings, const char *name)
 {
+    json_t *planned = json_object();
     int worst = -1;
     for (size_t i = 0; i < settings->connectors_count; i++) {
         const struct connector_settings *one = &settings->connectors[i];
         if (name == NULL || strcmp(name, one->name) == 0 || strcmp(name, one->label) == 0) {
-            const int code = inspect_connector(ctx, one);
+            const int code = inspect_connector(ctx, one, planned);
             worst = code > worst ? code : worst;
         }
     }
+    json_decref(planned);
     return worst >= 0
                ? worst
                : cli_fail(ctx, MESHSYNC_E_NOT_FOUND,

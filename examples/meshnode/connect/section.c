@@ -339,6 +339,12 @@ static void section_give(struct settings *settings, struct connector_settings *s
     for (size_t i = 0; i < settings->connectors_count; i++) {
         if (connector_section_twin(settings, &settings->connectors[i]) == source) {
             source->twin = &settings->connectors[i];
+            /* A reload must restart the source if its collections change. */
+            section_hash(source, "*", 1);
+            for (size_t k = 0; k < source->twin->collections.count; k++) {
+                const char *name = source->twin->collections.items[k];
+                section_hash(source, name, strlen(name));
+            }
         }
     }
 }

@@ -17,7 +17,8 @@ static bool pause_is_foreign(const char *reason)
 const char *source_remedy(const char *reason)
 {
     return pause_is_foreign(reason)
-               ? "leave the collection out, or let the source overwrite it: add its name to 'owns' "
+               ? "exclude the collection and resync, or let the source overwrite it: add its name "
+                 "to 'owns' "
                  "in the source's section, and reload"
                : "lift the guard or grant the right, and restart the connector";
 }
