@@ -237,7 +237,7 @@ def runs_of_rejections(checks, place):
     node.configure(replaying(place, "poisoned", [*rejects(120), PUT]),
                    replaying(place, "garbage", rejects(100)),
                    replaying(place, "strict", [*rejects(5), {**PUT, "key": "late"}],
-                             max_rejections=3)).start()
+                             max_rejections=3, owns="c")).start()
     checks.that(wait(lambda: "k" in node.values("c")), "malformed messages do not stop a source")
     checks.equal(node.wait_state("poisoned", "running")["dead_letters"], 120, "all are kept")
     checks.that("100 rejections" in node.wait_state("garbage", "rejecting")["error"], "reported")

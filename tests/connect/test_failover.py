@@ -209,11 +209,12 @@ def reload(node, *sections):
 def rotated_keys(checks, place):
     a, b = nodes = mesh(place, "rotate", 2)
     shared, single = Outside(place, "rotate"), Outside(place, "rotate-single")
-    a.configure(*shared.both(nodes, start="now"), single.section("source", "own")).start()
+    a.configure(*shared.both(nodes, start="now"), single.section("source", "own", owns="c")).start()
     b.configure(*shared.both(nodes, start="now")).start()
     expect_roles(checks, a, b)
     for turn in ("1", "2"):
         shared.put(turn)
+        expect(checks, "the first source has the collection", shared.acked, a)
         single.put("own" + turn)
         keys = {*shared.state, *single.state}
         expect(checks, "the events arrive", lambda keys=keys: shared.acked() and single.acked()
