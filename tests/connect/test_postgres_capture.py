@@ -39,11 +39,15 @@ def mark(db, collection):
     db.node.must("put", "s", collection, "1", '{"v":"mark"}', "--json-value")
 
 
-def findings(db, **settings):
+def inspect(db, **settings):
     hello = json.dumps({**json.loads(db.hello(check=True, **settings)), "inspect": True})
     done = subprocess.run([DRIVER], input=hello + "\n", text=True, stdout=subprocess.PIPE,
                           timeout=WAIT_SECONDS, check=True)
-    return {(line["finding"], line["subject"]) for line in map(json.loads, done.stdout.splitlines())
+    return map(json.loads, done.stdout.splitlines())
+
+
+def findings(db, **settings):
+    return {(line["finding"], line["subject"]) for line in inspect(db, **settings)
             if "finding" in line}
 
 
@@ -217,7 +221,7 @@ def independence(checks, server):
         flows(checks, db, "a resync waits only for a table's own writers")
     db.mirrors(checks, "the table follows its writer", "busy")
     with db.transaction("truncate stage"):
-        db.sql("analyze t")  # The server describes the table again, so the catalog is read.
+        db.sql("alter table t add n int default 1")
         flows(checks, db, "a locked table stops no other")
     db.sql("alter table keyless add primary key (id); grant select on denied to reader")
     for name in ("keyless", "denied", "stage"):

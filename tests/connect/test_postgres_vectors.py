@@ -1,9 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """The PostgreSQL source captures the types of pgvector, and works with a current server."""
 
+import re
+
 import test_postgres_capture as capture
 from harness import SOAK, Place, concurrently, main
 from postgres_kit import Database
+from postgres_source_cases import shapes
 from servers import VectorPostgres
 
 # A column's type, a literal, and the cell.
@@ -35,14 +38,34 @@ def vectors(checks, server):
     db.halt()
 
 
+def publications(checks, server):
+    """The source lists a publication itself, so the server's view is the oracle."""
+    db = Database(server, "publications", "create schema s;" + capture.tables("t", "s.u") + """
+        create table r (id int primary key, v int, g int generated always as (v) stored)
+            partition by list (id);
+        create table s.m partition of r default partition by list (id);
+        create table l partition of s.m default; create unlogged table x (id int)""")
+    for i, published in enumerate(
+            f"{tables} with (publish_via_partition_root = {root})" for root in (True, False)
+            for tables in ("all tables", "table r, l (id), t (id) where (id > 0)", "table s.m",
+                           "tables in schema s, table s.u where (id > 0)")):
+        db.sql(f"create publication p{i} for {published}")
+        wanted = db.sql(f"""select concat(schemaname, '.', tablename, ': "',
+            array_to_string(attnames, '", "'), '"', ' where ' || rowfilter)
+            from pg_publication_tables where pubname = 'p{i}'""")
+        checks.equal({re.sub(r"^from |, which .* rows", "", line["text"])
+                      for line in capture.inspect(db, publication=f"p{i}")
+                      if line.get("finding") == "copy"}, set(wanted.splitlines()), published)
+
+
 def test(checks):
     with Place("vectors") as place:
         server = VectorPostgres(place, autovacuum="off").start()
-        concurrently(checks, [vectors], server)
+        concurrently(checks, [vectors, publications, shapes], server)
         if SOAK:
             capture.run(checks, server)
         else:
-            concurrently(checks, [capture.partitions, capture.inspection], server)
+            concurrently(checks, [capture.independence], server)
 
 
 if __name__ == "__main__":

@@ -60,7 +60,7 @@ static const char tables_sql[] =
     "   ARRAY(SELECT r.oid FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid ="
     "    ANY (c.oid || ARRAY(SELECT pg_partition_ancestors(c.oid)::oid)) ORDER BY 1), %s)) AS "
     "membership"
-    " FROM pg_publication p JOIN pg_publication_tables t USING (pubname)"
+    " FROM pg_publication p JOIN %s t USING (pubname)"
     " JOIN pg_namespace n ON n.nspname = t.schemaname"
     " JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = t.tablename"
     " LEFT JOIN pg_index i ON i.indrelid = c.oid AND CASE WHEN c.relreplident = 'i'"
@@ -104,6 +104,25 @@ static const char columns_sql[] =
     "  WHERE typtype = 'd' OR (typoutput = 'array_out'::regproc AND NOT is_item))"
     " SELECT * FROM walk ORDER BY step DESC LIMIT 1) base ON true "
     "LEFT JOIN pg_type y ON y.oid = base.oid ORDER BY t.oid, attnum";
+
+/* The same rows as pg_publication_tables of versions 16 to 18, where that view locks every table. */
+static const char published_sql[] =
+    "(SELECT pubname, nspname AS schemaname, c.relname AS tablename,"
+    "  ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0"
+    "   AND NOT attisdropped AND coalesce(attnum = ANY (r.prattrs::int2[]),"
+    "   attgenerated::text IN ('', to_jsonb(p)->>'pubgencols')) ORDER BY attnum) AS attnames,"
+    "  pg_get_expr(r.prqual, r.prrelid) AS rowfilter"
+    " FROM pg_publication p CROSS JOIN pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace"
+    " LEFT JOIN pg_publication_rel r ON r.prpubid = p.oid AND r.prrelid = c.oid AND"
+    "  (p.oid, n.oid) NOT IN (SELECT pnpubid, pnnspid FROM pg_publication_namespace)"
+    " WHERE pubname = $1 AND c.relkind IN ('r', 'p', 'f') AND c.oid >= 16384 AND (SELECT CASE"
+    "  WHEN pubviaroot THEN bool_and(a.oid = c.oid)"
+    "  ELSE c.relkind <> 'p' AND bool_or(a.oid = c.oid OR NOT puballtables) END FROM pg_class a"
+    "  WHERE a.oid = ANY (c.oid || ARRAY(SELECT pg_partition_ancestors(c.oid)::oid))"
+    "  AND a.relkind <> 'f' AND a.relpersistence = 'p' AND (puballtables"
+    "   OR (p.oid, a.oid) IN (SELECT prpubid, prrelid FROM pg_publication_rel)"
+    "   OR (p.oid, a.relnamespace) IN (SELECT pnpubid, pnnspid FROM pg_publication_namespace)))"
+    " OFFSET 0)";
 
 static const struct {
     const char *base, *type;
@@ -156,14 +175,16 @@ static uint64_t settings_hash(const struct pg_source *source)
 static PGresult *catalog_read(struct pg_source *source)
 {
     struct text text = {0};
+    const int version = PQserverVersion(source->sql) / 10000;
     char mark[64];
     const char *const values[] = {source->publication, mark};
     (void)snprintf(mark, sizeof mark, PG_SINK_MARK, "[^ ]+", source->driver->space);
     text_printf(
         &text, tables_sql,
-        PQserverVersion(source->sql) < 150000
+        version < 15
             ? "''"
-            : "ARRAY(SELECT oid FROM pg_publication_namespace WHERE pnpubid = p.oid ORDER BY 1)");
+            : "ARRAY(SELECT oid FROM pg_publication_namespace WHERE pnpubid = p.oid ORDER BY 1)",
+        version >= 16 && version <= 18 ? published_sql : "pg_publication_tables");
     text_add_str(&text, columns_sql);
     PGresult *result = PQexecParams(source->sql, text_str(&text), 2, NULL, values, NULL, NULL, 0);
     text_fini(&text);

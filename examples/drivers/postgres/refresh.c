@@ -115,6 +115,9 @@ static void refresh_give_up(struct pg_source *source, const char *reason)
 {
     for (struct pg_capture *at = NULL; (at = group_next(source, at)) != NULL;) {
         refresh_postpone(source, at, reason, "");
+        if (at->progress.failures > DOUBLINGS_MAX) { /* It may never be read. */
+            at->progress.refused = source->changed = true;
+        }
     }
     pg_refresh_cancel(source);
 }
