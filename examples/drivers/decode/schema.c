@@ -67,7 +67,9 @@ static bool schema_check(struct schema *schema, bool good, const char *problem)
 static struct shape *shape_new(struct schema *schema, avro_type_t type)
 {
     struct shape *shape = calloc(1, sizeof *shape);
-    schema_need(shape != NULL);
+    if (shape == NULL) {
+        driver_fail(DRIVER_RETRY, "out of memory");
+    }
     shape->type = type;
     shape->older = schema->newest;
     schema->newest = shape;
@@ -79,7 +81,9 @@ static void shape_add(struct shape *shape, struct span name, const struct shape 
 {
     if ((shape->count & (shape->count + 1)) == 0) {
         struct shape_part *parts = realloc(shape->parts, (2 * shape->count + 1) * sizeof *parts);
-        schema_need(parts != NULL);
+        if (parts == NULL) {
+            driver_fail(DRIVER_RETRY, "out of memory");
+        }
         shape->parts = parts;
     }
     shape->parts[shape->count++] = (struct shape_part){name, part};
