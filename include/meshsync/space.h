@@ -290,12 +290,12 @@ typedef struct meshsync_collection_info {
                                                        if there is no conflict. */
     uint64_t fields;                              /**< Number of columns; see
                                                        meshsync_collection_set_fields(). */
-    /** Grows when the collection is dropped, so it tells a collection from an earlier one of the
-        same name. meshsync_collection_find() also sets it if it fails because of a drop. Since 0.4. */
-    uint64_t drops;
-    /** More than 1 if nodes have created or redefined the collection concurrently, until its
-        definition changes again. Since 0.4. */
-    uint64_t definitions;
+
+    /* These tell apart the collections that have had one name. */
+    uint64_t drops;       /**< Grows when the collection is dropped. meshsync_collection_find()
+                               also sets this member if it fails because the collection was dropped.
+                               Since 0.4. */
+    uint64_t definitions; /**< Number of concurrent definitions, until the next one. Since 0.4. */
 } meshsync_collection_info;
 
 /**

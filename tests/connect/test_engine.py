@@ -265,7 +265,8 @@ def runs_of_rejections(checks, place):
 def bounded_letters(checks, place):
     node = place.node("bounded")
     for name, count, raw in [("large", 100, "\1" * 70000)] + SOAK * [("many", 10100, "x")]:
-        node.configure(replaying(place, name, [*rejects(count, raw), {**PUT, "key": name}])).start()
+        node.configure(replaying(place, name, [*rejects(count, raw), {**PUT, "key": name}],
+                                 owns="c")).start()
         for share in (0.1, 0.3, 0.5):
             assert wait(lambda n=name, k=count * share: node.connector(n)["dead_letters"] > k)
             node.restart()

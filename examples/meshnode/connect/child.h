@@ -37,7 +37,8 @@ struct child_end {
 };
 
 /* Starts a driver and queues its first line. With a NULL `connector`, the driver only checks its
- * settings. `more` adds to that line, or is NULL. The process is killed when the calling thread ends. */
+ * settings. `more` adds to that line, or is NULL. The process is killed when the calling thread
+ * ends. */
 bool child_start(struct child *child, const struct connector_settings *settings,
                  const struct connector *connector, const char *position, json_t *more,
                  meshsync_error *error);

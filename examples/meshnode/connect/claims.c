@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Keeps a source out of the collections of others. A claim names the source that created a collection.
- * Where that does not decide, the lineage of the live values does, which compaction keeps. */
+/* Keeps a source out of the collections of others. A claim names the source that created a
+ * collection. Where that does not decide, the lineage of the live values does, which compaction
+ * keeps. */
 #include "connect/claims.h"
 
 #include <stdio.h>
@@ -363,7 +364,8 @@ static bool claims_examine(struct claims *claims, const char *name,
     bool good =
         claims_get(claims, key, &claim) && (!exists || claims_is_given(claims, name, use) ||
                                             claims_decide(claims, info, claim, use, &stake));
-    if (good && stake) {
+    /* A source that was only given a collection must not take it from one that is creating it. */
+    if (good && stake && !(claim_applies(claim, info) && claims_is_given(claims, name, use))) {
         json_t *own = claim_new(claims, info, exists);
         good = json_equal(own, claim) != 0 || claims_put(claims, key, own);
         json_decref(own);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Decides which collections a source may change, and which of them are paused. The records replicate;
- * docs/internals/connectors.md describes them. A function that returns false has set *error. */
+/* Decides which collections a source may change, and which of them are paused. The records
+ * replicate; docs/internals/connectors.md describes them. A function that returns false has set
+ * *error. */
 #ifndef MESHNODE_CONNECT_CLAIMS_H
 #define MESHNODE_CONNECT_CLAIMS_H
 
@@ -29,14 +30,16 @@ struct claims {
     struct hash_set changes; /* Twice the LSN, plus 1 if this source made the change. */
 };
 
-/* A source that `has_run` without a record comes from an earlier release, and keeps what it wrote. */
+/* A source that `has_run` without a record comes from an earlier release, and keeps what it
+ * wrote. */
 bool claims_load(struct claims *claims, bool has_run);
 bool claims_save(struct claims *claims);
 /* Reads a key of CLAIMS_COLLECTION. Sets *json to NULL if it is absent or damaged. */
 bool claims_get(struct claims *claims, const char *key, json_t **json);
 void claims_fini(struct claims *claims);
 
-/* Fails with MESHSYNC_E_REFUSED if the collection is someone else's. Claims one that does not exist. */
+/* Fails with MESHSYNC_E_REFUSED if the collection is someone else's. Claims one that does not
+ * exist. */
 bool claims_admit(struct claims *claims, const char *name, enum claims_use use);
 /* Whether another node has created an admitted collection too, so that each key needs a check. */
 bool claims_is_contested(const struct claims *claims, const char *name);

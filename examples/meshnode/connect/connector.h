@@ -109,8 +109,8 @@ bool connector_resync(struct connector *connector, const char *reason);
 
 /* If the driver's exit has failed the connector, makes that a retry and returns true. */
 bool connector_retract_failure(struct connector *connector);
-/* Whether the node, not the driver's exit, has failed the connector. With `retract`, the next attempt
- * then starts at once. */
+/* Whether the node, not the driver's exit, has failed the connector. With `retract`, the next
+ * attempt then starts at once. */
 bool connector_refused(struct connector *connector, bool retract);
 /* Call this once the stored position or cursor itself implies the resync. */
 bool connector_resync_done(struct connector *connector);
@@ -119,7 +119,8 @@ bool connector_active(struct connector *connector);
 
 /* ---- The driver ---- */
 
-/* Starts the driver and queues the first line. `position` is JSON text, or NULL for null. `more` has further members of that line, or is NULL. */
+/* Starts the driver and queues the first line. `position` is JSON text, or NULL for null. `more`
+ * has further members of that line, or is NULL. */
 bool connector_spawn(struct connector *connector, const char *position, json_t *more);
 /* Queues bytes for the driver without blocking. The caller adds the line endings. */
 bool connector_send(struct connector *connector, const void *data, size_t len);

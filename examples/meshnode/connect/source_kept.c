@@ -7,8 +7,8 @@
 #include "connect/record_store.h"
 #include "connect/source_write.h"
 
-/* Without `nodes`, each node has a position, and so a state, of its own. The shared key then serves a
- * node that has none yet, as after a key rotation. Returns the length of that key, a prefix. */
+/* Without `nodes`, each node has a position, and so a state, of its own. The shared key then serves
+ * a node that has none yet, as after a key rotation. Returns the length of that key, a prefix. */
 static size_t kept_key(const struct connector *connector, char key[RECORD_KEY_BYTES])
 {
     uint8_t id[MESHSYNC_NODE_ID_BYTES];

@@ -62,7 +62,8 @@ bool source_error(struct source_writer *writer, meshsync_status status, const ch
     __attribute__((format(printf, 3, 4)));
 /* Checks that a source may write to a collection of this name, which may be NULL. */
 bool source_check_name(struct source_writer *writer, const char *name, size_t len);
-/* Sets writer->target. A missing collection is created with the given type, unless that is 0. Fails with MESHSYNC_E_CANCELLED if the collection is paused. */
+/* Sets writer->target. A missing collection is created with the given type, unless that is 0. Fails
+ * with MESHSYNC_E_CANCELLED if the collection is paused. */
 bool source_target_open(struct source_writer *writer, const char *name,
                         meshsync_collection_type type);
 /* Applies a "declare" line. Fails with MESHSYNC_E_TYPE if the collection contradicts it. */
