@@ -229,6 +229,15 @@ def rows_of(capture):
             for row in exact(capture["rows"])}
 
 
+def check_copy(checks, node, name, capture):
+    """A broker may split a change of the key between batches, which makes that row a letter."""
+    found, rows = settle(node, name, "end/0"), rows_of(capture)
+    if letters := node.dead_letters(name):
+        checks.equal([letter["key"] for letter in letters], ["large/20"], "dead letters")
+        del rows["large/20"]
+    checks.equal(found, rows, "the copy of Debezium's table")
+
+
 def debezium_reproduces_the_table(checks, place, url, capture):
     frames = {}
 
@@ -266,6 +275,7 @@ def debezium_reproduces_the_table(checks, place, url, capture):
     checks.equal([found["table"]["eu/1"][name] for name in ("price", "at")],
                  [str(rows["eu/1"]["price"]), "1969-12-31T23:59:59.999999Z"], "typed cells")
     checks.equal(list(found["late"]), ["end/0"], "no row is stored without its unchanged values")
+    checks.equal(node.dead_letters("late")[-1]["key"], "large/20", "a move without its row")
     checks.equal({name: len(node.dead_letters(name)) for name in streams},
                  {**dict.fromkeys(streams, 0), "table": 2, "late": 4}, "dead letters")
 

@@ -6,7 +6,7 @@ import gzip
 import json
 
 from debezium_capture import RECORDING
-from format_cases import Registry, record, rows_of, serializer, settle
+from format_cases import Registry, check_copy, record, serializer, settle
 from kafka_cases import PASSWORD, Topic
 
 
@@ -45,7 +45,7 @@ def decoding_and_checks_over_tls(checks, place, kafka):
     checks.equal((len(kafka.kcat("-C", "-t", other.name, "-eqf", "x")), node.values("avro")),
                  (1, {}), "a check changes nothing")
     topic.start(*sources)
-    checks.equal(settle(node, "cdc", "end/0"), rows_of(capture), "Debezium's topic")
+    check_copy(checks, node, "cdc", capture)
     checks.equal(settle(node, "avro", "7"), {"7": {"n": 1}}, "Avro")
     node.stop()
 

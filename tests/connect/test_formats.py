@@ -7,7 +7,7 @@ import json
 
 from broker_servers import Nats
 from debezium_capture import RECORDING
-from format_cases import CASES, Registry, decode, record, rows_of, run_decoder, serializer, settle
+from format_cases import CASES, Registry, check_copy, decode, record, run_decoder, serializer, settle
 from harness import Place, concurrently, free_port, main, section, wait
 
 
@@ -105,7 +105,7 @@ def through_a_broker(checks, place, _, capture):
     checks.equal(list(settle(node, "plain", "4")), ["3", "4"], "rows that repeat their keys")
     checks.equal(["differs from the key" in line["reason"] for line in node.dead_letters("plain")],
                  [True, True], "rows that contradict their keys")
-    checks.equal(settle(node, "cdc", "end/0"), rows_of(capture), "Debezium without message keys")
+    check_copy(checks, node, "cdc", capture)
 
 
 def test(checks):
