@@ -7,7 +7,8 @@ import json
 
 from broker_servers import Nats
 from debezium_capture import RECORDING
-from format_cases import CASES, Registry, check_copy, decode, record, run_decoder, serializer, settle
+from format_cases import (CASES, Registry, check_copy, decode, record, run_decoder, serializer,
+                          settle)
 from harness import Place, concurrently, free_port, main, section, wait
 
 
