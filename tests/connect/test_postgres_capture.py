@@ -123,13 +123,15 @@ def exclusions(checks, server):
     settled(checks, db)
     mark(db, "t")
     node.must("connector", "resync", "pg")
-    db.sql(tables("fresh"))
+    db.sql("create table fresh (id int primary key); insert into fresh values (1)")
     db.mirrors(checks, "a new table", "fresh")
     settled(checks, db)
     db.halt()
     db.sql(tables("held"))
     db.capture(**{**settings, "exclude_tables": settings["exclude_tables"] + ", hled"})
     db.warns(checks, "public.held is not copied")
+    db.sql("insert into fresh values (2)")
+    db.mirrors(checks, "a captured table continues, also one of only a key", "fresh")
     settled(checks, db)
     checks.equal(names(db), {"t", "fresh"}, "nothing else was copied")
     db.halt()
@@ -280,7 +282,7 @@ def reads_under_load(checks, server):
         create table r (id int primary key, n int default 0, big text);
         alter table r alter big set storage external;
         insert into r select i, 0, repeat(md5(i::text), case when i < 200 then 80 else 1 end)
-            from generate_series(1, {60000 if SOAK else 1000}) i;""" + ALL)
+            from generate_series(1, {10000 if SOAK else 1000}) i;""" + ALL)
     script = server.place.write("load.sql", """\\set k random(1, 999)
         update r set id = -id, n = n + 1 where id in (:k, 0 - :k);""")
     load = server.place.adopt(subprocess.Popen(

@@ -47,7 +47,8 @@ static meshsync_status kept_add_table(meshsync_space *space, const char *name, j
     const meshsync_status status =
         table != NULL ? tables_info(&tables, table, &info) : tables.error.status;
     const size_t count = status == MESHSYNC_OK ? info.columns_count - info.untyped_count : 0;
-    bool good = count == 0 || json_put(all, name, json_object());
+    const bool typed = count > 0 || (table != NULL && table->key_count > 0);
+    bool good = !typed || json_put(all, name, json_object());
     for (size_t i = 0; good && i < count; i++) {
         char type[MESHSYNC_TYPE_TEXT_BYTES_MAX] = "";
         (void)meshsync_type_format(&info.columns[i].type, type);
