@@ -290,6 +290,12 @@ typedef struct meshsync_collection_info {
                                                        if there is no conflict. */
     uint64_t fields;                              /**< Number of columns; see
                                                        meshsync_collection_set_fields(). */
+
+    /* These tell apart the collections that have had one name. */
+    uint64_t drops;       /**< Grows when the collection is dropped. meshsync_collection_find()
+                               also sets this member if it fails because the collection was dropped.
+                               Since 0.4. */
+    uint64_t definitions; /**< Number of concurrent definitions, until the next one. Since 0.4. */
 } meshsync_collection_info;
 
 /**

@@ -237,7 +237,7 @@ def runs_of_rejections(checks, place):
     node.configure(replaying(place, "poisoned", [*rejects(120), PUT]),
                    replaying(place, "garbage", rejects(100)),
                    replaying(place, "strict", [*rejects(5), {**PUT, "key": "late"}],
-                             max_rejections=3)).start()
+                             max_rejections=3, owns="c")).start()
     checks.that(wait(lambda: "k" in node.values("c")), "malformed messages do not stop a source")
     checks.equal(node.wait_state("poisoned", "running")["dead_letters"], 120, "all are kept")
     checks.that("100 rejections" in node.wait_state("garbage", "rejecting")["error"], "reported")
@@ -265,7 +265,8 @@ def runs_of_rejections(checks, place):
 def bounded_letters(checks, place):
     node = place.node("bounded")
     for name, count, raw in [("large", 100, "\1" * 70000)] + SOAK * [("many", 10100, "x")]:
-        node.configure(replaying(place, name, [*rejects(count, raw), {**PUT, "key": name}])).start()
+        node.configure(replaying(place, name, [*rejects(count, raw), {**PUT, "key": name}],
+                                 owns="c")).start()
         for share in (0.1, 0.3, 0.5):
             assert wait(lambda n=name, k=count * share: node.connector(n)["dead_letters"] > k)
             node.restart()

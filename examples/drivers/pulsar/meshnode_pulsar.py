@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import base64
 import concurrent.futures
+import ctypes
 import dataclasses
 import functools
 import importlib
@@ -17,6 +18,8 @@ import json
 import logging
 import os
 import re
+import shutil
+import signal
 import sys
 import threading
 import time
@@ -50,6 +53,10 @@ def write(*lines: str) -> None:
     data = memoryview("".join(line + "\n" for line in lines).encode())
     while data:
         data = data[os.write(sys.stdout.fileno(), data):]
+
+
+def finding(kind: str, subject: str, text: str, **remedy: str) -> None:
+    write(to_json({"finding": kind, "subject": subject, "text": text, **remedy}))
 
 
 def utf8(data: bytes) -> str | None:
@@ -115,6 +122,7 @@ class Settings:
 NAME_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX = 64, 478, 4 << 20  # The store's limits.
 # Together, these keep a transaction below the size that the node would commit in parts.
 BATCH_BYTES, OPERATION_BYTES_MAX = 256 << 10, 7 << 20
+FORWARD_BYTES_MAX = 24 << 20  # An envelope may hold the largest value several times.
 TYPES = ("bytes", "json", "int", "float", "msgpack", "array", "row", "counter", "set", "map")
 ATTRIBUTES = ("specversion", "id", "source", "type", "subject", "time")
 DECODER = json.JSONDecoder(parse_int=len, parse_float=len, parse_constant=int)  # int refuses NaN.
@@ -216,6 +224,28 @@ def operation(name: str, collection: str | None, key: bytes) -> dict[str, str]:
     return {"op": f'"{name}"', "collection": to_json(collection), "key": to_json(text_or_b64(key))}
 
 
+def start_decoder(hello: dict[str, Any], settings: Settings) -> bool:
+    """Returns True in a new process whose output meshnode-decode reads, if the settings need it."""
+    keys = [key for key in settings.unused if re.fullmatch(
+        "registry_.*|envelope|key_field|key_format|unavailable_value", key)]
+    if not [settings.get(key) for key in keys]:
+        return False
+    program = (shutil.which("meshnode-decode", path=Path(__file__).resolve().parent)
+               or shutil.which("meshnode-decode")
+               or fail(FATAL, "install meshnode-decode beside the driver, or in PATH"))
+    parent, (reader, writer) = os.getpid(), os.pipe()
+    if os.fork():
+        os.dup2(reader, 0)
+        os.execl(program, program)
+    if ctypes.CDLL(None).prctl(1, signal.SIGKILL) or os.getppid() != parent:  # PR_SET_PDEATHSIG
+        os._exit(RETRY)
+    os.dup2(writer, 1)
+    os.close(reader)
+    write(to_json(hello))
+    settings.unused.setdefault("format", "raw")
+    return True
+
+
 class Format:
     def __init__(self, settings: Settings) -> None:
         self.raw = settings.choice("format", "cloudevents", "raw") == "raw"
@@ -227,8 +257,9 @@ class Format:
 class Decoder(Format):
     """Converts messages into operations. An empty operation means that there is nothing to do."""
 
-    def __init__(self, settings: Settings, space: str) -> None:
+    def __init__(self, settings: Settings, space: str, forwards: bool = False) -> None:
         super().__init__(settings)
+        self.forwards, self.unordered = forwards, False
         self.space = space
         self.collection, listed = settings.get("collection"), settings.get("collections")
         self.collections = [] if listed is None else [name.strip() for name in listed.split(",")]
@@ -252,7 +283,7 @@ class Decoder(Format):
         try:
             parts = self.dispatch(name, message)
             line = "".join(f'"{key}":{value},' for key, value in parts.items())
-            if len(line.encode()) > OPERATION_BYTES_MAX:
+            if len(line.encode()) > (FORWARD_BYTES_MAX if self.forwards else OPERATION_BYTES_MAX):
                 raise Rejected("the value exceeds 7 MiB as JSON")
         except (Rejected, UnicodeError, RecursionError) as problem:
             raw = {} if message.body is None else {"raw": text_or_b64(message.body[:LETTER_BYTES])}
@@ -285,9 +316,14 @@ class Decoder(Format):
         kind, subject = headers.get("valuetype"), headers.get("subject", "").encode()
         if headers.get("source") == self.space:
             return {}
-        if body is None and kind is None:
-            if self.keep_all:
-                return {}
+        empty = body is None and kind is None
+        # Another producer's event needs no data, and is then no delete.
+        foreign = not self.raw and headers.get("type", "").lower()[:9] not in ("", "meshsync.")
+        if self.forwards:
+            content = None if empty and not foreign else text_or_b64(body or b"")
+            return {"message": to_json(content), "key": to_json(text_or_b64(key or subject)),
+                    "unordered": to_json(self.unordered)}
+        if empty and not self.keep_all and not foreign:
             if key is None and not subject:
                 raise Rejected("the message has neither a key nor a body")
             return operation("del", self.collection, subject if key is None else key)
@@ -297,6 +333,10 @@ class Decoder(Format):
         if self.keep_all and key != name.encode():
             key += b"/" + name.encode()
         put, body = operation("put", self.collection, key), body or b""
+        if self.keep_all or key == name.encode():
+            put["archive"] = "true"  # A broker's addresses can start again.
+        if empty:
+            return put | body_value(b"null", "json")
         due = None if kind is None else headers.get("duems")
         if kind is None:
             kind = self.value if self.raw else media_kind(headers.get("content-type", ""), body)
@@ -458,7 +498,7 @@ class Connection(logging.Handler):
         if not self.warning:
             self.warning = " ".join(record.getMessage().split())
 
-    def open(self) -> None:
+    def open(self, inspect: bool) -> None:
         logger = logging.getLogger("pulsar")
         logger.setLevel(logging.WARNING)
         logger.addHandler(self)
@@ -470,7 +510,8 @@ class Connection(logging.Handler):
             "cannot connect" if self.warning else
             "the broker refuses the login or does not answer; check the credentials and url"))
         timer.start()
-        self.client.get_topic_partitions(self.topic)
+        # Looking up a topic may create it, unless the name is that of a partition.
+        self.client.get_topic_partitions(self.topic + "-partition-0" * inspect)
         timer.cancel()
 
     def fail(self, problem: object) -> NoReturn:
@@ -509,7 +550,8 @@ class Source:
 
     def __init__(self, hello: dict[str, Any], settings: Settings, connection: Connection) -> None:
         self.connection, self.position = connection, hello.get("position")
-        self.decoder = Decoder(settings, hello["space"])
+        self.decoder = Decoder(settings, hello["space"], start_decoder(hello, settings))
+        self.named = "subscription" in settings.unused
         self.subscription = (settings.get("subscription")
                              or f"meshsync-{hello['space'][:16]}-{hello['name']}")
         self.latest = settings.choice("start", "earliest", "now") == "now"
@@ -533,6 +575,15 @@ class Source:
             self.connection.watch(self.readers)
             self.discover(False)
 
+    def inspect(self) -> None:
+        topic = self.connection.topic
+        if self.position is not None:
+            self.resume(self.position if isinstance(self.position, dict) else {})
+        for name in filter(None, (self.decoder.collection, *self.decoder.collections)):
+            finding("note" if name == "*" else "copy", name, f"from {topic}")
+        finding("note", self.subscription, "the source acknowledges this subscription's messages, "
+                "so no other consumer may use it")
+
     def resume(self, position: dict[str, Any]) -> None:
         marks = position.get("partitions")
         if position.get("topic") != self.connection.topic or not isinstance(marks, list) or not all(
@@ -545,13 +596,16 @@ class Source:
     def discover(self, latest: bool) -> None:
         client, pulsar = self.connection.client, self.connection.pulsar
         topics = client.get_topic_partitions(self.connection.topic)
+        self.decoder.unordered = len(topics) > 1
         if len(topics) < len(self.marks):
             fail(FATAL, f"topic {self.connection.topic} was deleted or recreated; {self.remedy}")
         if len(topics) > PARTITIONS_MAX:
             fail(FATAL, f"the topic has more than {PARTITIONS_MAX} partitions; use a smaller one")
         for index in range(len(self.readers), len(topics)):
             self.subscriptions.append(client.subscribe(
-                topics[index], self.subscription, pulsar.ConsumerType.Failover,
+                # The broker refuses this while another consumer has the subscription.
+                topics[index], self.subscription, pulsar.ConsumerType.Exclusive if self.named
+                else pulsar.ConsumerType.Failover,
                 receiver_queue_size=1, initial_position=pulsar.InitialPosition.Earliest))
             end = self.subscriptions[index].get_last_message_id()
             if index == len(self.marks):
@@ -579,7 +633,11 @@ class Source:
                    "so later ones may be lost")
         if not self.skip_gaps:
             fail(FATAL, f"{problem}; {self.remedy}, or set on_gap = skip")
-        print(problem, file=sys.stderr)
+        with self.changed:
+            self.lines.append(to_json({"warning": "gap", "text": problem, "remedy":
+                                       "raise the topic's message TTL and backlog quota"}))
+            self.size += 1
+            self.changed.notify_all()
 
     def read(self, index: int, topic: str) -> None:
         reader, mark = self.readers[index], self.marks[index] or [-1] * 6
@@ -710,11 +768,20 @@ def main() -> None:
     role = (Source(hello, settings, connection) if hello["role"] == "source"
             else Sink(settings, connection))
     settings.done()
-    if not hello.get("check"):
+    inspect = bool(hello.get("inspect"))
+    if inspect or not hello.get("check"):
         # An exception in any thread ends the process. The node retries from its position.
         threading.excepthook = lambda failure: connection.fail(failure.exc_value)
         sys.excepthook = lambda _, problem, __: connection.fail(problem)
-        connection.open()
+        connection.open(inspect)
+        if inspect:
+            if isinstance(role, Source):
+                role.inspect()
+            finding("warning", connection.topic, "the client protocol does not show whether the "
+                    "topic exists, nor its message TTL, backlog quota and size limit",
+                    remedy="review them with pulsar-admin")
+            write('{"inspected":true}')
+            os._exit(0)
         role.run()
 
 

@@ -2,7 +2,9 @@
 /* Runs a sink: makes events in short bursts, and holds no snapshot while it waits in between. */
 #include "connect/sink.h"
 
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "audit/local.h"
 
@@ -39,6 +41,10 @@ static bool sink_step_other(struct sink *sink)
 static bool sink_step(struct sink *sink, enum sink_pause *pause)
 {
     const struct sink_feed *feed = &sink->feed;
+    if (sink->replica.paused) {
+        *pause = PAUSE_DRIVER;
+        return true;
+    }
     if (sink->read.phase != SINK_FEED) {
         return sink_reset_step(sink);
     }
@@ -96,11 +102,27 @@ static bool sink_burst(struct sink *sink, enum sink_pause *pause)
     return good;
 }
 
+/* A replica would delete a key that its reset lacks, so only a trigger may skip one. */
+static void sink_report_obstacle(const struct sink *sink)
+{
+    const struct sink_mark *oldest = sink->window.first;
+    struct connector_obstacle obstacle = {.transactions = 0};
+    if (oldest != NULL &&
+        (oldest->kind == SINK_OPERATION ||
+         (oldest->kind == SINK_SNAPSHOT && (strcmp(sink->settings->driver, "exec") == 0 ||
+                                            strcmp(sink->settings->driver, "webhook") == 0)))) {
+        (void)snprintf(obstacle.event, sizeof obstacle.event, "%s", oldest->id);
+    }
+    connector_held_by(sink->connector, &obstacle);
+}
+
 static void sink_report(struct sink *sink, enum sink_pause pause)
 {
     const struct sink_mark *oldest = sink->window.first;
     if (sink->acked.phase != SINK_FEED) {
         connector_behind(sink->connector, sink->reset.since_ms);
+    } else if (sink->replica.pending_ms != 0) {
+        connector_behind(sink->connector, sink->replica.pending_ms);
     } else if (oldest != NULL) {
         connector_behind(sink->connector, oldest->since_ms);
         if (oldest->lsn > 0) {
@@ -197,17 +219,23 @@ void sink_run(struct connector *connector)
         good = sink_check(&sink, meshsync_queue_open(connector->node, NULL, NULL, &sink.notices,
                                                      &sink.values.reading.error));
     }
-    good = good && connector_spawn(connector, NULL);
+    json_t *more = json_object();
+    good = good &&
+           (sink_replica_introduce(connector, more) ? connector_spawn(connector, NULL, more)
+                                                    : connector_retry(connector, "out of memory"));
+    json_decref(more);
     bool intact = false; /* A failed burst may have taken an event without sending it. */
     while (good) {
         enum sink_pause pause = PAUSE_NONE;
-        good = sink_skip_if_due(&sink) && sink_burst(&sink, &pause);
+        good = sink_skip_if_due(&sink) && sink_burst(&sink, &pause) && sink_replica_tend(&sink);
         intact = good;
         if (good) {
             sink_report(&sink, pause);
+            sink_report_obstacle(&sink);
             good = sink_wait(&sink, pause) && sink_window_receive(&sink);
         }
     }
+    sink_report_obstacle(&sink);
     if (intact) {
         sink_skip_to_end(&sink);
     }
@@ -218,6 +246,7 @@ void sink_run(struct connector *connector)
     meshsync_queue_close(sink.notices);
     sink_window_fini(&sink.window);
     json_decref(sink.reset.collections);
+    json_decref(sink.replica.missing);
     free(sink.made);
     free(sink.line.data);
     free(sink.change.data);

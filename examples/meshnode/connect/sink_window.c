@@ -6,12 +6,16 @@
 
 #include "connect/sink.h"
 
+static bool window_leave_out(struct sink *sink, struct sink_mark *mark);
+
 bool sink_window_flush(struct sink *sink)
 {
     static const char flush[] = "{\"flush\":true}\n";
     const bool empty = sink->window.batch_bytes == 0;
     sink->window.batch_bytes = 0;
-    return empty || connector_send(sink->connector, flush, sizeof flush - 1);
+    return empty || (sink->replica.missing != NULL
+                         ? sink_replica_flush(sink)
+                         : connector_send(sink->connector, flush, sizeof flush - 1));
 }
 
 bool sink_window_send(struct sink *sink)
@@ -32,6 +36,9 @@ bool sink_window_send(struct sink *sink)
     window->batch_bytes += mark->bytes;
     window->lsn = mark->lsn;
     sink->made = NULL;
+    if (strcmp(mark->id, sink->connector->skip.event) == 0) {
+        return window_leave_out(sink, mark);
+    }
     return connector_send(sink->connector, sink->line.data, sink->line.len);
 }
 
@@ -127,6 +134,17 @@ static bool window_reject(struct sink *sink, const char *id, const char *reason)
     return mark->rejected;
 }
 
+/* Rejects the last event of the window instead of sending it. */
+static bool window_leave_out(struct sink *sink, struct sink_mark *mark)
+{
+    sink->window.batch_bytes -= mark->bytes;
+    sink->connector->skip.event[0] = '\0';
+    sink->reset.scan = NULL; /* It closes with the snapshot. */
+    sink_values_release(&sink->values);
+    return window_reject(sink, mark->id, "skipped by an operator") &&
+           (sink->window.first != mark || window_settle(sink)) && sink_position_save(sink);
+}
+
 static bool window_answer(struct sink *sink, const char *line, size_t len)
 {
     struct json_syntax_error problem;
@@ -142,7 +160,7 @@ static bool window_answer(struct sink *sink, const char *line, size_t len)
         good = connector_resync(sink->connector, json_string_value(resync));
     } else if (json_is_text(reject) && json_is_text(reason) && json_object_size(json) == 2) {
         good = window_reject(sink, json_string_value(reject), json_string_value(reason));
-    } else {
+    } else if (!sink_replica_answer(sink, json, &good)) {
         (void)connector_fail(sink->connector,
                              "malformed output of the driver: expected {\"ack\":ID} or "
                              "{\"reject\":ID,\"reason\":TEXT}; write other text to standard error");

@@ -13,26 +13,29 @@
 #define STRINGS (BIT(COLLECTION) | BIT(TYPE) | BIT(ID) | BIT(REASON))
 
 static const char *const member_names[SOURCE_MEMBERS] = {
-    "op",    "collection", "key",    "value",  "type", "id",      "if_refused", "from",   "field",
-    "delta", "due_ms",     "update", "reason", "raw",  "columns", "repeatable", "partial"};
+    "op",         "collection", "key",   "value", "type",       "id",      "if_refused",
+    "if_missing", "from",       "field", "delta", "due_ms",     "update",  "reason",
+    "raw",        "columns",    "keep",  "more",  "repeatable", "partial", "archive"};
 
 static const struct {
     const char *name;
     unsigned required, optional;
 } kinds[SOURCE_KINDS] = {
-    {"put", TARGET | BIT(VALUE), STORING | BIT(FIELD) | BIT(UPDATE)},
+    {"put", TARGET | BIT(VALUE), STORING | BIT(FIELD) | BIT(UPDATE) | BIT(ARCHIVE)},
     {"del", TARGET, BIT(ID) | BIT(IF_REFUSED) | BIT(FIELD)},
-    {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM)},
+    {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM) | BIT(IF_MISSING)},
     {"incr", TARGET, BIT(ID) | BIT(FIELD) | BIT(DELTA)},
     {"add", TARGET | BIT(VALUE), BIT(ID)},
     {"remove", TARGET | BIT(VALUE), BIT(ID)},
     {"mset", TARGET | BIT(FIELD) | BIT(VALUE), STORING},
     {"mdel", TARGET | BIT(FIELD), BIT(ID)},
-    {"commit", 0, BIT(REPEATABLE) | BIT(PARTIAL)},
+    {"clear", BIT(COLLECTION), BIT(ID)},
+    {"commit", 0, BIT(KEEP) | BIT(MORE) | BIT(REPEATABLE) | BIT(PARTIAL)},
     {"reject", BIT(REASON), BIT(RAW)},
-    {"snapshot", 0, 0},
+    {"snapshot", 0, BIT(MORE)},
     {"declare", 0, BIT(TYPE) | BIT(KEY) | BIT(COLUMNS)},
     {"resync", 0, 0},
+    {"refills", 0, 0},
     {"lag", 0, 0},
     {"waiting", 0, 0},
 };
@@ -116,8 +119,9 @@ static bool line_add(struct source_line *line, struct msy_json_span name,
     if ((STRINGS >> member & 1) != 0 && value.at[0] != '"') {
         return line_fail(problem, member_names[member], "must be a string");
     }
-    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL) && value.at[0] != 't' &&
-        value.at[0] != 'f') {
+    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_MORE ||
+         member == MEMBER_ARCHIVE) &&
+        value.at[0] != 't' && value.at[0] != 'f') {
         return line_fail(problem, member_names[member], "must be true or false");
     }
     *given |= 1U << member;
@@ -138,6 +142,14 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
         return line_fail(problem, member_names[__builtin_ctz(missing != 0 ? missing : extra)],
                          missing != 0 ? "is missing" : "does not apply to this line");
     }
+    if ((given & BIT(ARCHIVE)) != 0 &&
+        (given & (BIT(FIELD) | BIT(UPDATE) | BIT(IF_REFUSED))) != 0) {
+        return line_fail(problem, "archive", "does not apply to this line");
+    }
+    if (source_has(line, MEMBER_IF_MISSING) &&
+        !source_member_is(line, MEMBER_IF_MISSING, "reject")) {
+        return line_fail(problem, "if_missing", "must be \"reject\"");
+    }
     if (line->kind < SOURCE_COMMIT) {
         return !source_has(line, MEMBER_IF_REFUSED) ||
                source_member_is(line, MEMBER_IF_REFUSED, "del") ||
@@ -146,6 +158,9 @@ static bool line_check(const struct source_line *line, unsigned given, char *pro
     if (line->kind == SOURCE_COMMIT) {
         return (value[0] != 'n' && len <= CONNECTOR_POSITION_BYTES_MAX && !line->too_deep) ||
                line_fail(problem, name, "needs a position of up to 64 KiB, other than null");
+    }
+    if (line->kind == SOURCE_REFILLS) {
+        return value[0] == 't' || line_fail(problem, name, "must be true");
     }
     if (line->kind == SOURCE_LAG) {
         return strspn(value, "0123456789") == len ||

@@ -4,8 +4,11 @@
 #include "connect/source_write.h"
 #include "ml/rules.h"
 
+#include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
+
+enum { ARCHIVE_KEY_BYTES = MESHSYNC_PATH_BYTES_MAX }; /* Reserved for archive_rename(). */
 
 bool source_is_full(const struct row_error *error)
 {
@@ -75,7 +78,8 @@ static bool locate_key(struct source_writer *writer, const struct source_line *l
 /* Returns the type of collection that an operation creates, or 0 if it only deletes. */
 static meshsync_collection_type locate_type(const struct source_line *line)
 {
-    if (line->kind == SOURCE_DEL || line->kind == SOURCE_MDEL || line->kind == SOURCE_REMOVE) {
+    if (line->kind == SOURCE_DEL || line->kind == SOURCE_MDEL || line->kind == SOURCE_REMOVE ||
+        line->kind == SOURCE_CLEAR) {
         return 0;
     }
     return source_has(line, MEMBER_FIELD) ? MESHSYNC_MAP
@@ -91,10 +95,11 @@ bool source_locate(struct source_writer *writer, const struct source_line *line)
     writer->no_base = writer->torn = false;
     writer->room_used = 0;
     /* JSON that comes as a string is decoded, and then compacted or split into cells. */
-    if (writer->room_cap < 2 * line->len) {
+    const size_t needed = 2 * line->len + ARCHIVE_KEY_BYTES;
+    if (writer->room_cap < needed) {
         free(writer->room);
-        writer->room = malloc(2 * line->len);
-        writer->room_cap = writer->room != NULL ? 2 * line->len : 0;
+        writer->room = malloc(needed);
+        writer->room_cap = writer->room != NULL ? needed : 0;
     }
     if (writer->room == NULL) {
         return write_no_memory(writer);
@@ -103,7 +108,7 @@ bool source_locate(struct source_writer *writer, const struct source_line *line)
     if (!write_decode(writer, &name) || !source_check_name(writer, name.at, name.len) ||
         !source_target_open(writer, name.at, locate_type(line)) ||
         (moves && !locate_key(writer, line, MEMBER_FROM, &writer->from)) ||
-        !locate_key(writer, line, MEMBER_KEY, &writer->key)) {
+        (line->kind != SOURCE_CLEAR && !locate_key(writer, line, MEMBER_KEY, &writer->key))) {
         return false;
     }
     writer->from.bytes = moves ? writer->from.bytes : writer->key.bytes;
@@ -112,7 +117,8 @@ bool source_locate(struct source_writer *writer, const struct source_line *line)
 
 bool source_reads(const struct source_writer *writer, const struct source_line *line)
 {
-    return line->kind == SOURCE_PATCH || source_has(line, MEMBER_UPDATE) ||
+    return line->kind == SOURCE_PATCH || line->kind == SOURCE_CLEAR ||
+           source_has(line, MEMBER_UPDATE) ||
            (line->kind == SOURCE_PUT && writer->target->type == MESHSYNC_COUNTER) ||
            (writer->target->type == MESHSYNC_MAP && writer->target->table->typed);
 }
@@ -157,6 +163,78 @@ static void cell_simplify(meshsync_cell *cell, bool text, struct msy_json_span v
     }
 }
 
+/* Checks that a member of a row has the same value as a column of the key. */
+static bool key_agrees(struct source_writer *writer, size_t column, const meshsync_cell *cell)
+{
+    struct msy_json_span json = {(const char *)cell->bytes.data, cell->bytes.len};
+    enum { TEXT_BYTES = MESHSYNC_PATH_BYTES_MAX };
+    const struct open_table *table = writer->target->table;
+    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
+    meshsync_cell given;
+    uint8_t digits[16];
+    char texts[2][TEXT_BYTES];
+    size_t lens[2] = {TEXT_BYTES, TEXT_BYTES};
+    size_t count = 0;
+    char *decoded = malloc(json.len + 1);
+    if (decoded == NULL) {
+        return write_no_memory(writer);
+    }
+    bool good = json.at[0] != 'n';
+    if (good && json.at[0] == '"') {
+        good = msy_json_decode(json, decoded, &json.len);
+        json.at = decoded;
+    }
+    if (good && table->key[column].kind == MESHSYNC_KIND_BYTES) {
+        good = sodium_base642bin((uint8_t *)texts[0], TEXT_BYTES, json.at, json.len, "=", &json.len,
+                                 NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0;
+        json.at = memcpy(decoded, texts[0], json.len);
+    }
+    good = good &&
+           meshsync_cell_parse(span_bytes(json), &table->key[column], digits, &given, NULL) ==
+               MESHSYNC_OK &&
+           meshsync_table_key_read(table->handle, writer->key.bytes, key, &count, NULL) ==
+               MESHSYNC_OK &&
+           column < count && meshsync_cell_text(&given, texts[0], &lens[0], NULL) == MESHSYNC_OK &&
+           meshsync_cell_text(&key[column], texts[1], &lens[1], NULL) == MESHSYNC_OK &&
+           lens[0] == lens[1] && memcmp(texts[0], texts[1], lens[0]) == 0;
+    free(decoded);
+    return good ||
+           row_fail(&writer->error, cell->name,
+                    "differs from the key: correct the message, or take the key from this field");
+}
+
+/* Many messages repeat their key among their fields. This looks for such cells only once the table
+ * has refused the row, so that other rows cost nothing. */
+static bool write_cells(struct source_writer *writer, meshsync_txn *txn, meshsync_table_write *row)
+{
+    struct source_target *target = writer->target;
+    meshsync_error error;
+    meshsync_table_info info;
+    meshsync_status status = meshsync_table_put(target->table->handle, txn, row, &error);
+    const size_t count = row->cells_count;
+    const bool refused = status == MESHSYNC_E_TYPE || status == MESHSYNC_E_INVALID;
+    for (size_t i = 0; refused && i < target->table->key_count; i++) {
+        if (!row_check(&writer->error, tables_info(&target->tables, target->table, &info),
+                       &target->tables.error)) {
+            return false;
+        }
+        for (size_t k = 0; i < info.key_count && k < row->cells_count; k++) {
+            meshsync_cell *cell = &writer->cells[k];
+            if (strcmp(cell->name, info.key[i].name) == 0 && cell->type.kind != MESHSYNC_KIND_STR) {
+                if (!key_agrees(writer, i, cell)) {
+                    return false;
+                }
+                memmove(cell, cell + 1, (--row->cells_count - k) * sizeof *cell);
+                break;
+            }
+        }
+    }
+    if (row->cells_count < count) {
+        status = meshsync_table_put(target->table->handle, txn, row, &error);
+    }
+    return row_check(&writer->error, status, &error);
+}
+
 static bool write_row(struct source_writer *writer, meshsync_txn *txn, const char *object,
                       size_t len)
 {
@@ -164,7 +242,6 @@ static bool write_row(struct source_writer *writer, meshsync_txn *txn, const cha
     struct msy_json_scan scan = {.at = object, .end = object + len};
     struct msy_json_span name;
     struct msy_json_span value;
-    meshsync_error error;
     if (writer->cells == NULL) {
         writer->cells = malloc(MESHSYNC_FIELDS_MAX * sizeof *writer->cells);
     }
@@ -193,8 +270,7 @@ static bool write_row(struct source_writer *writer, meshsync_txn *txn, const cha
             return row_fail(&writer->error, "value", "has a member with an invalid name");
         }
     }
-    return row_check(&writer->error, meshsync_table_put(target->table->handle, txn, &row, &error),
-                     &error);
+    return write_cells(writer, txn, &row);
 }
 
 static bool write_value(struct source_writer *writer, meshsync_txn *txn,
@@ -353,9 +429,39 @@ static json_t *patch_base(struct source_writer *writer, meshsync_txn *txn)
     return base;
 }
 
+static bool patch_omit_key(struct source_writer *writer, json_t *object, size_t column)
+{
+    struct source_target *target = writer->target;
+    meshsync_table_info info;
+    if (!row_check(&writer->error, tables_info(&target->tables, target->table, &info),
+                   &target->tables.error)) {
+        return false;
+    }
+    void *member =
+        column < info.key_count ? json_object_iter_at(object, info.key[column].name) : NULL;
+    if (member == NULL) {
+        return true;
+    }
+    char *text = json_text(json_object_iter_value(member), JSON_ONE_LINE);
+    if (text == NULL) {
+        return write_no_memory(writer);
+    }
+    const meshsync_cell cell = {.name = json_object_iter_key(member),
+                                .bytes = meshsync_bytes_of(text)};
+    const bool good = key_agrees(writer, column, &cell);
+    (void)json_object_del(object, cell.name);
+    free(text);
+    return good;
+}
+
 static bool patch_store(struct source_writer *writer, meshsync_txn *txn, json_t *object)
 {
     struct source_target *target = writer->target;
+    for (size_t i = 0; i < target->table->key_count; i++) {
+        if (!patch_omit_key(writer, object, i)) {
+            return false;
+        }
+    }
     if (target->table->typed) {
         const struct row_write row = {
             .collection = target->name, .path = {&writer->key.bytes, 1}, .value = object};
@@ -416,11 +522,17 @@ static bool write_operation(struct source_writer *writer, meshsync_txn *txn,
     if (line->kind == SOURCE_DEL) {
         return write_delete(writer, txn, writer->key.bytes);
     }
-    return write_expiry(writer, txn, line) &&
-           (line->kind == SOURCE_PUT ? write_value : write_patch)(writer, txn, value);
+    const bool good = write_expiry(writer, txn, line) &&
+                      (line->kind == SOURCE_PUT ? write_value : write_patch)(writer, txn, value);
+    if (!writer->no_base || !source_has(line, MEMBER_IF_MISSING)) {
+        return good;
+    }
+    writer->from.bytes = writer->key.bytes; /* The upstream may have repeated a move. */
+    return write_patch(writer, txn, value);
 }
 
-bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct source_line *line)
+static bool write_line(struct source_writer *writer, meshsync_txn *txn,
+                       const struct source_line *line)
 {
     const size_t room_used = writer->room_used;
     struct owned_value value = {.memory = NULL};
@@ -439,7 +551,110 @@ bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct 
                                 write_operation(writer, txn, line, &value.value);
     owned_value_fini(&value);
     writer->room_used = room_used;
+    if (writer->no_base && source_has(line, MEMBER_IF_MISSING)) {
+        writer->no_base = false;
+        (void)source_error(writer, MESHSYNC_E_INVALID,
+                           "the change omits unchanged values, and no stored row has them: send "
+                           "the whole row again");
+    }
     return (!source_has(line, MEMBER_DUE_MS) ||
             row_check(&writer->error, meshsync_txn_set_ttl(txn, 0, &error), &error)) &&
            good;
+}
+
+/* ---- Archives: an upstream address may be used again, for another message ---- */
+
+static void archive_hash_value(crypto_generichash_state *state, const meshsync_value *value)
+{
+    int64_t fixed[4] = {value->type, value->integer, (int64_t)value->bytes.len};
+    memcpy(&fixed[3], &value->real, sizeof fixed[3]);
+    (void)crypto_generichash_update(state, (const uint8_t *)fixed, sizeof fixed);
+    (void)crypto_generichash_update(state, value->bytes.data, value->bytes.len);
+}
+
+/* Hashes the value of the located key. A set or a map has no single value, so it equals nothing. */
+static meshsync_status archive_read(struct source_writer *writer, meshsync_snapshot *view,
+                                    uint8_t hash[crypto_generichash_BYTES])
+{
+    struct source_target *target = writer->target;
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_entry entry = {.kind = 0};
+    crypto_generichash_state state;
+    const meshsync_status status = patch_read(writer, view, MESHSYNC_RULES_IGNORE, &row, &entry);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    json_t *json = row.is_row != 0 ? row_json(&target->tables, &row) : NULL;
+    char *text = json != NULL ? json_text(json, JSON_ONE_LINE) : NULL;
+    entry.value.bytes = text != NULL ? meshsync_bytes_of(text) : entry.value.bytes;
+    (void)crypto_generichash_init(&state, NULL, 0, crypto_generichash_BYTES);
+    archive_hash_value(&state, &entry.value);
+    (void)crypto_generichash_final(&state, hash, crypto_generichash_BYTES);
+    if (target->table->typed ? text == NULL
+                             : target->type == MESHSYNC_SET || target->type == MESHSYNC_MAP) {
+        randombytes_buf(hash, crypto_generichash_BYTES);
+    }
+    free(text);
+    json_decref(json);
+    return MESHSYNC_OK;
+}
+
+/* Finds out whether the located key holds another value than the line's. */
+static bool archive_is_taken(struct source_writer *writer, const struct source_line *line,
+                             bool *taken)
+{
+    meshsync_error *error = &writer->target->tables.error;
+    uint8_t stored[crypto_generichash_BYTES] = {0};
+    uint8_t given[crypto_generichash_BYTES] = {0};
+    meshsync_snapshot *view = NULL;
+    meshsync_txn *trial = NULL; /* Shows how the value would be stored. */
+    meshsync_status status = meshsync_snapshot_open(writer->space, &view, error);
+    status = status == MESHSYNC_OK ? archive_read(writer, view, stored) : status;
+    meshsync_snapshot_close(view);
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return true;
+    }
+    status = status == MESHSYNC_OK ? meshsync_txn_begin(writer->space, &trial, error) : status;
+    const bool good = row_check(&writer->error, status, error) && write_line(writer, trial, line) &&
+                      row_check(&writer->error, meshsync_txn_snapshot(trial, &view, error), error);
+    *taken = good && (archive_read(writer, view, given) != MESHSYNC_OK ||
+                      memcmp(stored, given, sizeof given) != 0);
+    meshsync_txn_abort(trial);
+    return good;
+}
+
+/* The new key depends only on the message, so reading it again adds no further key. */
+static bool archive_rename(struct source_writer *writer, const struct source_line *line)
+{
+    enum { DIGITS = 16 };
+    struct source_target *target = writer->target;
+    struct table_key buffer;
+    uint8_t hash[crypto_generichash_BYTES];
+    const meshsync_bytes value = span_bytes(source_member(line, MEMBER_VALUE));
+    const meshsync_bytes key =
+        key_to_text(&target->tables, target->name, writer->key.bytes, &buffer);
+    char *text = writer->room + writer->room_used;
+    if (key.len + DIGITS + 2 > ARCHIVE_KEY_BYTES) {
+        return row_fail(&writer->error, "key",
+                        "holds another message, and is too long for a suffix");
+    }
+    (void)crypto_generichash(hash, sizeof hash, value.data, value.len, NULL, 0);
+    memmove(text, key.data, key.len);
+    text[key.len] = '~';
+    (void)sodium_bin2hex(text + key.len + 1, DIGITS + 1, hash, DIGITS / 2);
+    writer->room_used += key.len + 1 + DIGITS;
+    const meshsync_bytes renamed = {(const uint8_t *)text, key.len + 1 + DIGITS};
+    const meshsync_status status =
+        key_from_text(&target->tables, target->name, renamed, KEY_WHOLE, &writer->key);
+    writer->key.bytes.data = status == MESHSYNC_OK ? writer->key.bytes.data : NULL;
+    writer->from.bytes = writer->key.bytes;
+    return row_check(&writer->error, status, &target->tables.error);
+}
+
+bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct source_line *line)
+{
+    bool taken = false;
+    return (!source_member_is_true(line, MEMBER_ARCHIVE) ||
+            archive_is_taken(writer, line, &taken)) &&
+           (!taken || archive_rename(writer, line)) && write_line(writer, txn, line);
 }
