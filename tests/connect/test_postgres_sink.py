@@ -262,6 +262,17 @@ def safety_failover(checks, server):
     has(checks, db, {"a": 1, "b": 2, "c": 3}, "it resyncs once it has the owner's changes")
 
 
+def safety_crashed_owner(checks, server):
+    db, first, second, sink = two_nodes(checks, server, "safe_crash")
+    ids = ", ".join(node.run("id").out.split()[0] for node in (first, second))
+    for node in (first, second):
+        node.configure(f"{sink}nodes = {ids}\n").must("reload")
+    has(checks, db, {"a": 1}, "the owner writes")
+    first.kill()
+    write(second, put("b", 2))
+    has(checks, db, {"a": 1, "b": 2}, "the standby takes over")
+
+
 def safety_old_copy(checks, server):
     """A node cannot tell by itself that an old copy of its folder was put back."""
     db = Database(server, "safe_copy")
@@ -331,7 +342,7 @@ def safety_check(checks, server):
 
 CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safety_earlier_tables,
          safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
-         safety_check, safety_old_copy, safety_chains]
+         safety_check, safety_old_copy, safety_chains, *[safety_crashed_owner] * SOAK]
 
 
 def test(checks):

@@ -6,6 +6,8 @@
 
 #include "drivers/postgres/sink.h"
 
+/* NOLINTBEGIN(bugprone-suspicious-missing-comma): a template and its arguments form an array. */
+
 enum {
     SOLVE_ROUNDS_MAX = 32,   /* Only chains of exclusions need more than a few. */
     SOLVE_ANALYZE_ROWS = 200 /* With more rows, plans from outdated statistics become slow. */
@@ -533,3 +535,5 @@ bool solve_held(struct sink *sink)
     (void)solve_together(sink, NULL, "state LIKE 'P0%'", false); /* For deferred triggers. */
     return OUT_RUN(sink, all) < before;
 }
+
+/* NOLINTEND(bugprone-suspicious-missing-comma) */
