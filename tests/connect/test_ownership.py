@@ -196,6 +196,16 @@ def lasting_warnings(checks, place):
     checks.equal(warnings(node), set(), "an operator discards it")
 
 
+def erasure_while_rejecting(checks, place):
+    source = Source(place, "rejecting")
+    source.commit(put("k", 1))
+    source.commit(*({"reject": str(i), "reason": "no"} for i in range(100)))
+    source.node.must("erase", "s", "c", "k")
+    source.commit()
+    source.commit()
+    checks.equal(source.node.connector("in")["state"], "rejecting", "an erasure hides no problem")
+
+
 def skip_source(checks, place):
     source = Source(place, "skipping")
     node = source.node
@@ -284,7 +294,8 @@ def check(checks, place):
 def test(checks):
     with Place("ownership") as place:
         concurrently(checks, [foreign, paused, offline_peer, clearing, pieces, lasting_warnings,
-                              skip_source, skip_sink, check, kept_claims], place)
+                              skip_source, skip_sink, check, kept_claims, erasure_while_rejecting],
+                     place)
 
 
 if __name__ == "__main__":

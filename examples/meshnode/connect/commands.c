@@ -335,7 +335,7 @@ int cmd_connector_discard(struct cli_context *ctx, int argc, char **argv)
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
-    (void)connectors_act(at.label, CONNECTOR_DO_RECOUNT, &error); /* It need not be running. */
+    (void)connectors_act(at.label, CONNECTOR_DO_DISCARD, &error); /* It need not be running. */
     if (ctx->json) {
         json_t *line =
             json_pack("{s:s,s:I}", "connector", at.label, "discarded", (json_int_t)count);

@@ -229,6 +229,8 @@ meshsync_status connectors_act(const char *label, enum connector_action action,
         status = daemon_fail(error, MESHSYNC_E_NOT_FOUND, "%s is no longer configured", label);
     } else if (action == CONNECTOR_DO_RECOUNT) {
         supervisor_sweep(own);
+    } else if (action == CONNECTOR_DO_DISCARD) {
+        supervisor_sweep(own);
         supervisor_request(own, SUPERVISOR_DISCARDED);
     } else if (action == CONNECTOR_DO_SKIP) {
         status = supervisor_skip(own, error);

@@ -35,7 +35,8 @@ enum connector_action {
     CONNECTOR_DO_RESYNC,
     CONNECTOR_DO_RETRY,
     CONNECTOR_DO_SKIP,
-    CONNECTOR_DO_RECOUNT
+    CONNECTOR_DO_RECOUNT,
+    CONNECTOR_DO_DISCARD /* Recounts the letters, and ends the run of rejections. */
 };
 
 extern const struct daemon_service connectors_service;
