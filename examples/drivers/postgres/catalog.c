@@ -105,7 +105,7 @@ static const char columns_sql[] =
     " SELECT * FROM walk ORDER BY step DESC LIMIT 1) base ON true "
     "LEFT JOIN pg_type y ON y.oid = base.oid ORDER BY t.oid, attnum";
 
-/* The same rows as pg_publication_tables of versions 16 to 18, where that view locks every table. */
+/* The rows of pg_publication_tables of versions 16 to 18, where that view locks every table. */
 static const char published_sql[] =
     "(SELECT pubname, nspname AS schemaname, c.relname AS tablename,"
     "  ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0"
