@@ -615,9 +615,16 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     if (channel == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
+    const bool missed = !channel->has_theirs && open.channel < link->slots_count;
     meshsync_status status = msy_channel_set_slot(mesh, link, channel, open.channel);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (missed && open.grant) {
+        /* We dropped the channel's messages while we lacked the space. The peer resends its
+         * version vector only in a new session. */
+        msy_mesh_link_close(mesh, link, MESHSYNC_OK, "reconnecting after joining a space again");
+        return MESHSYNC_OK;
     }
     channel->has_invite = open.invite != NULL;
     if (open.invite != NULL) {

@@ -541,6 +541,25 @@ static void it_comes_once(void **state)
     rig_close(&rig);
 }
 
+/* The peer opens the channel unasked, while the node does not have the space. */
+static void a_space_is_joined_again_within_a_session(void **state)
+{
+    (void)state;
+    for (uint32_t variant = 0; variant < 4; variant++) {
+        open_writers(0);
+        part();
+        (variant % 2 == 0 ? rig_leave : rig_erase)(&rig, 1);
+        rig_put(&rig, 0, "new", "while it was away");
+        (void)glimpse();
+        rig_run(&rig, variant < 2 ? 0 : REST_MS);
+        rig_join(&rig, 1);
+        rig_run(&rig, REST_MS);
+        assert_true(channel_of(0)->vector_known && channel_of(1)->vector_known);
+        assert_true(rig_same(&rig, 0, 1));
+        rig_close(&rig);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -556,6 +575,7 @@ int main(void)
         cmocka_unit_test(short_sessions_are_remembered),
         cmocka_unit_test(only_what_the_other_cannot_know_is_said),
         cmocka_unit_test(it_comes_once),
+        cmocka_unit_test(a_space_is_joined_again_within_a_session),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
