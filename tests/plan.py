@@ -417,6 +417,7 @@ def compatibility(make):
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
     jobs += [with_release(f"{name}_with_release", "0.3") for name in ("dialects", "profiles")]
+    jobs.append(with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800))
     return jobs
 
 

@@ -69,12 +69,13 @@ def source_tree(release: str) -> str:
     return tree
 
 
-def built(release: str) -> str:
-    """The release's build directory. The build is not optimized, to save time."""
+def built(release: str, *more: str) -> str:
+    """The release's build directory, with `more` targets. It is not optimized, to save time."""
     tree = source_tree(release)
     build = os.path.join(tree, "build")
     targets = ["meshnode"] + (["python"] if os.path.isdir(f"{tree}/bindings/python") else [])
-    stamp = Path(build, "-".join(["built", *targets]))
+    targets += more
+    stamp = Path(build, "-".join(["built", *map(os.path.basename, targets)]))
     with locked(build):
         if not stamp.exists():
             compiler = os.environ.get("CC", "cc")

@@ -244,6 +244,60 @@ def safety_owner(checks, server):
     says(checks, db, second, "owns the tables")
 
 
+def renamed(checks, server, name, running):
+    """The tables go to a sink of another name, on a node that is behind."""
+    db, first, second, sink = two_nodes(checks, server, name)
+    second.stop()
+    write(first, put("a", 2), put("b", 2))
+    first.configure(sink.replace("sink pg", "sink old")).must("reload")
+    has(checks, db, {"a": 2, "b": 2}, "the first sink writes")
+    first.stop()
+    db.node = second.configure(sink)
+    if running:
+        create(second, "u")
+        says(checks, db, second.start(), "is not this sink's")
+    comment = db.sql("select obj_description('t'::regclass)").replace("sink old", "sink pg")
+    db.sql(f"comment on table t is '{comment}'")
+    says(checks, db, second if running else second.start(), "an earlier sink wrote")
+    checks.equal(table(db, "t"), {"a": 2, "b": 2}, "a node that is behind changes nothing")
+    first.must("del", "s", "t", "a")
+    first.configure().start(peers=[second.listen])
+    has(checks, db, {"b": 2}, "it continues after a sync")
+
+
+def safety_renamed(checks, server):
+    renamed(checks, server, "safe_renamed", False)
+
+
+def safety_renamed_while_running(checks, server):
+    renamed(checks, server, "safe_given", True)
+
+
+def safety_interrupted_resync(checks, server):
+    """The rows of the resync's first part have another node's version when it continues."""
+    db, first, second, sink = two_nodes(checks, server, "safe_interrupted")
+    db.sql(f"""create table t ({SHAPE}); create table gate (); insert into gate default values;
+        create function gate() returns trigger language plpgsql as $$begin
+            if exists (table gate) then raise disk_full using message = 'closed'; end if;
+            return new; end$$;
+        create trigger gate before insert on t for each row when (new.key = 'z')
+            execute function gate()""")
+    write(first, put("z", 1), *(put(f"k{i}", "x" * 30000) for i in range(100)))
+    first.configure(sink).must("reload")
+    db.reports(checks, "closed")
+    first.configure().must("reload")
+    begun = db.sql("delete from gate; select version from t where key = 'a'")
+    checks.that(begun.startswith("reset-"), "a part of the resync is written", begun)
+    second.configure(sink).must("reload")
+    db.expect(checks, lambda: db.sql("select count(*) from t"), "102", "the other node's resync")
+    second.stop()
+    db.sql("insert into t values ('stale', '0', 'v')")
+    first.configure(sink).must("reload")
+    db.expect(checks, lambda: db.sql("select count(*) from t where key = 'stale'"), "0", "a sweep")
+    checks.equal(db.sql("select count(*) from t"), "102", "no live row is deleted")
+    checks.that("changed during a resync" in db.log(), "the resync began again", db.log())
+
+
 def safety_failover(checks, server):
     db, first, second, sink = two_nodes(checks, server, "safe_failover")
     second.stop()
@@ -342,7 +396,8 @@ def safety_check(checks, server):
 
 CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safety_earlier_tables,
          safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
-         safety_check, safety_old_copy, safety_chains, *[safety_crashed_owner] * SOAK]
+         safety_check, safety_old_copy, safety_chains, safety_renamed,
+         safety_renamed_while_running, safety_interrupted_resync, *[safety_crashed_owner] * SOAK]
 
 
 def test(checks):

@@ -127,6 +127,12 @@ void lease_begin(struct sink *sink);
 void lease_commit(struct sink *sink);
 void lease_release(struct sink *sink);
 
+/* ---- sink_adopt.c, within a transaction ---- */
+/* Enters a table with the sink's mark in the ledger. Returns whether that added versions, which the
+ * node must then be asked about. Sets the problem of a table that cannot be read. */
+bool adopt_table(struct sink *sink, struct target *target);
+void adopt_tables(struct sink *sink);
+
 /* ---- sink_held.c, within a transaction ---- */
 /* Writes the held rows that the constraints now allow, if an attempt is due. */
 void held_retry(struct sink *sink);

@@ -139,6 +139,7 @@ static bool lease_ask_node(struct sink *sink, bool *open)
     if (*sink->node == '\0') {
         return true;
     }
+    adopt_tables(sink);
     PGresult *found =
         OUT_QUERY(sink, "SELECT coalesce(json_object_agg(key, version), '{}') FROM @L" LEASE_RIVALS,
                   text_str(&sink->scope));

@@ -202,6 +202,11 @@ bool target_open(struct sink *sink, struct target *target)
     }
     while (target->problem.len == 0) { /* It repeats only if another session changed the table. */
         target_claim(sink, target, seen);
+        if (target->problem.len == 0 && adopt_table(sink, target)) {
+            pg_run(sink->sql, "COMMIT");
+            driver_fail(DRIVER_RETRY, "connecting again, because %s has rows of an earlier sink",
+                        text_str(&target->name));
+        }
         if (target->problem.len == 0 && target_lock(sink, target)) {
             char *copy = seen ? NULL : strdup(table);
             if (!seen && (copy == NULL || tsearch(copy, &sink->seen, target_order) == NULL)) {

@@ -95,6 +95,7 @@ struct sink_reset {
 };
 
 struct sink_replica {
+    bool continues; /* This node has written to the receiver before. */
     json_t
         *missing; /* By node, the written versions that this node lacks. NULL for most drivers. */
     char self[2 * MESHSYNC_NODE_ID_BYTES + 1];

@@ -12,6 +12,8 @@
 /* Keys for connector_save(). The first has the number of letters while any row is held. */
 #define REPLICA_HELD_KEY "held"
 #define REPLICA_UNSWEPT_KEY "unswept"
+/* In place of a node's id: the writers before the receiver's records began. */
+#define REPLICA_EARLIER "earlier"
 
 bool sink_replica_introduce(const struct connector *connector, json_t *more)
 {
@@ -40,6 +42,31 @@ static bool replica_has(const struct sink *sink, const char *version)
               meshsync_version_locate(space, version, NULL, 0, &position, NULL) == MESHSYNC_OK)));
 }
 
+/* For unknown versions, a sync is the best evidence. A sole member has nobody to wait for. */
+static bool replica_has_earlier(const struct sink *sink, const char *words)
+{
+    meshsync_space *space = sink->connector->space;
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_catch_up state = {.size = sizeof state};
+    if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members <= 1) {
+        return true;
+    }
+    bool has =
+        words != NULL &&
+        (strchr(words, '?') == NULL || sink->replica.continues ||
+         (meshsync_space_catch_up_get(space, &state, NULL) == MESHSYNC_OK && state.heard != 0));
+    while (has && *words != '\0') {
+        char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
+        meshsync_token token;
+        const size_t len = strcspn(words, " ");
+        (void)snprintf(version, sizeof version, "%.*s", (int)len, words);
+        has = meshsync_token_parse(version, &token, NULL) != MESHSYNC_OK ||
+              replica_has(sink, version);
+        words += len + (words[len] == ' ');
+    }
+    return has;
+}
+
 /* Drops the versions that have arrived, and shows what still holds the sink up. */
 static void replica_review(struct sink *sink)
 {
@@ -51,15 +78,22 @@ static void replica_review(struct sink *sink)
     (void)snprintf(text, sizeof text, "%s", replica->problem);
     json_object_foreach_safe(replica->missing, next, node, version)
     {
-        if (replica_has(sink, json_string_value(version))) {
+        const bool earlier = strcmp(node, REPLICA_EARLIER) == 0;
+        const char *effect = replica->paused ? "writes nothing" : "has not finished its resync";
+        if ((earlier ? replica_has_earlier : replica_has)(sink, json_string_value(version))) {
             (void)json_object_del(replica->missing, node);
+        } else if (earlier && (replica->paused || replica->unswept)) {
+            (void)snprintf(text, sizeof text,
+                           "this node may be behind the rows that an earlier sink wrote, so it %s; "
+                           "let it sync, or if it cannot, delete the node '" REPLICA_EARLIER
+                           "' from the sink's ledger and restart the connector",
+                           effect);
         } else if (replica->paused || replica->unswept) {
             (void)snprintf(text, sizeof text,
                            "this node is behind the rows that node %.16s wrote, so it %s; let it "
                            "sync, or if those changes are lost, delete that node from the sink's "
                            "ledger and restart the connector",
-                           node,
-                           replica->paused ? "writes nothing" : "has not finished its resync");
+                           node, effect);
         }
     }
     if (strcmp(text, replica->shown) != 0) {
@@ -118,14 +152,18 @@ static bool replica_greet(struct sink *sink, json_t *versions)
     json_decref(replica->missing);
     replica->missing = json_incref(versions);
     replica->problem[0] = '\0';
+    const bool feeds = sink->acked.phase == SINK_FEED;
+    replica->continues =
+        !replica->unswept &&
+        (feeds || json_string_length(json_object_get(versions, replica->self)) > 0);
     if (connector->catch_up.route == MESHSYNC_ROUTE_ALONE ||
         connector->catch_up.route == MESHSYNC_ROUTE_ASSUMED) {
         (void)json_object_del(versions, replica->self); /* No member can return its changes. */
     }
     replica_review(sink);
     /* The changes of a failed owner, or those that a power failure took, may never arrive. */
-    const size_t excused =
-        sink->acked.phase == SINK_FEED && json_object_get(versions, replica->self) != NULL;
+    const size_t excused = (size_t)(feeds && json_object_get(versions, replica->self) != NULL) +
+                           (size_t)(feeds && json_object_get(versions, REPLICA_EARLIER) != NULL);
     replica->paused = json_object_size(versions) > excused && sink->settings->nodes.count < 2 &&
                       !sink->settings->start_now;
     replica_review(sink);
