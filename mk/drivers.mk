@@ -50,7 +50,9 @@ $(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
 $(DRIVERS_SKIPPED:%=$(O)/meshnode-%): $(O)/meshnode-%: FORCE
 	@echo 'meshsync: cannot build meshnode-$*: $(call client_missing,$*)' >&2; exit 1
 
-$(O)/meshnode-pulsar: $(PULSAR_SOURCE)
-	$(call say,CP)$(INSTALL) -m 755 $< $@
+# The installed program is one file, so the module's text replaces its import.
+$(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.py
+	$(call say,GEN){ sed 1q $< && cat $(word 2,$^) && sed -e 1d -e '/^from __future__/d' \
+	    -e '/^from meshnode_driver import (/,/)/d' $<; } >$@.new && chmod 755 $@.new && mv $@.new $@
 
 -include $(DRIVER_OBJECTS:.o=.d)

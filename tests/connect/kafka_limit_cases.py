@@ -5,8 +5,10 @@ topic's settings put at risk. test_kafka.py runs these cases."""
 import gzip
 import json
 
+from broker_cases import RAW, Driver
 from debezium_capture import RECORDING
 from format_cases import Registry, check_copy, record, serializer, settle
+from harness import WAIT_SECONDS
 from kafka_cases import PASSWORD, Topic
 
 
@@ -73,6 +75,41 @@ def an_archive_survives_a_new_topic(checks, place, kafka):
     node.stop()
 
 
+def a_new_topic_is_noticed_without_a_message_read(checks, place, kafka):
+    topic = Topic(place, kafka)
+    topic.send("a=1\nb=1\n")
+
+    def start(position=None, **more):
+        return Driver(place, "source", {"driver": "kafka", "brokers": kafka.address, "timeout":
+                                        "2min", "topic": topic.name, **RAW, **more}, position)
+
+    def position_of(**more):
+        with start(**more) as source:
+            return source.until(lambda line: "commit" in line
+                                and line["commit"]["partitions"][0][1] >= 0)[-1]["commit"]
+
+    positions = [position_of(start="now")]
+    topic.trim(2)
+    positions.append(position_of())
+    topic.send("c=1\n")
+    for position in positions:
+        with start(position) as source:
+            checks.equal(source.keys(1), ["c"], "the same topic continues")
+    topic.recreate()
+    producer = topic.producer({"transactional.id": topic.name})
+    producer.init_transactions(WAIT_SECONDS)
+    producer.begin_transaction()
+    for key in "de":
+        producer.produce(topic.name, "1", key)
+    producer.commit_transaction()
+    topic.read_until("e")
+    for position in positions:
+        start(position).fails(checks, 2, "recreated")
+    with start(source.position) as source:
+        checks.equal(source.until(lambda line: "text" in line)[-1]["warning"], "recreated",
+                     "a transaction's marker is in the place of the last message")
+
+
 def compacted_deletes_are_reported(checks, place, kafka):
     topic = Topic(place, kafka, 1, {"cleanup.policy": "compact", "segment.ms": 100,
                                     "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 1})
@@ -102,4 +139,5 @@ def fetch_limits_hide_no_message(checks, place, kafka):
 
 
 CASES = [decoding_and_checks_over_tls, an_archive_survives_a_new_topic,
+         a_new_topic_is_noticed_without_a_message_read,
          compacted_deletes_are_reported, fetch_limits_hide_no_message]

@@ -2,6 +2,7 @@
 """The Pulsar driver works against a real cluster, and never skips a message in silence."""
 
 import os
+import signal
 
 import kill_suite
 from broker_cases import CASES, RAW, Driver, Kills, event, logins, texts
@@ -90,6 +91,43 @@ def retention(checks, server):
         start(server, "kept", wrong).fails(checks, 2, "stored position")
 
 
+def discards_while_connected(checks, server):
+    """Expiry moves every cursor of a topic, also that of a reader that is behind."""
+    def trimmed():
+        server.admin("POST", "expired/trim")
+        return server.admin("GET", "expired/internalStats")["numberOfEntries"] <= 100
+
+    for topic, code, words in (("skipped", 1, "reads them again"), ("expired", 2, "has discarded")):
+        server.create(topic, retain=topic == "skipped")
+        server.publish(topic, texts("first"))
+        with start(server, topic) as source:
+            source.take(1)
+            source.process.send_signal(signal.SIGSTOP)
+            server.publish(topic, texts(*range(410)))
+            for name in server.admin("GET", f"{topic}/subscriptions"):
+                if name != "retain":
+                    server.admin("POST", f"{topic}/subscription/{name}/skip_all")
+            checks.that(topic == "skipped" or wait(trimmed, 0.5), "Pulsar discards the backlog")
+            server.publish(topic, texts("last"))
+            source.process.send_signal(signal.SIGCONT)
+            source.fails(checks, code, words)
+
+
+def strict_limits(checks, server):
+    server.create("strict")
+    limits = {"maxUnackedMessagesOnConsumer": 2, "maxUnackedMessagesOnSubscription": 2,
+              "maxProducers": 1, "maxConsumers": 2, "maxMessageSize": 2000}
+    for name, value in limits.items():
+        server.admin("POST", f"strict/{name}", value)
+        wait(lambda name=name: server.admin("GET", f"strict/{name}") == limits[name])
+    with Driver(server.place, "sink", server.sink("strict") | {"format": "raw"}) as sink:
+        refused = sink.deliver(*(event(f"e{n}", str(n), current={"value": "x" * (1 if n else 3000)})
+                                 for n in range(120)))
+        checks.equal([*refused], ["e0"], "only the event beyond the topic's size limit is refused")
+    with start(server, "strict") as source:
+        checks.equal(source.keys(119), [*map(str, range(1, 120))], "the others arrive")
+
+
 def security(checks, server):
     write = server.place.write
     tls = {"url": f"pulsar+ssl://127.0.0.1:{server.tls_port}", "ca_file": server.cert}
@@ -125,7 +163,8 @@ def test(checks):
     with Place("pulsar") as place:
         server = Pulsar(place).start()
         os.environ["PATH"] = f"{server.bin}{os.pathsep}{os.environ['PATH']}"
-        concurrently(checks, [*CASES, batches, partitions, retention, security, harmless], server)
+        concurrently(checks, [*CASES, batches, partitions, retention, security, harmless,
+                              discards_while_connected, strict_limits], server)
         concurrently(checks, [kills], server)
 
 

@@ -10,7 +10,7 @@ import socket
 import subprocess
 import threading
 
-from broker_cases import RAW, Driver, event, texts
+from broker_cases import RAW, Driver, event, texts, write
 from broker_servers import Mosquitto, Nats
 from harness import SOAK, WAIT_SECONDS, Place, concurrently, free_port, main, section, wait
 from test_webhook import Receiver, drive
@@ -105,8 +105,28 @@ def position_of_0_3(checks, place):
     with Driver(place, "source", settings) as source:
         source.commit()
     server.publish("d", texts("queued"))
-    with Driver(place, "source", settings, "5f0c1d2e3a4b5c6d-7") as source:
-        checks.equal(source.keys(1), ["queued"], "the session continues")
+    with Driver(place, "source", settings, "5f0c1d2e3a4b5c6d-7", instance="a") as source:
+        lines = source.until(lambda line: "commit" in line)
+        checks.equal([line["key"] for line in lines if "op" in line], ["queued"], "one session")
+    with Driver(place, "source", settings, instance="a", kept=lines[-1]["keep"]) as source:
+        checks.equal(source.keys(1), ["queued"], "which also outlasts a resync")
+
+
+def two_nodes(checks, place):
+    server, first = mosquitto(place), place.node("first")
+    nodes = {"one": first, "two": place.node("second", None).join(first)}
+    server.publish("d", texts("retained"), retain=True)
+    for name, node in nodes.items():
+        node.configure(section("source", "in", server.source("d") | RAW, collection=name)).start()
+        wait(lambda node=node, name=name: node.values(name))
+    first.stop()
+    server.publish("d", texts("away"))
+    wait(lambda: "away" in nodes["two"].values("two"))
+    first.start()
+    server.publish("d", texts("end"), retain=True)
+    for name, node in nodes.items():
+        wait(lambda node=node, name=name: "end" in node.values(name))
+        checks.equal(sorted(node.values(name)), ["away", "end", "retained"], "each has a session")
 
 
 def over_tls(checks, place):
@@ -142,6 +162,7 @@ def forbidden_probe(checks, place):
     url = f"mqtt://127.0.0.1:{listener.getsockname()[1]}"
     with Driver(place, "source", server.source("d") | RAW | {"url": url}) as source:
         keys, warnings = follow(source, "retained")
+        keys = keys or source.keys(1)
         checks.equal(({*keys}, warnings), ({"k"}, {}), "the source works without its probe")
 
 
@@ -204,8 +225,10 @@ def nats_limits(checks, place):
         source.process.stdin.close()
         checks.equal(source.failure(), (0, ""), "the source stops")
     checks.that(("problem", "none.>") in findings(place, "sink", server.sink("none")), "no stream")
-    (sink := Driver(place, "sink", server.sink("s"))).send(event("e", "*" * 400))
-    sink.fails(checks, 1, "max_control_line")
+    with Driver(place, "sink", server.sink("s")) as sink:
+        refused = sink.deliver(*(event(f"e{n}", "k" * n) for n in (1400, *range(460, 475), 1)))
+        checks.that("max_control_line" in refused["e1400"] and "e474" in refused
+                    and not {"e1", "e460"} & {*refused}, "long subjects are dead letters", refused)
     server.create("thin", max_msgs_per_subject=1, max_msg_size=500)
     checks.that(("warning", "max_msg_size") in findings(place, "sink", server.sink("thin")), "size")
     server.publish("thin", texts(*"abbb"))
@@ -243,6 +266,17 @@ def archive(checks, place):
             checks.equal(source.take(1)[0].get("value"), "null", "a message without data is stored")
 
 
+def any_collection(checks, place):
+    server, node = Nats(place).start(), place.node("any")
+    server.create("b")
+    write(node, [{"key": "k", "value": "mine"}])
+    for owns, kind in ((None, "warning"), ("*", "overwrite")):
+        node.configure(section("source", "b", server.source("b"), collections="*", owns=owns))
+        found = node.must("connector", "check", "--config", node.config).one()["findings"]
+        checks.equal([line["finding"] for line in found if line["subject"] == "c"], [kind],
+                     "the check lists a collection that a message may name")
+
+
 def webhook(checks, place):
     locked = iter([423])
     receiver = Receiver(lambda body: (409 if b"bad" in body else next(locked, 200)
@@ -262,7 +296,7 @@ def test(checks):
     with Place("limits") as place:
         concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
                               restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
-                              position_of_0_3, webhook], place)
+                              position_of_0_3, two_nodes, any_collection, webhook], place)
 
 
 main(test)

@@ -54,6 +54,7 @@ void driver_start(struct driver *driver)
         driver->check && !driver->inspect ? "" : settings_copy(scan_member(line, "space"));
     driver->position = settings_copy_json(scan_member(line, "position"));
     driver->kept = settings_copy_json(scan_member(line, "kept"));
+    driver->instance = settings_copy_json(scan_member(line, "instance"));
     driver->tables = settings_copy_json(scan_member(line, "tables"));
     driver->collections = settings_copy_json(scan_member(line, "collections"));
     struct span value;

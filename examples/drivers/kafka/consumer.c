@@ -15,6 +15,7 @@ enum {
      * the source starts a probe whenever it has taken about a quarter of the queue. */
     PROBE_BYTES = 8 << 20,
     MESSAGE_OVERHEAD_BYTES = 300,
+    LOOK_BACK_OFFSETS = 16, /* The last offsets may be the markers of transactions. */
 };
 #define RESYNC "run 'meshnode connector resync source/%s'"
 
@@ -28,6 +29,9 @@ struct consumer {
     int64_t lag, group_updated_ms;
     size_t taken_bytes;
     bool was_current, warned; /* In this run. */
+    /* For a partition of which nothing was read: the latest message found before its position. */
+    struct kafka_partition earlier[KAFKA_PARTITIONS_MAX];
+    bool expected[KAFKA_PARTITIONS_MAX]; /* The last message read has yet to arrive again. */
 };
 
 static _Noreturn void consumer_recreated(const struct kafka *kafka, int partition)
@@ -38,7 +42,8 @@ static _Noreturn void consumer_recreated(const struct kafka *kafka, int partitio
                 kafka->topic_name, partition, kafka->driver.name);
 }
 
-/* Starts each partition at the last message read, if that remains, so as to compare it. */
+/* Starts each partition at the last message read, if that remains, so as to compare it. If none
+ * was read, it starts a little early, to find one for the next comparison. */
 static void consumer_assign(struct consumer *consumer)
 {
     struct kafka *kafka = consumer->kafka;
@@ -73,6 +78,13 @@ static void consumer_assign(struct consumer *consumer)
                         partition->next, first - 1, kafka->topic_name, i, kafka->driver.name);
         }
         starts->elems[i].offset = partition->last >= first ? partition->last : partition->next;
+        consumer->expected[i] = partition->last >= first && partition->checksum >= 0;
+        if (partition->last < 0) {
+            const int64_t back =
+                partition->next > LOOK_BACK_OFFSETS ? partition->next - LOOK_BACK_OFFSETS : 0;
+            starts->elems[i].offset = back > first ? back : first;
+            consumer->earlier[i] = (struct kafka_partition){.last = back, .checksum = -1};
+        }
     }
     position->count = count;
     consumer->reassign = false;
@@ -128,11 +140,32 @@ static uint32_t consumer_compare(const struct consumer *consumer, const rd_kafka
     uint32_t checksum = (uint32_t)rd_kafka_message_timestamp(message, NULL);
     checksum = consumer_hash(checksum, message->key, message->key_len);
     checksum = consumer_hash(checksum, message->payload, message->len);
-    if (message->offset < partition->next &&
+    if (message->offset < partition->next && partition->last >= 0 &&
         (message->offset != partition->last || checksum != partition->checksum)) {
         consumer_recreated(consumer->kafka, message->partition);
     }
     return checksum;
+}
+
+/* Runs once a partition has no further message before its position. */
+static void consumer_reached(struct consumer *consumer, int index)
+{
+    struct kafka *kafka = consumer->kafka;
+    struct kafka_partition *partition = &consumer->position.partitions[index];
+    if (partition->last < 0 && partition->next > 0) {
+        partition->last = consumer->earlier[index].last;
+        partition->checksum = consumer->earlier[index].checksum;
+        consumer->moved = true;
+    }
+    /* This is no proof, because the topic may have had compaction at another time. */
+    if (consumer->expected[index] && !kafka->limits.compacts && !kafka->limits.error) {
+        driver_warn(&kafka->driver, "recreated",
+                    "unless the topic was compacted, resync the source",
+                    "%s/%d lacks the last message that was read, so the topic may have been "
+                    "recreated, with unread messages before offset %" PRId64,
+                    kafka->topic_name, index, partition->last);
+    }
+    consumer->expected[index] = false;
 }
 
 static void consumer_message(struct consumer *consumer, const rd_kafka_message_t *message)
@@ -141,8 +174,12 @@ static void consumer_message(struct consumer *consumer, const rd_kafka_message_t
     struct kafka_partition *partition = &consumer->position.partitions[message->partition];
     const uint32_t checksum = consumer_compare(consumer, message);
     if (message->offset < partition->next) {
+        consumer->expected[message->partition] = false;
+        consumer->earlier[message->partition] =
+            (struct kafka_partition){.last = message->offset, .checksum = checksum};
         return;
     }
+    consumer_reached(consumer, message->partition);
     if (message->offset > partition->next) {
         consumer_gap(consumer, message->partition);
     }
@@ -187,6 +224,7 @@ static void consumer_error(struct consumer *consumer, rd_kafka_event_t *event)
             partition->next = where->offset;
             consumer->moved = true;
         }
+        consumer_reached(consumer, where->partition);
         rd_kafka_topic_partition_destroy(where);
     } else if (where != NULL || rd_kafka_event_error_is_fatal(event)) {
         /* The library may skip a batch after an error. The next start checks the offsets. */

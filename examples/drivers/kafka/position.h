@@ -11,7 +11,8 @@ enum { KAFKA_PARTITIONS_MAX = 1400 };
 struct kafka_partition {
     int64_t next; /* The first offset that is not yet read. */
     /* The offset of the last message read, or -1, and its checksum. They reveal a recreated topic,
-     * whose id librdkafka 2.0 does not report. */
+     * whose id librdkafka 2.0 does not report. A checksum of -1 says that no offset from `last`
+     * up to `next` had a message. */
     int64_t last, checksum;
 };
 

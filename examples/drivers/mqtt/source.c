@@ -25,6 +25,7 @@ enum {
     PASSES_MAX = 12,
     /* Mosquitto updates its count of dropped messages every 10 seconds by default. */
     DROPPED_DELAY_MS = 25000,
+    SESSION_BYTES_MAX = 64,
 };
 
 static struct mqtt mqtt;
@@ -45,6 +46,8 @@ static struct {
     int64_t due_ms;     /* Of the next audit(), or 0. */
     int64_t unconfirmed_ms, behind_ms; /* The last live message with QoS 0, and backlog of them. */
     int64_t dropped;
+    struct text session; /* Distinguishes the default client ids of nodes. It may be empty. */
+    struct text keep;    /* A member for the next commit. */
     struct text scratch, key;
     struct text strings; /* The pointers to the current message's properties. */
 } source;
@@ -215,6 +218,7 @@ static void on_subscribe(struct mosquitto *client, void *user, int packet_id, in
         return;
     }
     connection.subscription = 0;
+    source.due_ms = source.due_ms > 0 ? driver_now_ms() + QUIET_MS : 0;
     int reason = count == 1 ? granted[0] : MQTT_RC_PROTOCOL_ERROR;
     if (reason >= MQTT_RC_UNSPECIFIED) {
         driver_fail(DRIVER_RETRY,
@@ -362,7 +366,10 @@ static void audit(void)
 {
     const bool large = connection.burst_bytes > GAPS_SOCKET_BYTES;
     source.due_ms = 0;
-    if (connection.probe != 0 ||
+    /* Without a probe, silence means nothing before the broker has answered the subscription. */
+    const bool early =
+        source.no_sys && connection.subscription != 0 && connection.bytes <= GAPS_SOCKET_BYTES;
+    if (early || connection.probe != 0 ||
         (connection.has_version && (large || connection.burst >= BURST_MESSAGES))) {
         connection.burst = 0;
         connection.burst_bytes = connection.has_version ? 0 : connection.burst_bytes;
@@ -398,7 +405,10 @@ static bool commit(struct driver *driver)
                     : 0,
                 retained.unconfirmed ? "\"reading\":true," : "");
     text_add_quoted(&driver->out, span_of(source.topic));
-    text_add_str(&driver->out, "},\"repeatable\":false}\n");
+    text_add_str(&driver->out, ",\"session\":");
+    text_add_quoted(&driver->out, text_span(&source.session));
+    text_printf(&driver->out, "}%s,\"repeatable\":false}\n", text_str(&source.keep));
+    source.keep.len = 0;
     do {
         if (!driver_read_line(driver, &line)) {
             return false;
@@ -436,12 +446,37 @@ static void follow(struct driver *driver)
     }
 }
 
+/* A new source without standbys gets a session of its own. Any other continues its session, which
+ * holds the backlog: the position names it, and after a resync the kept state does. */
+static void choose_session(const struct driver *driver)
+{
+    const struct span instance = driver->instance.data != NULL ? driver->instance : span_of("null");
+    /* A node without a state of its own receives that of another node. */
+    const bool own = span_is(scan_member(driver->kept, "instance"), instance.data);
+    const struct span kept = scan_member(driver->kept, "session");
+    const struct span chosen = driver->position.data != NULL
+                                   ? scan_member(driver->position, "session")
+                               : own || driver->instance.data == NULL ? kept
+                                                                      : instance;
+    if (!scan_string(chosen, &source.session) || source.session.len > SESSION_BYTES_MAX) {
+        source.session.len = 0;
+    }
+    text_printf(&source.keep, ",\"keep\":{\"instance\":%s,\"session\":", instance.data);
+    const size_t start = source.keep.len;
+    text_add_quoted(&source.keep, text_span(&source.session));
+    const bool unchanged = own ? span_is(kept, text_str(&source.keep) + start)
+                               : kept.data == NULL && driver->instance.data == NULL;
+    text_add_str(&source.keep, "}");
+    source.keep.len = unchanged ? 0 : source.keep.len;
+}
+
 /* Returns the same id on a standby, and only the 23 characters that every broker must accept. */
 static const char *default_client_id(const struct driver *driver)
 {
     static char id[24] = "mesh";
     unsigned char hash[crypto_hash_sha256_BYTES];
-    text_printf(&source.scratch, "%s %s %s", driver->space, driver->name, source.topic);
+    text_printf(&source.scratch, "%s%s %s %s", text_str(&source.session), driver->space,
+                driver->name, source.topic);
     (void)crypto_hash_sha256(hash, (const unsigned char *)source.scratch.data, source.scratch.len);
     (void)sodium_bin2hex(id + 4, sizeof id - 4, hash, 9);
     return id;
@@ -498,6 +533,7 @@ void mqtt_source(struct broker *broker)
     source.expiry_s = expiry_s < UINT32_MAX ? (uint32_t)expiry_s : UINT32_MAX;
     source.no_sys = strncmp(source.filter, "$SYS", 4) == 0;
     source.dropped = -1;
+    choose_session(driver);
     mqtt_open(&mqtt, driver, driver_get(driver, "client_id", default_client_id(driver)));
     if (driver->inspect) { /* Joining a shared subscription would take messages from its members. */
         mqtt_inspect(&mqtt, broker, source.filter, !source.latest);

@@ -12,7 +12,12 @@ enum {
     CONNECT_TIMEOUT_MS = 15000,
     /* Two missed replies close the connection. */
     PING_INTERVAL_MS = 30000,
+    /* The command that opens a connection is longer than this. */
+    LINE_BYTES_SAFE = 128,
+    LINE_TRIES = 3,
 };
+
+static natsOptions *client_options;
 
 /* The server does not announce these, and its last message may not arrive. */
 static const char CLOSED_REMEDY[] =
@@ -183,10 +188,10 @@ static void on_error(natsConnection *connection, natsSubscription *subscription,
 
 natsConnection *jetstream_connect(struct driver *driver)
 {
-    static natsOptions *options;
     const char *action = "configure the NATS client";
     const char *url = driver_require(driver, "url");
-    jetstream_check(natsOptions_Create(&options), action);
+    jetstream_check(natsOptions_Create(&client_options), action);
+    natsOptions *options = client_options;
     set_tls(options, driver, set_servers(options, url));
     set_credentials(options, driver);
     driver->can_inspect = true;
@@ -210,4 +215,43 @@ natsConnection *jetstream_connect(struct driver *driver)
                                                           : "url and the server");
     }
     return connection;
+}
+
+bool jetstream_refuses_line(const char *inbox, size_t len)
+{
+    static size_t accepted = LINE_BYTES_SAFE;
+    if (len <= accepted) {
+        return false;
+    }
+    struct text subject = {0};
+    text_printf(&subject, "%s.", inbox);
+    while (subject.len + strlen("  1") < len) { /* An empty queue name and an id follow. */
+        text_add_str(&subject, "x");
+    }
+    /* The first connection has its own copy of the options. */
+    (void)natsOptions_SetClosedCB(client_options, NULL, NULL);
+    (void)natsOptions_SetErrorHandler(client_options, NULL, NULL);
+    (void)natsOptions_SetSendAsap(client_options, false); /* Or a flush may overtake the command. */
+    bool refused = false;
+    int resets = 0; /* A reset may overtake the server's error message, which is NATS_ERR. */
+    natsStatus status = NATS_ERR;
+    for (int i = 0; i < LINE_TRIES && status != NATS_OK && !refused; i++) {
+        natsConnection *second = NULL;
+        natsSubscription *subscription = NULL;
+        const char *text = NULL;
+        if (natsConnection_Connect(&second, client_options) != NATS_OK) {
+            break;
+        }
+        (void)natsConnection_SubscribeSync(&subscription, second, text_str(&subject));
+        status = natsConnection_Flush(second);
+        resets += natsConnection_GetLastError(second, &text) != NATS_ERR && status != NATS_OK &&
+                  status != NATS_TIMEOUT;
+        refused =
+            resets == LINE_TRIES || (text != NULL && strcasestr(text, "control line") != NULL);
+        natsSubscription_Destroy(subscription);
+        natsConnection_Destroy(second);
+    }
+    text_fini(&subject);
+    accepted = refused ? accepted : len;
+    return refused;
 }

@@ -15,6 +15,9 @@ void jetstream_check_subject(const char *subject, bool wildcards);
 const char *jetstream_get_name(struct driver *driver, const char *key);
 /* Reads the remaining settings and connects. The process ends when the connection does. */
 natsConnection *jetstream_connect(struct driver *driver);
+/* Returns true if the server refuses a command whose arguments have this length. It does not
+ * announce its max_control_line, and disconnects the client, so a second connection tries it. */
+bool jetstream_refuses_line(const char *inbox, size_t len);
 /* Reports the limits of a stream that matter to the connector. */
 void jetstream_inspect_stream(struct broker *broker, const jsStreamInfo *info);
 /* Finds the stream that stores a sink's subjects, and reports on it. */

@@ -14,14 +14,17 @@ static natsConnection *connection;
 static natsSubscription *replies;
 static natsInbox *inbox;
 static struct text scratch;
+static size_t header_bytes; /* Of the current message, as sent. */
 
 static void set_header(natsMsg *msg, const char *name, const char *value)
 {
     jetstream_check(natsMsgHeader_Set(msg, name, value), "set a header");
+    header_bytes += strlen(name) + strlen(value) + strlen(": \r\n");
 }
 
 static void set_headers(natsMsg *msg, const struct broker_output *message)
 {
+    header_bytes = strlen("NATS/1.0\r\n\r\n");
     /* With the event's id alone, a stream would drop the messages of a second sink. */
     scratch.len = 0;
     text_printf(&scratch, "%s@%s", message->id, publisher.prefix);
@@ -50,9 +53,18 @@ static void send_message(uint64_t number, const char *subject, const struct brok
                                    (int)message->body.len),
                     "create a message");
     set_headers(msg, message);
-    natsStatus status = natsConnection_PublishMsg(connection, msg);
+    scratch.len = 0;
+    text_add_int(&scratch, (int64_t)header_bytes);
+    text_add_int(&scratch, (int64_t)(header_bytes + message->body.len));
+    /* The line has both subjects and both sizes, with three spaces. */
+    const bool refused = jetstream_refuses_line(
+        inbox, strlen(subject) + strlen(natsMsg_GetReply(msg)) + scratch.len + 3);
+    natsStatus status = refused ? NATS_OK : natsConnection_PublishMsg(connection, msg);
     natsMsg_Destroy(msg);
-    if (status == NATS_MAX_PAYLOAD) {
+    if (refused) {
+        publisher_settle(&publisher, number,
+                         "the subject is too long for the server; raise its max_control_line");
+    } else if (status == NATS_MAX_PAYLOAD) {
         publisher_settle(&publisher, number,
                          "the message is too large for the server; raise its max_payload");
     } else {

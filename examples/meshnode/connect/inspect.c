@@ -186,6 +186,32 @@ static bool inspect_target(struct inspection *own, const char *name)
     return true;
 }
 
+/* For a source whose messages may name any collection. */
+static void inspect_all_targets(struct inspection *own)
+{
+    meshsync_space *space = own->connector.space;
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_error error;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; (status = meshsync_collection_at(space, i, &info, &error)) == MESHSYNC_OK;
+         i++) {
+        if (strncmp(info.name, "meshsync.", strlen("meshsync.")) == 0) {
+            continue;
+        }
+        if (claims_admit(&own->claims, info.name, CLAIMS_WRITE) ||
+            own->error.status != MESHSYNC_E_REFUSED) {
+            (void)inspect_target(own, info.name);
+        } else {
+            inspect_add(own, "warning", info.name,
+                        "is not the source's, so a message for it would fail the source",
+                        "add it to 'owns', or name the wanted collections in 'collections'");
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        inspect_unreadable(own, own->connector.settings->space, error.message);
+    }
+}
+
 /* Returns false if the line does not belong in an inspection. */
 static bool inspect_line(struct inspection *own, json_t *json, bool *complete)
 {
@@ -200,6 +226,10 @@ static bool inspect_line(struct inspection *own, json_t *json, bool *complete)
         if (strcmp(kind, "copy") != 0 || own->claims.admitted == NULL ||
             inspect_target(own, subject)) {
             inspect_add(own, kind, subject, text, remedy);
+        }
+        if (strcmp(kind, "note") == 0 && strcmp(subject, "*") == 0 &&
+            own->claims.admitted != NULL) {
+            inspect_all_targets(own);
         }
     } else if (json_is_string(json_object_get(json, "warning"))) {
         if (text[0] != '\0') {
