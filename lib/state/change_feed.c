@@ -2,6 +2,7 @@
 /* The change feed, which turns each op in the log into an event. Declared in state/state.h. */
 #include "base/error.h"
 #include "base/path_encoding.h"
+#include "base/text_note.h"
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
@@ -340,7 +341,21 @@ static bool feed_wants(const struct msy_feed_reader *feed, meshsync_bytes collec
     const bool everything = feed->control && feed->collection[0] == '\0' &&
                             !msy_bytes_equal(collection, msy_key_name(MESHSYNC_SURVEY_COLLECTION));
     return (everything || msy_collection_matches(collection, msy_key_name(feed->collection))) &&
-           path.len >= feed->prefix_len && memcmp(path.data, feed->prefix, feed->prefix_len) == 0;
+           path.len >= feed->prefix_len && memcmp(path.data, feed->prefix, feed->prefix_len) == 0 &&
+           (feed->control || !msy_is_text_note_path(path));
+}
+
+/* Omits hidden notes at the end, so that a reader still recognizes a commit's last event. */
+static uint32_t feed_ops_count(const struct msy_feed_reader *feed)
+{
+    enum { NOTES_MAX = 1024 };
+    const struct msy_change *change = feed->change;
+    uint32_t count = change->ops_count;
+    while (!feed->control && count > feed->next_op && change->ops_count - count < NOTES_MAX &&
+           msy_is_text_note_path(change->ops[count - 1].path)) {
+        count--;
+    }
+    return count;
 }
 
 static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
@@ -363,11 +378,11 @@ static meshsync_status feed_fill(struct msy_feed_reader *feed, uint32_t index,
     event->hlc = change->header.hlc;
     event->lsn = feed->parsed_lsn;
     event->op_index = index;
-    event->ops_count = change->ops_count;
+    event->ops_count = feed_ops_count(feed);
     event->local = feed->local ? 1 : 0;
     memcpy(event->actor, change->header.actor.id, sizeof event->actor);
     memcpy(event->device, feed->device, sizeof event->device);
-    bool last = index + 1 == change->ops_count;
+    bool last = index + 1 == event->ops_count;
     const uint64_t next_lsn = last ? feed->parsed_lsn + 1 : feed->parsed_lsn;
     feed->was_empty = false;
     feed_cursor(feed->store_id, feed->first, next_lsn, last ? 0 : index + 1, &event->cursor);

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/limits.h"
 #include "base/path_encoding.h"
+#include "base/text_note.h"
 #include "state/erasure_mask.h"
 #include "state/point_read.h"
 
@@ -533,7 +534,10 @@ meshsync_status msy_diff_next(struct msy_diff *diff, meshsync_difference *differ
             }
             diff->pending = true;
         }
-        status = diff_compare(diff, difference, error);
+        /* Only an exact comparison, as for the merge of a branch, lists the notes of texts. */
+        status = diff->expiry || !msy_is_text_note_path(msy_bytes(diff->path, diff->path_len))
+                     ? diff_compare(diff, difference, error)
+                     : MESHSYNC_E_NOT_FOUND;
         diff->pending = status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND;
     }
     return status;

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/interrupt.h"
 #include "base/path_encoding.h"
+#include "base/text_note.h"
 #include "leaf/control.h"
 #include "state/merge_rules.h"
 #include "state/rules_filter.h"
@@ -372,7 +373,10 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
     for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
         values += view->leaf.entries[i].kind == MSY_OP_VALUE ? 1 : 0;
     }
-    if (status != MESHSYNC_OK || values < 2 || walk->collection_name[0] == '\0' ||
+    if (status != MESHSYNC_OK || values < 2 ||
+        msy_is_text_note_path(
+            msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES)) ||
+        walk->collection_name[0] == '\0' ||
         msy_collection_is_hidden(msy_key_name(walk->collection_name))) {
         return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
@@ -477,6 +481,19 @@ static bool scan_has_schema(const struct msy_scanner *walk)
            walk->view->schema.collection == walk->collection;
 }
 
+/* A scan below a key skips the notes of a text, unless its prefix asks for them. */
+static bool scan_hides(const struct msy_scanner *walk, size_t base_len)
+{
+    enum {
+        SHARED = MSY_TEXT_NOTE_PREFIX_BYTES - 1
+    }; /* The upper bound differs in the last byte. */
+    const struct msy_view *view = walk->view;
+    return base_len > MSY_STATE_PREFIX_BYTES && view->key_len > base_len &&
+           msy_is_text_note(msy_bytes(view->key + base_len, view->key_len - base_len)) &&
+           (walk->high_len < base_len + SHARED ||
+            memcmp(walk->high + base_len, MSY_TEXT_NOTE_PREFIX, SHARED) != 0);
+}
+
 bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
 {
     struct msy_store_row row = walk->unread;
@@ -534,7 +551,8 @@ meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry 
         status = scan_load(walk, row->key, row->value, error);
         row->key.data = NULL;
         status = status == MESHSYNC_OK ? msy_view_show(walk->view, entry, error) : status;
-        if (status != MESHSYNC_E_NOT_FOUND) {
+        if (status == MESHSYNC_OK ? !scan_hides(walk, walk->entered.len)
+                                  : status != MESHSYNC_E_NOT_FOUND) {
             break;
         }
         status = MESHSYNC_OK;
@@ -590,7 +608,8 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
                 walk->done = scan_skip(walk, kept, true) == MESHSYNC_E_END;
             }
         }
-        if (status != MESHSYNC_E_NOT_FOUND) {
+        if (status == MESHSYNC_OK ? !scan_hides(walk, walk->base_len)
+                                  : status != MESHSYNC_E_NOT_FOUND) {
             walk->left -= status == MESHSYNC_OK ? 1 : 0;
             return status;
         }

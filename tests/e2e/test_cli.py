@@ -315,6 +315,12 @@ def lists_and_texts(case, space):
     case.fails(2, "MESHSYNC_E_INVALID", *edit, data=b"\x80 b\r\n", says="--encoding")
     case.one("write", *edit, "--encoding", "cp1252", data=b"\x80 b\r\n")
     case.checks.equal(case.node.run(*text).raw, "\u20ac b\r\nc\r\n".encode(), "a merged text")
+    case.one("write", *edit, data="x b\r\n")
+    found = case.node.json(*text).one()
+    case.checks.equal(found.get("conflicts"), ["\u20ac x"], "the passages of a conflict")
+    case.checks.equal("conflict" in case.node.run(*text).err, True, "the warning")
+    case.one("write", *edit[:-1], found["version"], data=found["text"])
+    case.checks.equal(case.one("text", *text).get("conflicts"), None, "an accepted conflict")
     with open(os.path.join(ROOT, "docs", "guides", "text.md")) as page:
         script = page.read().split("```sh\n")[1].split("```")[0]
     prelude = 'd=$1 s=$2; meshnode() { "$0" -d "$d" "$1" "$s" "${@:3}"; }\n'

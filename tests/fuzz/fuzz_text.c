@@ -97,17 +97,14 @@ static void check_write(meshsync_txn *txn, meshsync_bytes key, meshsync_bytes wa
 /* Reads and edits a text for which two devices have concurrently written these notes. */
 static void check_notes(meshsync_txn *txn, const meshsync_bytes halves[2])
 {
-    static const char *const names[] = {"\377e00001AAAAAxyz", "\377e00001BBBBBxyz",
-                                        ",9AAAAA9",           ",9AAAAAB",
-                                        ",9AAAAAD",           "\377l00001BBBBBxyz"};
+    static const char *const names[] = {"\377edit:00001AAAAAxyz", "\377edit:00001BBBBBxyz",
+                                        ",9AAAAA9", ",9AAAAAB", ",9AAAAAD"};
     const meshsync_bytes key = meshsync_bytes_of("noted");
-    const meshsync_value values[] = {
-        {.type = MESHSYNC_VALUE_BYTES, .bytes = halves[0]},
-        {.type = MESHSYNC_VALUE_BYTES, .bytes = halves[1]},
-        meshsync_value_string(" a"),
-        meshsync_value_string("\n\nb"),
-        meshsync_value_string(" b"),
-        {.type = MESHSYNC_VALUE_BYTES, .bytes = msy_bytes("\0\10,9AAAAAA\2 c", 13)}};
+    const meshsync_value values[] = {{.type = MESHSYNC_VALUE_BYTES, .bytes = halves[0]},
+                                     {.type = MESHSYNC_VALUE_BYTES, .bytes = halves[1]},
+                                     meshsync_value_string(" a"),
+                                     meshsync_value_string("\n\nb"),
+                                     meshsync_value_string(" b")};
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         const meshsync_bytes parts[] = {key, meshsync_bytes_of(names[i])};
         must(meshsync_txn_put(txn, "texts", &(meshsync_path){parts, 2}, &values[i], NULL, NULL) ==

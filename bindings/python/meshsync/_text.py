@@ -14,23 +14,13 @@ from ._errors import Conflict, Limit
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
 from ._txn import TxnMixin
-from ._watch import Event, Watch
+from ._watch import Watch
 
 _END, _ALL = 2**63 - 1, 2**64 - 1
 _ATTEMPTS_MAX = 1000  # An attempt fails only if another writer has succeeded.
 _BATCH_ITEMS = 60_000  # Somewhat fewer than the ops of a transaction.
 _MISSING: Any = object()
 _T = TypeVar("_T")
-
-
-class _Edits(Watch):
-    """Skips the fields in which a text records its edits."""
-
-    def _take(self, wait_ms: int) -> Event | None:
-        while (event := super()._take(wait_ms)) is not None:
-            if not (isinstance(event.key, tuple) and str(event.key[-1]).startswith("\udcff")):
-                break
-        return event
 
 
 class _Sequences(HistoryMixin):
@@ -47,7 +37,7 @@ class _Sequences(HistoryMixin):
 
     def watch(self, *, prefix: str | bytes | None = None, since: str | None = None) -> Watch:
         """Watch edits, as Table.watch() does. Each changed word or item is one event."""
-        return _Edits(self.space, self, prefix, since, False)
+        return Watch(self.space, self, prefix, since, False)
 
     def _edit(self, edit: Callable[[], _T]) -> tuple[_T, str | None]:
         """Run an edit in a transaction, and return its result and the version.

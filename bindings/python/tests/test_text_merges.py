@@ -41,8 +41,7 @@ def write_as_release_0_3(site, texts, _base, first):
 
 
 def words_of(site, key):
-    """Return the fields that release 0.3 reads."""
-    return {name: word for name, word in site.maps("t")[key].items() if name[0] == ","}
+    return dict(site.maps("t")[key])
 
 
 @pytest.fixture(params=["stale", "offline"])
@@ -184,10 +183,11 @@ def test_edits_that_meet(merge):
 
 def test_conflicts_keep_both_edits_and_are_reported(merge, space):
     cases = [
-        ("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n", "a\nb C d\ne\n"),
-        ("b c\ne", "e", "B c\ne", "B c\ne"),
-        ("a\nb c", "a", "a\nb c d", "a\nb c d"),
-        ("a b\nc\nd\n", "c\nd\na b\n", "a B\nc\nd\n", "a B\nc\nd\na b\n"),
+        ("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n", "a\nb C d\ne\n|a\nC\ne\n"),
+        ("b c\ne", "e", "B c\ne", "B c\ne|B\ne"),
+        ("a\nb c", "a", "a\nb c d", "a\nb c d|a\nd"),
+        ("a b\nc\nd\n", "c\nd\na b\n", "a B\nc\nd\n",
+         "a B\nc\nd\na b\n|B\nc\nd\na b\n"),
         ("Do not lie\nc\nd\n", "c\nd\nDo not lie\n", "Do lie\nc\nd\n", "c\nd\nDo not lie\n"),
         ("a cold tone", "a warm tone", "a dry tone", "a warm dry tone|a dry warm tone"),
         ("a cold tone", "a tone", "a dry tone", "a dry tone"),
@@ -291,18 +291,18 @@ def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, tmp_path, 
     write_all(sites[1], ["top\n\na B c\nd E\nf"] * 2)
     write_all(sites[2], ["top\n\na b c\nd e\nf g"] * 2)
     exchange(*sites)
-    wanted = "top\n\na B c\nd E\nf g"
+    wanted = "top\n\nB\nd E\nf g"
     sites[0].tag("served")
     sites[0].compact(keep=0)
     with ms.open(tmp_path / "late", network=False) as node:
         exchange(sites[0], late := node.join(sites[0].invite()))
         for one in (sites[0].at("served").texts("t"), late.texts("t"), *texts):
             with pytest.warns(Warning, match="concurrent edits of the text '0'"):
-                assert (one["0"], one.review("0")) == (wanted, ["a B c"])
+                assert (one["0"], one.review("0")) == (wanted, ["B"])
     write_all(sites[0], [wanted := wanted + " h"] * 2)
     assert "".join(words_of(sites[0], "0").values()) == " " + wanted
     exchange(*sites)
-    assert texts[1].review("0") == texts[1].review("1") == ["a B c"]
+    assert texts[1].review("0") == texts[1].review("1") == ["B"]
     texts[1].write("0", wanted, base=texts[1].read("0").version)
     texts[1]["1"] = wanted.replace("B", "x")
     write_all(sites[2], ["On " + wanted] * 2)
@@ -312,28 +312,78 @@ def test_a_conflict_is_reported_until_it_is_resolved(sites, exchange, tmp_path, 
         assert one.review("0") == one.review("1") == []
 
 
-def test_notes_are_bounded_and_keep_no_removed_word(space):
+def test_notes_are_hidden_from_maps_watches_and_diffs(space):
     texts = space.texts("t")
-    with space.txn():
-        for n in range(140):
-            texts["k"] = f"top\nsecret number {n}"
+    before = texts.write("k", "top\nsecret number 1")
     with texts.watch() as edits:
-        texts["k"] = "top\nnumber 139"
+        texts["k"] = "top\nsecret number 2"
+        assert len(list(space.diff(before))) == 2
         texts["last"] = "x"
         assert [edits.next(30).key[0] for _ in range(3)] == ["k", "k", "last"]
-    fields = dict(space.maps("t")["k"])
-    assert len(fields) == 3 + 128 + 1 and "secret" not in repr(fields)
+    assert "".join(words_of(space, "k").values()) == " " + texts["k"]
+    assert [len(fields) for fields in space.maps("t").values()] == [4, 1]
+
+
+def test_a_removed_or_erased_word_stays_away(sites, exchange):
+    here, there = (site.texts("t") for site in sites[:2])
+    here["k"] = "top\nthe hunter2 key\nend"
+    (field,) = (name for name, word in words_of(sites[0], "k").items() if "hunter2" in word)
+    exchange(*sites)
+    here["k"], there["k"] = "top\nend", "top\nthe hunter2 token\nend"
+    exchange(*sites)
+    assert (there["k"], there.review("k")) == ("top\ntoken\nend", ["token"])
+    assert "hunter2" in repr(list(sites[0].maps("t").history("k")))
+    sites[0].erase("t", ("k", field))
+    assert "hunter2" not in repr(list(sites[0].maps("t").history("k")))
+
+
+def test_concurrent_creation(sites, exchange):
+    for site, word in zip(sites, ["kind", "brief", "kind"], strict=True):
+        write_all(site, ["Hi.\n\nBe kind.\n", f"Be {word}."])
+    exchange(*sites)
+    texts = sites[0].texts("t")
+    assert (texts["0"], texts.review("0")) == ("Hi.\n\nBe kind.\n", [])
+    assert texts.review("1") == [texts["1"]]
+    assert set(texts["1"].splitlines()) == {"Be brief.", "Be kind."}
+
+
+@pytest.mark.parametrize("how", ["undo", "delete", "release 0.3", "pruned"])
+def test_a_conflict_with_an_edit_without_notes(sites, exchange, how):
+    here, there = (site.texts("t") for site in sites[:2])
+    here["k"] = "a cold tone\nend"
+    version = here.write("k", "a warm tone\nend")
+    exchange(*sites)
+    there["k"] = "a hot tone\nend"
+    there["k"] = "So a hot tone\nend"
+    if how == "undo":
+        sites[0].undo(version)
+    elif how == "delete":
+        del here["k"]
+    elif how == "release 0.3":
+        sites[0].maps("t")["k"][list(words_of(sites[0], "k"))[1]] = " dry"
+    else:
+        with sites[0].txn():
+            for n in range(130):
+                here["k"] = f"a dry tone\nend {n}"
+    assert here.review("k") == []
+    exchange(*sites)
+    assert "hot" in str(here.review("k")) and here.review("k") == there.review("k")
+    here.write("k", here["k"], base=here.read("k").version)
+    exchange(*sites)
+    assert there.review("k") == []
 
 
 def test_stored_notes(space):
     """A sample of the format: one device removed the line in which another replaced a word."""
+    removal, edit = "\udcffedit:\0\0\0\0\1AAAAAxyz", "\udcffedit:\0\0\0\0\1BBBBBxyz"
     space.maps("t")["k"] = {
         ",9AAAAA9": " a", ",9AAAAAB9BBBBB9": " C",
-        "\udcffe\0\0\0\0\1AAAAAxyz": b"\0\0\0\10,9AAAAAA\20\7\1B\10",
-        "\udcffe\0\0\0\0\1BBBBBxyz": b"\0\0\0\10,9AAAAAB\10\10\0079BBBBB9\1",
-        "\udcffl\0\0\0\0\1BBBBBxyz": b"\0\10,9AAAAAA\2 b"}
-    assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a\nb C", ["b C"])
-    space.maps("t")["k"]["\udcffl\0\0\0\0\1BBBBBxyz"] = b"\0\10,9"
+        removal: b"\0\1\0\0\10,9AAAAAA\20\7\1B\10",
+        edit: b"\0\3\0\0\10,9AAAAAB\10\10\0079BBBBB9\1\7\1A\100\0\0\115"}
+    assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a\nC", ["C"])
+    del space.maps("t")["k"][removal]
+    assert (space.texts("t")["k"], space.texts("t").review("k")) == ("a C", ["C"])
+    space.maps("t")["k"][edit] = b"\0\3\0\0\10,9"
     with pytest.raises(ms.WrongType, match="malformed"):
         space.texts("t").read("k")
 
@@ -345,12 +395,16 @@ def test_a_branch_merges_like_another_device(space):
     space.texts("t")["k"] = "a\ne"
     space.texts("t")["k"] = "a\ne f"
     space.merge("draft")
-    assert space.texts("t")["k"] == "a\nb c new d\ne f"
+    assert space.texts("t")["k"] == "a\nnew\ne f"
+    assert space.texts("t").review("k") == ["new"]
 
 
 def test_rules_for_words_do_not_refuse_an_edit(space):
     space.texts("t")["k"] = "a b"
     space.set_rules("t", {"additionalProperties": {"maxLength": 8}})
-    space.texts("t")["k"] = "a c"
+    base = space.texts("t").read("k").version
+    for text in ("a c", "a d"):
+        space.texts("t").write("k", text, base=base)
+    assert space.texts("t").review("k") == ["c d"]
     with pytest.raises(ms.Refused):
         space.texts("t")["k"] = "a forbidden"

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text_note.h"
 #include "connect/sink.h"
 
 bool sink_wants_collection(const struct sink *sink, const char *name)
@@ -162,7 +163,8 @@ static meshsync_status feed_classify(struct sink *sink)
         status = sink->ahead.inherited ? feed_find_decision(sink) : MESHSYNC_OK;
         sink->ahead.revoked = sink->ahead.revoked || event->lsn <= sink->ahead.decision_lsn;
     }
-    if (event->type > MESHSYNC_EVENT_OTHER || event->lsn == feed->echo_lsn) {
+    if (event->type > MESHSYNC_EVENT_OTHER || event->lsn == feed->echo_lsn ||
+        msy_is_text_note_path(event->key)) {
         return status;
     }
     if (!sink_wants_collection(sink, event->collection)) {

@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text_note.h"
+
 enum {
     CHECK_TEXT_BYTES = 64,   /* Holds a number, and the part of a string that a message shows. */
     CHECK_NESTING_MAX = 200, /* Schemas that are being applied at once. This bounds the stack. */
@@ -679,6 +681,9 @@ meshsync_status msy_ruleset_check(struct msy_ruleset *set, const meshsync_candid
 {
     const bool plain = value->form == MESHSYNC_CANDIDATE_VALUE && value->fields.parts_count == 0;
     const struct msy_datum row = {.type = MSY_JSON_OBJECT, .row = value};
+    if (value->fields.parts_count == 1 && msy_is_text_note(value->fields.parts[0])) {
+        return MESHSYNC_OK; /* Rules apply to the words of a text. */
+    }
     struct check at;
     at.set = set;
     at.reason = reason;

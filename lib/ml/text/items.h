@@ -23,15 +23,11 @@ struct msy_sequence {
 /* The planned change to an item. One that is both removed and added moves. */
 enum { MSY_ITEM_KEEP = 0, MSY_ITEM_REMOVE = 1, MSY_ITEM_ADD = 2, MSY_ITEM_MOVE = 3 };
 
-struct msy_note;
-
 struct msy_item {
     meshsync_bytes position; /* Empty for a new item. Items of one field share the pointer. */
     meshsync_bytes target;   /* The position at which it will be added. */
     meshsync_value value;
     const meshsync_field_secret *secret; /* The key for the name of the passage that starts here. */
-    meshsync_bytes body;                 /* Of a token that an edit keeps. */
-    const struct msy_note *copy;         /* The notes' copy of that token, or NULL. */
     uint8_t was, now;                    /* The states of a token. */
     bool stored;                         /* True if the token has a field of its own. */
     uint8_t change;

@@ -2,28 +2,26 @@
 /* Reads, writes and prunes the notes of a text. */
 #include "ml/text/notes.h"
 
-#include <meshsync/rules.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text_note.h"
+#include "ml/text/tokens.h"
+
 enum {
-    NOTES_OWN_WRITES_MAX = 128,
     NOTES_WRITES_MAX = 1024,
     NOTES_NOTE_BYTES_MAX = 1 << 19,
     NOTES_ENTRIES_MAX = 1 << 17, /* Above this, each write deletes the oldest note. */
-    NOTES_LINE_TOKENS_MAX = 256, /* Longer lines are not copied. */
     NOTES_WRITE_BYTES = 2 * MESHSYNC_PATH_BYTES_MAX, /* Bounds a write without its value. */
-    /* A name is the mark, a kind, a time, a device and a nonce. */
-    NOTES_MARK = 0xff,
-    NOTES_EDIT = 'e',
-    NOTES_LINE = 'l',
+    /* A name is the prefix, a time, a device and a nonce. */
     NOTES_ID_BYTES = 5,
     NOTES_NONCE_BYTES = 3,
     NOTES_TICK_BYTES = 2 * NOTES_ID_BYTES,
-    NOTES_NAME_BYTES = 2 + NOTES_TICK_BYTES + NOTES_NONCE_BYTES,
     NOTES_STATE_BITS = 3,
     NOTES_STATE = 7,
+    NOTES_SPAN_START = 64, /* These two take the place of states. The end adds the flags. */
+    NOTES_SPAN_END = 72,
     NOTES_LONG = 0x80 /* Marks a length of two bytes. */
 };
 
@@ -31,6 +29,7 @@ void msy_notes_fini(struct msy_notes *notes)
 {
     free(notes->at);
     free(notes->entries);
+    free(notes->spans);
     msy_items_fini(&notes->memory);
 }
 
@@ -77,11 +76,9 @@ static bool notes_take(meshsync_bytes *in, meshsync_bytes *bytes)
 }
 
 /* `position` holds that of the previous entry. */
-static bool notes_take_entry(meshsync_bytes *in, struct msy_position *position,
-                             struct msy_note_entry *entry)
+static bool notes_take_entry(meshsync_bytes *in, struct msy_position *position, size_t *states)
 {
     size_t shared = 0;
-    size_t states = 0;
     meshsync_bytes rest;
     if (!notes_take_length(in, &shared) || shared > position->len || !notes_take(in, &rest) ||
         shared + rest.len > MESHSYNC_PATH_BYTES_MAX) {
@@ -89,22 +86,18 @@ static bool notes_take_entry(meshsync_bytes *in, struct msy_position *position,
     }
     memcpy(position->bytes + shared, rest.data, rest.len);
     position->len = shared + rest.len;
-    entry->position = msy_position_bytes(position);
-    const bool valid =
-        entry->note->name.data[1] == NOTES_EDIT
-            ? notes_take_length(in, &states)
-            : notes_take(in, &entry->body) && entry->body.len > 0 && msy_utf8_valid(entry->body);
-    entry->was = states >> NOTES_STATE_BITS & NOTES_STATE;
-    entry->now = states & NOTES_STATE;
-    return valid && entry->was != MSY_TOKEN_CONFLICT && entry->now != MSY_TOKEN_CONFLICT &&
-           msy_position_valid(entry->position, MSY_POSITION_TEXT);
+    return notes_take_length(in, states) &&
+           (*states >= NOTES_SPAN_START ||
+            (*states >> NOTES_STATE_BITS != MSY_TOKEN_CONFLICT &&
+             (*states & NOTES_STATE) != MSY_TOKEN_CONFLICT &&
+             msy_position_valid(msy_position_bytes(position), MSY_POSITION_TEXT)));
 }
 
 static meshsync_status notes_refuse(meshsync_error *error)
 {
     return msy_fail(error, MESHSYNC_E_TYPE,
-                    "the record of this text's edits is malformed: delete the map fields of this "
-                    "key that start with the byte 0xff");
+                    "the record of this text's edits is malformed: undo the commit that "
+                    "wrote it, or delete the key");
 }
 
 static meshsync_status notes_add(struct msy_notes *notes, const meshsync_entry *entry,
@@ -113,7 +106,7 @@ static meshsync_status notes_add(struct msy_notes *notes, const meshsync_entry *
     struct msy_note note = {.name = entry->key, .entries = entry->value.bytes};
     size_t conflicts = 0;
     if (entry->kind != 0 || entry->value.type != MESHSYNC_VALUE_BYTES ||
-        note.name.len != NOTES_NAME_BYTES) {
+        !msy_is_text_note(note.name)) {
         return notes_refuse(error);
     }
     if (msy_items_copy(&notes->memory, &note.name, error) != MESHSYNC_OK ||
@@ -122,28 +115,23 @@ static meshsync_status notes_add(struct msy_notes *notes, const meshsync_entry *
             MESHSYNC_OK) {
         return msy_ml_no_memory(error);
     }
-    note.time = notes_id(note.name.data + 2);
-    note.device = notes_id(note.name.data + 2 + NOTES_ID_BYTES);
-    if (note.name.data[1] == NOTES_EDIT) {
-        if (!notes_take_length(&note.entries, &conflicts) ||
-            !notes_take(&note.entries, &note.clock)) {
-            return notes_refuse(error);
-        }
-        notes->conflicts = conflicts != 0;
-        notes->writes++;
+    note.time = notes_id(note.name.data + MSY_TEXT_NOTE_PREFIX_BYTES);
+    note.device = notes_id(note.name.data + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_ID_BYTES);
+    if (!notes_take_length(&note.entries, &conflicts) ||
+        !notes_take_length(&note.entries, &notes->fields) ||
+        !notes_take(&note.entries, &note.clock)) {
+        return notes_refuse(error);
     }
+    notes->conflicts = conflicts != 0;
     notes->at[notes->count++] = note;
     return MESHSYNC_OK;
 }
 
 meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequence *sequence)
 {
-    static const uint8_t from[] = {NOTES_MARK, NOTES_EDIT};
-    static const uint8_t until[] = {NOTES_MARK, NOTES_LINE + 1};
     const meshsync_scan_options options = {.size = sizeof options,
                                            .below = {&sequence->key, 1},
-                                           .from = {from, sizeof from},
-                                           .until = {until, sizeof until}};
+                                           .prefix = meshsync_bytes_of(MSY_TEXT_NOTE_PREFIX)};
     meshsync_scan *scan = NULL;
     meshsync_status status = meshsync_scan_open(sequence->snapshot, sequence->collection, &options,
                                                 &scan, sequence->error);
@@ -157,8 +145,8 @@ meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequenc
         }
     }
     meshsync_scan_close(scan);
-    for (size_t i = 0; i < notes->writes; i++) {
-        size_t later = notes->writes - 1;
+    for (size_t i = 0; i < notes->count; i++) {
+        size_t later = notes->count - 1;
         while (!msy_note_includes(&notes->at[later], &notes->at[i])) {
             later--;
         }
@@ -176,25 +164,47 @@ static int notes_order(const void *left, const void *right)
     return order != 0           ? order
            : a->note != b->note ? (a->note > b->note) - (a->note < b->note)
            : a->now != b->now   ? a->now - b->now
-           : a->was != b->was   ? a->was - b->was
-                                : msy_bytes_compare(a->body, b->body);
+                                : a->was - b->was;
+}
+
+static meshsync_status notes_expand_one(struct msy_notes *notes, struct msy_note *note,
+                                        meshsync_error *error)
+{
+    struct msy_position position = {0};
+    meshsync_bytes left = {NULL, 0};
+    for (meshsync_bytes in = note->entries; in.len > 0;) {
+        size_t states = 0;
+        if (!notes_take_entry(&in, &position, &states)) {
+            return notes_refuse(error);
+        }
+        meshsync_bytes at = msy_position_bytes(&position);
+        if (msy_items_copy(&notes->memory, &at, error) != MESHSYNC_OK ||
+            msy_ml_reserve(&notes->entries, &notes->entries_capacity, notes->entries_count + 1,
+                           sizeof *notes->entries, error) != MESHSYNC_OK ||
+            msy_ml_reserve(&notes->spans, &notes->spans_capacity, notes->spans_count + 1,
+                           sizeof *notes->spans, error) != MESHSYNC_OK) {
+            return msy_ml_no_memory(error);
+        }
+        if (states < NOTES_SPAN_START) {
+            notes->entries[notes->entries_count++] = (struct msy_note_entry){
+                at, note, (uint8_t)(states >> NOTES_STATE_BITS), states & NOTES_STATE};
+            continue;
+        }
+        if (states >= NOTES_SPAN_END) {
+            notes->spans[notes->spans_count++] =
+                (struct msy_note_span){left, at, note, states & NOTES_STATE};
+        }
+        left = at;
+    }
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error)
 {
     for (size_t i = 0; i < notes->count; i++) {
-        struct msy_position position = {0};
-        for (meshsync_bytes in = notes->at[i].entries; in.len > 0;) {
-            struct msy_note_entry entry = {.note = &notes->at[i]};
-            if (!notes_take_entry(&in, &position, &entry)) {
-                return notes_refuse(error);
-            }
-            if (msy_items_copy(&notes->memory, &entry.position, error) != MESHSYNC_OK ||
-                msy_ml_reserve(&notes->entries, &notes->entries_capacity, notes->entries_count + 1,
-                               sizeof entry, error) != MESHSYNC_OK) {
-                return msy_ml_no_memory(error);
-            }
-            notes->entries[notes->entries_count++] = entry;
+        const meshsync_status status = notes_expand_one(notes, &notes->at[i], error);
+        if (status != MESHSYNC_OK) {
+            return status;
         }
     }
     if (notes->entries_count > 0) {
@@ -208,8 +218,6 @@ meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error)
 struct notes_writer {
     struct msy_edit *edit;
     struct msy_note own;
-    uint32_t nonce;
-    bool refused;
     uint64_t writes, writes_bytes; /* Of the transaction. */
     meshsync_bytes previous;
     uint8_t *bytes;
@@ -262,21 +270,22 @@ static bool notes_fits(const struct notes_writer *out)
            out->writes_bytes + out->len + NOTES_WRITE_BYTES <= MESHSYNC_TXN_BYTES_MAX;
 }
 
-static meshsync_status notes_store(struct notes_writer *out, uint8_t kind)
+static meshsync_status notes_store(struct notes_writer *out)
 {
     const struct msy_sequence *sequence = &out->edit->sequence;
-    uint8_t name[NOTES_NAME_BYTES] = {NOTES_MARK, kind};
+    uint8_t name[MSY_TEXT_NOTE_NAME_BYTES] = MSY_TEXT_NOTE_PREFIX;
     const meshsync_bytes parts[] = {sequence->key, {name, sizeof name}};
     const meshsync_value value = {.type = MESHSYNC_VALUE_BYTES, .bytes = {out->bytes, out->len}};
     const meshsync_condition absent = {.kind = MESHSYNC_IF_ABSENT};
-    const bool stores = out->len > 0 && !out->refused && notes_fits(out);
-    out->len = out->previous.len = 0;
+    const bool stores = notes_fits(out);
+    out->len = 0;
     if (!stores) {
         return MESHSYNC_OK;
     }
-    notes_set(name + 2, out->own.time, NOTES_ID_BYTES);
-    notes_set(name + 2 + NOTES_ID_BYTES, out->own.device, NOTES_ID_BYTES);
-    notes_set(name + 2 + NOTES_TICK_BYTES, out->nonce++, NOTES_NONCE_BYTES);
+    notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES, out->own.time, NOTES_ID_BYTES);
+    notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_ID_BYTES, out->own.device, NOTES_ID_BYTES);
+    notes_set(name + MSY_TEXT_NOTE_PREFIX_BYTES + NOTES_TICK_BYTES, randombytes_random(),
+              NOTES_NONCE_BYTES);
     out->writes++;
     out->writes_bytes += value.bytes.len + NOTES_WRITE_BYTES;
     return meshsync_txn_put(out->edit->txn, sequence->collection, &(meshsync_path){parts, 2},
@@ -289,7 +298,7 @@ static void notes_put_clock(struct notes_writer *out, const struct msy_notes *no
     uint8_t clock[NOTES_WRITES_MAX * NOTES_TICK_BYTES];
     struct msy_note own = out->own;
     own.clock.data = clock;
-    for (size_t i = notes->writes; i-- > 0 && own.clock.len < sizeof clock;) {
+    for (size_t i = notes->count; i-- > 0 && own.clock.len < sizeof clock;) {
         const struct msy_note *note = &notes->at[i];
         if (!msy_note_includes(&own, note)) {
             notes_set(clock + own.clock.len, note->time, NOTES_ID_BYTES);
@@ -300,10 +309,50 @@ static void notes_put_clock(struct notes_writer *out, const struct msy_notes *no
     notes_put(out, own.clock);
 }
 
+static bool notes_is_kept(const struct msy_item *item)
+{
+    return item->position.len > 0 && item->now != MSY_TOKEN_ABSENT &&
+           ((item->change & MSY_ITEM_ADD) == 0 || item->target.data == item->position.data);
+}
+
+static void notes_put_spans(struct notes_writer *out)
+{
+    const struct msy_item *at = out->edit->items.at;
+    const size_t count = out->edit->items.count;
+    for (size_t start = 0, end = 0; start < count; start = ++end) {
+        int lead = MSY_TOKEN_ABSENT;
+        size_t flags = 0;
+        for (; end < count && !notes_is_kept(&at[end]); end++) {
+            lead = lead != MSY_TOKEN_ABSENT ? lead : at[end].now & MSY_TOKEN_LEAD;
+            flags |= at[end].was != MSY_TOKEN_ABSENT ? MSY_SPAN_REPLACES : 0;
+        }
+        /* New words depend on the rest of their line, and new lines on both neighbours. */
+        const bool left = start > 0 && lead == MSY_TOKEN_INLINE;
+        const bool right = end < count && (at[end].now & MSY_TOKEN_LEAD) == MSY_TOKEN_INLINE;
+        flags |= start > 0 && (left || !right) ? MSY_SPAN_LEFT : 0;
+        flags |= end < count && (right || !left) ? MSY_SPAN_RIGHT : 0;
+        if (lead != MSY_TOKEN_ABSENT && flags != 0) {
+            notes_put_position(out, start > 0 ? at[start - 1].position : meshsync_bytes_of(""));
+            notes_put_length(out, NOTES_SPAN_START);
+            notes_put_position(out, end < count ? at[end].position : meshsync_bytes_of(""));
+            notes_put_length(out, NOTES_SPAN_END + flags);
+        }
+    }
+}
+
 static meshsync_status notes_record(struct notes_writer *out, const struct msy_notes *notes)
 {
     const struct msy_items *items = &out->edit->items;
+    size_t fields = 0;
+    bool grouped = false; /* An entry cannot describe a new field of several tokens. */
+    for (size_t i = 0; i < items->count; i++) {
+        const struct msy_item *item = &items->at[i];
+        fields += item->now != MSY_TOKEN_ABSENT;
+        grouped |=
+            item->position.len == 0 && msy_token_length(item->value.bytes) < item->value.bytes.len;
+    }
     notes_put_length(out, 0);
+    notes_put_length(out, fields % MSY_NOTE_NUMBERS);
     notes_put_clock(out, notes);
     const size_t header = out->len;
     for (size_t i = 0; i < items->count; i++) {
@@ -322,52 +371,18 @@ static meshsync_status notes_record(struct notes_writer *out, const struct msy_n
             notes_put_length(out, item->now);
         }
     }
-    out->len = notes_fits(out) ? out->len : header;
-    return notes_store(out, NOTES_EDIT);
+    notes_put_spans(out);
+    out->len = notes_fits(out) && !grouped ? out->len : header;
+    return notes_store(out);
 }
 
-/* Copies the old words of each line that changes, in case another device removes the line. */
-static meshsync_status notes_copy_lines(struct notes_writer *out)
-{
-    const struct msy_items *items = &out->edit->items;
-    meshsync_status status = MESHSYNC_OK;
-    for (size_t start = 0, end = 0; start < items->count && status == MESHSYNC_OK; start = end) {
-        /* A word that newly starts a line has lost the words before it. */
-        bool needed = (items->at[start].was & MSY_TOKEN_LEAD) == MSY_TOKEN_INLINE && start > 0;
-        bool removed_line = false;
-        do {
-            const struct msy_item *item = &items->at[end++];
-            const bool removed = item->now == MSY_TOKEN_ABSENT;
-            removed_line =
-                removed && (removed_line || (item->was & MSY_TOKEN_LEAD) >= MSY_TOKEN_LF);
-            needed |= removed
-                          ? item->was != MSY_TOKEN_ABSENT && !removed_line
-                          : item->position.len == 0 || (item->copy != NULL && item->copy->obsolete);
-        } while (end < items->count && (items->at[end].now & MSY_TOKEN_LEAD) < MSY_TOKEN_LF);
-        needed &= end - start <= NOTES_LINE_TOKENS_MAX && end - start < items->count;
-        for (const struct msy_item *item = &items->at[start]; needed && item < items->at + end;
-             item++) {
-            if (item->body.len > 0 && (item->copy == NULL || item->copy->obsolete)) {
-                notes_put_position(out, item->position);
-                notes_put(out, item->body);
-            }
-        }
-        status = notes_store(out, NOTES_LINE);
-    }
-    return status;
-}
-
-static meshsync_status notes_prune(struct notes_writer *out, struct msy_notes *notes)
+static meshsync_status notes_prune(struct notes_writer *out, const struct msy_notes *notes)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (size_t i = notes->writes, own = 0; i-- > 0;) {
-        struct msy_note *note = &notes->at[i];
-        note->obsolete = (note->device == out->own.device && ++own >= NOTES_OWN_WRITES_MAX) ||
-                         notes->writes - i >= NOTES_WRITES_MAX ||
-                         (i == 0 && notes->entries_count > NOTES_ENTRIES_MAX);
-    }
-    for (size_t i = 0; i < notes->count && status == MESHSYNC_OK && notes_fits(out); i++) {
-        if (notes->at[i].obsolete || out->refused) {
+    for (size_t i = notes->count, own = 0; i-- > 0 && status == MESHSYNC_OK && notes_fits(out);) {
+        if ((notes->at[i].device == out->own.device && ++own >= MSY_NOTES_OWN_MAX) ||
+            notes->count - i >= NOTES_WRITES_MAX ||
+            (i == 0 && notes->entries_count > NOTES_ENTRIES_MAX)) {
             out->writes++;
             out->writes_bytes += NOTES_WRITE_BYTES;
             status = msy_edit_delete(out->edit, notes->at[i].name, false);
@@ -385,20 +400,6 @@ static uint64_t notes_writer_id(const struct msy_edit *edit)
     return notes_id(edit->author.tag) ^ notes_id(digest);
 }
 
-/* Rules for the words of a text would apply to its notes too, and could refuse the commit. */
-static meshsync_status notes_check_rules(const struct msy_sequence *sequence, bool *refused)
-{
-    static const char *const keywords[] = {"additionalProperties", "patternProperties",
-                                           "propertyNames"};
-    meshsync_bytes json = {NULL, 0};
-    const meshsync_status status =
-        meshsync_rules_get(sequence->snapshot, sequence->collection, &json, sequence->error);
-    for (size_t i = 0; i < sizeof keywords / sizeof *keywords && status == MESHSYNC_OK; i++) {
-        *refused |= memmem(json.data, json.len, keywords[i], strlen(keywords[i])) != NULL;
-    }
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
 meshsync_status msy_notes_write(struct msy_notes *notes, struct msy_edit *edit)
 {
     struct msy_sequence after = edit->sequence;
@@ -406,18 +407,15 @@ meshsync_status msy_notes_write(struct msy_notes *notes, struct msy_edit *edit)
     struct notes_writer out = {
         .edit = edit,
         .own = {.device = notes_writer_id(edit),
-                .time = notes->writes > 0 ? notes->at[notes->writes - 1].time + 1 : 1},
-        .nonce = randombytes_random(),
+                .time = notes->count > 0 ? notes->at[notes->count - 1].time + 1 : 1},
         .writes = after.basis.writes,
         .writes_bytes = after.basis.writes_bytes,
         .bytes = malloc(NOTES_NOTE_BYTES_MAX)};
     if (out.bytes == NULL) {
         return msy_ml_no_memory(after.error);
     }
-    status = status == MESHSYNC_OK ? notes_check_rules(&after, &out.refused) : status;
     status = status == MESHSYNC_OK ? notes_record(&out, notes) : status;
     status = status == MESHSYNC_OK ? notes_prune(&out, notes) : status;
-    status = status == MESHSYNC_OK ? notes_copy_lines(&out) : status;
     free(out.bytes);
     return status;
 }

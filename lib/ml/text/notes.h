@@ -10,34 +10,48 @@
 enum { MSY_TOKEN_ABSENT, MSY_TOKEN_INLINE, MSY_TOKEN_LF, MSY_TOKEN_CRLF };
 enum { MSY_TOKEN_LEAD = 3, MSY_TOKEN_CONFLICT = 4 };
 
-/* The record of one write, or a copy of the words that a write kept on one line. */
+enum { MSY_NOTES_OWN_MAX = 128 };    /* A writer keeps this many notes. */
+enum { MSY_NOTE_NUMBERS = 1 << 15 }; /* The numbers in a note are below this. */
+
+/* The record of one write. It holds no words, so none outlives its deletion or erasure. */
 struct msy_note {
     meshsync_bytes name, clock, entries;
     uint64_t device, time;
     bool head;     /* True if no other write had seen this one. */
-    bool obsolete; /* True if the next write deletes it. */
     uint8_t sides; /* For the use of the merge. */
 };
 
 struct msy_note_entry {
     meshsync_bytes position;
-    meshsync_bytes body; /* Empty unless the note is a copy. */
     struct msy_note *note;
     uint8_t was, now;
 };
 
+/* A span's words depend on its left or right neighbour, or replace others. */
+enum { MSY_SPAN_LEFT = 1, MSY_SPAN_RIGHT = 2, MSY_SPAN_REPLACES = 4 };
+
+/* The kept fields around new words. A position is empty at the start or end of the text. */
+struct msy_note_span {
+    meshsync_bytes left, right;
+    const struct msy_note *note;
+    uint8_t flags;
+};
+
 /* Initialize with zeros. */
 struct msy_notes {
-    struct msy_note *at; /* The writes by time, and then the copies. */
-    size_t count, capacity, writes, heads;
+    struct msy_note *at; /* By time. */
+    size_t count, capacity, heads;
+    size_t fields;                  /* After the last write, modulo MSY_NOTE_NUMBERS. */
     bool conflicts;                 /* True if a head has marked a conflict. */
     struct msy_note_entry *entries; /* By position, and then by note. */
     size_t entries_count, entries_capacity;
+    struct msy_note_span *spans;
+    size_t spans_count, spans_capacity;
     struct msy_items memory;
 };
 
 meshsync_status msy_notes_read(struct msy_notes *notes, const struct msy_sequence *sequence);
-/* Fills `entries`. */
+/* Fills `entries` and `spans`. */
 meshsync_status msy_notes_expand(struct msy_notes *notes, meshsync_error *error);
 /* Returns true if the writer of `later` had seen `earlier`, or they are the same. */
 bool msy_note_includes(const struct msy_note *later, const struct msy_note *earlier);

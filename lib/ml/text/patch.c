@@ -204,8 +204,6 @@ static struct msy_item patch_item(const struct patch *patch, size_t index)
     return (struct msy_item){
         .position = token->position,
         .value.bytes = {patch->after->bytes.data + fate->start, fate->end - fate->start},
-        .body = {token->body.data, fate->state != MSY_TOKEN_ABSENT ? token->body.len : 0},
-        .copy = token->copies > 0 ? token->entries[token->edits].note : NULL,
         .stored = token->field != NULL && token->field->position.data == token->position.data,
         .was = token->state,
         .now = fate->state};
@@ -316,14 +314,6 @@ meshsync_status msy_patch_plan(struct msy_edit *edit, struct msy_stored_text *be
         patch_match(&patch);
         patch_keep_conflicts(&patch);
         status = patch_fit(&patch);
-    }
-    for (size_t i = 0; i < patch.count; i++) { /* A copy must not outlive its words. */
-        const struct msy_token *token = &before->tokens[i];
-        for (size_t k = token->edits; k < token->edits + token->copies; k++) {
-            token->entries[k].note->obsolete |=
-                patch.fates[i].state == MSY_TOKEN_ABSENT ||
-                !msy_bytes_equal(token->entries[k].body, token->body);
-        }
     }
     free(patch.fates);
     free(patch.hunks.at);

@@ -187,31 +187,27 @@ static bool resolve_lacks_line(const struct resolve *merge, size_t at, int side)
     return true;
 }
 
-/* Keeps the lines to which a side added words while the other side removed them. */
-static void resolve_restore(struct resolve *merge, int side)
+/* Flags the words that a side added to a line that the other removed. They keep their own line. */
+static void resolve_removed_lines(struct resolve *merge, int side)
 {
     struct cell *cells = merge->cells;
     for (size_t start = 0, end = 0; start < merge->count; start = end) {
         size_t old = SIZE_MAX;
         bool adds = false;
         bool shared = false;
-        bool copied = true;
         end = resolve_line_end(merge, start, side);
         for (size_t i = start; i < end; i++) {
             adds |= resolve_is_new(&cells[i], side);
             shared |= cells[i].in[side] && cells[i].in[!side];
             if (cells[i].in[side] && cells[i].in[BASE]) {
                 old = i;
-                copied &= cells[i].token->body.len > 0;
             }
         }
         const bool orphaned = adds && old != SIZE_MAX && !shared;
-        const bool restores = orphaned && copied && resolve_lacks_line(merge, old, !side);
+        const bool removed = orphaned && resolve_lacks_line(merge, old, !side);
         for (struct cell *cell = cells + start; cell < cells + end; cell++) {
-            cell->whole |= restores ? cell->in[side] != 0
-                                    : resolve_is_new(cell, side) && old == SIZE_MAX && !shared;
+            cell->whole |= resolve_is_new(cell, side) && (removed || (old == SIZE_MAX && !shared));
             if (orphaned && cell->in[side]) {
-                cell->in[MERGED] = restores ? cell->in[side] : cell->in[MERGED];
                 resolve_flag(cell);
             }
         }
@@ -407,8 +403,8 @@ static void resolve_flag_orphans(struct resolve *merge, int side)
     }
 }
 
-/* Flags the new lines of a side that equal an old line, as far as its words are known. */
-static void resolve_flag_copies(struct resolve *merge, struct piece old, int side)
+/* Flags the new lines of a side that may be a removed line, of which only the length is known. */
+static void resolve_flag_copies(struct resolve *merge, size_t old, int side)
 {
     for (size_t start = 0, end = 0; start < merge->count && merge->steps < RESOLVE_SEARCH_STEPS;
          start = end) {
@@ -419,14 +415,11 @@ static void resolve_flag_copies(struct resolve *merge, struct piece old, int sid
         for (const struct cell *cell = merge->cells + start; same && cell < merge->cells + end;
              cell++) {
             if (cell->in[side]) {
-                same = count < old.count &&
-                       (old.at[count]->in[!side]
-                            ? msy_bytes_equal(old.at[count]->token->body, cell->token->body)
-                            : !cell->in[BASE]);
+                same = !cell->in[BASE];
                 count++;
             }
         }
-        for (size_t i = start; same && count == old.count && i < end; i++) {
+        for (size_t i = start; same && count == old && i < end; i++) {
             if (merge->cells[i].in[side]) {
                 resolve_flag(&merge->cells[i]);
             }
@@ -438,17 +431,17 @@ static void resolve_flag_copies(struct resolve *merge, struct piece old, int sid
 static void resolve_flag_moves(struct resolve *merge, int side)
 {
     for (size_t start = 0, end = 0; start < merge->count; start = end) {
-        struct piece old = {merge->added[OURS], 0};
+        size_t old = 0;
         size_t kept[BASE] = {0, 0};
         end = resolve_line_end(merge, start, BASE);
         for (struct cell *cell = merge->cells + start; cell < merge->cells + end; cell++) {
             if (cell->in[BASE]) {
-                old.at[old.count++] = cell;
+                old++;
                 kept[OURS] += cell->in[OURS] != 0;
                 kept[THEIRS] += cell->in[THEIRS] != 0;
             }
         }
-        if (kept[side] == 0 && kept[!side] > 0 && kept[!side] < old.count) {
+        if (kept[side] == 0 && kept[!side] > 0 && kept[!side] < old) {
             resolve_flag_copies(merge, old, side);
         }
     }
@@ -569,7 +562,7 @@ static void resolve_pair(struct resolve *merge, bool first)
         resolve_drop_empty(merge, side);
         resolve_number_lines(merge, side);
         resolve_describe(merge, side);
-        resolve_restore(merge, side);
+        resolve_removed_lines(merge, side);
     }
     resolve_fold(merge);
     for (int side = OURS; side <= THEIRS; side++) {
@@ -580,9 +573,31 @@ static void resolve_pair(struct resolve *merge, bool first)
     resolve_drop_rewritten(merge);
 }
 
+/* Flags new words that cannot be compared with a base: the sides created different texts, or the
+ * other side has pruned notes since the base. */
+static void resolve_flag_unrelated(struct resolve *merge, const struct msy_notes *notes, int side)
+{
+    size_t unseen = 0;
+    bool related = false;
+    bool rival = false;
+    for (size_t i = 0; i < notes->count; i++) {
+        unseen += notes->at[i].sides == 1 << !side;
+    }
+    for (size_t i = 0; i < merge->count; i++) {
+        related |= merge->cells[i].in[BASE] != 0;
+        rival |= resolve_is_new(&merge->cells[i], !side);
+    }
+    for (size_t i = 0; i < merge->count && (unseen >= MSY_NOTES_OWN_MAX || (rival && !related));
+         i++) {
+        if (resolve_is_new(&merge->cells[i], side)) {
+            resolve_flag(&merge->cells[i]);
+        }
+    }
+}
+
 static void resolve_heads(struct resolve *merge, struct msy_notes *notes)
 {
-    for (size_t i = 0, heads = 0; i < notes->writes; i++) {
+    for (size_t i = 0, heads = 0; i < notes->count; i++) {
         for (size_t k = 0; notes->at[i].head && k <= i; k++) {
             struct msy_note *note = &notes->at[k];
             note->sides = (uint8_t)((note->sides != 0) << OURS |
@@ -590,6 +605,8 @@ static void resolve_heads(struct resolve *merge, struct msy_notes *notes)
         }
         if (notes->at[i].head && ++heads > 1) {
             resolve_pair(merge, heads == 2);
+            resolve_flag_unrelated(merge, notes, OURS);
+            resolve_flag_unrelated(merge, notes, THEIRS);
         }
     }
 }

@@ -158,9 +158,8 @@ static meshsync_status text_apply(struct text_write *write, const char *base)
         status = msy_patch_plan(edit, &write->current, &write->wanted);
     }
     status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
-    return status == MESHSYNC_OK && !edit->clears && write->current.bytes.len > 0
-               ? msy_notes_write(&write->current.notes, edit)
-               : status;
+    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(&write->current.notes, edit)
+                                                  : status;
 }
 
 meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collection,

@@ -13,15 +13,6 @@ void msy_text_fini(struct msy_stored_text *text)
     free(text->tokens);
 }
 
-size_t msy_token_length(meshsync_bytes bytes)
-{
-    const size_t ending = msy_newline_length(bytes, 0);
-    const meshsync_bytes rest = msy_bytes(bytes.data + ending, bytes.len - ending);
-    const bool alone = ending > 0 && (rest.len == 0 || msy_newline_length(rest, 0) > 0 ||
-                                      !(msy_is_blank(rest.data[0]) || msy_is_letter(rest, 0)));
-    return ending + (alone ? 0 : msy_word_length(rest));
-}
-
 static meshsync_bytes tokens_without_lead(meshsync_bytes bytes)
 {
     const size_t lead = bytes.data[0] == ' ' ? 1 : msy_newline_length(bytes, 0);
@@ -55,8 +46,8 @@ static meshsync_status tokens_join_fields(struct msy_stored_text *text, meshsync
             last->value.bytes = msy_bytes(end, 0);
         } else {
             last->change = MSY_ITEM_MOVE;
-            if (text->notes.writes > 0 && msy_bytes_equal(tokens_without_lead(last->value.bytes),
-                                                          tokens_without_lead(bytes))) {
+            if (text->notes.count > 0 && msy_bytes_equal(tokens_without_lead(last->value.bytes),
+                                                         tokens_without_lead(bytes))) {
                 continue;
             }
         }
@@ -79,8 +70,7 @@ static meshsync_status tokens_push(struct msy_stored_text *text, struct msy_toke
          ++*next) {
         const struct msy_note_entry *entry = &notes->entries[*next];
         token.entries = token.entries != NULL ? token.entries : entry;
-        token.body = token.body.len > 0 ? token.body : entry->body;
-        *(entry->body.len > 0 ? &token.copies : &token.edits) += 1;
+        token.edits++;
         if (entry->note->head && token.stored != MSY_TOKEN_ABSENT) {
             token.state |= entry->now & MSY_TOKEN_CONFLICT;
         }
@@ -196,7 +186,9 @@ meshsync_status msy_text_load(struct msy_stored_text *text, const struct msy_seq
         return status;
     }
     status = tokens_join_fields(text, error);
-    if (status != MESHSYNC_OK || !(edits || notes->heads > 1 || notes->conflicts)) {
+    const bool untracked =
+        notes->count > 0 && notes->fields != text->fields.count % MSY_NOTE_NUMBERS;
+    if (status != MESHSYNC_OK || !(edits || notes->heads > 1 || notes->conflicts || untracked)) {
         return status;
     }
     status = msy_notes_expand(notes, error);
@@ -208,6 +200,9 @@ meshsync_status msy_text_load(struct msy_stored_text *text, const struct msy_seq
     }
     if (status == MESHSYNC_OK && notes->heads > 1) {
         status = msy_text_resolve(text, error);
+    }
+    if (status == MESHSYNC_OK && (notes->heads > 1 || untracked)) {
+        msy_text_check_spans(text);
     }
     return status == MESHSYNC_OK ? tokens_render(text, error) : status;
 }

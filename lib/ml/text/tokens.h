@@ -9,10 +9,10 @@
 
 struct msy_token {
     meshsync_bytes position;      /* Empty if its field has no room for another position. */
-    meshsync_bytes body;          /* Has a space in place of a line ending. Empty if it is lost. */
+    meshsync_bytes body;          /* Has a space in place of a line ending. Empty if removed. */
     const struct msy_item *field; /* NULL if only the notes have the token. */
-    const struct msy_note_entry *entries; /* Its edits, and then its copies. */
-    uint32_t edits, copies;
+    const struct msy_note_entry *entries;
+    uint32_t edits;
     uint32_t offset;       /* Of its body in the text's bytes. */
     uint8_t stored, state; /* In its field, and after the merge. */
 };
@@ -34,8 +34,17 @@ meshsync_status msy_text_load(struct msy_stored_text *text, const struct msy_seq
 void msy_text_fini(struct msy_stored_text *text);
 /* Sets the `state` of the tokens to the merge of the notes' heads. */
 meshsync_status msy_text_resolve(struct msy_stored_text *text, meshsync_error *error);
+/* Marks the conflicts between noted edits and those without notes. */
+void msy_text_check_spans(struct msy_stored_text *text);
 /* Returns the length of the first token of stored bytes. */
-size_t msy_token_length(meshsync_bytes bytes);
+static inline size_t msy_token_length(meshsync_bytes bytes)
+{
+    const size_t ending = msy_newline_length(bytes, 0);
+    const meshsync_bytes rest = msy_bytes(bytes.data + ending, bytes.len - ending);
+    const bool alone = ending > 0 && (rest.len == 0 || msy_newline_length(rest, 0) > 0 ||
+                                      !(msy_is_blank(rest.data[0]) || msy_is_letter(rest, 0)));
+    return ending + (alone ? 0 : msy_word_length(rest));
+}
 
 static inline uint8_t msy_token_lead(meshsync_bytes bytes)
 {
