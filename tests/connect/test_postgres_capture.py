@@ -137,6 +137,29 @@ def exclusions(checks, server):
     db.halt()
 
 
+def exclusions_of_unseen_partitions(checks, server):
+    db = Database(server, "unseen", tables("t") + """
+        create table r (id int primary key, v text) partition by list (id);""" + ALL)
+    db.capture(exclude_tables="r")
+    settled(checks, db)
+    db.halt()
+    detach = ("create table r{0} partition of r for values in ({0}); insert into r values ({0});"
+              "alter table r detach partition r{0};")
+    db.sql(f"{detach.format(1)} begin; {detach.format(2)} commit;" + tables("alike"))
+    db.capture(exclude_tables="r")
+    db.warns(checks, "public.r1, public.r2")
+    db.mirrors(checks, "another table with the same columns", "alike")
+    settled(checks, db)
+    checks.equal(names(db), {"t", "alike"}, "partitions that came and left during a stop")
+    node = db.capture(exclude_tables="public.r")
+    db.mirrors(checks, "a new pattern releases them", "r1")
+    settled(checks, db)
+    mark(db, "r1")
+    node.must("connector", "resync", "pg")
+    db.mirrors(checks, "also in a resync", "r1")
+    db.halt()
+
+
 def exclusions_after_takeover(checks, server):
     db = Database(server, "taken", tables("t", "secret") + ALL)
     owner = server.place.node("owner")
@@ -307,7 +330,8 @@ def reads_under_load(checks, server):
 
 def run(checks, server):
     concurrently(checks, [exclusions, partitions, arrays, long_read, inspection, pooler,
-                          reads_under_load, *([exclusions_after_takeover] if SOAK else [])], server)
+                          reads_under_load, exclusions_of_unseen_partitions,
+                          *([exclusions_after_takeover] if SOAK else [])], server)
     # These hold up the whole server.
     concurrently(checks, [independence, synchronous_standby], server, workers=1)
 

@@ -10,16 +10,28 @@
 
 #include "drivers/postgres/source.h"
 
-enum { L_OID, L_NAME, L_ABOVE_OID, L_ABOVE_NAME, L_ABOVE_PARTITIONED };
+enum { L_OID, L_NAME, L_ABOVE_OID, L_ABOVE_NAME, L_ABOVE_PARTITIONED, L_SUSPECTED };
 
-/* Pairs each table of the database with itself and with each of its ancestors. */
+/* Pairs each table of the database with itself and with each of its ancestors. The server keeps no
+ * record of a former parent. But DETACH PARTITION updates every column, so such a table is
+ * suspected to stem from each partitioned table with the same columns. */
 static const char lineage_sql[] =
     "WITH RECURSIVE named AS (SELECT c.oid, nspname || '.' || relname AS name, relkind"
     "  FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
     "  WHERE relkind IN ('r', 'p', 'f') AND relpersistence <> 't' AND c.oid >= 16384),"
-    " up (id, name, above) AS (SELECT oid, name, oid FROM named UNION"
-    "  SELECT id, name, inhparent FROM up JOIN pg_inherits ON inhrelid = above) "
-    "SELECT id, up.name, above, a.name, a.relkind = 'p' FROM up JOIN named a ON a.oid = above "
+    " shapes AS MATERIALIZED (SELECT c.oid, relkind, shape, updated AND NOT relispartition AS loose"
+    "  FROM pg_class c JOIN pg_attribute s ON s.attrelid = c.oid AND s.attnum = -1, LATERAL (SELECT"
+    "   array_agg((u.attname, u.atttypid)::text ORDER BY u.attname) AS shape,"
+    "   NOT bool_or(u.xmin = s.xmin AND u.cmin = s.cmin) AS updated"
+    "   FROM pg_attribute u WHERE u.attrelid = c.oid AND u.attnum > 0 AND NOT u.attisdropped) a"
+    "  WHERE c.oid >= 16384 AND (relkind = 'p' OR relkind = 'r' AND NOT relispartition)),"
+    " links (child, parent, weak) AS MATERIALIZED (SELECT inhrelid, inhparent, false"
+    "  FROM pg_inherits UNION ALL SELECT c.oid, p.oid, true FROM shapes c JOIN shapes p"
+    "  ON c.loose AND p.relkind = 'p' AND c.oid <> p.oid AND c.shape = p.shape),"
+    " up (id, name, above, suspected) AS (SELECT oid, name, oid, false FROM named UNION"
+    "  SELECT id, name, parent, suspected OR weak FROM up JOIN links ON child = above) "
+    "SELECT id, up.name, above, a.name, a.relkind = 'p', suspected FROM up"
+    " JOIN named a ON a.oid = above "
     "ORDER BY id, above";
 
 bool pg_next_pattern(const char **list, const char *separators, struct text *pattern)
@@ -77,6 +89,20 @@ static const char *exclude_oid_key(const struct pg_source *source, const char *o
     return exclude_key(text);
 }
 
+/* A suspicion does not exclude a table that is older than the pattern, or is captured already. */
+static bool exclude_spares(struct pg_source *source, const json_t *before, json_t *now,
+                           const char *oid)
+{
+    char key[24];
+    (void)snprintf(key, sizeof key, "-%s", exclude_oid_key(source, oid));
+    const bool spared = before == NULL || json_object_get(before, key) != NULL ||
+                        json_object_get(source->known, oid) != NULL;
+    if (spared) {
+        (void)pg_json_set(now, key, json_true());
+    }
+    return spared;
+}
+
 /* Returns whether the pattern matches a table, or has ever done so. */
 static bool exclude_apply(struct pg_source *source, const PGresult *tables, const json_t *memory,
                           const char *pattern, json_t *by_name)
@@ -87,13 +113,19 @@ static bool exclude_apply(struct pg_source *source, const PGresult *tables, cons
         const char *oid = PQgetvalue(tables, row, L_OID);
         const char *above = PQgetvalue(tables, row, L_ABOVE_NAME);
         const char *above_oid = PQgetvalue(tables, row, L_ABOVE_OID);
-        if (exclude_matches(pattern, above)) {
-            (void)pg_json_set(by_name, oid, json_true());
-        } else if (json_object_get(before, exclude_key(above)) == NULL &&
-                   json_object_get(before, exclude_oid_key(source, above_oid)) == NULL) {
+        const bool suspected = pg_is_true(tables, row, L_SUSPECTED);
+        const bool named = exclude_matches(pattern, above);
+        if (!named && json_object_get(before, exclude_key(above)) == NULL &&
+            json_object_get(before, exclude_oid_key(source, above_oid)) == NULL) {
             continue;
         }
         now = now != NULL ? now : pg_json_child(source->followed, exclude_key(pattern));
+        if (suspected && exclude_spares(source, before, now, oid)) {
+            continue;
+        }
+        if (named && !suspected) {
+            (void)pg_json_set(by_name, oid, json_true());
+        }
         (void)pg_json_set(now, exclude_oid_key(source, oid), json_true());
         (void)pg_json_set(now, exclude_key(PQgetvalue(tables, row, L_NAME)), json_true());
         (void)pg_json_set(source->excluded, oid, json_string_nocheck(pattern));
@@ -144,7 +176,8 @@ void pg_exclude_load(struct pg_source *source)
     for (int row = 0; row < PQntuples(tables); row++) {
         const char *oid = PQgetvalue(tables, row, L_OID);
         const char *above = PQgetvalue(tables, row, L_ABOVE_OID);
-        if (!json_is_string(json_object_get(source->excluded, oid))) {
+        if (pg_is_true(tables, row, L_SUSPECTED) ||
+            !json_is_string(json_object_get(source->excluded, oid))) {
             continue;
         }
         if (pg_is_true(tables, row, L_ABOVE_PARTITIONED) &&
