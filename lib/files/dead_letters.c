@@ -157,6 +157,20 @@ static meshsync_status dead_visit(struct dead_search *at, const meshsync_event *
     return status == MESHSYNC_OK && at->count == DEAD_BATCH_KEYS ? dead_flush(at) : status;
 }
 
+/* The flag is set only after the store has dropped the space. */
+static bool dead_is_replaced(meshsync_space *local)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_space_row_descriptor row;
+    bool is_gone = atomic_load(&local->erased);
+    if (!is_gone && msy_node_begin_read(local->node, &txn, NULL) == MESHSYNC_OK) {
+        is_gone = msy_space_descriptor(txn, msy_space_in(txn, local->number), &row) ==
+                  MESHSYNC_E_NOT_FOUND;
+        msy_node_end_read(txn);
+    }
+    return is_gone;
+}
+
 static meshsync_status dead_sweep(meshsync_space *space, bool has_left, meshsync_space *local,
                                   meshsync_error *error)
 {
@@ -180,8 +194,8 @@ static meshsync_status dead_sweep(meshsync_space *space, bool has_left, meshsync
     meshsync_feed_close(feed);
     status = status == MESHSYNC_E_TIMEOUT ? dead_flush(at) : status;
     /* A running meshnode replaces the local space, and then removes the letters itself. */
-    if (atomic_load(&local->erased) || status == MESHSYNC_E_NOT_FOUND ||
-        status == MESHSYNC_E_STATE) {
+    if (status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STATE ||
+        (status != MESHSYNC_OK && dead_is_replaced(local))) {
         status = MESHSYNC_OK;
     } else if (status != MESHSYNC_OK) {
         (void)msy_fail(error, status, "dead letters may still hold erased values: %.200s",
