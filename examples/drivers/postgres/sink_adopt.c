@@ -16,7 +16,7 @@ static const char adopt_ledgers_sql[] =
     " JOIN pg_namespace n ON n.oid = relnamespace WHERE nspname = #S AND relkind = 'r'"
     " AND relname ~ '^meshsync~[0-9a-f]{16}$' AND has_table_privilege(c.oid, 'SELECT')";
 
-/* The versions of the latest rows, among so many last pages that no stall timeout is reached. */
+/* The versions of the latest rows. Reading only the last pages avoids the stall timeout. */
 static const char adopt_rows_sql[] =
     "SELECT DISTINCT version FROM (SELECT version FROM @1 WHERE version ~ '^[-_A-Za-z0-9]+$' AND"
     " ctid >= (SELECT format('(%s,0)', greatest(pg_relation_size(#1) / 8192 - 50000, 0))::tid)"
