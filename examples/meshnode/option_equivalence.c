@@ -154,13 +154,15 @@ static bool same_encoding(const char *a, const char *b)
 
 bool cli_same_value(enum cli_option option, const char *a, const char *b)
 {
-    cli_options numbers = CLI_OPTIONS(CLI_OPT_LIMIT, CLI_OPT_ACK, CLI_OPT_PEERS, CLI_OPT_SKIP_LINES,
-                                      CLI_OPT_GUARD, CLI_OPT_SPACE_VERSION, CLI_OPT_LEVEL,
-                                      CLI_OPT_USES, CLI_OPT_SYNCS_PER_DAY, CLI_OPT_UNTIL);
+    cli_options numbers =
+        CLI_OPTIONS(CLI_OPT_LIMIT, CLI_OPT_ACK, CLI_OPT_PEERS, CLI_OPT_SKIP_LINES, CLI_OPT_GUARD,
+                    CLI_OPT_SPACE_VERSION, CLI_OPT_LEVEL, CLI_OPT_USES, CLI_OPT_SYNCS_PER_DAY,
+                    CLI_OPT_READERS_MAX, CLI_OPT_COMPRESSION, CLI_OPT_UNTIL);
     cli_options sizes = CLI_OPTIONS(
         CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES, CLI_OPT_SYNC_BUDGET,
         CLI_OPT_BUDGET, CLI_OPT_MIN_SIZE, CLI_OPT_MAX_SIZE, CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT_MAX,
-        CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_QUOTA);
+        CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_STORE_BYTES_MAX,
+        CLI_OPT_STORE_MAP_BYTES, CLI_OPT_MEMORY_BYTES_MAX, CLI_OPT_QUOTA);
     cli_options spans =
         CLI_OPTIONS(CLI_OPT_TTL, CLI_OPT_KEEP_SPAN, CLI_OPT_HISTORY, CLI_OPT_RETENTION);
     cli_options times = CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_TO, CLI_OPT_SINCE_TIME,
@@ -168,6 +170,7 @@ bool cli_same_value(enum cli_option option, const char *a, const char *b)
     return strcmp(a, b) == 0 || (cli_options_have(numbers, option) && same_number(a, b)) ||
            (cli_options_have(sizes, option) && same_bytes(a, b)) ||
            (cli_options_have(spans, option) && same_duration(a, b, 0)) ||
+           (strstr(cli_option_name(option), "-ms") != NULL && same_duration(a, b, 1)) ||
            (cli_options_have(CLI_OPTIONS(CLI_OPT_TIMEOUT, CLI_OPT_EXPIRES), option) &&
             same_duration(a, b, 1000)) ||
            (cli_options_have(times, option) && same_time(a, b)) ||

@@ -484,23 +484,3 @@ void cli_help(const struct cli_command *command, struct io *io)
                   option->help, parse_is_repeatable((enum cli_option)i) ? "; may be repeated" : "");
     }
 }
-
-void cli_help_all(struct io *io)
-{
-    io_text(io, "usage: meshnode [-d DIR] [--json] COMMAND [arguments] [options]\n\n");
-    const struct cli_command *command = NULL;
-    for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
-        char name[80];
-        (void)snprintf(name, sizeof name, "%s %s", command->name, command->arguments);
-        if (strlen(name) > 40) {
-            io_printf(io, "  %s\n  %-40s  %s\n", name, "", command->summary);
-        } else {
-            io_printf(io, "  %-40s  %s\n", name, command->summary);
-        }
-    }
-    io_text(io, "\n"
-                "Run 'meshnode COMMAND --help' for the options of a command.\n"
-                "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
-                "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n"
-                "See docs/reference/cli.md for the JSON output formats.\n");
-}

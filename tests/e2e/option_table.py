@@ -101,6 +101,7 @@ def new_secret(kind, *values):
                   shown_by=f"{ENCRYPTION} --new-secret-{kind}")
 
 
+SETTINGS = "tests/e2e/test_settings.py"
 LAN = "tests/e2e/test_lan.py"
 PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
@@ -151,6 +152,17 @@ COMMANDS = {
         "old-secret-file": Option("secret", "five", "", shown_by=ENCRYPTION + " old_secret_file"),
         "decrypted-max": Option("2MB", "3MB", "1", shown_by=ENCRYPTION),
         "memtable-max": Option("2MB", "3MB", "1", shown_by=CLI),
+        "store-bytes-max": Option("100GiB", "1GiB", "1", shown_by=SETTINGS),
+        "store-map-bytes": Option("100GiB", "200GiB", "1", shown_by=SETTINGS),
+        "memory-bytes-max": Option("1GiB", "2GiB", "1", shown_by=SETTINGS),
+        "readers-max": Option("512", "256", "1", shown_by=SETTINGS),
+        "snapshot-ms-max": Option("1h", "2h", "0", shown_by=SETTINGS),
+        "busy-wait-ms": Option("1s", "2s", "soon", shown_by=SETTINGS),
+        "keepalive-ms": Option("5s", "9s", "1", shown_by=SETTINGS),
+        "retry-ms-max": Option("5s", "9s", "1", shown_by=SETTINGS),
+        "clock-ahead-ms-max": Option("5s", "9s", "0", shown_by=SETTINGS),
+        "compression": Option("1", "4", "9", shown_by=SETTINGS),
+        "name": Option("hub", "edge", "x" * 300, shown_by=SETTINGS),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),

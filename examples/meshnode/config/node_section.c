@@ -196,4 +196,7 @@ void node_section_finish(struct settings *settings, const struct cli_args *flags
     if (config_is_valid(&settings->file)) {
         section_try(&settings->file, 0, args, cli_check);
     }
+    if (settings->file.path != NULL && config_is_valid(&settings->file)) {
+        section_try(&settings->file, 0, args, section_check_values);
+    }
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "config/folders.h"
 #include "connect/section.h"
 #include "daemon/log.h"
 #include "daemon/services.h"
@@ -103,6 +104,7 @@ static void reload_compare(const struct settings *now, struct settings *next,
     reload_note(plan, plan->applied, reload_lists_differ(&now->peers, &next->peers), "peer");
     reload_note(plan, plan->applied, now->log_level != next->log_level, "log_level");
     reload_note(plan, plan->applied, reload_http_differs(&now->http, &next->http), "[http]");
+    reload_note(plan, plan->applied, folder_sections_differ(now, next), "[folder]");
     reload_connectors(now, next, plan);
     for (int i = 0; i < CLI_OPT_COUNT; i++) {
         const enum cli_option option = (enum cli_option)i;

@@ -6,6 +6,7 @@
 
 #include "commands.h"
 #include "commands/pasted_ticket.h"
+#include "config/folders.h"
 #include "config/relay_ticket.h"
 #include "daemon/daemon.h"
 
@@ -112,7 +113,10 @@ int config_spaces_join(struct cli_context *ctx, const struct settings *settings)
         }
         code = code == CLI_EXIT_DONE ? config_relay_apply(ctx, &settings->spaces[i]) : code;
     }
-    return code;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status =
+        code == CLI_EXIT_DONE ? folder_sections_apply(ctx->daemon, settings, &error) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? code : cli_error(ctx, status, &error);
 }
 
 static void spaces_check_ticket(struct cli_context *ctx, const struct settings_space *wanted,

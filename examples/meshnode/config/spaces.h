@@ -5,7 +5,7 @@
 
 #include "daemon/settings.h"
 
-/* Joins the spaces that ctx->node lacks. Returns an exit code. */
+/* Joins the spaces that ctx->node lacks, and adds their folders. Returns an exit code. */
 int config_spaces_join(struct cli_context *ctx, const struct settings *settings);
 /* Warns about ticket files with which a node could not join. */
 void config_spaces_check(struct cli_context *ctx, const struct settings *settings);

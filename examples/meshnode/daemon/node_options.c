@@ -8,9 +8,11 @@
 #include <string.h>
 
 #include "base/byte_size.h"
+#include "base/utf8.h"
 #include "commands.h"
 #include "commands/rotation.h"
 #include "daemon/log.h"
+#include "daemon/settings.h"
 #include "durations.h"
 
 enum { DAY_HOURS = 24 };
@@ -49,6 +51,28 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
             return cli_fail(ctx, status, "--%s, in bytes: %s", rates[i].word,
                             reason != NULL ? reason + 2 : error.message);
         }
+    }
+    return CLI_EXIT_DONE;
+}
+
+static int node_options_by_name(struct cli_context *ctx, meshsync_options *options)
+{
+    static const enum cli_option all[] = {NODE_OPTIONS_BY_NAME};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
+        const char *text = cli_text(&ctx->args, all[i]);
+        char key[SETTINGS_KEY_BYTES];
+        if (text != NULL &&
+            meshsync_options_set(options, settings_key(all[i], key), text, &error) != MESHSYNC_OK) {
+            return cli_usage(ctx, "--%s%s", cli_option_name(all[i]),
+                             error.message + strcspn(error.message, ":"));
+        }
+    }
+    if (options->store_bytes_max > options->store_map_bytes) {
+        if (cli_given(&ctx->args, CLI_OPT_STORE_MAP_BYTES)) {
+            return cli_usage(ctx, "--store-bytes-max exceeds --store-map-bytes; omit the latter");
+        }
+        options->store_map_bytes = options->store_bytes_max;
     }
     return CLI_EXIT_DONE;
 }
@@ -121,7 +145,15 @@ int node_options_read(struct cli_context *ctx, meshsync_options *options)
         return cli_usage(ctx, "--rotate-key takes node ids of at least 8 hex digits, not '%.80s'",
                          retired);
     }
+    const char *name = cli_text(&ctx->args, CLI_OPT_NAME);
+    if (name != NULL && (strlen(name) > MESHSYNC_NAME_BYTES_MAX ||
+                         msy_utf8_prefix(name, strlen(name)) != strlen(name))) {
+        return cli_usage(ctx, "--name takes up to %d bytes of UTF-8", MESHSYNC_NAME_BYTES_MAX);
+    }
     int code = node_options_rates(ctx, options);
+    if (code == CLI_EXIT_DONE) {
+        code = node_options_by_name(ctx, options);
+    }
     if (code == CLI_EXIT_DONE) {
         code = node_options_hours(ctx, options);
     }

@@ -6,8 +6,10 @@
 
 #include "audit/audit.h"
 #include "audit/tokens.h"
+#include "config/folders.h"
 #include "config/mailboxes.h"
 #include "connect/service.h"
+#include "daemon/device_name.h"
 #include "daemon/event_log.h"
 #include "doctor/responder.h"
 #include "http/server.h"
@@ -16,8 +18,9 @@
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
-    &event_log_service, &survey_service,  &tokens_service, &audit_service,
-    &mailboxes_service, &metrics_service, &http_service,   &connectors_service,
+    &event_log_service,   &survey_service,  &tokens_service, &audit_service,
+    &mailboxes_service,   &metrics_service, &http_service,   &connectors_service,
+    &device_name_service, &folders_service,
 };
 enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
 

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "config/folders.h"
 #include "config/mailboxes.h"
 #include "config/node_section.h"
 #include "connect/section.h"
@@ -188,6 +189,12 @@ static const struct settings_section {
      settings_set_space,
      {NULL},
      "the keys are ticket_file, require_label, relay_ticket_file and relay_label"},
+    {"folder",
+     folder_section_open,
+     folder_section_set,
+     {"ignore"},
+     "the keys are space, path, collection, ignore, links, modes, receive_only, no_guard and "
+     "reset"},
     {"mailbox", mailbox_section_open, mailbox_section_set, {NULL}, "the only key is quota"},
     {"source",
      connector_section_open,
@@ -240,7 +247,7 @@ static const struct settings_section *settings_open(struct settings *settings,
     }
     config_problem(file, header->line,
                    "unknown section [%.32s%s%.64s]; use [node], [http], [space NAME], [source "
-                   "NAME], [sink NAME] or [mailbox NAME]",
+                   "NAME], [sink NAME], [folder NAME] or [mailbox NAME]",
                    header->key, named ? " " : "", header->value);
     return NULL;
 }
@@ -282,6 +289,7 @@ void settings_parse(struct settings *settings, char *text)
         }
     }
     connector_sections_finish(settings);
+    folder_sections_finish(settings);
     if ((settings->http.cert.path == NULL) != (settings->http.key.path == NULL)) {
         config_problem(file, 0, "TLS needs both cert_file and key_file in [http]");
     }

@@ -57,6 +57,7 @@ struct settings {
     size_t spaces_count;
     struct connector_settings *connectors;
     size_t connectors_count;
+    struct settings_folder *folders; /* A linked list. */
 };
 
 /* Loads the file at `path`, if it is not NULL. `flags` must outlive the result. Check the result

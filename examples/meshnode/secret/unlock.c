@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "audit/audit.h"
@@ -115,12 +116,27 @@ static bool unlock_creates(const struct cli_context *ctx)
     return (ctx->command->flags & CLI_CREATES) != 0 || ctx->command->handler == cmd_run;
 }
 
+/* Only 'run' has options for the store's limit. Other commands must still be able to compact a
+ * store that has outgrown the default. */
+static void unlock_fit_store(meshsync_options *options)
+{
+    char path[PATH_MAX];
+    struct stat data;
+    if (snprintf(path, sizeof path, "%s/data.mdb", options->path) < (int)sizeof path &&
+        stat(path, &data) == 0 && (uint64_t)data.st_size > options->store_map_bytes) {
+        options->store_map_bytes = 2 * (uint64_t)data.st_size;
+    }
+}
+
 void cli_node_options(struct cli_context *ctx, meshsync_options *options)
 {
     const char *cost = cli_text(&ctx->args, CLI_OPT_COST);
     meshsync_key_info info = {.size = sizeof info};
     meshsync_options_init(options, sizeof *options);
     options->path = ctx->dir;
+    if (!cli_accepts(ctx->command, CLI_OPT_STORE_BYTES_MAX)) {
+        unlock_fit_store(options);
+    }
     options->secret = unlock_supply;
     options->secret_user = ctx;
     options->encrypt = unlock_creates(ctx) && cli_given(&ctx->args, CLI_OPT_ENCRYPT);

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Prints the list of all commands, grouped by subject. */
+#include <stdio.h>
+#include <string.h>
+
+#include "cli.h"
+
+/* A name that ends with '*' includes its subcommands. Each command appears once, where it is first
+ * named, so the last name takes those that were forgotten. */
+static const struct {
+    const char *title;
+    const char *names[14];
+} help_groups[] = {
+    {"Everyday commands",
+     {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "tag",
+      "undo"}},
+    {"Spaces and access", {"space*", "access*"}},
+    {"Keys, rows and collections",
+     {"collection*", "del", "incr", "add", "remove", "members", "mset", "mget", "mdel", "list",
+      "text", "txn", "watch"}},
+    {"Folders and files", {"folder*", "content*"}},
+    {"History", {"history", "diff", "conflicts", "branch", "merge", "erase"}},
+    {"ML workflows",
+     {"rules", "quarantine", "profile", "drift", "lineage", "rollout", "task*", "budget"}},
+    {"Peers and syncing", {"peers", "peer*", "nodes", "wait", "sync", "meter", "survey", "digest"}},
+    {"Relays and offline transfer", {"relay*", "bundle*"}},
+    {"Connectors", {"connector*"}},
+    {"Encryption, tokens and audit", {"encrypt", "key*", "token*", "audit*"}},
+    {"Backup and repair", {"backup", "restore", "verify", "repair", "shrink"}},
+    {"This node", {"*"}},
+};
+enum { HELP_GROUPS = sizeof help_groups / sizeof help_groups[0] };
+
+static const char *const *help_place(const struct cli_command *command)
+{
+    for (size_t i = 0; i < HELP_GROUPS; i++) {
+        for (const char *const *name = help_groups[i].names; *name != NULL; name++) {
+            const size_t len = strcspn(*name, "*");
+            if (strncmp(*name, command->name, (*name)[len] == '*' ? len : len + 1) == 0) {
+                return name;
+            }
+        }
+    }
+    return NULL;
+}
+
+static void help_list(struct io *io, const char *const *place)
+{
+    const struct cli_command *command = NULL;
+    for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
+        char name[80];
+        if (help_place(command) != place) {
+            continue;
+        }
+        (void)snprintf(name, sizeof name, "%s %s", command->name, command->arguments);
+        if (strlen(name) > 40) {
+            io_printf(io, "  %s\n  %-40s  %s\n", name, "", command->summary);
+        } else {
+            io_printf(io, "  %-40s  %s\n", name, command->summary);
+        }
+    }
+}
+
+void cli_help_all(struct io *io)
+{
+    io_text(io, "usage: meshnode [-d DIR] [--json] COMMAND [arguments] [options]\n");
+    for (size_t i = 0; i < HELP_GROUPS; i++) {
+        io_printf(io, "\n%s:\n", help_groups[i].title);
+        for (const char *const *name = help_groups[i].names; *name != NULL; name++) {
+            help_list(io, name);
+        }
+    }
+    io_text(io, "\n"
+                "Run 'meshnode COMMAND --help' for the options of a command.\n"
+                "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
+                "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n"
+                "See docs/reference/cli.md for the JSON output formats.\n");
+}

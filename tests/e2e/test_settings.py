@@ -1,0 +1,102 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A configuration sets folders, the device name and every node option, and --help is grouped."""
+
+import os
+import re
+from pathlib import Path
+
+from support import ROOT, Place, command, converged, main, until
+
+OPTIONS = {"--store-bytes-max": "100GiB", "--store-map-bytes": "101GiB", "--readers-max": "99",
+           "--memory-bytes-max": "1GiB", "--snapshot-ms-max": "1h", "--busy-wait-ms": "9s",
+           "--keepalive-ms": "5s", "--retry-ms-max": "500", "--clock-ahead-ms-max": "2min",
+           "--compression": "3"}
+FOLDER = "[folder f]\nspace = s\npath = here\n"
+
+
+def grouped_help(checks):
+    groups = [re.findall(r"^  ([a-z]+(?: [a-z-]+(?= |$))?)(?: |$)", text, re.M)
+              for text in command(None, "--help").out.split("\n\n")[1:-1]]
+    names = sum(groups, [])
+    checks.that(len(groups[0]) <= 12 and {"run", "import"} <= set(groups[0]), "everyday commands")
+    checks.equal(len(names), len(set(names)), "each command is listed once")
+    checks.equal(sorted(groups[-1]), ["completion", "config check", "demo", "id", "init", "reload",
+                                      "ui", "version"], "every other command has a subject")
+
+
+def options(checks, place):
+    page = Path(ROOT, "docs/reference/options.md").read_text()
+    checks.equal(re.findall(r"^\| \[?`(\w+)`\S* \| `(?:u?int\d+_t|const char \*)`.*\| \|$", page,
+                            re.M), ["mode", "protect"], "only commands select these two options")
+    node = place.node("options")
+    for flags, limit in (({"--store-bytes-max": "70GiB"}, 70), (OPTIONS, 100)):
+        text = "[node]\n" + "".join(f"{flag[2:]} = {value}\n" for flag, value in flags.items())
+        assert node.start(extra=("--config", place.write("options.conf", text)))
+        stats = node.json("status").one()["stats"]
+        checks.equal(stats["store_bytes_max"], limit << 30, "the limit is raised")
+        node.stop()
+    checks.equal(stats["store_map_bytes"], 101 << 30, "the map has its own size")
+    os.truncate(f"{node.folder}/data.mdb", 65 << 30)
+    checks.that(node.json("status").one()["stats"]["store_bytes_max"] > 65 << 30,
+                "commands have room in a stopped store that is above the default")
+
+
+def problems(checks, place):
+    for text, words in {
+            "[node]\nkeepalive_ms = 1": "100 to 60000",
+            "[node]\nstore_bytes_max = 2GiB\nstore_map_bytes = 1GiB": "exceeds",
+            "[node]\nname = " + "x" * 300: "UTF-8",
+            "[folder f]\nspace = s": "needs a space and a path",
+            FOLDER + "ignore = *.key, *.pem": "one pattern",
+            FOLDER + "links = some": "inside or all",
+            FOLDER + "[folder g]\nspace = s\npath = b\ncollection = f": "same collection"}.items():
+        answer = command(None, "config", "check", place.write("wrong.conf", text))
+        checks.that(answer.code == 2 and words in answer.err, words, answer)
+
+
+def folders_and_names(checks, place):
+    def published():
+        assert hub.run("folder", "sync", "s").code == 0
+        return [row["key"] for row in hub.json("scan", "s", "f").lines()]
+
+    hub, edge = place.node("hub"), place.node("edge")
+    assert hub.run("space", "create", "s").code == 0
+    assert hub.run("folder", "add", "s", place.path("here"), "--collection", "f").code == 0
+    for name in ("a", "b.key", "c d"):
+        place.write(f"here/{name}", name)
+    extra = ("--name", "the hub", "--config",
+             place.write("hub.conf", FOLDER + 'ignore = *.key\nignore = c[ ]d'))
+    assert hub.start(extra=extra)
+    checks.equal(published(), ["a"], "new patterns apply before the first scan")
+    place.write("ticket", hub.run("space", "invite", "s").out)
+    theirs = ("--config", place.write("edge.conf", (
+        "[node]\nname = camera 7\n[space s]\nticket_file = ticket\n"
+        "[folder copy]\nspace = s\npath = there\ncollection = f\nreceive_only = yes")))
+    assert edge.start(extra=theirs)
+    checks.that(until(Path(place.path("there/a")).exists, 60), "a new node gets the folder")
+    checks.that(until(lambda: {row["name"] for row in hub.json("access", "s").lines()} ==
+                      {"the hub", "camera 7"}, 60), "both devices have their names")
+    for text, keys in ((FOLDER, ["a"]), (FOLDER + "reset = yes", ["a", "b.key", "c d"])):
+        place.write("hub.conf", text)
+        checks.equal(hub.json("reload").one()["applied"], ["[folder]"], "a reload applies it")
+        checks.equal(published(), keys, "only a reset drops patterns")
+    assert converged([hub, edge], "s")
+    assert hub.run("access", "revoke", "s", edge.json("id").one()["id"]).code == 0
+    checks.that(until(lambda: "revoked" in edge.run("doctor").out, 60), "the device is revoked")
+    edge.stop()
+    checks.that(edge.start(extra=theirs), "a revoked node still starts")
+    edge.stop()
+    before = hub.json("digest", "s").one()
+    hub.stop()
+    assert hub.start(extra=extra)
+    checks.equal(hub.json("digest", "s").one(), before, "a second start writes nothing")
+
+
+def test(checks):
+    grouped_help(checks)
+    with Place("settings") as place:
+        for part in (options, problems, folders_and_names):
+            part(checks, place)
+
+
+main(test)
