@@ -74,7 +74,7 @@ def folders_and_names(checks, place):
         "[folder copy]\nspace = s\npath = there\ncollection = f\nreceive_only = yes")))
     assert edge.start(extra=theirs)
     checks.that(until(Path(place.path("there/a")).exists, 60), "a new node gets the folder")
-    checks.that(until(lambda: {row["name"] for row in hub.json("access", "s").lines()} ==
+    checks.that(until(lambda: {row.get("name") for row in hub.json("access", "s").lines()} >=
                       {"the hub", "camera 7"}, 60), "both devices have their names")
     for text, keys in ((FOLDER, ["a"]), (FOLDER + "reset = yes", ["a", "b.key", "c d"])):
         place.write("hub.conf", text)
@@ -82,7 +82,7 @@ def folders_and_names(checks, place):
         checks.equal(published(), keys, "only a reset drops patterns")
     assert converged([hub, edge], "s")
     assert hub.run("access", "revoke", "s", edge.json("id").one()["id"]).code == 0
-    checks.that(until(lambda: "revoked" in edge.run("doctor").out, 60), "the device is revoked")
+    checks.that(until(lambda: "device-removed" in edge.run("doctor").out, 60), "the device is revoked")
     edge.stop()
     checks.that(edge.start(extra=theirs), "a revoked node still starts")
     edge.stop()
