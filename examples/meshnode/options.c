@@ -20,7 +20,8 @@ enum { PARSE_NUMBER_MARK = '\001' };
  * distinct value. All other options take at most one value. */
 #define PARSE_EVERY_USE CLI_OPT_LISTEN, CLI_OPT_INPUT, CLI_OPT_IGNORE
 #define PARSE_EVERY_VALUE                                                                          \
-    CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT, CLI_OPT_MISSING, CLI_OPT_DEVICES
+    CLI_OPT_ADVERTISE, CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT,               \
+        CLI_OPT_MISSING, CLI_OPT_DEVICES
 
 /* Help for options whose meaning depends on the command. */
 static const struct {

@@ -193,6 +193,19 @@ typedef struct meshsync_options {
     uint64_t memtable_bytes_max;    /**< Memory for commits that are durable but not yet flushed to
                                          the data file, in bytes: 1 MiB to 128 MiB. The default, 0,
                                          selects 128 MiB, or less if memory_bytes_max is low. */
+    const char *advertise;          /**< Up to 4 addresses ("host:port", separated by commas) that
+                                         lead to this node's listener, such as a load balancer's.
+                                         Tickets and peers get them first. Default NULL. */
+    const char *proxy;              /**< An HTTP CONNECT proxy for dialling peers and relays, as
+                                         "http://[user:password@]host:port", or "none". The default,
+                                         NULL, selects fallback_proxy. */
+    const char *fallback_proxy;     /**< A proxy to try only if a direct connection fails or stalls,
+                                         such as the value of the variable https_proxy. An unusable
+                                         value is reported only then. Default NULL. */
+    const char *no_proxy;           /**< Domains, addresses and CIDR ranges that never use a proxy,
+                                         separated by commas, or "*". Default NULL. */
+    uint64_t sessions_max;          /**< Number of sessions at which the node turns further peers
+                                         away: 1 to 512. The default, 0, selects 512. */
 } meshsync_options;
 
 /**
@@ -213,8 +226,8 @@ MESHSYNC_API void meshsync_options_init(meshsync_options *options, size_t size);
  * Numbers are decimal. A size in bytes is a whole number that may end in B, in kB, MB, GB or TB
  * (powers of 1000), or in KiB, MiB, GiB or TiB (powers of 1024). The unit may follow a space, and
  * its case is ignored. An option in milliseconds also accepts a duration such as "1h30min" (see
- * meshsync_duration_parse()). The value of `path` is not copied, so it must stay valid until the
- * node is opened.
+ * meshsync_duration_parse()). A text, such as `path`, is not copied, so it must stay valid until
+ * the node is opened.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  There is no option with that name.

@@ -192,8 +192,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_get_info(meshsync
 
 /**
  * Create a ticket. Anyone who has the ticket's text can join the space, so keep the text secret.
- * The ticket contains the addresses on which this node is listening, or last listened. To limit the
- * number of uses or the rights, use meshsync_invite_create().
+ * The ticket contains the addresses that this node advertises and listens on, or last did. If it
+ * has neither an address nor a relay, the node logs a warning. To limit the number of uses or the
+ * rights, use meshsync_invite_create().
  *
  * @param[in]  expires_ms  The expiry time in Unix milliseconds (not seconds), or 0 for a ticket
  *     that never expires. A time in seconds is not rejected. It is taken as a date in 1970, so the
@@ -208,6 +209,24 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_invite(meshsync_s
                                                                       uint64_t expires_ms,
                                                                       char *text,
                                                                       meshsync_error *error);
+
+/**
+ * Get an address that the holder of a ticket will dial. The issuer's addresses come first, and that
+ * of the space's relay last. Without any, the holder needs meshsync_peer_add() or a bundle.
+ *
+ * @param[out] address  A buffer of MESHSYNC_ADDRESS_BYTES_MAX bytes.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_END          @p index is past the last address.
+ * @retval MESHSYNC_E_INVALID      The text is not a ticket.
+ * @retval MESHSYNC_E_UNSUPPORTED  The ticket has the format of a later release.
+ * @threads Any. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_ticket_address_at(const char *ticket,
+                                                                           uint32_t index,
+                                                                           char *address,
+                                                                           meshsync_error *error);
 
 /**
  * Join a space with a ticket.

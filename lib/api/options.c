@@ -16,7 +16,7 @@
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
 _Static_assert(sizeof(meshsync_options) ==
-                   offsetof(meshsync_options, memtable_bytes_max) + sizeof(uint64_t),
+                   offsetof(meshsync_options, sessions_max) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -75,6 +75,12 @@ static const struct msy_option option_table[] = {
      false},
     {"memtable_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, memtable_bytes_max), 0,
      OPTION_MIB, 128 * OPTION_MIB, true},
+    {"advertise", MSY_OPTION_TEXT, offsetof(meshsync_options, advertise), 0, 0, 0, false},
+    {"proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, proxy), 0, 0, 0, false},
+    {"fallback_proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, fallback_proxy), 0, 0, 0, false},
+    {"no_proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, no_proxy), 0, 0, 0, false},
+    {"sessions_max", MSY_OPTION_U64, offsetof(meshsync_options, sessions_max), 0, 1,
+     MSY_SESSIONS_MAX, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)

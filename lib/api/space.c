@@ -181,6 +181,29 @@ meshsync_status meshsync_space_invite(meshsync_space *space, uint64_t expires_ms
     return status;
 }
 
+meshsync_status meshsync_ticket_address_at(const char *ticket, uint32_t index, char *address,
+                                           meshsync_error *error)
+{
+    struct msy_ticket read;
+    meshsync_status status = msy_check_given(ticket, "ticket", error);
+    status = status == MESHSYNC_OK ? msy_check_given(address, "address", error) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_ticket_decode(ticket, strlen(ticket), &read, error);
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (index < read.addresses_count + (read.has_mailbox ? 1 : 0)) {
+        const char *at = index < read.addresses_count ? read.addresses[index] : read.relay_address;
+        memcpy(address, at, strlen(at) + 1);
+    } else {
+        status = msy_fail(error, MESHSYNC_E_END, "the ticket has no %saddress",
+                          index > 0 ? "further " : "");
+    }
+    msy_ticket_wipe(&read);
+    return status;
+}
+
 meshsync_status meshsync_space_join(meshsync_node *node, const char *ticket, const char *name,
                                     meshsync_space **space, meshsync_error *error)
 {
