@@ -79,8 +79,8 @@ static const char *items_parse(struct item_reader *reader, json_t **json)
         return problem;
     }
     struct json_syntax_error error;
-    *json = (reader->nonfinite ? json_read_nonfinite : json_read)(reader->text.data,
-                                                                  reader->text.len, &error);
+    *json = (reader->nonfinite ? json_read_nonfinite : json_read_shallow)(reader->text.data,
+                                                                          reader->text.len, &error);
     if (*json != NULL) {
         return NULL;
     }

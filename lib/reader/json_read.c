@@ -16,11 +16,30 @@
 /* The depth of the cells in an exported row, {"key": ..., "value": {...}}. */
 enum { JSON_CELL_DEPTH = 2 };
 
+/* The limits of json_read_shallow(). */
+enum {
+    JSON_MEMBERS_MAX = 66000,        /* In trees. A transaction has up to 65,536 operations. */
+    JSON_SHORT_BYTES_MAX = 8 << 10,  /* Of an array that becomes a tree. Any path fits. */
+    JSON_NAMES_MAX = 1 << 20,        /* In unfinished objects. A value of 4 MiB has fewer. */
+    JSON_SCALAR_BYTES_MAX = 6 << 20, /* A value of 4 MiB fits in base64. */
+    JSON_DEFERRED_HEAD_BYTES = 3     /* The mark, the bracket and a zero precede the span. */
+};
+
+struct json_name {
+    uint32_t hash, offset;
+};
+
 struct json_in {
     const char *begin, *at, *end;
     int depth;
     bool nonfinite;
     struct json_syntax_error *problem;
+    bool shallow;            /* Containers may be deferred. */
+    bool skims;              /* Values are validated and dropped. */
+    size_t members;          /* Counts against JSON_MEMBERS_MAX. */
+    size_t tree_bytes;       /* Counts against JSON_TREE_BYTES_MAX. */
+    struct json_name *names; /* Those of the unfinished objects that are skimmed; owned. */
+    size_t names_count, names_capacity;
 };
 
 static json_t *read_error(struct json_in *in, const char *message)
@@ -45,6 +64,12 @@ static json_t *read_error(struct json_in *in, const char *message)
     return NULL;
 }
 
+static json_t *read_too_large(struct json_in *in, const char *message)
+{
+    in->problem->too_large = true;
+    return read_error(in, message);
+}
+
 static int read_peek(struct json_in *in)
 {
     while (in->at < in->end && strchr(" \t\r\n", *in->at) != NULL && *in->at != '\0') {
@@ -61,7 +86,7 @@ static bool read_take(struct json_in *in, char wanted)
     return there;
 }
 
-/* Parses the string whose opening quote is at in->at. jansson decodes any escapes. */
+/* Parses the string whose opening quote is at in->at. */
 static json_t *read_string(struct json_in *in)
 {
     const char *from = in->at + 1;
@@ -78,10 +103,20 @@ static json_t *read_string(struct json_in *in)
     if (to >= in->end) {
         return read_error(in, "a string has no closing quote");
     }
-    json_error_t error;
-    json_t *json = escaped ? json_loadb(in->at, (size_t)(to + 1 - in->at),
-                                        JSON_DECODE_ANY | JSON_ALLOW_NUL, &error)
-                           : json_stringn(from, (size_t)(to - from));
+    struct msy_json_span quoted = {in->at, (size_t)(to + 1 - in->at)};
+    size_t len = (size_t)(to - from);
+    char *decoded = escaped ? malloc(quoted.len) : NULL;
+    if (escaped && decoded == NULL) {
+        return read_error(in, "out of memory");
+    }
+    const bool good =
+        !escaped || (msy_json_valid(&quoted, 0) && msy_json_decode(quoted, decoded, &len));
+    const bool fits = !in->shallow || len <= JSON_SCALAR_BYTES_MAX;
+    json_t *json = good && fits ? json_stringn(escaped ? decoded : from, len) : NULL;
+    free(decoded);
+    if (good && !fits) {
+        return read_too_large(in, "a string is larger than a value may be (4 MiB)");
+    }
     if (json == NULL) {
         return read_error(in, "a string contains invalid UTF-8 or an unknown escape");
     }
@@ -127,6 +162,13 @@ static json_t *read_number(struct json_in *in)
         }
     }
     size_t len = (size_t)(at - in->at);
+    if (in->shallow && len > JSON_SCALAR_BYTES_MAX) {
+        return read_too_large(in, "a number is larger than a value may be (4 MiB)");
+    }
+    if (in->skims) {
+        in->at = at;
+        return json_null();
+    }
     char small[24];
     if (integer && len < sizeof small) {
         memcpy(small, in->at, len);
@@ -173,12 +215,72 @@ static json_t *read_cell(struct json_in *in, struct msy_json_span rest)
 {
     struct msy_json_span name, cell;
     json_t *json = read_value(in);
-    if (json != NULL || !msy_json_next(&rest, &name, &cell) ||
+    if (json != NULL || in->skims || in->problem->too_large ||
+        !msy_json_next(&rest, &name, &cell) ||
         !msy_json_valid(&cell, MSY_JSON_DEPTH_MAX - JSON_CELL_DEPTH)) {
         return json;
     }
     in->at = cell.at + cell.len;
     return json_verbatim(cell.at, cell.len);
+}
+
+/* Notes a name of a skimmed object, in a tenth of the memory that a tree would take. */
+static bool read_note_name(struct json_in *in, const char *begin, const char *name)
+{
+    if (in->names_count == JSON_NAMES_MAX) {
+        (void)read_too_large(in, "an object is larger than a value may be (4 MiB)");
+        return false;
+    }
+    if (in->names_count == in->names_capacity) {
+        const size_t capacity = in->names_capacity > 0 ? 2 * in->names_capacity : 64;
+        struct json_name *names = realloc(in->names, capacity * sizeof *names);
+        if (names == NULL) {
+            return false;
+        }
+        in->names = names;
+        in->names_capacity = capacity;
+    }
+    uint32_t hash = 2166136261u; /* FNV-1a. */
+    for (; *name != '\0'; name++) {
+        hash = (hash ^ (uint8_t)*name) * 16777619u;
+    }
+    in->names[in->names_count++] = (struct json_name){hash, (uint32_t)(begin - in->begin)};
+    return true;
+}
+
+static int read_compare_names(const void *one, const void *other)
+{
+    const struct json_name *a = one, *b = other;
+    return a->hash != b->hash ? (a->hash > b->hash) - (a->hash < b->hash)
+                              : (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+/* Checks that the noted names from `first` on differ. Only those with equal hashes are decoded. */
+static bool read_names_differ(struct json_in *in, size_t first)
+{
+    const struct json_name *names = in->names;
+    json_t *seen = NULL;
+    bool good = true;
+    qsort(in->names + first, in->names_count - first, sizeof *names, read_compare_names);
+    for (size_t i = first; good && i < in->names_count; i++) {
+        if ((i == first || names[i - 1].hash != names[i].hash) &&
+            (i + 1 == in->names_count || names[i + 1].hash != names[i].hash)) {
+            continue;
+        }
+        struct json_in again = *in;
+        again.at = in->begin + names[i].offset;
+        json_t *name = read_string(&again);
+        seen = seen != NULL ? seen : json_object();
+        good = json_object_get(seen, json_string_value(name)) == NULL;
+        if (!good) {
+            in->at = in->begin + names[i].offset;
+            (void)read_error(in, "a name occurs twice in one object");
+        }
+        good = good && json_object_set_new(seen, json_string_value(name), json_null()) == 0;
+        json_decref(name);
+    }
+    json_decref(seen);
+    return good;
 }
 
 /* Parses one member of an object. */
@@ -204,7 +306,11 @@ static bool read_member(struct json_in *in, const char *opening, json_t *object)
         value =
             in->nonfinite && in->depth == JSON_CELL_DEPTH ? read_cell(in, rest) : read_value(in);
     }
-    bool good = value != NULL && json_object_set_new(object, text, value) == 0;
+    bool good =
+        value != NULL && (in->skims ? read_note_name(in, begin, text)
+                                    : json_object_set(object, text, value) == 0 &&
+                                          (!in->shallow || ++in->members <= JSON_MEMBERS_MAX));
+    json_decref(value);
     json_decref(name);
     return good;
 }
@@ -212,7 +318,8 @@ static bool read_member(struct json_in *in, const char *opening, json_t *object)
 /* Parses an array or object. in->at points just after the opening bracket. */
 static json_t *read_container(struct json_in *in, char closing)
 {
-    json_t *json = closing == '}' ? json_object() : json_array();
+    json_t *json = in->skims ? json_null() : closing == '}' ? json_object() : json_array();
+    const size_t names = in->names_count;
     const char *opening = in->at - 1;
     bool good = json != NULL;
     bool more = good && !read_take(in, closing);
@@ -221,7 +328,8 @@ static json_t *read_container(struct json_in *in, char closing)
             good = read_member(in, opening, json);
         } else {
             json_t *item = read_value(in);
-            good = item != NULL && json_array_append_new(json, item) == 0;
+            good = item != NULL && (in->skims || json_array_append(json, item) == 0);
+            json_decref(item);
         }
         more = good && read_take(in, ',');
         opening = in->at - 1;
@@ -231,11 +339,54 @@ static json_t *read_container(struct json_in *in, char closing)
             good = false;
         }
     }
+    good = good && (in->names_count < names + 2 || read_names_differ(in, names));
+    in->names_count = names;
     if (!good) {
         json_decref(json);
         return NULL;
     }
     return json;
+}
+
+/* Parses the container whose bracket is at `begin`. */
+static json_t *read_nested(struct json_in *in, const char *begin)
+{
+    in->depth++;
+    in->at = begin + 1;
+    json_t *json = read_container(in, *begin == '{' ? '}' : ']');
+    in->depth--;
+    return json;
+}
+
+static json_t *read_or_defer(struct json_in *in)
+{
+    const char *begin = in->at;
+    const bool outer = in->depth < JSON_CELL_DEPTH;
+    if (outer && *begin == '{') {
+        const size_t members = in->members;
+        json_t *json = read_nested(in, begin);
+        if (in->members <= JSON_MEMBERS_MAX) {
+            return json;
+        }
+        in->members = members;
+    }
+    in->skims = true;
+    const bool valid = read_nested(in, begin) != NULL;
+    in->skims = false;
+    if (!valid) {
+        return NULL;
+    }
+    const struct msy_json_span span = {begin, (size_t)(in->at - begin)};
+    if (outer && span.len <= JSON_SHORT_BYTES_MAX && in->tree_bytes < JSON_TREE_BYTES_MAX) {
+        in->tree_bytes += span.len;
+        in->shallow = false;
+        json_t *json = read_nested(in, begin);
+        in->shallow = true;
+        return json;
+    }
+    char deferred[JSON_DEFERRED_HEAD_BYTES + sizeof span] = {JSON_NUMBER_MARK, *begin};
+    memcpy(deferred + JSON_DEFERRED_HEAD_BYTES, &span, sizeof span);
+    return json_stringn_nocheck(deferred, sizeof deferred);
 }
 
 /* Recursion is limited to MSY_JSON_DEPTH_MAX. */
@@ -263,24 +414,26 @@ static json_t *read_value(struct json_in *in)
     if (in->depth == MSY_JSON_DEPTH_MAX) {
         return read_error(in, "the value is nested deeper than 2,048 levels");
     }
-    in->depth++;
-    in->at++;
-    json_t *json = read_container(in, byte == '{' ? '}' : ']');
-    in->depth--;
-    return json;
+    return in->shallow && !in->skims ? read_or_defer(in) : read_nested(in, in->at);
 }
 
-static json_t *read_all(const char *text, size_t len, bool nonfinite,
+static json_t *read_all(const char *text, size_t len, bool shallow, bool nonfinite,
                         struct json_syntax_error *problem)
 {
-    struct json_in in = {
-        .begin = text, .at = text, .end = text + len, .nonfinite = nonfinite, .problem = problem};
-    (void)snprintf(problem->message, sizeof problem->message, "out of memory");
+    struct json_in in = {.begin = text,
+                         .at = text,
+                         .end = text + len,
+                         .nonfinite = nonfinite,
+                         .problem = problem,
+                         .shallow = shallow && len > JSON_TREE_BYTES_MAX};
+    problem->too_large = false;
+    memcpy(problem->message, "out of memory", sizeof "out of memory");
     problem->at = 0;
     if (len >= 3 && memcmp(text, "\xef\xbb\xbf", 3) == 0) {
         in.at += 3; /* Concatenated files may have a byte order mark on any line. */
     }
     json_t *json = read_value(&in);
+    free(in.names);
     if (json != NULL && read_peek(&in) >= 0) {
         json_decref(json);
         return read_error(&in, "more text follows the end of the value");
@@ -290,12 +443,72 @@ static json_t *read_all(const char *text, size_t len, bool nonfinite,
 
 json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem)
 {
-    return read_all(text, len, false, problem);
+    return read_all(text, len, false, false, problem);
+}
+
+json_t *json_read_shallow(const char *text, size_t len, struct json_syntax_error *problem)
+{
+    return read_all(text, len, true, false, problem);
 }
 
 json_t *json_read_nonfinite(const char *text, size_t len, struct json_syntax_error *problem)
 {
-    return read_all(text, len, true, problem);
+    return read_all(text, len, true, true, problem);
+}
+
+json_t *json_read_opaque(const char *text, size_t len, struct json_syntax_error *problem)
+{
+    json_t *json = json_read_shallow(text, len, problem);
+    if (len <= JSON_TREE_BYTES_MAX || (!json_is_object(json) && json_deferred(json).len == 0)) {
+        return json;
+    }
+    char *compact = json_text(json, JSON_ONE_LINE);
+    json_decref(json);
+    json = compact != NULL ? json_verbatim(compact, strlen(compact)) : NULL;
+    free(compact);
+    return json;
+}
+
+struct msy_json_span json_deferred(const json_t *json)
+{
+    struct msy_json_span span = {NULL, 0};
+    const char *text = json_number_text(json);
+    if (text != NULL && json_string_length(json) == JSON_DEFERRED_HEAD_BYTES + sizeof span &&
+        text[1] == '\0') {
+        memcpy(&span, text - 1 + JSON_DEFERRED_HEAD_BYTES, sizeof span);
+    }
+    return span;
+}
+
+bool json_is_deferred(const json_t *json, char bracket)
+{
+    const struct msy_json_span span = json_deferred(json);
+    return span.len > 0 && span.at[0] == bracket;
+}
+
+json_t *json_expand(json_t *json)
+{
+    struct json_syntax_error unused;
+    const struct msy_json_span span = json_deferred(json);
+    return span.len > 0 ? json_read_shallow(span.at, span.len, &unused) : json_incref(json);
+}
+
+bool json_cursor_init(struct json_cursor *cursor, const json_t *array)
+{
+    *cursor = (struct json_cursor){array, json_deferred(array), 0, json_array_size(array)};
+    for (struct msy_json_span rest = cursor->rest, item; msy_json_next(&rest, NULL, &item);) {
+        cursor->count++;
+    }
+    return json_is_array(array) || json_is_deferred(array, '[');
+}
+
+json_t *json_cursor_next(struct json_cursor *cursor)
+{
+    struct json_syntax_error unused;
+    struct msy_json_span item;
+    return msy_json_next(&cursor->rest, NULL, &item)
+               ? json_read_shallow(item.at, item.len, &unused)
+               : json_incref(json_array_get(cursor->array, cursor->index++));
 }
 
 json_t *json_verbatim(const char *text, size_t len)

@@ -13,19 +13,52 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { JSON_MESSAGE_BYTES = 160 };
+#include "base/json_scan.h"
+
+enum {
+    JSON_MESSAGE_BYTES = 160,
+    JSON_TREE_BYTES_MAX = 64 << 10 /* A tree takes up to 80 times the memory of its text. */
+};
 
 /* Position and description of a syntax error. */
 struct json_syntax_error {
     size_t at; /* Offset in the text. */
     char message[JSON_MESSAGE_BYTES];
+    bool too_large; /* The text exceeds a limit, and may be valid. */
 };
 
 /* Parses exactly one value. Returns a new reference, or NULL with *problem set. */
 json_t *json_read(const char *text, size_t len, struct json_syntax_error *problem);
-/* Also reads NaN, Infinity and -Infinity as numbers, as Python writes them. The result is for typed
- * columns, and must not be stored as JSON. */
+/*
+ * Like json_read(), but with bounded memory. In a text of over JSON_TREE_BYTES_MAX, only objects
+ * and short arrays of the first two levels become trees. Other containers, and objects with more
+ * members than a transaction could write, are validated and deferred: they borrow from `text`.
+ */
+json_t *json_read_shallow(const char *text, size_t len, struct json_syntax_error *problem);
+/* Like json_read_shallow(), but also reads NaN, Infinity and -Infinity as numbers, as Python writes
+ * them. The result is for typed columns, and must not be stored as JSON. */
 json_t *json_read_nonfinite(const char *text, size_t len, struct json_syntax_error *problem);
+
+/* Reads a value that will only be written. A large container becomes compact, verbatim text. */
+json_t *json_read_opaque(const char *text, size_t len, struct json_syntax_error *problem);
+
+/* Returns the text of a deferred container, or an empty span for any other value. */
+struct msy_json_span json_deferred(const json_t *json);
+/* Returns true for a deferred container that starts with this bracket. */
+bool json_is_deferred(const json_t *json, char bracket);
+/* Returns a new reference to the value, with two more levels read if it is deferred. */
+json_t *json_expand(json_t *json);
+
+/* Iterates over an array, which may be deferred. */
+struct json_cursor {
+    const json_t *array;
+    struct msy_json_span rest;
+    size_t index, count;
+};
+/* Returns false if the value is not an array. */
+bool json_cursor_init(struct json_cursor *cursor, const json_t *array);
+/* Returns a new reference, or NULL after the last item or if out of memory. */
+json_t *json_cursor_next(struct json_cursor *cursor);
 
 /* Stores valid JSON as text, which is written unchanged. Returns NULL if out of memory. */
 json_t *json_verbatim(const char *text, size_t len);

@@ -55,12 +55,11 @@ static void write_text(struct json_out *out, const char *text)
     out->sink(out->user, text, strlen(text));
 }
 
-static void write_string(struct json_out *out, const char *text, size_t len)
+static void write_escaped(struct json_out *out, const char *text, size_t len)
 {
     static const char letters[] = "btn\0fr"; /* Escape letters for the character codes 8 to 13. Code
                                                 11 has no letter. */
     size_t from = 0;
-    write_text(out, "\"");
     for (size_t i = 0; i < len; i++) {
         uint8_t byte = (uint8_t)text[i];
         if (byte >= ' ' && byte != '"' && byte != '\\') {
@@ -78,7 +77,48 @@ static void write_string(struct json_out *out, const char *text, size_t len)
         from = i + 1;
     }
     out->sink(out->user, text + from, len - from);
+}
+
+static void write_string(struct json_out *out, const char *text, size_t len)
+{
     write_text(out, "\"");
+    write_escaped(out, text, len);
+    write_text(out, "\"");
+}
+
+/* Writes a valid escape sequence as write_string() spells it, and returns its length. */
+static size_t write_respelled(struct json_out *out, const char *at)
+{
+    const bool pair = at[1] == 'u' && (at[2] == 'd' || at[2] == 'D') && at[3] >= '8';
+    const size_t len = pair ? 12 : at[1] == 'u' ? 6 : 2;
+    char quoted[16] = "\"";
+    char decoded[sizeof quoted];
+    size_t decoded_len = 0;
+    memcpy(quoted + 1, at, len);
+    (void)msy_json_decode((struct msy_json_span){quoted, len + 2}, decoded, &decoded_len);
+    write_escaped(out, decoded, decoded_len);
+    return len;
+}
+
+/* Writes a deferred container exactly as its tree would be written on one line. */
+static void write_deferred(struct json_out *out, struct msy_json_span span)
+{
+    const char *from = span.at;
+    const char *end = span.at + span.len;
+    bool quoted = false;
+    for (const char *at = from; at < end;) {
+        quoted = quoted != (*at == '"');
+        const bool minus_zero = !quoted && *at == '-' && at[1] == '0' &&
+                                strchr("eE", at[-1]) == NULL && strchr(".eE", at[2]) == NULL;
+        if (quoted ? *at == '\\' : *at <= ' ' || minus_zero) {
+            out->sink(out->user, from, (size_t)(at - from));
+            at += quoted ? write_respelled(out, at) : 1;
+            from = at;
+        } else {
+            at++;
+        }
+    }
+    out->sink(out->user, from, (size_t)(end - from));
 }
 
 static void write_line_end(struct json_out *out)
@@ -145,6 +185,8 @@ static void write_value(struct json_out *out, const json_t *json)
     case JSON_STRING:
         if (text == NULL) {
             write_string(out, json_string_value(json), json_string_length(json));
+        } else if (json_deferred(json).len > 0) {
+            write_deferred(out, json_deferred(json));
         } else {
             write_text(out, text);
         }

@@ -116,6 +116,22 @@ int line_reader_next(struct line_reader *reader, char **line, size_t *len, const
     }
 }
 
+const char *line_reader_rest(struct line_reader *reader, char **line, size_t *len)
+{
+    const char *problem = NULL;
+    (*line)[*len] = reader->after_cr ? '\r' : '\n';
+    reader->at = (size_t)(*line - reader->data);
+    while (problem == NULL && !reader->ended) {
+        problem = reader->len - reader->at > LINE_BYTES_MAX
+                      ? "the JSON exceeds 32 MiB: give one operation per line"
+                      : lines_fill(reader);
+    }
+    *line = reader->data + reader->at;
+    *len = reader->len - reader->at;
+    reader->at = reader->len;
+    return problem;
+}
+
 void json_lines_init(struct json_lines *reader, struct reader_input input, const char *encoding)
 {
     reader->rows = 0;
@@ -134,7 +150,7 @@ int json_lines_next(struct json_lines *reader, json_t **row, const char **proble
             return got;
         }
     } while (strspn(line, " \t") == len);
-    *row = (reader->nonfinite ? json_read_nonfinite : json_read)(line, len, &error);
+    *row = (reader->nonfinite ? json_read_nonfinite : json_read_shallow)(line, len, &error);
     if (*row == NULL) {
         (void)snprintf(reader->message, sizeof reader->message, "invalid JSON: %s%s", error.message,
                        reader->rows == 0
@@ -144,7 +160,7 @@ int json_lines_next(struct json_lines *reader, json_t **row, const char **proble
         *problem = reader->message;
         return -1;
     }
-    if (json_is_array(*row)) {
+    if (json_is_array(*row) || json_is_deferred(*row, '[')) {
         json_decref(*row);
         *problem = "the row is an array, not an object: use " OPTION(
             "format json") " for rows in an array";

@@ -24,6 +24,8 @@ void line_reader_fini(struct line_reader *reader);
 /* Returns 1 for a line, 0 at the end of the input, or -1 with a message in *problem. The line
  * excludes its terminator and is valid until the next call. */
 int line_reader_next(struct line_reader *reader, char **line, size_t *len, const char **problem);
+/* Extends the line that was just returned to the end of the input. Returns an error, or NULL. */
+const char *line_reader_rest(struct line_reader *reader, char **line, size_t *len);
 
 /* Reads JSON lines. Release it with line_reader_fini(). */
 struct json_lines {
@@ -34,7 +36,7 @@ struct json_lines {
 };
 void json_lines_init(struct json_lines *reader, struct reader_input input, const char *encoding);
 /* Returns 1 with a new reference in *row, 0 at the end of the input, or -1 with a message for
- * spell_options() in *problem. Skips blank lines. */
+ * spell_options() in *problem. Skips blank lines. The row is valid until the next call. */
 int json_lines_next(struct json_lines *reader, json_t **row, const char **problem);
 
 #endif

@@ -274,6 +274,23 @@ static void items(struct memory_io *memory, bool inner)
     io_fini(&io);
 }
 
+/* White space makes the text long enough to be deferred, which must not change the result. */
+static void shallow(meshsync_bytes text, const json_t *tree)
+{
+    struct json_syntax_error wrong;
+    char *padded = malloc(text.len + JSON_TREE_BYTES_MAX);
+    kit_must(padded != NULL);
+    memset(mempcpy(padded, text.data, text.len), ' ', JSON_TREE_BYTES_MAX);
+    json_t *item = json_read_shallow(padded, text.len + JSON_TREE_BYTES_MAX, &wrong);
+    char *got = json_text(item, JSON_ONE_LINE);
+    char *wanted = json_text(tree, JSON_ONE_LINE);
+    kit_must(got == NULL || wanted == NULL ? got == wanted : strcmp(got, wanted) == 0);
+    json_decref(item);
+    free(wanted);
+    free(got);
+    free(padded);
+}
+
 static void lines(struct memory_io *memory, uint8_t first)
 {
     size_t left = (size_t)(memory->input.end - memory->input.at);
@@ -281,6 +298,9 @@ static void lines(struct memory_io *memory, uint8_t first)
     struct json_syntax_error wrong;
     json_t *item = json_read((const char *)text.data, text.len, &wrong);
     kit_must(item != NULL || (wrong.message[0] != 0 && wrong.at <= text.len));
+    if (text.len % 8 == 1) { /* The padding is slow. */
+        shallow(text, item);
+    }
     if (item != NULL) {
         char *once = json_text(item, first % 8 < 4 ? JSON_ONE_LINE : JSON_INDENTED);
         json_t *again = json_read(once, strlen(once), &wrong);

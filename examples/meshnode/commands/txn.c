@@ -153,25 +153,36 @@ static int txn_add(struct cli_context *ctx, struct txn_tally *tally, json_t *op,
     return code == CLI_EXIT_DONE ? txn_check_line(ctx, op, tally) : code;
 }
 
+/* Counts the line endings before offset `at`, except one that ends the text. */
+static uint64_t txn_lines_before(const char *text, size_t len, size_t at)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < at && i + 1 < len; i++) {
+        count += text[i] == '\n' || (text[i] == '\r' && text[i + 1] != '\n') ? 1 : 0;
+    }
+    return count;
+}
+
 /* Adds the JSON that starts on line `number`: an operation or, at the start, an array of them. */
 static int txn_parse(struct cli_context *ctx, struct txn_tally *tally, const char *text, size_t len,
                      uint64_t number)
 {
     struct json_syntax_error problem = {.at = 0};
-    json_t *json = json_read(text, len, &problem);
+    struct json_cursor ops;
+    json_t *json = json_read_shallow(text, len, &problem);
     if (json == NULL) {
-        for (size_t i = 0; i < problem.at && i + 1 < len; i++) {
-            number += text[i] == '\n' ? 1 : 0;
-        }
-        return cli_fail(ctx, MESHSYNC_E_INVALID,
-                        "line %" PRIu64 ": invalid JSON: %s; nothing was written", number,
-                        problem.message);
+        return cli_fail(ctx, problem.too_large ? MESHSYNC_E_LIMIT : MESHSYNC_E_INVALID,
+                        "line %" PRIu64 ": %s%s; nothing was written",
+                        number + txn_lines_before(text, len, problem.at),
+                        problem.too_large ? "" : "invalid JSON: ", problem.message);
     }
-    int code = json_is_array(json) && tally->ops_count == 0
+    int code = json_cursor_init(&ops, json) && tally->ops_count == 0
                    ? CLI_EXIT_DONE
                    : txn_add(ctx, tally, json, "line", number);
-    for (size_t i = 0; i < json_array_size(json) && code == CLI_EXIT_DONE; i++) {
-        code = txn_add(ctx, tally, json_array_get(json, i), "operation", i + 1);
+    for (size_t i = 0; i < ops.count && code == CLI_EXIT_DONE; i++) {
+        json_t *op = json_cursor_next(&ops);
+        code = op != NULL ? txn_add(ctx, tally, op, "operation", i + 1) : no_memory(ctx);
+        json_decref(op);
     }
     json_decref(json);
     return code;
@@ -181,27 +192,11 @@ static int txn_parse(struct cli_context *ctx, struct txn_tally *tally, const cha
 static int txn_read_document(struct cli_context *ctx, struct txn_tally *tally,
                              struct line_reader *reader, char *line, size_t len)
 {
-    const uint64_t first = reader->number;
-    const char *problem = "the JSON exceeds 32 MiB: give one operation per line";
-    char *text = NULL;
-    size_t size = 0;
-    FILE *all = open_memstream(&text, &size);
-    bool good = all != NULL;
-    int got = 1;
-    for (size_t total = len; good && got > 0 && total <= LINE_BYTES_MAX; total += len + 1) {
-        const char *cause = NULL;
-        good = fwrite(line, 1, len, all) == len && fputc('\n', all) != EOF;
-        got = line_reader_next(reader, &line, &len, &cause);
-        problem = got < 0 ? cause : problem;
-    }
-    good = all != NULL && fclose(all) == 0 && good && text != NULL;
-    const int code =
-        !good      ? no_memory(ctx)
-        : got == 0 ? txn_parse(ctx, tally, text, size, first)
-                   : cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
-                              reader->number, problem);
-    free(text);
-    return code;
+    const char *problem = line_reader_rest(reader, &line, &len);
+    return problem == NULL
+               ? txn_parse(ctx, tally, line, len, reader->number)
+               : cli_fail(ctx, MESHSYNC_E_INVALID, "line %" PRIu64 ": %s; nothing was written",
+                          reader->number + txn_lines_before(line, len, len), problem);
 }
 
 /* Adds all input lines to the transaction, without committing it. */

@@ -264,7 +264,7 @@ static json_t *write_json(const struct write_run *run, const meshsync_value *val
     if (value->type == MESHSYNC_VALUE_JSON ||
         (run->path.count == 1 && value->bytes.len > 0 && text[0] == '{' &&
          (value->type == MESHSYNC_VALUE_STRING || value->type == MESHSYNC_VALUE_BYTES))) {
-        return json_read(text, value->bytes.len, problem);
+        return json_read_shallow(text, value->bytes.len, problem);
     }
     if (value->type == MESHSYNC_VALUE_INT) {
         return json_integer(value->integer);

@@ -99,7 +99,7 @@ static json_t *value_of_field(const meshsync_value *value)
             text = (struct msy_json_span){text.at + 3, text.len - 3};
         }
         json = msy_json_valid(&text, SINK_EMBED_DEPTH_MAX)
-                   ? json_read((const char *)value->bytes.data, value->bytes.len, &problem)
+                   ? json_read_opaque((const char *)value->bytes.data, value->bytes.len, &problem)
                    : NULL;
         return json != NULL ? json : json_of_bytes(value->bytes);
     }

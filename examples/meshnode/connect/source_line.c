@@ -186,7 +186,7 @@ bool source_line_parse(const char *text, size_t len, struct source_line *line,
     }
     if (scan.at != text + len) {
         struct json_syntax_error syntax;
-        json_t *json = json_read(text, len, &syntax);
+        json_t *json = json_read_shallow(text, len, &syntax);
         (void)snprintf(problem, JSON_MESSAGE_BYTES, "%s",
                        json == NULL ? syntax.message : "it is not a JSON object");
         json_decref(json);

@@ -292,7 +292,7 @@ static bool write_value(struct source_writer *writer, meshsync_txn *txn,
 static bool write_invalid_json(struct source_writer *writer, struct msy_json_span text)
 {
     struct json_syntax_error problem;
-    json_t *json = json_read(text.at, text.len, &problem);
+    json_t *json = json_read_shallow(text.at, text.len, &problem);
     const char *reason = json == NULL ? problem.message : "it starts with a byte order mark";
     json_decref(json);
     return source_error(writer, MESHSYNC_E_INVALID, "invalid JSON: %s", reason);
@@ -323,7 +323,7 @@ static void value_compact(struct source_writer *writer, struct owned_value *out)
     out->value.bytes = span_bytes((struct msy_json_span){begin, (size_t)(to - begin)});
     writer->room_used += out->value.bytes.len;
     struct json_syntax_error unused; /* JSON that has no tree keeps its spelling. */
-    json_t *json = respell ? json_read(begin, out->value.bytes.len, &unused) : NULL;
+    json_t *json = respell ? json_read_shallow(begin, out->value.bytes.len, &unused) : NULL;
     out->memory = json != NULL ? json_text(json, JSON_ONE_LINE) : NULL;
     out->value.bytes = out->memory != NULL ? meshsync_bytes_of(out->memory) : out->value.bytes;
     json_decref(json);
@@ -511,7 +511,7 @@ static bool write_operation(struct source_writer *writer, meshsync_txn *txn,
     if (line->kind > SOURCE_PATCH || source_has(line, MEMBER_FIELD) ||
         source_has(line, MEMBER_UPDATE)) {
         struct json_syntax_error problem;
-        json_t *json = json_read(line->text, line->len, &problem);
+        json_t *json = json_read_shallow(line->text, line->len, &problem);
         const bool good =
             json != NULL
                 ? row_apply_op(&writer->target->tables, txn, 0, json, &writer->error)

@@ -33,7 +33,7 @@ bool row_write_is_typed(struct tables *tables, const struct row_write *write)
         return false;
     }
     return write->path.parts_count == 1
-               ? json_is_object(write->value)
+               ? json_is_object(write->value) || json_is_deferred(write->value, '{')
                : write->path.parts_count == 2 &&
                      put_column(tables, table, write->path.parts[1]) != NULL;
 }
@@ -118,6 +118,10 @@ meshsync_status row_write_apply(struct tables *tables, meshsync_txn *txn,
     const struct open_table *table = tables_find(tables, write->collection);
     if (table == NULL) {
         return tables->error.status;
+    }
+    if (write->path.parts_count == 1 && json_is_deferred(write->value, '{')) {
+        return put_fail(tables, MESHSYNC_E_LIMIT,
+                        "the row has more members than a table has columns");
     }
     if (write->update &&
         (!table->has_columns || write->path.parts_count > 1 || !json_is_object(write->value))) {

@@ -28,7 +28,8 @@ json_t *cell_json(const meshsync_cell *cell)
     struct json_syntax_error unused;
     size_t len = 0;
     char *text = cell_json_text(cell, &len);
-    json_t *json = text != NULL ? json_read(text, len, &unused) : NULL;
+    json_t *json =
+        text != NULL ? (text[0] == '"' ? json_read : json_read_opaque)(text, len, &unused) : NULL;
     if (json == NULL && text != NULL) { /* A tree cannot hold all JSON, such as a repeated name. */
         for (char *at = text; (at = strpbrk(at, "\r\n")) != NULL;) {
             *at = ' ';

@@ -32,6 +32,14 @@ bool row_check(struct row_error *error, meshsync_status status, const meshsync_e
     return false;
 }
 
+static bool row_is_object(const json_t *json, const char *name, struct row_error *error)
+{
+    return json_is_object(json) ||
+           row_fail(error, name,
+                    json_is_deferred(json, '{') ? "has more than 65,536 members: split it"
+                                                : "is not a JSON object");
+}
+
 static bool row_put(struct row_target *target, const struct field_path *fields,
                     const meshsync_value *value, struct row_error *error)
 {
@@ -155,6 +163,14 @@ static bool row_members(struct row_target *target, struct field_path *path, json
 {
     const char *name = NULL;
     json_t *member = NULL;
+    if (json_is_deferred(object, '{')) {
+        json_t *tree = json_expand(object);
+        const bool good = tree == NULL ? row_fail(error, "value", "does not fit in memory")
+                                       : row_is_object(tree, "value", error) &&
+                                             row_members(target, path, tree, error);
+        json_decref(tree);
+        return good;
+    }
     if (json_object_size(object) == 0) {
         return row_touch(target, path, error);
     }
@@ -167,7 +183,7 @@ static bool row_members(struct row_target *target, struct field_path *path, json
             return row_fail(error, name, problem);
         }
         bool good = true;
-        if (json_is_object(member)) {
+        if (json_is_object(member) || json_is_deferred(member, '{')) {
             good = row_members(target, path, member, error); /* The recursion is bounded by the
                                                                 maximum length of a path. */
         } else {
@@ -210,7 +226,8 @@ static bool row_exported(struct row_target *target, struct field_path *path, con
         if (value == NULL) {
             return row_touch(target, path, error);
         }
-        if (json_is_object(value) && json_object_get(row, "field") == NULL) {
+        if ((json_is_object(value) || json_is_deferred(value, '{')) &&
+            json_object_get(row, "field") == NULL) {
             return row_members(target, path, value, error);
         }
         return row_value(target, path, row, error);
@@ -221,8 +238,8 @@ static bool row_exported(struct row_target *target, struct field_path *path, con
 
 bool row_apply_exported(struct row_target *target, const json_t *row, struct row_error *error)
 {
-    if (!json_is_object(row)) {
-        return row_fail(error, "row", "is not a JSON object");
+    if (!row_is_object(row, "row", error)) {
+        return false;
     }
     if (!row_set_expiry(target, json_object_get(row, "due_ms"), error)) {
         return false;
@@ -285,11 +302,11 @@ bool row_apply_keyed(struct row_target *target, json_t *row, const char *key_mem
                      struct row_error *error)
 {
     char digits[24];
-    if (!json_is_object(row)) {
-        return row_fail(error, "row", "is not a JSON object");
+    if (!row_is_object(row, "row", error)) {
+        return false;
     }
     const json_t *key = json_object_get(row, key_member);
-    const char *number = json_number_text(key);
+    const char *number = json_is_numeric(key) ? json_number_text(key) : NULL;
     bool integer = json_is_integer(key) || (number != NULL && strpbrk(number, ".eE") == NULL);
     if (key == NULL) {
         return row_key_missing(error, key_member, row);
@@ -376,9 +393,11 @@ static bool row_route_op(struct tables *tables, struct row_target *target, enum 
     const char *type = json_string_value(json_object_get(line, "type"));
     const bool puts = op == ROW_PUT || (op == ROW_MSET && path->count > 1);
     /* {"b64":...} is a value of bytes, and a "type" says how to store the value. */
-    const bool plain = type != NULL ? strcmp(type, "json") == 0 && !json_is_string(write.value)
-                                    : json_object_size(write.value) != 1 ||
-                                          json_object_get(write.value, "b64") == NULL;
+    const bool plain =
+        type != NULL
+            ? strcmp(type, "json") == 0 &&
+                  (!json_is_string(write.value) || json_deferred(write.value).len > 0)
+            : json_object_size(write.value) != 1 || json_object_get(write.value, "b64") == NULL;
     if (update != NULL && !json_is_boolean(update) && !json_is_null(update)) {
         return row_fail(error, "update", "must be true or false");
     }
@@ -429,8 +448,8 @@ static bool row_condition(const json_t *line, enum row_op op, meshsync_condition
 bool row_apply_op(struct tables *tables, meshsync_txn *txn, uint64_t ttl_ms, const json_t *line,
                   struct row_error *error)
 {
-    if (!json_is_object(line)) {
-        return row_fail(error, "line", "is not a JSON object");
+    if (!row_is_object(line, "line", error)) {
+        return false;
     }
     const char *name = json_string_value(json_object_get(line, "op"));
     int op = 0;

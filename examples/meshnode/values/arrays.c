@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "reader/json_buffer.h"
 #include "values/values.h"
 
 static const char array_no_memory[] = "out of memory";
@@ -151,6 +152,20 @@ static bool element_from_json(const json_t *json, int32_t dtype, uint8_t *at)
 
 /* ---- Arrays ---- */
 
+/* Returns the elements as verbatim text, because a tree takes 40 bytes for each. */
+static json_t *array_elements_text(const meshsync_array *array)
+{
+    struct json_buffer text = {.data = NULL};
+    for (size_t at = 0; at < array->data.len; at += meshsync_dtype_bytes(array->dtype)) {
+        json_buffer_text(&text, at == 0 ? "[" : ",");
+        json_buffer_take(&text, element_to_json(array->data.data + at, array->dtype));
+    }
+    json_buffer_text(&text, "]");
+    json_t *json = text.failed ? NULL : json_verbatim(text.data, text.len);
+    free(text.data);
+    return json;
+}
+
 json_t *json_of_array(const meshsync_value *value)
 {
     meshsync_array array = {.size = sizeof array};
@@ -158,11 +173,12 @@ json_t *json_of_array(const meshsync_value *value)
         return NULL;
     }
     json_t *object = json_object();
-    json_t *elements = json_array();
+    const bool large = array.data.len > JSON_TREE_BYTES_MAX;
+    json_t *elements = large ? array_elements_text(&array) : json_array();
     json_t *shape = json_array();
     const uint32_t bytes = meshsync_dtype_bytes(array.dtype);
     bool good = true;
-    for (size_t at = 0; good && at < array.data.len; at += bytes) {
+    for (size_t at = 0; good && !large && at < array.data.len; at += bytes) {
         good = json_array_append_new(elements,
                                      element_to_json(array.data.data + at, array.dtype)) == 0;
     }
@@ -179,9 +195,8 @@ json_t *json_of_array(const meshsync_value *value)
     return object;
 }
 
-static const char *array_shape(const json_t *json, meshsync_array *array)
+static const char *array_shape(const json_t *json, const json_t *shape, meshsync_array *array)
 {
-    const json_t *shape = json_object_get(json, "shape");
     const json_t *dtype = json_object_get(json, "dtype");
     const char *name = json_is_text(dtype) ? json_string_value(dtype) : "";
     for (array->dtype = 1; meshsync_dtype_name(array->dtype) != NULL; array->dtype++) {
@@ -207,16 +222,21 @@ static const char *array_shape(const json_t *json, meshsync_array *array)
 const char *value_of_array(const json_t *json, struct owned_value *out)
 {
     meshsync_array array = {.size = sizeof array};
-    const json_t *elements = json_object_get(json, "array");
-    if (!json_is_array(elements)) {
+    struct json_cursor elements;
+    if (!json_cursor_init(&elements, json_object_get(json, "array"))) {
         return "must be {\"array\":[...],\"dtype\":\"f4\",\"shape\":[...]}";
     }
-    const char *problem = array_shape(json, &array);
+    json_t *shape = json_expand(json_object_get(json, "shape"));
+    const char *problem = array_shape(json, shape, &array);
+    json_decref(shape);
     if (problem != NULL) {
         return problem;
     }
     const uint32_t bytes = meshsync_dtype_bytes(array.dtype);
-    const size_t count = json_array_size(elements);
+    const size_t count = elements.count;
+    if (count * bytes > MESHSYNC_VALUE_BYTES_MAX) {
+        return "is over 4 MiB";
+    }
     /* Write the elements directly into the buffer of the packed value. */
     uint8_t *memory = malloc(MESHSYNC_ARRAY_HEAD_BYTES_MAX + count * bytes);
     if (memory == NULL) {
@@ -225,8 +245,11 @@ const char *value_of_array(const json_t *json, struct owned_value *out)
     out->memory = memory;
     array.data = (meshsync_bytes){memory + MESHSYNC_ARRAY_HEAD_BYTES_MAX, count * bytes};
     for (size_t i = 0; i < count; i++) {
-        if (!element_from_json(json_array_get(elements, i), array.dtype,
-                               memory + MESHSYNC_ARRAY_HEAD_BYTES_MAX + i * bytes)) {
+        json_t *element = json_cursor_next(&elements);
+        const bool good = element_from_json(element, array.dtype,
+                                            memory + MESHSYNC_ARRAY_HEAD_BYTES_MAX + i * bytes);
+        json_decref(element);
+        if (!good) {
             return "has an element that its \"dtype\" cannot hold";
         }
     }
@@ -236,6 +259,8 @@ const char *value_of_array(const json_t *json, struct owned_value *out)
 }
 
 /* ---- Rows ---- */
+
+enum { ROW_COLUMNS_MAX = 1 << 17 }; /* Each takes about 100 bytes until the row is packed. */
 
 /* Converts a column to its JSON value, or to {"value","type"} if the value alone would be
  * ambiguous. */
@@ -306,18 +331,25 @@ static const char *row_pack(const meshsync_row *row, struct owned_value *out)
 
 const char *value_of_row(const json_t *json, struct owned_value *out)
 {
-    const json_t *columns = json_object_get(json, "row");
-    const size_t count = json_array_size(columns);
+    struct json_cursor columns;
+    const bool listed = json_cursor_init(&columns, json_object_get(json, "row"));
+    const size_t count = columns.count;
     meshsync_row row = {.size = sizeof row, .columns_count = count};
-    if (!json_is_array(columns) ||
-        !element_whole(json_object_get(json, "version"), false, 8, &row.version)) {
+    if (!listed || !element_whole(json_object_get(json, "version"), false, 8, &row.version)) {
         return "must be {\"row\":[...],\"version\":N}";
+    }
+    if (count > ROW_COLUMNS_MAX) {
+        return "has more than 131,072 columns";
     }
     struct owned_value *owned = calloc(count + 1, sizeof *owned);
     row.columns = calloc(count + 1, sizeof *row.columns);
     const char *problem = owned == NULL || row.columns == NULL ? array_no_memory : NULL;
-    for (size_t i = 0; i < count && problem == NULL; i++) {
-        problem = column_from_json(json_array_get(columns, i), &owned[i]);
+    for (size_t i = 0, bytes = 0; i < count && problem == NULL; i++) {
+        json_t *column = json_cursor_next(&columns);
+        problem = column_from_json(column, &owned[i]);
+        json_decref(column);
+        bytes += owned[i].value.bytes.len;
+        problem = bytes > MESHSYNC_VALUE_BYTES_MAX ? "is over 4 MiB" : problem;
         row.columns[i] = owned[i].value;
     }
     problem = problem != NULL ? problem : row_pack(&row, out);

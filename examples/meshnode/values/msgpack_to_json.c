@@ -6,16 +6,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "reader/json_buffer.h"
 #include "values/values.h"
 
 /* The library rejects values that are nested deeper than UNPACK_DEPTH_MAX. */
 enum { UNPACK_DEPTH_MAX = 64, UNPACK_EXT_ARRAY = 5, UNPACK_EXT_TIME = 0xff };
 
-struct unpack_level {
-    json_t *into; /* The container being filled; owned by its parent. */
-    uint64_t left;
-    bool map;
-};
 struct unpack_item {
     json_t *json;
     uint64_t count; /* Number of entries of an array or map; otherwise 0. */
@@ -161,48 +157,42 @@ static struct unpack_item unpack_item(meshsync_bytes *left, enum msgpack_times t
     return item;
 }
 
-/* Adds `json` to the array or object being built. Takes ownership of `json`, even on failure. */
-static bool unpack_into(struct unpack_level *level, const json_t *name, json_t *json)
+/* Writes an item and its entries as text, because a tree may take 200 times the packed size.
+ * Releases the item. */
+static bool unpack_write(meshsync_bytes *left, struct unpack_item item, enum msgpack_times times,
+                         size_t depth, struct json_buffer *out)
 {
-    level->left -= 1;
-    if (!level->map) {
-        return json_array_append_new(level->into, json) == 0;
+    if (item.count == 0 || item.json == NULL) {
+        json_buffer_take(out, item.json);
+        return !out->failed;
     }
-    const char *text = json_string_value(name); /* NULL if the key is not a string. */
-    if (text == NULL || strlen(text) != json_string_length(name)) {
-        json_decref(json);
-        return false;
+    json_decref(item.json);
+    bool good = depth < UNPACK_DEPTH_MAX;
+    for (uint64_t i = 0; good && i < item.count; i++) {
+        json_buffer_text(out, i > 0 ? "," : item.map ? "{" : "[");
+        if (item.map) {
+            json_t *name = unpack_item(left, TIMES_AS_EXT).json;
+            const char *text = json_string_value(name); /* NULL if the key is not a string. */
+            good = text != NULL && strlen(text) == json_string_length(name);
+            json_buffer_take(out, name);
+            json_buffer_text(out, ":");
+        }
+        good = good && unpack_write(left, unpack_item(left, times), times, depth + 1, out);
     }
-    return json_object_set_new(level->into, text, json) == 0;
+    json_buffer_text(out, item.map ? "}" : "]");
+    return good && !out->failed;
 }
 
 json_t *json_of_msgpack(meshsync_bytes bytes, enum msgpack_times times)
 {
-    struct unpack_level levels[UNPACK_DEPTH_MAX];
-    size_t depth = 0;
-    json_t *root = NULL;
-    bool good = true;
-    do {
-        json_t *name =
-            depth > 0 && levels[depth - 1].map ? unpack_item(&bytes, TIMES_AS_EXT).json : NULL;
-        const struct unpack_item item = unpack_item(&bytes, times);
-        good = item.json != NULL && (item.count == 0 || depth < UNPACK_DEPTH_MAX);
-        if (depth == 0) {
-            root = item.json;
-        } else if (item.json != NULL) {
-            good = unpack_into(&levels[depth - 1], name, item.json) && good;
-        }
-        json_decref(name);
-        if (good && item.count > 0) {
-            levels[depth++] = (struct unpack_level){item.json, item.count, item.map};
-        }
-        while (depth > 0 && levels[depth - 1].left == 0) {
-            depth -= 1;
-        }
-    } while (good && depth > 0);
-    if (good && bytes.len == 0) {
-        return root;
+    const struct unpack_item item = unpack_item(&bytes, times);
+    if (item.count == 0 && bytes.len == 0) {
+        return item.json;
     }
-    json_decref(root);
-    return NULL;
+    struct json_buffer text = {.data = NULL};
+    json_t *json = unpack_write(&bytes, item, times, 0, &text) && bytes.len == 0
+                       ? json_verbatim(text.data, text.len)
+                       : NULL;
+    free(text.data);
+    return json;
 }

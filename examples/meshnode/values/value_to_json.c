@@ -90,7 +90,7 @@ static bool json_is_plain(const json_t *json)
 {
     bool b64 =
         json_is_object(json) && json_object_size(json) == 1 && json_object_get(json, "b64") != NULL;
-    return (json_is_array(json) || json_is_object(json)) && !b64;
+    return (json_is_array(json) || json_deferred(json).len > 0 || json_is_object(json)) && !b64;
 }
 
 /* Returns a stored JSON value as a JSON tree, if printing the tree reproduces the stored text
@@ -98,12 +98,16 @@ static bool json_is_plain(const json_t *json)
 static json_t *json_of_json(meshsync_bytes bytes, const char **type)
 {
     struct json_syntax_error problem;
-    json_t *json = json_read((const char *)bytes.data, bytes.len, &problem);
+    json_t *json = json_read_shallow((const char *)bytes.data, bytes.len, &problem);
     if (json_is_plain(json)) {
         char *text = json_text(json, JSON_ONE_LINE);
         bool same =
             text != NULL && strlen(text) == bytes.len && memcmp(text, bytes.data, bytes.len) == 0;
         free(text);
+        if (same && bytes.len > JSON_TREE_BYTES_MAX) {
+            json_decref(json); /* It borrows the bytes. */
+            return json_verbatim((const char *)bytes.data, bytes.len);
+        }
         if (same) {
             return json;
         }

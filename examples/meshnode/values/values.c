@@ -153,6 +153,9 @@ static const char *value_implied(const json_t *json, struct owned_value *out)
 {
     switch (json_typeof(json)) {
     case JSON_STRING:
+        if (json_deferred(json).len > 0) {
+            return value_of_any_json(json, out);
+        }
         return json_is_text(json) ? value_of_bytes(json, MESHSYNC_VALUE_STRING, out)
                                   : value_of_number_text(json_number_text(json), out);
     case JSON_INTEGER:
@@ -260,7 +263,7 @@ const char *value_from_json_text(const char *text, size_t len, const char *type,
                                  struct owned_value *out, struct json_syntax_error *problem)
 {
     *out = (struct owned_value){.memory = NULL};
-    json_t *json = json_read(text, len, problem);
+    json_t *json = json_read_shallow(text, len, problem);
     if (json == NULL) {
         return "is not valid JSON";
     }
