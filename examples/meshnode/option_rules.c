@@ -130,6 +130,12 @@ static bool rule_takes_encrypt(const struct cli_context *ctx, const char *text)
     return cli_accepts(ctx->command, CLI_OPT_ENCRYPT);
 }
 
+static bool rule_in_run(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return strcmp(ctx->command->name, "run") == 0;
+}
+
 static const struct rule rules[] = {
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_DIR), 0, 0, rule_empty,
      "is empty: specify the data directory"},
@@ -149,6 +155,8 @@ static const struct rule rules[] = {
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_LAN_GROUP), 0, CLI_OPTIONS(CLI_OPT_LAN), NULL, "needs --lan"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_MAP_PORTS), 0, CLI_OPTIONS(CLI_OPT_LISTEN), NULL,
      "has no port to map without --listen"},
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_ADVERTISE), 0, CLI_OPTIONS(CLI_OPT_LISTEN), rule_in_run,
+     "leads to no port without --listen"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_BURST), 0, CLI_OPTIONS(CLI_OPT_RATE, CLI_OPT_PEER_RATE), NULL,
      "has no effect without --rate or --peer-rate"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_SYNC_BUDGET), 0, CLI_OPTIONS(CLI_OPT_SYNCS_PER_DAY), NULL,
@@ -286,7 +294,10 @@ static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_u
 /* A secret command may contain the secret. */
 static const char *rules_shown(enum cli_option option, const char *text)
 {
-    return option == CLI_OPT_SECRET_COMMAND || option == CLI_OPT_NEW_SECRET_COMMAND ? "..." : text;
+    return option == CLI_OPT_SECRET_COMMAND || option == CLI_OPT_NEW_SECRET_COMMAND ||
+                   option == CLI_OPT_PROXY
+               ? "..."
+               : text;
 }
 
 int cli_check(struct cli_context *ctx)

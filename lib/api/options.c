@@ -8,6 +8,7 @@
 
 #include "api/check_arguments.h"
 #include "base/byte_size.h"
+#include "net/proxy.h"
 
 #define OPTION_KIB ((uint64_t)1 << 10)
 #define OPTION_MIB ((uint64_t)1 << 20)
@@ -133,6 +134,16 @@ static meshsync_status option_check(const struct msy_option *option, uint64_t nu
                     (unsigned long long)option->max);
 }
 
+static meshsync_status option_check_text(const char *name, const char *text, meshsync_error *error)
+{
+    char addresses[MSY_PUBLIC_ADDRESSES_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
+    uint32_t count = 0;
+    if (strcmp(name, "advertise") == 0) {
+        return msy_address_parse_public(text, addresses, &count, error);
+    }
+    return strcmp(name, "proxy") == 0 ? msy_proxy_check(text, error) : MESHSYNC_OK;
+}
+
 void meshsync_options_init(meshsync_options *options, size_t size)
 {
     meshsync_options full;
@@ -193,8 +204,11 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no option \"%.64s\"", key);
     }
     if (option->kind == MSY_OPTION_TEXT) {
-        memcpy((uint8_t *)options + option->offset, &value, sizeof value);
-        return MESHSYNC_OK;
+        status = option_check_text(key, value, error);
+        if (status == MESHSYNC_OK) {
+            memcpy((uint8_t *)options + option->offset, &value, sizeof value);
+        }
+        return status;
     }
     if (strstr(key, "_ms") != NULL) {
         meshsync_error inner;
@@ -246,6 +260,8 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
     if (full->path[0] == '\0') {
         return msy_fail(error, MESHSYNC_E_INVALID, "option path is empty");
     }
+    status = option_check_text("advertise", full->advertise, error);
+    status = status == MESHSYNC_OK ? option_check_text("proxy", full->proxy, error) : status;
     for (size_t i = 0; i < sizeof option_table / sizeof option_table[0]; i++) {
         const struct msy_option *option = &option_table[i];
         if (status == MESHSYNC_OK && option->kind != MSY_OPTION_TEXT) {

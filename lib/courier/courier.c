@@ -65,7 +65,12 @@ meshsync_status msy_courier_new_client(const struct msy_courier *courier,
     memcpy(at.address, place->address, sizeof at.address);
     memcpy(at.relay_key, place->relay_key, sizeof at.relay_key);
     memcpy(at.id, place->id, sizeof at.id);
-    return msy_mailbox_new(&courier->node->alloc, identity, &at, client, error);
+    const meshsync_status status =
+        msy_mailbox_new(&courier->node->alloc, identity, &at, client, error);
+    if (status == MESHSYNC_OK) {
+        msy_mailbox_set_proxy(*client, msy_network_proxy(courier->node->network));
+    }
+    return status;
 }
 
 meshsync_status msy_courier_look(struct msy_courier *courier, meshsync_error *error)

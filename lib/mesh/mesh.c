@@ -35,6 +35,7 @@ meshsync_status msy_mesh_open(const struct msy_mesh_options *options, uint64_t n
     made->entropy = options->entropy;
     made->log = options->log;
     made->ports = options->ports;
+    made->sessions_max = options->sessions_max > 0 ? options->sessions_max : MSY_SESSIONS_MAX;
     made->keepalive_ms = options->keepalive_ms > 0 ? options->keepalive_ms : MSY_KEEPALIVE_MS;
     made->retry_ms_max = options->retry_ms_max;
     made->compression = options->compression;

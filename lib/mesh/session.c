@@ -22,6 +22,11 @@
 /* Maximum size of a message in bytes, if the peer does not support trimmed changes (changes with
  * ops removed by compaction or erasure). */
 #define MSY_MESSAGE_FULL_BYTES_MAX (MSY_CHANGE_FULL_BYTES_MAX + 64u)
+/* Minimum interval between warnings that the node turns peers away, in ms. */
+#define MSY_FULL_WARNING_MS 600000u
+
+/* The text of a BYE with E_LIMIT from a full node. */
+static const char session_full[] = "too many sessions";
 
 /* Imitates a future release for tests: sends unknown optional message types and extra elements. */
 static void session_unknown(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -92,6 +97,26 @@ static void session_send_deferred(struct msy_mesh *mesh, struct msy_mesh_link *l
     }
 }
 
+/* Closes an incoming link, and returns true, if the node is full. One further link may come from a
+ * connected device, whose older session may be dead. */
+static bool session_turn_away(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    const uint64_t spare = msy_session_with(mesh, link->device, link) != NULL ? 1 : 0;
+    if (!link->accepted || msy_session_count(mesh) <= mesh->sessions_max + spare) {
+        return false;
+    }
+    if (mesh->now_ms >= mesh->full_warning_ms) {
+        mesh->full_warning_ms = mesh->now_ms + MSY_FULL_WARNING_MS;
+        msy_mesh_log(mesh, MSY_LOG_WARN, link, 0,
+                     "this node is at its session limit of %u, and turns peers away: add another "
+                     "hub, or use a relay",
+                     (unsigned)mesh->sessions_max);
+    }
+    msy_mesh_link_close(mesh, link, MESHSYNC_E_LIMIT, session_full);
+    link->was_live = false; /* No subsystem has seen the session. */
+    return true;
+}
+
 void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     const uint64_t hello[3] = {mesh->unix_ms, MSY_MESSAGE_FULL_BYTES_MAX, 0};
@@ -99,6 +124,9 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (msy_presence_open_link(mesh, link) != MESHSYNC_OK ||
         msy_sync_open_link(mesh, link) != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return;
+    }
+    if (session_turn_away(mesh, link)) {
         return;
     }
     msy_peer_time_start(mesh, link);
@@ -250,7 +278,12 @@ meshsync_status msy_session_on_bye(struct msy_mesh *mesh, struct msy_mesh_link *
         return MESHSYNC_E_PROTOCOL;
     }
     link->bye = true;
-    msy_mesh_link_close(mesh, link, reason, "closed by peer");
+    const bool full = reason == MESHSYNC_E_LIMIT && text.len == sizeof session_full - 1 &&
+                      memcmp(text.data, session_full, text.len) == 0;
+    msy_mesh_link_close(mesh, link, reason,
+                        full ? "the peer is full: it has reached its session limit; connect to "
+                               "another member, or use a relay"
+                             : "closed by peer");
     return MESHSYNC_OK;
 }
 

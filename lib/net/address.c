@@ -146,6 +146,40 @@ meshsync_status msy_address_parse(const char *text, struct msy_address *address,
     return MESHSYNC_OK;
 }
 
+bool msy_address_is_portable(const struct msy_address *address)
+{
+    static const char name[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_";
+    const char *host = address->host;
+    return !address->is_unix && address->port != 0 &&
+           (address->numeric ? strchr(host, '%') == NULL : host[strspn(host, name)] == '\0');
+}
+
+meshsync_status msy_address_parse_public(const char *list,
+                                         char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX], uint32_t *count,
+                                         meshsync_error *error)
+{
+    struct msy_address address;
+    for (*count = 0; list != NULL && list[strspn(list, ", ")] != '\0'; *count += 1) {
+        list += strspn(list, ", ");
+        const int len = (int)strcspn(list, ", ");
+        if (*count == MSY_PUBLIC_ADDRESSES_MAX) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "option advertise: give at most %u addresses", *count);
+        }
+        if (snprintf(texts[*count], sizeof *texts, "%.*s", len, list) >= (int)sizeof *texts ||
+            msy_address_parse(texts[*count], &address, NULL) != MESHSYNC_OK ||
+            !msy_address_is_portable(&address) ||
+            msy_address_is_any((const struct sockaddr *)&address.sockaddr)) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "option advertise: peers cannot dial \"%.100s\"; give the public "
+                            "HOST:PORT, such as hub.example:7001",
+                            texts[*count]);
+        }
+        list += len;
+    }
+    return MESHSYNC_OK;
+}
+
 meshsync_status msy_address_resolve(struct msy_address *address, meshsync_error *error)
 {
     struct addrinfo *found = NULL;

@@ -10,6 +10,9 @@
 
 #include <meshsync/sync.h>
 
+/* Maximum number of addresses in the option `advertise`. Peers keep no more for one device. */
+#define MSY_PUBLIC_ADDRESSES_MAX 4u
+
 struct msy_address {
     bool is_unix;
     bool numeric;                          /* True if the host needs no DNS lookup, in which case
@@ -23,6 +26,12 @@ struct msy_address {
 /* Parses an address. Returns E_INVALID, with an error message, if the text is malformed. */
 meshsync_status msy_address_parse(const char *text, struct msy_address *address,
                                   meshsync_error *error);
+/* True for a port other than 0 with a well-formed host name, or an IP address without a zone. */
+bool msy_address_is_portable(const struct msy_address *address);
+/* Splits and validates the option `advertise`, which may be NULL. */
+meshsync_status msy_address_parse_public(const char *list,
+                                         char (*texts)[MESHSYNC_ADDRESS_BYTES_MAX], uint32_t *count,
+                                         meshsync_error *error);
 /* Resolves the host name and uses the first result. Blocks unless the address is numeric or a Unix
  * socket. Returns E_UNREACHABLE on failure. */
 meshsync_status msy_address_resolve(struct msy_address *address, meshsync_error *error);

@@ -23,6 +23,7 @@
 
 static const char peer_keyword[] = "peer ";
 static const char listen_keyword[] = "listen ";
+static const char public_keyword[] = "public ";
 static const char advertised_keyword[] = "told ";
 
 static const char sealed_keyword[] = "sealed ";
@@ -30,9 +31,9 @@ static const char sealed_label[] = "meshsync addresses";
 
 enum {
     /* Room for all three lists. */
-    SEALED_TEXT_BYTES =
-        (MSY_ADDRFILE_PEERS_MAX + MSY_ADDRFILE_LISTENS_MAX + MSY_ADDRFILE_ADVERTISED_MAX) *
-        (MESHSYNC_ADDRESS_BYTES_MAX + 64),
+    SEALED_TEXT_BYTES = (MSY_ADDRFILE_PEERS_MAX + MSY_ADDRFILE_LISTENS_MAX +
+                         MSY_PUBLIC_ADDRESSES_MAX + MSY_ADDRFILE_ADVERTISED_MAX) *
+                        (MESHSYNC_ADDRESS_BYTES_MAX + 64),
     SEALED_STEP_BYTES = 1024 /* Padding to a multiple of this hides the number of addresses. */
 };
 
@@ -113,6 +114,9 @@ static void file_parse_line(struct msy_addrfile *saved, const char *line)
     } else if (strncmp(line, listen_keyword, sizeof listen_keyword - 1) == 0) {
         list_append(saved->listens, &saved->listens_count, MSY_ADDRFILE_LISTENS_MAX,
                     line + sizeof listen_keyword - 1);
+    } else if (strncmp(line, public_keyword, sizeof public_keyword - 1) == 0) {
+        list_append(saved->publics, &saved->publics_count, MSY_PUBLIC_ADDRESSES_MAX,
+                    line + sizeof public_keyword - 1);
     } else if (strncmp(line, advertised_keyword, sizeof advertised_keyword - 1) == 0) {
         file_parse_advertised(saved, line + sizeof advertised_keyword - 1);
     }
@@ -313,6 +317,7 @@ static bool file_write_lines(struct file_sink *sink, const char *keyword, addres
 static bool file_write_all(struct file_sink *sink, struct msy_addrfile *saved)
 {
     bool good = file_write_lines(sink, listen_keyword, saved->listens, saved->listens_count) &&
+                file_write_lines(sink, public_keyword, saved->publics, saved->publics_count) &&
                 file_write_lines(sink, peer_keyword, saved->peers, saved->peers_count);
     for (uint32_t i = 0; i < saved->advertised_count && good; i++) {
         char line[MESHSYNC_ADDRESS_BYTES_MAX + 96];
@@ -540,6 +545,7 @@ void msy_addrfile_add_listen(struct msy_addrfile *saved, const char *text, bool 
 {
     (void)pthread_mutex_lock(&saved->lock);
     if (first) {
+        saved->publics_count = saved->publics_current ? saved->publics_count : 0;
         saved->listens_count = 0;
     }
     list_append(saved->listens, &saved->listens_count, MSY_ADDRFILE_LISTENS_MAX, text);
@@ -567,6 +573,39 @@ bool msy_addrfile_peer_at(struct msy_addrfile *saved, uint32_t index, char *text
 bool msy_addrfile_listen_at(struct msy_addrfile *saved, uint32_t index, char *text)
 {
     return list_copy(saved, saved->listens, &saved->listens_count, index, text);
+}
+
+void msy_addrfile_set_publics(struct msy_addrfile *saved, const char *list)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    (void)msy_address_parse_public(list, saved->publics, &saved->publics_count, NULL);
+    saved->publics_current = saved->changed = true;
+    (void)pthread_mutex_unlock(&saved->lock);
+}
+
+bool msy_addrfile_public_at(struct msy_addrfile *saved, uint32_t index, char *text)
+{
+    return saved->publics_current && /* Constant once the node is open. */
+           list_copy(saved, saved->publics, &saved->publics_count, index, text);
+}
+
+bool msy_addrfile_own_at(struct msy_addrfile *saved, uint32_t index, char *text)
+{
+    uint32_t count = 0;
+    (void)pthread_mutex_lock(&saved->lock);
+    const uint32_t publics = saved->publics_count;
+    for (uint32_t i = 0; i < publics + saved->listens_count; i++) {
+        const char *own = i < publics ? saved->publics[i] : saved->listens[i - publics];
+        const uint32_t earlier = i < publics ? i : publics;
+        if (list_find(saved->publics, earlier, own) < earlier) {
+            continue;
+        }
+        if (count++ == index) {
+            memcpy(text, own, strlen(own) + 1);
+        }
+    }
+    (void)pthread_mutex_unlock(&saved->lock);
+    return index < count;
 }
 
 void msy_addrfile_set_listens(struct msy_addrfile *saved, address_text *texts, uint32_t count)

@@ -3,7 +3,7 @@
  * The address file, DIR/addresses.txt, which preserves addresses across restarts of the node. It
  * has three lists. The first holds peer addresses that the node reached or found in a ticket. The
  * second holds addresses that other devices advertised. The third holds the node's own listening
- * addresses. The first two lists are ordered newest first.
+ * addresses, and the public ones that lead to them. The first two lists are ordered newest first.
  *
  * The file is written to disk before a join is acknowledged, because a new member could not find
  * any peer without it. Threads that must not block on the disk only update the lists in memory. The
@@ -20,6 +20,7 @@
 #include "base/alloc.h"
 #include "base/limits.h"
 #include "base/logging.h"
+#include "net/address.h"
 
 /* Maximum number of saved addresses of peers that this node dialled. */
 #define MSY_ADDRFILE_PEERS_MAX 64u
@@ -50,6 +51,8 @@ struct msy_addrfile {
     pthread_mutex_t lock;      /* Guards the members below. */
     bool changed;              /* True if the lists have changed since the last save. */
     bool no_peers;
+    bool publics_current; /* False if the public addresses are those of an earlier run. */
+    uint32_t publics_count;
     uint32_t peers_count;
     uint32_t listens_count;
     uint32_t advertised_count;
@@ -58,6 +61,7 @@ struct msy_addrfile {
                                                  restarted. */
     struct msy_advertised_address advertised[MSY_ADDRFILE_ADVERTISED_MAX];
     char peers[MSY_ADDRFILE_PEERS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
+    char publics[MSY_PUBLIC_ADDRESSES_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
     char listens[MSY_ADDRFILE_LISTENS_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
 };
 
@@ -111,5 +115,12 @@ uint16_t msy_addrfile_port_at(const struct msy_addrfile *remember, uint32_t inde
  * false if `index` is past the end. `text` must hold MESHSYNC_ADDRESS_BYTES_MAX bytes. */
 bool msy_addrfile_peer_at(struct msy_addrfile *remember, uint32_t index, char *text);
 bool msy_addrfile_listen_at(struct msy_addrfile *remember, uint32_t index, char *text);
+/* Replaces the public addresses with the validated option `advertise`. Without this call, those of
+ * the last run apply until the node listens. */
+void msy_addrfile_set_publics(struct msy_addrfile *saved, const char *list);
+/* Like msy_addrfile_listen_at(), for the public addresses of this run. */
+bool msy_addrfile_public_at(struct msy_addrfile *saved, uint32_t index, char *text);
+/* The same for the addresses that belong in a ticket: the public ones, then the listeners'. */
+bool msy_addrfile_own_at(struct msy_addrfile *saved, uint32_t index, char *text);
 
 #endif

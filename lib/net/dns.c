@@ -8,6 +8,7 @@
 
 #include "net/address.h"
 #include "net/port_mapping_protocols.h"
+#include "net/proxy.h"
 #include "system/clock.h"
 #include "system/thread.h"
 
@@ -218,7 +219,7 @@ void msy_dns_due(struct msy_network *net)
         struct msy_address address;
         meshsync_error error;
         if (msy_address_parse(text, &address, &error) == MESHSYNC_OK && !address.numeric &&
-            !address.is_unix) {
+            msy_proxy_use_for(net->proxy, &address) != MSY_PROXY_ONLY) {
             has_names = true;
             struct msy_lookup *lookup = dns_begin(net, text, &address);
             if (lookup != NULL) {

@@ -42,9 +42,25 @@ static void link_set_deadline(struct msy_link *link, uint64_t deadline_ms)
     link->deadline_ms = deadline_ms;
 }
 
+static void link_drop_socket(struct msy_link *link);
+
+/* Ends the direct attempt. The next one starts at `again_ms`, unless the tunnel is done by then. */
+static void link_await_tunnel(struct msy_link *link, uint64_t again_ms)
+{
+    link_drop_socket(link);
+    link->state = MSY_LINK_RESOLVING;
+    link->resolving = link->retry = false;
+    link->targets_count = link->target_next = 0;
+    link->tunnel_alone = true;
+    link_set_deadline(link, again_ms);
+}
+
 static void link_fail(struct msy_link *link, meshsync_status status, const char *message)
 {
-    if (!link->failed) {
+    if (link->tunnel != NULL) {
+        (void)snprintf(link->message, sizeof link->message, "%.70s; ", message);
+        link_await_tunnel(link, msy_clock_mono_ms() + MSY_LINK_REDIAL_MS);
+    } else if (!link->failed) {
         link->failed = true;
         link->status = status;
         (void)snprintf(link->message, sizeof link->message, "%.*s", (int)sizeof link->message - 1,
@@ -142,6 +158,7 @@ static void link_destroy(struct msy_link *link)
     net->links_count -= 1;
     link_set_deadline(link, 0);
     link->destroyed = true;
+    msy_tunnel_free(&link->tunnel);
     link_drop_socket(link);
     link_free(link);
 }
@@ -293,16 +310,12 @@ static void link_resolve(struct msy_link *link, const struct msy_address *addres
     link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_DNS_MS_MAX);
 }
 
-bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text)
+static void link_dial_directly(struct msy_link *link)
 {
     struct msy_address address;
     meshsync_error error;
-    struct msy_link *link = link_new(net, number, text);
-    if (link == NULL) {
-        return false;
-    }
     link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_CONNECT_MS_MAX);
-    if (msy_address_parse(text, &address, &error) != MESHSYNC_OK) {
+    if (msy_address_parse(link->text, &address, &error) != MESHSYNC_OK) {
         link_fail(link, MESHSYNC_E_INVALID, error.message);
     } else if (address.numeric) {
         link->targets[0] = address.sockaddr;
@@ -313,7 +326,56 @@ bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text)
         link_resolve(link, &address);
     }
     msy_link_mark(link);
+}
+
+bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text)
+{
+    struct msy_address address;
+    struct msy_link *link = link_new(net, number, text);
+    if (link == NULL) {
+        return false;
+    }
+    const enum msy_proxy_use use = msy_address_parse(text, &address, NULL) == MESHSYNC_OK
+                                       ? msy_proxy_use_for(net->proxy, &address)
+                                       : MSY_PROXY_NEVER;
+    if (use != MSY_PROXY_NEVER) {
+        link->tunnel = msy_tunnel_new(net->port.alloc, net->proxy, &address);
+    }
+    if (use != MSY_PROXY_NEVER && link->tunnel == NULL) {
+        link_fail(link, MESHSYNC_E_NO_MEMORY, "out of memory");
+    } else if (use == MSY_PROXY_ONLY) {
+        link_await_tunnel(link, UINT64_MAX);
+    } else {
+        link_dial_directly(link);
+    }
     return true;
+}
+
+/* Returns the time of the next step. */
+static uint64_t link_step_tunnel(struct msy_link *link, uint64_t now_ms)
+{
+    char message[sizeof link->message];
+    const meshsync_status status = msy_tunnel_step(link->tunnel, link->tunnel_alone);
+    if (status == MESHSYNC_E_BUSY) {
+        return msy_tunnel_due_ms(link->tunnel);
+    }
+    link_await_tunnel(link, UINT64_MAX);
+    if (link->refs > 0) {
+        return now_ms + 1; /* libuv must first release the poll handle of the direct attempt. */
+    }
+    (void)snprintf(message, sizeof message, "%.72s%.170s", link->message,
+                   msy_tunnel_problem(link->tunnel));
+    link->fd = msy_tunnel_take_socket(link->tunnel);
+    msy_tunnel_free(&link->tunnel);
+    if (status != MESHSYNC_OK) {
+        link_fail(link, status, message);
+    } else if (link_open_poll(link)) {
+        msy_log_write(link->net->port.log, MSY_LOG_INFO, "network",
+                      "reached %s through the proxy %s", link->text, link->net->proxy->text);
+        link->state = MSY_LINK_UP;
+        msy_link_mark(link);
+    }
+    return UINT64_MAX;
 }
 
 static void link_connected(struct msy_link *link)
@@ -358,6 +420,7 @@ void msy_link_pace(struct msy_link *link)
 
 void msy_link_close(struct msy_link *link)
 {
+    msy_tunnel_free(&link->tunnel);
     link->closing = true;
     link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_LINGER_MS_MAX);
     msy_link_mark(link);
@@ -470,6 +533,7 @@ static void link_report_up(struct msy_link *link)
                                    .accepted = link->accepted ? 1 : 0,
                                    .text = link->text};
     link->reported_up = true;
+    msy_tunnel_free(&link->tunnel);
     link_set_deadline(link, 0);
     msy_network_step(link->net, &event);
 }
@@ -534,7 +598,13 @@ uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms)
         if (link->deadline_ms == 0) {
             continue;
         }
-        if (link->deadline_ms <= now_ms) {
+        if (link->tunnel != NULL && link->state < MSY_LINK_UP) {
+            next_ms = msy_min_u64(next_ms, link_step_tunnel(link, now_ms));
+        }
+        const bool pauses = link->tunnel != NULL && !link->resolving && link->refs == 0;
+        if (link->deadline_ms <= now_ms && pauses) {
+            link_dial_directly(link);
+        } else if (link->deadline_ms <= now_ms) {
             link_fail(link, MESHSYNC_E_UNREACHABLE,
                       link->resolving ? "DNS lookup failed: no name server answers" : "timed out");
         } else if (link->deadline_ms < next_ms) {

@@ -7,7 +7,8 @@
  *    accepted:                             UP
  *
  * A link that fails in any state is destroyed. The mesh state machine is notified, unless it closed
- * the link itself.
+ * the link itself. While a tunnel through a proxy may still succeed, a dialled link returns to
+ * RESOLVING instead.
  */
 #ifndef MSY_NET_LINK_SOCKET_H
 #define MSY_NET_LINK_SOCKET_H
@@ -17,6 +18,7 @@
 
 #include "net/link_pacing.h"
 #include "net/network.h"
+#include "net/tunnel.h"
 
 /* Maximum number of open links, dialled and accepted together. Further incoming connections are
  * closed immediately. */
@@ -33,6 +35,8 @@
 #define MSY_LINK_DNS_MS_MAX 30000
 /* Timeout for connecting a link, in ms. */
 #define MSY_LINK_CONNECT_MS_MAX 5000
+/* Pause between direct attempts while a proxy has not answered, in ms. */
+#define MSY_LINK_REDIAL_MS 1000
 /* Timeout for closing a link gracefully, in ms. */
 #define MSY_LINK_LINGER_MS_MAX 1000
 
@@ -79,7 +83,9 @@ struct msy_link {
     socklen_t targets_len[MSY_LINK_TARGETS_MAX];
     uint32_t targets_count, target_next;
     char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* The dialled or remote address. */
-    char message[128];
+    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    struct msy_tunnel *tunnel; /* The attempt through a proxy (owned), or NULL. */
+    bool tunnel_alone;         /* True if a direct attempt has failed, or none is made. */
 };
 
 /* Returns the link with this number, or NULL. */
@@ -103,7 +109,7 @@ bool msy_link_read(struct msy_link *link);
 void msy_link_settle(struct msy_link *link);
 void msy_link_destroy_all(struct msy_network *net);
 void msy_link_mark(struct msy_link *link);
-/* Fails links whose deadline has passed. Returns the next deadline, or UINT64_MAX. */
+/* Steps tunnels and fails overdue links. Returns the next deadline, or UINT64_MAX. */
 uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms);
 /* Pauses or resumes reading on all links. */
 void msy_link_pause(struct msy_network *net, bool paused);

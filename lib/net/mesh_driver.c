@@ -30,6 +30,7 @@ meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *e
         .log = port->log,
         .ports = msy_couple_ports(&net->perms_cache),
         .keepalive_ms = port->options->keepalive_ms,
+        .sessions_max = port->options->sessions_max,
         .verified = net->verified,
         .retry_ms_max = port->options->retry_ms_max,
         .clock_ahead_ms_max = port->options->clock_ahead_ms_max,

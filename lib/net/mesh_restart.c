@@ -86,6 +86,12 @@ void msy_network_feed(struct msy_network *net)
         struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE, .text = text};
         msy_network_step(net, &event);
     }
+    for (uint32_t i = MSY_PUBLIC_ADDRESSES_MAX; i > 0; i--) { /* Each one goes to the front. */
+        struct msy_mesh_event event = {.type = MSY_MESH_OUTSIDE, .text = text};
+        if (msy_addrfile_public_at(net->port.addrfile, i - 1, text)) {
+            msy_network_step(net, &event);
+        }
+    }
     for (uint32_t i = 0; msy_network_dial_at(net, i, text); i++) {
         struct msy_mesh_event event = {.type = MSY_MESH_PEER_ADD, .text = text};
         msy_network_step(net, &event);

@@ -79,6 +79,8 @@ meshsync_status msy_network_start(struct msy_network *net, enum msy_net_mode mod
                                   struct uv_loop_s *loop, meshsync_error *error);
 bool msy_network_started(const struct msy_network *net);
 enum msy_net_mode msy_network_mode(const struct msy_network *net);
+/* Returns NULL if the node has no proxy. */
+const struct msy_proxy *msy_network_proxy(const struct msy_network *net);
 /* True on the thread that runs the loop. */
 bool msy_network_on_loop_thread(const struct msy_network *net);
 /* Closes a started network, and returns when the loop has ended. */

@@ -42,6 +42,7 @@ struct msy_post {
 
 struct msy_network {
     struct msy_net_port port;
+    struct msy_proxy *proxy; /* Owned, or NULL. */
     enum msy_net_mode mode;
     uv_loop_t *loop; /* The caller's loop, or &own_loop. */
     uv_loop_t own_loop;

@@ -187,6 +187,10 @@ meshsync_status msy_network_new(const struct msy_net_port *port, struct msy_netw
     net->port = *port;
     atomic_store(&net->metered, port->options->metered);
     msy_mesh_effects_init(&net->effects, port->alloc);
+    if (msy_proxy_new(port->alloc, port->options, &net->proxy) != MESHSYNC_OK) {
+        msy_network_free(net);
+        return MESHSYNC_E_NO_MEMORY;
+    }
     *out = net;
     return MESHSYNC_OK;
 }
@@ -201,6 +205,7 @@ void msy_network_free(struct msy_network *net)
     msy_free(alloc, net->read_buffer, MSY_LINK_READ_BYTES);
     msy_perms_cache_fini(&net->perms_cache);
     msy_sig_cache_free(net->verified);
+    msy_proxy_free(alloc, net->proxy);
     msy_free(alloc, net->dials, net->dials_cap * sizeof net->dials[0]);
     (void)pthread_mutex_destroy(&net->mesh_lock);
     (void)pthread_mutex_destroy(&net->lock);
@@ -227,6 +232,11 @@ void msy_network_close_async(struct msy_network *net)
         (void)pthread_detach(net->thread);
     }
     msy_network_ask_close(net);
+}
+
+const struct msy_proxy *msy_network_proxy(const struct msy_network *net)
+{
+    return net->proxy;
 }
 
 bool msy_network_started(const struct msy_network *net)

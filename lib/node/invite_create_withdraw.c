@@ -195,6 +195,12 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         if (status == MESHSYNC_OK) {
             status = msy_ticket_encode(&ticket, text, error);
         }
+        if (status == MESHSYNC_OK && ticket.addresses_count == 0 && !ticket.has_mailbox &&
+            node->simulation == NULL) {
+            msy_log_write(&node->log, MSY_LOG_WARN, "node",
+                          "the ticket has no address, because this node has never listened: listen "
+                          "and invite again, or give its holder the address of a peer");
+        }
         msy_ticket_wipe(&ticket);
     }
     msy_wipe(&facts, sizeof facts);

@@ -178,6 +178,9 @@ static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *err
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     const meshsync_status status = msy_writer_init(&node->writer, node, error);
+    if (status == MESHSYNC_OK && node->options.advertise != NULL) {
+        msy_addrfile_set_publics(node->remember, node->options.advertise);
+    }
     if (status == MESHSYNC_OK && node->options.remember == 0) {
         msy_addrfile_no_peers(node->remember);
     }
@@ -237,6 +240,9 @@ meshsync_status msy_node_open_network(meshsync_node *node, meshsync_error *error
         return status;
     }
     status = msy_network_new(&port, &node->network);
+    /* These were only borrowed. */
+    node->options.advertise = node->options.no_proxy = NULL;
+    node->options.proxy = node->options.fallback_proxy = NULL;
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(error, status, "cannot set up the network");
 }

@@ -101,7 +101,7 @@ meshsync_status msy_node_listen_at(meshsync_node *node, uint32_t index,
                                    char text[MESHSYNC_ADDRESS_BYTES_MAX])
 {
     if (node->client == NULL) {
-        return node->remember != NULL && msy_addrfile_listen_at(node->remember, index, text)
+        return node->remember != NULL && msy_addrfile_own_at(node->remember, index, text)
                    ? MESHSYNC_OK
                    : MESHSYNC_E_END;
     }

@@ -3,6 +3,7 @@
 #include "node/space_create_join_leave.h"
 
 #include "base/interrupt.h"
+#include "net/network.h"
 #include "node/catch_up.h"
 #include "node/derived_copies.h"
 #include "node/files_hooks.h"
@@ -135,8 +136,22 @@ meshsync_status msy_admin_adopt(meshsync_node *node, const struct msy_ticket *or
     return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
 }
 
+/* Not inlined, because the ticket nearly fills the caller's stack frame. */
+__attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
+{
+    char known[MESHSYNC_ADDRESS_BYTES_MAX];
+    return node->simulation == NULL && node->remember != NULL &&
+           !msy_addrfile_peer_at(node->remember, 0, known) &&
+           !msy_network_dial_at(node->network, 0, known);
+}
+
 static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
 {
+    if (ticket->addresses_count == 0 && !ticket->has_mailbox && admin_is_isolated(node)) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "node",
+                      "the ticket has no address, and this node knows no peer: add a member's "
+                      "address as a peer");
+    }
     for (uint32_t i = 0; i < ticket->addresses_count; i++) {
         meshsync_error error;
         /* An address that cannot be dialled is ignored. */

@@ -98,6 +98,7 @@ struct msy_mesh_options {
     const struct msy_log *log; /* May be NULL. */
     struct msy_mesh_ports ports;
     uint64_t keepalive_ms;
+    uint64_t sessions_max; /* 0 selects MSY_SESSIONS_MAX. */
     uint64_t retry_ms_max;
     uint64_t clock_ahead_ms_max; /* 0 disables checks of the peers' clocks. */
     uint64_t rate_bytes_per_s;   /* Rate limit for changes sent to all peers, or 0 for none. */

@@ -19,6 +19,10 @@
 #include "peer/machine.h"
 #include "peer/timers.h"
 
+/* Number of incoming links beyond the session limit. A full node needs them for handshakes, to tell
+ * peers why it turns them away, and to serve its mailboxes. */
+#define MSY_SPARE_LINKS 128u
+
 static const struct msy_sm_row link_rows[MSY_LINK_STATE_COUNT] = {
     [MSY_LINK_DIALING] = {"dialing", MSY_SM_BIT(MSY_LINK_GREETING) | MSY_SM_BIT(MSY_LINK_GONE)},
     [MSY_LINK_GREETING] = {"greeting", MSY_SM_BIT(MSY_LINK_LIVE) | MSY_SM_BIT(MSY_LINK_GONE)},
@@ -80,7 +84,7 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
 struct msy_mesh_link *msy_mesh_link_new(struct msy_mesh *mesh, uint32_t number, bool accepted)
 {
     uint32_t at = link_lower(mesh, number);
-    if (mesh->links_count >= MSY_SESSIONS_MAX ||
+    if (mesh->links_count >= MSY_SESSIONS_MAX + (accepted ? MSY_SPARE_LINKS : 0) ||
         (at < mesh->links_count && mesh->links[at]->number == number)) {
         return NULL;
     }

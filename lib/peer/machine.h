@@ -229,6 +229,8 @@ struct msy_mesh {
     const struct msy_log *log;
     struct msy_mesh_ports ports;
     uint64_t keepalive_ms;
+    uint64_t sessions_max;
+    uint64_t full_warning_ms; /* The earliest time to warn again that peers are turned away. */
     uint64_t retry_ms_max;
     uint64_t compression;
     uint64_t exchange; /* enum meshsync_exchange. */

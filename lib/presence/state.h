@@ -28,7 +28,7 @@ struct msy_mesh_address {
     uint64_t retry_at_ms;
     uint64_t heard_unix_ms;
     meshsync_status last_error;
-    char last_message[64];
+    char last_message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     char text[MSY_ADDRESS_BYTES_MAX];
 };
 

@@ -26,7 +26,7 @@ static meshsync_status api_check_address(meshsync_node *node, struct api_call *c
     struct msy_address parsed;
     char *own = call->ticket.at.address;
     if (call->address == NULL) {
-        return msy_addrfile_listen_at(node->remember, 0, own)
+        return msy_addrfile_own_at(node->remember, 0, own)
                    ? MESHSYNC_OK
                    : msy_fail(error, MESHSYNC_E_STATE,
                               "the node has never listened: give the address for the ticket");

@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <stdio.h>
 #include <sys/eventfd.h>
 
 #include "base/close_on_fork.h"
@@ -99,6 +100,18 @@ meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t unt
     return msy_mailbox_reply_get(message, reply) ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
 }
 
+/* Waits for a direct attempt like msy_relay_dial_poll(). Returns E_EXISTS if a tunnel is faster. */
+static meshsync_status dial_await(struct msy_relay_dial *dial, short events, uint64_t until_ms)
+{
+    const uint64_t due_ms = dial->tunnel != NULL ? msy_tunnel_due_ms(dial->tunnel) : UINT64_MAX;
+    const meshsync_status status = msy_relay_dial_poll(dial, events, msy_min_u64(due_ms, until_ms));
+    if (status != MESHSYNC_E_TIMEOUT || until_ms <= due_ms) {
+        return status;
+    }
+    return msy_tunnel_step(dial->tunnel, false) == MESHSYNC_OK ? MESHSYNC_E_EXISTS
+                                                               : MESHSYNC_E_BUSY;
+}
+
 static meshsync_status dial_connect(struct msy_relay_dial *dial, const struct sockaddr *to,
                                     socklen_t to_len)
 {
@@ -113,7 +126,7 @@ static meshsync_status dial_connect(struct msy_relay_dial *dial, const struct so
         socklen_t len = sizeof dial->errno_value;
         meshsync_status status = MESHSYNC_E_BUSY;
         while (status == MESHSYNC_E_BUSY) {
-            status = msy_relay_dial_poll(dial, POLLOUT, until_ms);
+            status = dial_await(dial, POLLOUT, until_ms);
         }
         dial->errno_value = ETIMEDOUT;
         if (status != MESHSYNC_OK) {
@@ -137,7 +150,7 @@ static meshsync_status dial_by_name(struct msy_relay_dial *dial, const struct ms
     }
     const uint64_t until_ms = msy_clock_mono_ms() + MSY_LINK_DNS_MS_MAX;
     while (!msy_lookup_done(lookup)) {
-        const meshsync_status waited = msy_relay_dial_poll(dial, 0, until_ms);
+        const meshsync_status waited = dial_await(dial, 0, until_ms);
         if (waited != MESHSYNC_E_BUSY) {
             msy_lookup_abandon(lookup);
             dial->lookup_result = EAI_AGAIN;
@@ -155,6 +168,46 @@ static meshsync_status dial_by_name(struct msy_relay_dial *dial, const struct ms
     if (answer.found != NULL) {
         freeaddrinfo(answer.found);
     }
+    return status;
+}
+
+static meshsync_status dial_by_proxy(struct msy_relay_dial *dial)
+{
+    meshsync_status status;
+    msy_relay_stream_close(&dial->stream);
+    while ((status = msy_tunnel_step(dial->tunnel, true)) == MESHSYNC_E_BUSY) {
+        status = msy_relay_dial_poll(dial, 0, msy_tunnel_due_ms(dial->tunnel));
+        if (status != MESHSYNC_E_BUSY && status != MESHSYNC_E_TIMEOUT) {
+            return status;
+        }
+    }
+    if (status == MESHSYNC_OK) {
+        dial->errno_value = dial->lookup_result = 0;
+        dial->stream.fd = msy_tunnel_take_socket(dial->tunnel);
+    }
+    (void)snprintf(dial->proxy_problem, sizeof dial->proxy_problem, "%s",
+                   msy_tunnel_problem(dial->tunnel));
+    return status;
+}
+
+static meshsync_status dial_reach(struct msy_relay_dial *dial, const struct msy_address *address)
+{
+    const struct msy_proxy *proxy = dial_owner(dial)->proxy;
+    const enum msy_proxy_use use = msy_proxy_use_for(proxy, address);
+    meshsync_status status = MESHSYNC_E_UNREACHABLE;
+    dial->tunnel = use != MSY_PROXY_NEVER ? msy_tunnel_new(dial->alloc, proxy, address) : NULL;
+    if (use != MSY_PROXY_NEVER && dial->tunnel == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (use != MSY_PROXY_ONLY) {
+        status = address->numeric ? dial_connect(dial, (const struct sockaddr *)&address->sockaddr,
+                                                 address->sockaddr_len)
+                                  : dial_by_name(dial, address);
+    }
+    if (dial->tunnel != NULL && status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
+        status = dial_by_proxy(dial);
+    }
+    msy_tunnel_free(&dial->tunnel);
     return status;
 }
 
@@ -264,13 +317,12 @@ meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial)
 {
     struct msy_address address;
     dial->errno_value = dial->lookup_result = 0;
+    dial->proxy_problem[0] = '\0';
     meshsync_status status = atomic_load(&dial_owner(dial)->cancelled)
                                  ? MESHSYNC_E_CANCELLED
                                  : msy_address_parse(dial->at.address, &address, NULL);
     if (status == MESHSYNC_OK) {
-        status = address.numeric ? dial_connect(dial, (const struct sockaddr *)&address.sockaddr,
-                                                address.sockaddr_len)
-                                 : dial_by_name(dial, &address);
+        status = dial_reach(dial, &address);
     }
     status = status == MESHSYNC_OK ? dial_handshake(dial) : status;
     if (status == MESHSYNC_E_TIMEOUT) {

@@ -14,11 +14,14 @@ struct msy_relay_dial {
     struct msy_relay_stream stream;
     int event_fd; /* Signalled after setting a flag below. */
     _Atomic bool woken, cancelled;
-    struct msy_relay_dial *owner; /* If set, its signal and its cancellation apply instead. */
-    uint64_t cancel_ms;           /* When to cancel, or 0. */
-    uint64_t active_ms;           /* When bytes last moved. */
-    int errno_value;              /* Why connecting failed, or 0. */
-    int lookup_result;            /* Why the DNS lookup failed, or 0. */
+    struct msy_relay_dial *owner;  /* If set, its signal and its cancellation apply instead. */
+    uint64_t cancel_ms;            /* When to cancel, or 0. */
+    uint64_t active_ms;            /* When bytes last moved. */
+    int errno_value;               /* Why connecting failed, or 0. */
+    const struct msy_proxy *proxy; /* Borrowed, or NULL. */
+    struct msy_tunnel *tunnel;     /* Set only while connecting. */
+    char proxy_problem[168];       /* Why the proxy failed, or "". */
+    int lookup_result;             /* Why the DNS lookup failed, or 0. */
 };
 
 void msy_relay_dial_signal(void *dial);

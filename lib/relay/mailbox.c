@@ -45,6 +45,11 @@ meshsync_status msy_mailbox_new(struct msy_alloc *alloc, const struct msy_identi
     return MESHSYNC_OK;
 }
 
+void msy_mailbox_set_proxy(struct msy_mailbox *client, const struct msy_proxy *proxy)
+{
+    client->dial.proxy = proxy;
+}
+
 void msy_mailbox_free(struct msy_mailbox *client)
 {
     if (client == NULL) {

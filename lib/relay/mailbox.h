@@ -76,6 +76,9 @@ meshsync_status msy_mailbox_new(struct msy_alloc *alloc, const struct msy_identi
                                 const struct msy_mailbox_address *at, struct msy_mailbox **client,
                                 meshsync_error *error);
 void msy_mailbox_free(struct msy_mailbox *client);
+struct msy_proxy;
+/* Borrows `proxy`, which may be NULL. */
+void msy_mailbox_set_proxy(struct msy_mailbox *client, const struct msy_proxy *proxy);
 /* Any thread, never blocks: ends the current or next msy_mailbox_wait() or msy_mailbox_sleep(). */
 void msy_mailbox_wake(struct msy_mailbox *client);
 /* Any thread, never blocks: the current call and all later ones return E_CANCELLED. */

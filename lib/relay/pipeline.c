@@ -48,6 +48,15 @@ meshsync_status msy_pipeline_explain(const struct msy_mailbox *client, meshsync_
     if (status == MESHSYNC_OK) {
         return status;
     }
+    if (status == MESHSYNC_E_UNREACHABLE && dial->proxy_problem[0] != '\0') {
+        char buffer[64] = "";
+        const char *direct = dial->lookup_result != 0 ? "DNS lookup failed"
+                             : dial->errno_value != 0
+                                 ? strerror_r(dial->errno_value, buffer, sizeof buffer)
+                                 : "";
+        return msy_fail(error, status, "cannot reach the relay at %.100s: %s%s%s", dial->at.address,
+                        direct, direct[0] != '\0' ? "; " : "", dial->proxy_problem);
+    }
     if (status == MESHSYNC_E_UNREACHABLE && dial->lookup_result != 0) {
         return msy_fail(error, status, "cannot look up the relay %.100s: %s", dial->at.address,
                         gai_strerror(dial->lookup_result));
@@ -169,8 +178,9 @@ meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
     for (int tries = 1; status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT; tries++) {
         const bool connects = !msy_mailbox_connected(client);
         status = connects ? pipeline_connect(client, end) : MESHSYNC_OK;
-        const bool is_down =
-            status != MESHSYNC_OK && (client->dial.errno_value | client->dial.lookup_result) != 0;
+        const bool is_down = status != MESHSYNC_OK &&
+                             ((client->dial.errno_value | client->dial.lookup_result) != 0 ||
+                              client->dial.proxy_problem[0] != '\0');
         status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
         if (status == MESHSYNC_OK) {
             msy_pipeline_retire(client, client->reply.status);

@@ -874,7 +874,7 @@ const struct api_case api_cases[] = {
      "meshsync_invite_withdraw",
      case_decide},
     {"meshsync_space_upgrade meshsync_space_upgrade_to meshsync_access_set_name", case_upgrade},
-    {"meshsync_space_invite", case_invite},
+    {"meshsync_space_invite meshsync_ticket_address_at", case_invite},
     {"meshsync_collection_create meshsync_collection_set_priority meshsync_collection_at "
      "meshsync_collection_find meshsync_collection_ensure meshsync_collection_set_fields "
      "meshsync_collection_field_at",

@@ -204,7 +204,12 @@ meshsync_status case_upgrade(struct api_world *world)
 meshsync_status case_invite(struct api_world *world)
 {
     char text[MESHSYNC_TICKET_TEXT_BYTES_MAX];
-    return meshsync_space_invite(world->spaces[0], 0, text, &world->error);
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_status status = meshsync_space_invite(world->spaces[0], 0, text, &world->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_ticket_address_at(text, 0, address, NULL);
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 meshsync_status case_collection(struct api_world *world)

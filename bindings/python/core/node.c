@@ -38,6 +38,7 @@ static int node_options_from(PyObject *args, meshsync_options *options)
     const int failed =
         PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) ? node_options(given, options) : -1;
     options->path = options->content_path = NULL;
+    options->advertise = options->proxy = options->fallback_proxy = options->no_proxy = NULL;
     return failed;
 }
 
@@ -62,6 +63,29 @@ static PyObject *node_busy_wait_ms(PyObject *module, PyObject *args)
                : PyLong_FromUnsignedLongLong(options.busy_wait_ms);
 }
 
+/* ticket_address(ticket, index): returns an address, or None after the last one. */
+static PyObject *node_ticket_address(PyObject *module, PyObject *args)
+{
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    const char *ticket = NULL;
+    unsigned index = 0;
+    meshsync_error error = {.status = 0};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "sI", &ticket, &index)) {
+        return NULL;
+    }
+    const meshsync_status status = meshsync_ticket_address_at(ticket, index, address, &error);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_END
+               ? Py_BuildValue("z", status == MESHSYNC_OK ? address : NULL)
+               : core_raise(status, &error);
+}
+
+static const char *node_variable(const char *name, const char *other)
+{
+    const char *value = getenv(name);
+    return value != NULL ? value : getenv(other);
+}
+
 /* Node(path, {name: text}, supplier=None): the option names are those of meshsync_options_set(). */
 static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
@@ -77,6 +101,8 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
     meshsync_options_init(&options, sizeof options);
     options.path = path;
     options.log = core_log_push;
+    options.fallback_proxy = node_variable("https_proxy", "HTTPS_PROXY");
+    options.no_proxy = node_variable("no_proxy", "NO_PROXY");
     core_secret_attach(&options, supplier);
     if (node_options(given, &options) != 0) {
         return NULL;
@@ -498,6 +524,7 @@ static PyType_Spec node_spec = {
 };
 
 static PyMethodDef node_functions[] = {
+    {"ticket_address", node_ticket_address, METH_VARARGS, NULL},
     {"busy_wait_ms", node_busy_wait_ms, METH_VARARGS, NULL},
     {"options", node_check_options, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},

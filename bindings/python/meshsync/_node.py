@@ -75,6 +75,14 @@ class Ticket(str):
     def __repr__(self) -> str:
         return "<meshsync ticket: print() shows its text>"
 
+    @property
+    def addresses(self) -> list[str]:
+        """The addresses that the holder will dial. Without any, the holder must add a peer."""
+        found: list[str] = []
+        while (address := _core.ticket_address(self.strip(), len(found))) is not None:
+            found.append(address)
+        return found
+
 
 def _is_ticket_for(ticket: str, space_id: str) -> bool:
     """Return whether a ticket belongs to the space with this ID."""

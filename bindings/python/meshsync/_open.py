@@ -126,6 +126,8 @@ def open(path: str | os.PathLike[str], *, listen: str | Sequence[str] = (),
         **options: Node options by name, such as store_bytes_max="10GiB", exchange="none" or
             history_ms=timedelta(days=30). With encrypt=True, a new node is encrypted, and an
             unencrypted one is refused. Its cost= is "default", "low" or "minimal".
+            advertise="hub.example:7001" states a public address, and proxy="http://host:3128" an
+            HTTP proxy. By default, $https_proxy is tried if a direct connection fails.
 
     Raises:
         Locked: Another process has the folder open for writing.

@@ -14,11 +14,12 @@ from ._errors import Invalid, NotFound, ReadOnly, WrongState
 _NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "journal.encrypted",
                "lock.mdb", "writer.lock")
 _SWITCHES = ("create", "encrypt", "metered", "mode", "protect", "remember")
+_ROUTES = ("advertise", "fallback_proxy", "no_proxy", "proxy")
 _NEED_NETWORK = ("compression", "exchange", "history_ms", "keepalive_ms", "metered", "retry_ms_max",
                  "send_burst_bytes", "send_bytes_per_s", "send_day_bytes", "send_hours",
-                 "send_peer_bytes_per_s", "sync_bytes", "syncs_per_day")
+                 "send_peer_bytes_per_s", "sessions_max", "sync_bytes", "syncs_per_day")
 _NEED_STORE = (*_NEED_NETWORK, "clock_ahead_ms_max", "content_bytes_max", "content_path",
-               "memtable_bytes_max", "remember", "store_bytes_max")
+               "memtable_bytes_max", "remember", "store_bytes_max", *_ROUTES)
 _NEED_WRITER = (*_NEED_STORE, "busy_wait_ms")
 _NEED_OWNER = (*_NEED_STORE, "create")
 # A client's default for busy_wait_ms, which is long enough for a restart or a takeover.
@@ -55,6 +56,13 @@ def _text(name: str, value: object) -> str:
         if not isinstance(value, (str, os.PathLike)) or not os.fspath(value):
             raise TypeError(f"content_path must be the path of a directory, not {value!r}")
         return os.path.realpath(os.path.expanduser(_arguments.text(name, os.fspath(value))))
+    if name in _ROUTES:
+        parts = [value]
+        if name in ("advertise", "no_proxy") and isinstance(value, (list, tuple)):
+            parts = list(value)
+        if not all(isinstance(part, str) and part.isprintable() for part in parts):
+            raise TypeError(f"{name} must be a string of printable characters")
+        return ",".join(map(str, parts))
     if isinstance(value, timedelta) and "_ms" in name:
         if value < timedelta(0):
             raise Invalid(f"{name}={value!r} is negative: pass a positive duration")
@@ -74,7 +82,8 @@ def _text(name: str, value: object) -> str:
 
 def checked(options: Mapping[str, object]) -> dict[str, str]:
     """Convert options to the strings that the library parses. Raises for a bad name or value."""
-    texts = {name: _text(name, value) for name, value in options.items()}
+    texts = {name: _text(name, value) for name, value in options.items()
+             if value is not None or name not in _ROUTES}
     _core.options(texts)
     return texts
 
@@ -83,7 +92,7 @@ def _differing(wanted: Mapping[str, str], have: Mapping[str, str]) -> list[str]:
     """Return the options whose parsed values differ, so that "1KiB" equals 1024."""
     return [name for name, text in wanted.items()
             if _core.options({**have, name: text}) != _core.options(dict(have))
-            or (name == "content_path" and text != have.get(name))]
+            or (name in ("content_path", *_ROUTES) and text != have.get(name))]
 
 
 def for_new_node(texts: Mapping[str, str], read_only: bool, network: bool) -> dict[str, str]:
@@ -121,7 +130,8 @@ def check_open_node(texts: Mapping[str, str], have: Mapping[str, str], path: str
         waits = name == "busy_wait_ms" and have.get("mode") == "2"  # A client keeps using it.
         if name in _ONLY_FOR_OPENING and not waits:
             continue
-        message = (f"{name}={texts[name]} cannot be applied: this process already has {path} open "
+        shown = "..." if name in ("fallback_proxy", "proxy") else texts[name]  # Hides a password.
+        message = (f"{name}={shown} cannot be applied: this process already has {path} open "
                    "with another value. Close that node first")
         if waits or name not in idle:
             raise WrongState(message)

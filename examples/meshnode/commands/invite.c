@@ -9,6 +9,7 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/open_tickets.h"
+#include "commands/pasted_ticket.h"
 #include "durations.h"
 #include "lookup.h"
 #include "print.h"
@@ -118,6 +119,11 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
     meshsync_status status = invite_create(ctx, space, &request, text, id, &error);
     code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
                                  : cli_error(ctx, status, &error);
+    if (code == CLI_EXIT_DONE && pasted_ticket_lacks_address(text)) {
+        cli_warn(ctx, "the ticket has no address, because this node has never listened: start "
+                      "'meshnode run --listen ADDR:PORT' and invite again, or its holder needs "
+                      "--peer or --lan");
+    }
     explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* The ticket is secret. */
     free(text);
     return code == CLI_EXIT_DONE && !io_deliver(&ctx->io) ? invite_roll_back(ctx, space, id) : code;

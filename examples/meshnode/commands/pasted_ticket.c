@@ -30,6 +30,21 @@ char *pasted_ticket(const char *text, bool is_wrapped)
     return ticket;
 }
 
+bool pasted_ticket_lacks_address(const char *text)
+{
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    bool lacks = false;
+    for (int i = 0; i < 2 && !lacks; i++) {
+        char *ticket = pasted_ticket(text, i == 1);
+        if (ticket != NULL) {
+            lacks = meshsync_ticket_address_at(ticket, 0, address, NULL) == MESHSYNC_E_END;
+            explicit_bzero(ticket, strlen(ticket));
+        }
+        free(ticket);
+    }
+    return lacks;
+}
+
 /* Joins a space under `name`. Without a node, adds a relay with that label to *space. */
 static meshsync_status pasted_use(meshsync_node *node, const char *text, const char *name,
                                   meshsync_space **space, meshsync_error *error)

@@ -261,6 +261,10 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
                               cli_text(&ctx->args, CLI_OPT_AS), &space, &error);
         code = status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "")
                                      : cli_error(ctx, status, &error);
+        if (code == CLI_EXIT_DONE && pasted_ticket_lacks_address(text != NULL ? text : argv[0])) {
+            cli_warn(ctx, "the ticket has no address: unless this node already reaches a member, "
+                          "use 'meshnode peer add ADDR:PORT', or run it with --peer or --lan");
+        }
     }
     free(text);
     return alarms_end(ctx, alarms, code);

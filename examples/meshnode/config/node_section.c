@@ -136,7 +136,7 @@ bool node_section_set(struct settings *settings, const struct config_entry *entr
     } else if (use.option == CLI_OPT_DIR || use.option == CLI_OPT_CONTENT_PATH ||
                use.option == CLI_OPT_SECRET_FILE || use.option == CLI_OPT_OLD_SECRET_FILE) {
         use.text = config_path(file, entry->value);
-    } else if (!cli_option_is_single(use.option)) {
+    } else if (!cli_option_is_single(use.option) && use.option != CLI_OPT_ADVERTISE) {
         use.text = settings_boolean(settings, entry) ? "" : NULL;
     } else {
         const struct cli_args one = {.given_count = 1, .given = {use}};

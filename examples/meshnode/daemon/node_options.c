@@ -57,7 +57,7 @@ static int node_options_rates(struct cli_context *ctx, meshsync_options *options
 
 static int node_options_by_name(struct cli_context *ctx, meshsync_options *options)
 {
-    static const enum cli_option all[] = {NODE_OPTIONS_BY_NAME};
+    static const enum cli_option all[] = {NODE_OPTIONS_BY_NAME, CLI_OPT_PROXY, CLI_OPT_NO_PROXY};
     meshsync_error error = {.status = MESHSYNC_OK};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         const char *text = cli_text(&ctx->args, all[i]);
@@ -118,6 +118,25 @@ static int node_options_history(struct cli_context *ctx, meshsync_options *optio
                            text);
 }
 
+static int node_options_advertise(struct cli_context *ctx, meshsync_options *options)
+{
+    /* The options borrow this until the node is open. It has room for one address too many. */
+    static _Thread_local char list[5 * MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const char *text = NULL;
+    for (int i = 0; (text = cli_text_at(&ctx->args, CLI_OPT_ADVERTISE, i)) != NULL; i++) {
+        const size_t len = i > 0 ? strlen(list) : 0;
+        (void)snprintf(list + len, sizeof list - len, "%s,", text);
+        if (text[0] == '\0') {
+            return cli_usage(ctx, "--advertise takes HOST:PORT, but its value is empty");
+        }
+        if (meshsync_options_set(options, "advertise", list, &error) != MESHSYNC_OK) {
+            return cli_usage(ctx, "--advertise%s", error.message + strcspn(error.message, ":"));
+        }
+    }
+    return CLI_EXIT_DONE;
+}
+
 /* Parses the peer discovery options --exchange and --no-remember. */
 static int node_options_discovery(struct cli_context *ctx, meshsync_options *options)
 {
@@ -135,7 +154,7 @@ static int node_options_discovery(struct cli_context *ctx, meshsync_options *opt
     }
     options->exchange = whose;
     options->remember = cli_given(&ctx->args, CLI_OPT_NO_REMEMBER) ? 0 : 1;
-    return CLI_EXIT_DONE;
+    return node_options_advertise(ctx, options);
 }
 
 int node_options_read(struct cli_context *ctx, meshsync_options *options)

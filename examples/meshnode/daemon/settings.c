@@ -17,7 +17,8 @@
 
 static bool settings_is_list(const char *section, const char *key)
 {
-    const struct settings_list node = {(const char *[]){"listen", "peer", "hosts", "origins"}, 4};
+    const struct settings_list node = {
+        (const char *[]){"listen", "peer", "advertise", "hosts", "origins"}, 5};
     const struct settings_list sink = {
         (const char *[]){"nodes", "collections", "brokers", "events", "tags"}, 5};
     const struct settings_list source = {
@@ -176,7 +177,7 @@ static const struct settings_section {
     {"node",
      NULL,
      node_section_set,
-     {"listen", "peer"},
+     {"listen", "peer", "advertise"},
      "the keys are the long options in 'meshnode run --help', such as listen and peer"},
     {"http",
      NULL,

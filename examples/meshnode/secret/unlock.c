@@ -128,12 +128,20 @@ static void unlock_fit_store(meshsync_options *options)
     }
 }
 
+static const char *unlock_variable(const char *name, const char *other)
+{
+    const char *value = getenv(name);
+    return value != NULL ? value : getenv(other);
+}
+
 void cli_node_options(struct cli_context *ctx, meshsync_options *options)
 {
     const char *cost = cli_text(&ctx->args, CLI_OPT_COST);
     meshsync_key_info info = {.size = sizeof info};
     meshsync_options_init(options, sizeof *options);
     options->path = ctx->dir;
+    options->fallback_proxy = unlock_variable("https_proxy", "HTTPS_PROXY");
+    options->no_proxy = unlock_variable("no_proxy", "NO_PROXY");
     if (!cli_accepts(ctx->command, CLI_OPT_STORE_BYTES_MAX)) {
         unlock_fit_store(options);
     }
