@@ -11,6 +11,7 @@
 
 #include "escape.h"
 #include "fs/fs.h"
+#include "output_queue.h"
 
 bool io_init(struct io *io, const struct io_ops *ops, void *self)
 {
@@ -212,9 +213,12 @@ static bool process_write(void *self, enum io_stream stream, const void *data, s
         return hole ? lseek(process->data_fd, (off_t)len, SEEK_CUR) >= 0
                     : io_write_all(process->data_fd, data, len);
     }
-    bool wrote = io_write_all(stream == IO_OUT ? STDOUT_FILENO : STDERR_FILENO, data, len);
+    bool wrote = output_queue_write(stream == IO_OUT ? STDOUT_FILENO : STDERR_FILENO, data, len);
     if (!wrote && stream == IO_OUT && errno != EPIPE) { /* A closed pipe is not reported. */
-        (void)dprintf(STDERR_FILENO, "meshnode: cannot write the output: %s\n", strerror(errno));
+        char text[128];
+        (void)snprintf(text, sizeof text, "meshnode: cannot write the output: %s\n",
+                       strerror(errno));
+        (void)output_queue_write(STDERR_FILENO, text, strlen(text));
     }
     return wrote;
 }

@@ -216,6 +216,7 @@ static void main_on_bus_error(int number, siginfo_t *info, void *context)
         "only into an empty directory\n";
     (void)context;
     if (info->si_code == BUS_ADRERR) {
+        (void)alarm(2); /* Ends the process if the log is blocked. */
         (void)!write(STDERR_FILENO, text, sizeof text - 1);
         _exit(CLI_EXIT_STORE);
     }

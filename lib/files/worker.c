@@ -14,6 +14,7 @@
 #include "files/series.h"
 #include "files/settings.h"
 #include "files/spaces.h"
+#include "system/pulse.h"
 
 /* Maximum size of the messages that wait for the worker. Credit bounds the pieces among them, so
  * only a peer that floods this node reaches the limit. Its session is then closed. */
@@ -424,7 +425,9 @@ static void *worker_main(void *user)
         const uint64_t now_ms = msy_clock_mono_ms();
         commits_at_ms =
             atomic_load(&files->has_commits) ? now_ms + WORKER_COMMITS_MS : commits_at_ms;
+        msy_pulse("file transfer");
         due_ms = msy_files_step(files->node, now_ms);
+        msy_pulse(NULL);
     }
     return NULL;
 }

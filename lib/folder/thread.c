@@ -10,6 +10,7 @@
 #include "folder/follow.h"
 #include "folder/registry.h"
 #include "folder/step.h"
+#include "system/pulse.h"
 
 enum {
     THREAD_REST_MS = 10,   /* Events gather for this long, so that a step serves many. */
@@ -158,6 +159,7 @@ static void *thread_main(void *user)
 {
     struct msy_folders *folders = user;
     while (!atomic_load(&folders->must_exit)) {
+        msy_pulse("folder");
         uint64_t due_ms = msy_clock_mono_ms() + THREAD_SLEEP_MS;
         if (atomic_exchange(&folders->has_new_rules, false)) {
             for (uint32_t i = 0; i < folders->count; i++) {
@@ -178,6 +180,7 @@ static void *thread_main(void *user)
             msy_folder_due(&due_ms,
                            is_active ? slot->due_ms : msy_clock_mono_ms() + THREAD_SLICE_MS);
         }
+        msy_pulse(NULL);
         thread_wait(folders, due_ms);
     }
     return NULL;

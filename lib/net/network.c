@@ -23,6 +23,7 @@
 #include "net/local_addresses.h"
 #include "net/port_mapping.h"
 #include "system/clock.h"
+#include "system/pulse.h"
 
 /* Maximum time that a closing node spends on shutting down its sessions, in ms. */
 #define MSY_CLOSE_MS_MAX 2000
@@ -249,6 +250,11 @@ static void net_arm_timer(struct msy_network *net)
     }
     if (net->dirty != NULL) {
         next_ms = now_ms; /* A link's deadline has just passed, so run again at once. */
+    }
+    if (msy_pulse_is_observed()) { /* libuv does not tell when it waits, so the loop must turn. */
+        enum { PULSE_MS = 2000 };
+        msy_pulse("network");
+        next_ms = now_ms + PULSE_MS < next_ms ? now_ms + PULSE_MS : next_ms;
     }
     if (next_ms == UINT64_MAX) {
         (void)uv_timer_stop(&net->timer);

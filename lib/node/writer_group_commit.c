@@ -13,6 +13,7 @@
 #include "replica/step.h"
 #include "store/deferred_commit.h"
 #include "system/clock.h"
+#include "system/pulse.h"
 
 /* Minimum batch size that enables group commit. After a batch of at least this size, the same
  * callers will probably commit again soon. The writer therefore delays the next batch until it is
@@ -680,7 +681,9 @@ static void *writer_main(void *user)
     uint64_t tick_at_ms = msy_clock_mono_ms() + MSY_WRITER_TICK_MS;
     bool resume = false;
     atomic_store(&writer->self, pthread_self());
+    msy_pulse("writer");
     while (writer_wait(writer, tick_at_ms, &resume)) {
+        msy_pulse("writer");
         if (resume) {
             msy_network_wake(writer->node->network);
         }

@@ -21,6 +21,7 @@
 #include "relay/roster.h"
 #include "relay/stream.h"
 #include "system/clock.h"
+#include "system/pulse.h"
 
 /* A relay closes a session on which no byte has moved for this long. The device reconnects. */
 #define MSY_RELAY_IDLE_MS_MAX 120000u
@@ -511,7 +512,9 @@ static void *server_main(void *user)
                             : next_ms > now_ms    ? (int)(next_ms - now_ms)
                                                   : 0;
         (void)pthread_mutex_unlock(&relay->lock);
+        msy_pulse(NULL);
         (void)poll(relay->fds, count, wait_ms); /* A failure is a round without events. */
+        msy_pulse("mailbox");
         server_lock(relay);
         now_ms = msy_clock_mono_ms();
         const struct pollfd *fd = relay->fds + 1;

@@ -29,6 +29,7 @@ struct daemon {
     pthread_mutex_t settings_lock;
     pthread_mutex_t services_lock; /* Held during a reload and while an event is delivered. */
     size_t services_started;
+    atomic_bool is_serving; /* False while the node starts or stops. */
 };
 
 /* A part of the running node. Every callback may be NULL, and no two run at the same time.

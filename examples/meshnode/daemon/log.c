@@ -12,6 +12,7 @@
 
 #include "daemon/daemon.h"
 #include "escape.h"
+#include "output_queue.h"
 #include "values/values.h"
 
 /* The log belongs to the process, as standard error does. */
@@ -122,7 +123,7 @@ void log_write_ids(int32_t level, const char *component, meshsync_bytes message,
         (void)fputc('\n', out);
         char *safe = fclose(out) == 0 && len > 1 ? escape_line(text) : NULL;
         if (safe != NULL) {
-            (void)io_write_all(STDERR_FILENO, safe, strlen(safe));
+            (void)output_queue_write(STDERR_FILENO, safe, strlen(safe));
         }
         free(safe);
     }

@@ -25,8 +25,10 @@
 #include "daemon/startup_monitor.h"
 #include "daemon/systemd_notify.h"
 #include "fs/fs.h"
+#include "health/liveness.h"
 #include "home_paths.h"
 #include "init_rollback.h"
+#include "output_queue.h"
 #include "secret/unlock.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
@@ -299,7 +301,9 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
         meshsync_event event = {.size = sizeof event};
         while (meshsync_queue_next(queue, 0, &event, NULL) == MESHSYNC_OK) {
             services_event(ctx->daemon, &event);
+            liveness_beat(ctx->node);
         }
+        liveness_beat(ctx->node);
         const uint64_t now_ms = monotonic_ms();
         if (!checked && now_ms >= check_ms) {
             run_warn_if_unconnected(ctx->node);
@@ -375,6 +379,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     (void)pthread_mutex_lock(&ctx->daemon->services_lock); /* An early reload may print too. */
     ctx->created = false; /* The node has started, so a later failure must not remove it. */
     ctx->running = true;
+    ctx->daemon->is_serving = true;
     run_warn_history(ctx);
     cli_warn_end(ctx, CLI_EXIT_DONE);
     run_warn_if_isolated(ctx, first);
@@ -382,6 +387,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     run_print_ready(ctx);
     (void)pthread_mutex_unlock(&ctx->daemon->services_lock);
     code = run_until_signal(ctx, queue, signals);
+    ctx->daemon->is_serving = false;
     /* A second signal terminates the process immediately. */
     (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
     (void)notify_send("STOPPING=1"); /* Best effort. */
@@ -455,6 +461,11 @@ static void run_addresses_restore(const struct run_addresses *saved)
 static int run_node(struct cli_context *ctx, struct settings *first, const struct cli_args *flags,
                     const sigset_t *signals)
 {
+    if (!output_queue_start() || !liveness_prepare()) {
+        return cli_fail(
+            ctx, MESHSYNC_E_RESOURCE,
+            "cannot start a thread: check the process and memory limits (ulimit -u, -v)");
+    }
     int code = run_open(ctx, signals);
     struct run_addresses saved = run_addresses_read(ctx->dir); /* Opening may have encrypted it. */
     if (code == CLI_EXIT_DONE) {

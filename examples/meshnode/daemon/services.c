@@ -12,15 +12,16 @@
 #include "daemon/device_name.h"
 #include "daemon/event_log.h"
 #include "doctor/responder.h"
+#include "health/liveness.h"
 #include "http/server.h"
 #include "http/syntax.h"
 #include "metrics/metrics.h"
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
-    &event_log_service,   &survey_service,  &tokens_service, &audit_service,
-    &mailboxes_service,   &metrics_service, &http_service,   &connectors_service,
-    &device_name_service, &folders_service,
+    &liveness_service,   &event_log_service,   &survey_service,  &tokens_service,
+    &audit_service,      &mailboxes_service,   &metrics_service, &http_service,
+    &connectors_service, &device_name_service, &folders_service,
 };
 enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
 

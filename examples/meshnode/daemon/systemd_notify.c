@@ -29,8 +29,9 @@ bool notify_send(const char *state)
         return false;
     }
     socklen_t address_len = (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len);
-    ssize_t sent = sendto(fd, state, strlen(state), MSG_NOSIGNAL, (const struct sockaddr *)&address,
-                          address_len);
+    const int flags = strcmp(state, "WATCHDOG=1") == 0 ? MSG_DONTWAIT : 0; /* It is repeated. */
+    ssize_t sent = sendto(fd, state, strlen(state), MSG_NOSIGNAL | flags,
+                          (const struct sockaddr *)&address, address_len);
     (void)close(fd);
     return sent == (ssize_t)strlen(state);
 }

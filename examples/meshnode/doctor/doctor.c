@@ -2,10 +2,14 @@
 /* The 'doctor' command, which explains why a node or a whole mesh is not in sync. */
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 
 #include "commands.h"
 #include "doctor/checks.h"
 #include "doctor/survey.h"
+#include "health/expiries.h"
+#include "health/liveness.h"
+#include "http/server.h"
 #include "lookup.h"
 
 struct doctor {
@@ -46,10 +50,11 @@ static bool doctor_check_writing(struct doctor *doctor)
 {
     const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
     meshsync_error error = {0};
-    const meshsync_status status = meshsync_node_check(doctor->ctx->node, &error);
+    const meshsync_status status = liveness_check(doctor->ctx->node, &error);
     if (status == MESHSYNC_E_STATE) {
         report_add(&doctor->report, &origin, FINDING_RESTART_NEEDED, NULL,
-                   "the node cannot write, and needs a restart");
+                   liveness_is_stuck() ? "the node is stuck, and needs a restart"
+                                       : "the node cannot write, and needs a restart");
     } else if (status == MESHSYNC_E_IO) {
         report_add(&doctor->report, &origin, FINDING_DISK_FAILING, NULL,
                    "the node cannot write while its disk fails");
@@ -72,6 +77,35 @@ static void doctor_check_journal(struct doctor *doctor)
         report_add(&doctor->report, &origin, FINDING_JOURNAL_DAMAGED, NULL, "%s",
                    status == MESHSYNC_OK ? damage.message : error.message);
         report_evidence(&doctor->report, "this finding stays until the stopped node is repaired");
+    }
+}
+
+static void doctor_check_expiry(void *user, const struct expiry *expiry)
+{
+    enum { NOTICE_S = 14 * 86400 }; /* As in the alert Expiring. */
+    struct doctor *doctor = user;
+    const struct finding_origin origin = {.node = doctor->subject.id, .dir = doctor->subject.dir};
+    const int64_t left_s = expiry->at_s - time(NULL);
+    const time_t at = (time_t)expiry->at_s;
+    struct tm utc;
+    char when[32] = "";
+    if (left_s < NOTICE_S && gmtime_r(&at, &utc) != NULL) {
+        (void)strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &utc);
+        report_add(&doctor->report, &origin, left_s < 0 ? FINDING_EXPIRED : FINDING_EXPIRING, NULL,
+                   "the %s '%s' %s at %s", expiry->kind, expiry->name,
+                   left_s < 0 ? "expired" : "expires", when);
+        report_evidence(&doctor->report, "%s", expiry->advice);
+    }
+}
+
+static void doctor_check_expiries(struct doctor *doctor)
+{
+    const struct expiry_visitor visitor = {doctor_check_expiry, doctor};
+    const meshsync_status status =
+        expiries_list(doctor->ctx->node, doctor->ctx->daemon, visitor, &(meshsync_error){0});
+    if (status != MESHSYNC_OK) {
+        report_note(&doctor->report, "the expiry of tokens was not checked: %s",
+                    meshsync_strerror(status));
     }
 }
 
@@ -229,6 +263,9 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     }
     doctor_check_process(&doctor);
     doctor_check_journal(&doctor);
+    if (space == NULL || !http_is_request(ctx)) { /* A token for one space must see no others. */
+        doctor_check_expiries(&doctor);
+    }
     if (space != NULL) {
         doctor_add_space(&doctor, space);
     } else {

@@ -46,6 +46,8 @@ static const struct kind {
     [FINDING_SPACE_LEFT] = {"space-left", KIND_ERROR | KIND_SPACE, "not-admitted",
                             "meshnode help space join"},
     [FINDING_OLD_KEY_VALID] = {"old-key-valid", KIND_SPACE, "not-admitted", "M access S"},
+    [FINDING_EXPIRED] = {"expired", KIND_ERROR | KIND_LOCAL, "expiring", "date -u"},
+    [FINDING_EXPIRING] = {"expiring", KIND_LOCAL, "expiring", "date -u"},
     [FINDING_RELAY_FAILED] = {"relay-failed", KIND_ERROR | KIND_SPACE, "relay-failed",
                               "M relay status S"},
     [FINDING_RELAY_FAULTY] = {"relay-faulty", KIND_SPACE, "relay-failed", "M relay status S"},

@@ -11,7 +11,11 @@
 #include "audit/audit.h"
 #include "commands/space_relay.h"
 #include "connect/service.h"
+#include "health/expiries.h"
+#include "health/liveness.h"
+#include "health/readiness.h"
 #include "ml/rules.h"
+#include "output_queue.h"
 #include "secret/unlock.h"
 
 /* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
@@ -450,12 +454,33 @@ static void collect_connectors(struct exposition *page)
     label_one(page, NULL, NULL);
 }
 
-void metrics_collect(const struct daemon *daemon, struct latency *latency, struct exposition *page)
+static void collect_expiry(void *page, const struct expiry *expiry)
+{
+    exposition_label(page, (struct labels){"kind", expiry->kind, "name", expiry->name});
+    exposition_count(page, "expiry_timestamp_seconds",
+                     expiry->at_s > 0 ? (uint64_t)expiry->at_s : 0,
+                     "Unix time at which a token, certificate or ticket expires");
+    label_one(page, NULL, NULL);
+}
+
+void metrics_collect(struct daemon *daemon, struct latency *latency, struct exposition *page)
 {
     struct scrape scrape = {
         .daemon = daemon, .latency = latency, .page = page, .begin_ms = monotonic_ms()};
     meshsync_space *space = NULL;
     collect_process(&scrape);
+    char reason[READINESS_REASON_BYTES];
+    const bool is_stuck = liveness_is_stuck();
+    exposition_count(page, "ready", readiness_check(daemon, reason), "1 if /readyz passes");
+    exposition_count(page, "stuck", is_stuck, "1 if a thread is stuck");
+    exposition_count(page, "log_dropped_lines_total", output_queue_dropped(),
+                     "lines that a blocked or failing standard output or error lost");
+    if (is_stuck) {
+        return; /* The other metrics may need a lock that the thread holds. */
+    }
+    (void)scrape_ok(&scrape, expiries_list(daemon->node, daemon,
+                                           (struct expiry_visitor){collect_expiry, page},
+                                           &(meshsync_error){0}));
     collect_statistics(&scrape);
     collect_members(&scrape);
     collect_connectors(page);

@@ -8,6 +8,6 @@
 
 /* A value that cannot be read is left out and counted in scrape_errors, so that the other metrics
  * of a damaged node remain available. */
-void metrics_collect(const struct daemon *daemon, struct latency *latency, struct exposition *page);
+void metrics_collect(struct daemon *daemon, struct latency *latency, struct exposition *page);
 
 #endif

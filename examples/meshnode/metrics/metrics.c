@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "health/liveness.h"
+#include "health/readiness.h"
 #include "http/listener.h"
 #include "metrics/collect.h"
 
@@ -81,40 +83,21 @@ static void serve_text(struct http_page *page, unsigned status, const char *text
 }
 
 /* A passing disk error makes the node unready, but is no reason to restart it. */
-static void serve_health(struct daemon *daemon, bool must_write, struct http_page *page)
+static void serve_liveness(struct daemon *daemon, struct http_page *page)
 {
     meshsync_error error = {0};
     char reason[sizeof error.message + 1];
-    const meshsync_status status = meshsync_node_check(daemon->node, &error);
-    const bool passes = status == MESHSYNC_OK || (status == MESHSYNC_E_IO && !must_write);
+    const meshsync_status status = liveness_check(daemon->node, &error);
+    const bool passes = status == MESHSYNC_OK || status == MESHSYNC_E_IO;
     (void)snprintf(reason, sizeof reason, "%s\n", passes ? "ok" : error.message);
     serve_text(page, passes ? 200 : 503, reason);
 }
 
 static void serve_readiness(struct daemon *daemon, struct http_page *page)
 {
-    char reason[2 * CLI_MESSAGE_BYTES_MAX] = "";
-    const struct settings *settings = daemon_settings_hold(daemon);
-    for (size_t i = 0; i < settings->spaces_count && reason[0] == '\0'; i++) {
-        const char *name = settings->spaces[i].name;
-        meshsync_space *space = NULL;
-        if (meshsync_space_find(daemon->node, name, &space, NULL) != MESHSYNC_OK ||
-            meshsync_space_wait_synced(space, 0, NULL) != MESHSYNC_OK) {
-            meshsync_catch_up state = {.size = sizeof state};
-            const bool lacks = space != NULL &&
-                               meshsync_space_catch_up_get(space, &state, NULL) == MESHSYNC_OK &&
-                               state.has_data != 0 && state.caught_up == 0;
-            (void)snprintf(reason, sizeof reason, "space '%s'%s%s\n", name,
-                           lacks ? ": " : " has not had its first sync; ",
-                           lacks ? state.message : "run 'meshnode doctor'");
-        }
-    }
-    daemon_settings_release(settings);
-    if (reason[0] != '\0') {
-        serve_text(page, 503, reason);
-    } else {
-        serve_health(daemon, true, page);
-    }
+    char reason[READINESS_REASON_BYTES];
+    const bool is_ready = readiness_check(daemon, reason);
+    serve_text(page, is_ready ? 200 : 503, is_ready ? "ok\n" : reason);
 }
 
 static void metrics_serve(void *user, const char *path, const char *accept, struct http_page *page)
@@ -123,7 +106,7 @@ static void metrics_serve(void *user, const char *path, const char *accept, stru
     if (strcmp(path, "/metrics") == 0) {
         serve_metrics(metrics, accept, page);
     } else if (strcmp(path, "/livez") == 0) {
-        serve_health(metrics->daemon, false, page);
+        serve_liveness(metrics->daemon, page);
     } else if (strcmp(path, "/readyz") == 0) {
         serve_readiness(metrics->daemon, page);
     } else {
