@@ -9,6 +9,7 @@
 #include "admission_warnings.h"
 #include "durations.h"
 #include "files/bytes.h"
+#include "http/server.h"
 #include "values/values.h"
 
 int read_timeout(struct cli_context *ctx, uint64_t default_ms, uint64_t *timeout_ms)
@@ -76,7 +77,7 @@ int write_lineage(struct cli_context *ctx, meshsync_txn *txn)
     meshsync_error error = {.status = MESHSYNC_OK};
     read_lineage(ctx, &options);
     meshsync_status status = meshsync_txn_explain(txn, &options.lineage, &error);
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    return status == MESHSYNC_OK ? http_mark_commit(ctx, txn, 0) : cli_error(ctx, status, &error);
 }
 
 meshsync_status commit_attempt(struct cli_context *ctx, meshsync_txn *txn,

@@ -7,6 +7,7 @@
 
 #include "api/check_arguments.h"
 #include "api/read.h"
+#include "state/feed_resume.h"
 #include "system/clock.h"
 
 /* ---- Opening a reader ---- */
@@ -71,8 +72,14 @@ meshsync_status msy_feed_start(struct msy_feed_reader *reader, meshsync_space *s
     if (full.from_now != 0 && full.from.len > 0) {
         msy_check_warn(space->node, MSY_WARN_FROM_NOW);
     }
+    struct msy_tip seen;
+    const bool from_version = msy_feed_resume_read(&full.from, &seen);
+    full.from.len = from_version ? 0 : full.from.len;
     status = msy_feed_init(reader, &space->node->alloc, txn, msy_space_in(txn, space->number),
                            &full, msy_check_inner(&inner));
+    if (status == MESHSYNC_OK && from_version) {
+        status = msy_feed_resume(reader, txn, &seen);
+    }
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         msy_feed_fini(reader); /* Also frees a partly opened reader. */

@@ -8,6 +8,7 @@
 
 #include "api/check_arguments.h"
 #include "base/buf.h"
+#include "state/feed_resume.h"
 
 /* ---- Values ---- */
 
@@ -157,7 +158,9 @@ meshsync_status meshsync_cursor_parse(const char *text, meshsync_cursor *cursor,
     if (!msy_base64url_decode(text, text_len, cursor->bytes, sizeof cursor->bytes, &len) ||
         (len != 0 && len != MSY_CURSOR_BYTES && len != MSY_CURSOR_MARKED_BYTES)) {
         memset(cursor, 0, sizeof *cursor);
-        return msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not a cursor", text);
+        return msy_feed_resume_parse(text, cursor)
+                   ? MESHSYNC_OK
+                   : msy_fail(error, MESHSYNC_E_INVALID, "\"%.64s\" is not a cursor", text);
     }
     cursor->len = (uint32_t)len;
     return MESHSYNC_OK;

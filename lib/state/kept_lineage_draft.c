@@ -112,9 +112,20 @@ static meshsync_status summary_read(struct summary *at, uint64_t lsn)
     }
     const meshsync_bytes meta = at->names.len > 0 ? at->header.meta : msy_bytes(NULL, 0);
     status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, msy_buf_bytes(&at->names)) : status;
-    status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, meta) : status;
-    return status == MESHSYNC_OK ? msy_lineage_read(&at->history.lineage_buf, meta, &at->lineage)
-                                 : status;
+    status = status == MESHSYNC_OK ? msy_lineage_read(&at->history.lineage_buf, meta, &at->lineage)
+                                   : status;
+    if (status != MESHSYNC_OK || at->lineage.notes_count != 1 ||
+        strcmp(at->lineage.notes[0].name, "meshsync.request") != 0) {
+        return status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, meta) : status;
+    }
+    /* The mark of an HTTP request differs in every commit, and would fill the record. */
+    struct msy_buf plain;
+    msy_buf_init(&plain, at->run.alloc, MSY_CHANGE_META_BYTES_MAX);
+    at->lineage.notes_count = 0;
+    status = msy_lineage_write(&at->lineage, &plain, NULL);
+    status = status == MESHSYNC_OK ? msy_mp_put_bin(&at->run, msy_buf_bytes(&plain)) : status;
+    msy_buf_fini(&plain);
+    return status;
 }
 
 static size_t summary_bucket(const struct msy_buf *bytes)

@@ -26,6 +26,7 @@ static void take_headers(const char *text)
         }
     }
     must(!http_etag_listed(text, "\"a\"") || strpbrk(text, "a*") != NULL);
+    must(http_accepted(text) == 0 || strchr(text, '/') != NULL);
     must(http_host_length(text) <= strlen(text));
     must(!http_address_parse(text, &address) || strchr(text, ':') == NULL ||
          http_host_is_literal(text, http_host_length(text)));

@@ -305,8 +305,12 @@ static bool members_print(struct cli_context *ctx, meshsync_bytes element, int m
 
 static int members_list(struct reading *reading, const char *collection, const char *key_text)
 {
-    const meshsync_bytes key = cli_bytes(&reading->ctx->args, key_text);
-    const meshsync_scan_options options = {.size = sizeof options, .below = {&key, 1}};
+    const struct cli_args *args = &reading->ctx->args;
+    const meshsync_bytes key = cli_bytes(args, key_text);
+    const meshsync_scan_options options = {
+        .size = sizeof options,
+        .below = {&key, 1},
+        .from = cli_bytes(args, cli_text(args, CLI_OPT_FROM_KEY)) /* A page of the HTTP API. */};
     struct cli_context *ctx = reading->ctx;
     meshsync_scan *scan = NULL;
     meshsync_entry entry;

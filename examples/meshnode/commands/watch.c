@@ -6,6 +6,7 @@
 #include "commands.h"
 #include "commands/op_format.h"
 #include "commit.h"
+#include "http/server.h"
 #include "lookup.h"
 #include "values/values.h"
 
@@ -22,6 +23,7 @@ struct watch_run {
         int32_t type;
     } known[WATCH_NAMES_MAX]; /* Cache of collection types. */
     uint32_t known_count;
+    meshsync_cursor last; /* The position before the next event. */
 };
 
 /* Returns the type of a collection, or 0 if the collection does not exist yet. */
@@ -66,12 +68,12 @@ static json_t *watch_json(struct watch_run *run, const meshsync_event *event)
 /* Builds the "reread" line, which tells the consumer to read the data again. The line is printed if
  * operations were missed. It is also printed if an access change has invalidated or reinstated
  * earlier operations. */
-static json_t *watch_json_reread(const struct watch_run *run, const meshsync_event *event)
+static json_t *watch_json_reread(const struct watch_run *run, const meshsync_cursor *cursor)
 {
     json_t *line = json_object();
     if (!json_put(line, "space", json_string(run->space_name)) ||
         !json_put(line, "op", json_string("reread")) ||
-        !json_put(line, "cursor", json_of_b64(event->cursor.bytes, event->cursor.len))) {
+        !json_put(line, "cursor", json_of_b64(cursor->bytes, cursor->len))) {
         json_decref(line);
         return NULL;
     }
@@ -82,6 +84,27 @@ static bool watch_is_shown(const meshsync_event *event)
 {
     return (event->type >= MESHSYNC_EVENT_PUT && event->type <= MESHSYNC_EVENT_OTHER) ||
            event->type == MESHSYNC_EVENT_OVERFLOW;
+}
+
+/* A feed reports lost events only at the end of the log, and until then ends its cursors with a
+ * zero mark. A version has no such mark, so a client that may resume from one is told at once. */
+static bool watch_is_pending(const meshsync_cursor *cursor)
+{
+    static const uint8_t zeros[8];
+    return cursor->len == sizeof cursor->bytes &&
+           memcmp(cursor->bytes + cursor->len - sizeof zeros, zeros, sizeof zeros) == 0;
+}
+
+static bool watch_print(struct watch_run *run, const meshsync_event *event)
+{
+    const meshsync_cursor *cursor = &event->cursor;
+    const bool good = !watch_is_pending(cursor) || watch_is_pending(&run->last) ||
+                      run->last.len == 0 || !http_is_request(run->ctx) ||
+                      json_line(run->ctx, watch_json_reread(run, &run->last));
+    run->last = *cursor;
+    return good && json_line(run->ctx, event->type == MESHSYNC_EVENT_OVERFLOW
+                                           ? watch_json_reread(run, cursor)
+                                           : watch_json(run, event));
 }
 
 static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms)
@@ -117,8 +140,7 @@ static int watch_loop(struct watch_run *run, uint64_t limit, uint64_t timeout_ms
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        if (!json_line(ctx, event.type == MESHSYNC_EVENT_OVERFLOW ? watch_json_reread(run, &event)
-                                                                  : watch_json(run, &event))) {
+        if (!watch_print(run, &event)) {
             return no_memory(ctx);
         }
         lines++;
@@ -132,7 +154,8 @@ static int watch_options(struct cli_context *ctx, meshsync_feed_options *options
     const char *from = cli_text(&ctx->args, CLI_OPT_FROM_CURSOR);
     options->collection = cli_text(&ctx->args, CLI_OPT_COLLECTION);
     options->from_now = from == NULL;
-    if (from == NULL || strcmp(from, "start") == 0) {
+    if (from == NULL || strcmp(from, "start") == 0 ||
+        (from[0] != '\0' && meshsync_cursor_parse(from, &options->from, NULL) == MESHSYNC_OK)) {
         return CLI_EXIT_DONE;
     }
     uint8_t *bytes = NULL;
@@ -186,6 +209,7 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv)
                                              now. */
     }
     run.tables.space = run.space;
+    run.last = options.from;
     code = watch_loop(&run, limit, timeout_ms);
     tables_close(&run.tables);
     meshsync_feed_close(run.feed);

@@ -19,6 +19,7 @@ static const char *const header_names[HEADER_COUNT] = {
     [HEADER_RANGE] = "Range",
     [HEADER_IF_RANGE] = "If-Range",
     [HEADER_LAST_EVENT_ID] = "Last-Event-ID",
+    [HEADER_IDEMPOTENCY_KEY] = "Idempotency-Key",
 };
 
 static enum MHD_Result admit_header(void *user, enum MHD_ValueKind kind, const char *name,

@@ -73,6 +73,8 @@ static bool parameter_apply(struct request *request, const struct http_parameter
         uint32_t flag;
         char **text;
     } named[] = {{"after", ROUTE_AFTER, &request->after},
+                 {"page", ROUTE_LIST | ROUTE_MAY_LIST, &request->page.token},
+                 {"page_size", ROUTE_LIST | ROUTE_MAY_LIST, &request->page.size_text},
                  {"field", ROUTE_FIELD, &request->field},
                  {"source", ROUTE_SOURCE, &positions->from},
                  {"from", ROUTE_VERSIONS | ROUTE_SOURCES, &positions->from},
@@ -228,7 +230,9 @@ bool request_arguments(struct request *request)
         add_option(request, CLI_OPT_CACHED, NULL);
     }
     return arguments_of_url(request) &&
-           (request->ctx.command->handler != cmd_scan || arguments_of_scan(request)) &&
+           ((request->flags & ROUTE_LIST) == 0 || paging_begin(request)) &&
+           (request->ctx.command->handler != cmd_scan || request->page.size != 0 ||
+            arguments_of_scan(request)) &&
            (strcmp(request->method, "GET") == 0 || arguments_of_write(request));
 }
 
@@ -299,11 +303,9 @@ bool request_retry_container(struct request *request)
         return false;
     }
     ctx->command = http_command(info.type == MESHSYNC_MAP ? "mget" : "members");
-    ctx->status = MESHSYNC_OK;
     request->flags |= info.type == MESHSYNC_SET ? ROUTE_LIST : 0;
-    request->code = CLI_EXIT_DONE;
-    request->err.len = 0;
-    return true;
+    request_clear_error(request);
+    return info.type != MESHSYNC_SET || paging_begin(request);
 }
 
 /* Fixes the start of the stream, so that the client can resume even before the first event. */
@@ -331,8 +333,8 @@ static bool arguments_of_events(struct request *request, meshsync_space *space)
     meshsync_feed_close(feed);
     return status != MESHSYNC_E_INVALID ||
            request_refuse(request, 410,
-                          "the cursor is not from this space on this node; connect without it, "
-                          "and read the data again");
+                          "the cursor is not from this space on this node; give the version of "
+                          "the last event instead, or connect without it and read the data again");
 }
 
 bool request_complete_arguments(struct request *request)

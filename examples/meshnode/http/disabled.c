@@ -52,6 +52,14 @@ int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry)
     return cli_fail(ctx, MESHSYNC_E_UNSUPPORTED, "%s", disabled);
 }
 
+int http_mark_commit(struct cli_context *ctx, meshsync_txn *txn, uint64_t ops)
+{
+    (void)ctx;
+    (void)txn;
+    (void)ops;
+    return CLI_EXIT_DONE;
+}
+
 static meshsync_status disabled_check(const struct settings *settings, meshsync_error *error)
 {
     return settings->http.listen == NULL

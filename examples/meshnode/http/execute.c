@@ -120,7 +120,7 @@ static bool execute_alive(void *self)
         monotonic_ms() - request->sent_ms >= EXECUTE_HEARTBEAT_MS) {
         return execute_send(request, ":\n\n", strlen(":\n\n")); /* 'watch' has just flushed. */
     }
-    return execute_may_continue(request);
+    return request->page.next == NULL && execute_may_continue(request);
 }
 
 const struct io_ops request_io_ops = {execute_write, execute_read, execute_alive};
@@ -188,8 +188,13 @@ bool request_filter(struct cli_context *ctx, json_t *line)
         io_text(&ctx->io, "}\n");
         return false;
     }
-    if (ctx->command->handler == cmd_space_list && request->token.space[0] != '\0') {
-        return strcmp(json_string_value(json_object_get(line, "name")), request->token.space) == 0;
+    if (ctx->command->handler == cmd_space_list && request->token.space[0] != '\0' &&
+        strcmp(json_string_value(json_object_get(line, "name")), request->token.space) != 0) {
+        return false;
+    }
+    if (request->page.size != 0) {
+        paging_add(request, line);
+        return false;
     }
     /* A counter has no siblings, and its context does not change with its value. */
     const char *context = json_string_value(json_object_get(line, "context"));
@@ -248,6 +253,9 @@ static void *execute_thread(void *user)
         io_text(io, "\n");
     }
     request_run(request);
+    if (request->page.size != 0) {
+        paging_end(request);
+    }
     if (io->flushed || events) { /* Otherwise the output is sent as a whole. */
         io_flush(io);
     }

@@ -114,6 +114,19 @@ static json_t *schema_of_operation(void)
                      "mdel");
 }
 
+static json_t *schema_of_page(const char *item)
+{
+    return json_pack("{s:s,s:{s:o,s:{s:s,s:s}},s:[s]}", "type", "object", "properties", "items",
+                     with(of_type("array"), "items", schema_named(item)), "next", "type", "string",
+                     "description", "pass this as page to continue; the last page has none",
+                     "required", "items");
+}
+
+static json_t *page_named(const char *item)
+{
+    return json_pack("{s:s++}", "$ref", "#/components/schemas/", item, "-page");
+}
+
 static json_t *openapi_schemas(void)
 {
     json_t *schemas =
@@ -121,8 +134,16 @@ static json_t *openapi_schemas(void)
                   "object", "properties", "b64", of_type("string"), "required", "b64");
     for (const struct http_shape *shape = http_shapes; shape->name != NULL; shape++) {
         bool used = listed("error members", shape->name);
+        bool paged = listed("members", shape->name);
         for (const struct http_route *route = http_routes; route->method != NULL; route++) {
             used = used || listed(route->shapes, shape->name);
+            paged =
+                paged || ((route->flags & ROUTE_LIST) != 0 && listed(route->shapes, shape->name));
+        }
+        if (paged) {
+            char name[64];
+            (void)snprintf(name, sizeof name, "%s-page", shape->name);
+            schemas = with(schemas, name, schema_of_page(shape->name));
         }
         if (used) {
             json_t *sample = json_loads(shape->sample, 0, NULL);
@@ -176,7 +197,7 @@ static const struct {
     {ROUTE_CONDITION | ROUTE_AFTER, false, "If-None-Match", "header", "the ETag of a cached copy"},
     {ROUTE_FILE | ROUTE_AFTER, false, "Range", "header", "one range, such as bytes=0-99"},
     {ROUTE_FILE | ROUTE_AFTER, false, "If-Range", "header", "the ETag to which Range applies"},
-    {ROUTE_EVENTS, false, "Last-Event-ID", "header", "resume after the event with this ID"},
+    {ROUTE_EVENTS, false, "Last-Event-ID", "header", "the ID or the version of the last event"},
 };
 
 static json_t *openapi_parameters(const struct http_route *route)
@@ -197,6 +218,20 @@ static json_t *openapi_parameters(const struct http_route *route)
         list = append(list, parameter(cli_option_name(*at), "query",
                                       cli_option_help(http_command(route->command), *at),
                                       option_schema(route, *at)));
+    }
+    if ((route->flags & (ROUTE_LIST | ROUTE_MAY_LIST)) != 0) {
+        list = append(
+            list, parameter("page_size", "query",
+                            "selects pages of JSON, as does 'Accept: application/json'",
+                            json_pack("{s:s,s:i,s:i,s:i}", "type", "integer", "minimum", 1,
+                                      "maximum", HTTP_SCAN_ROWS_MAX, "default", HTTP_PAGE_ITEMS)));
+        list = append(
+            list, parameter("page", "query", "the 'next' of the previous page", of_type("string")));
+    }
+    if (route->role != TOKEN_READ) {
+        list = append(list, parameter("Idempotency-Key", "header",
+                                      "a unique text that makes a retry at this node safe",
+                                      of_type("string")));
     }
     return list;
 }
@@ -223,10 +258,13 @@ static json_t *openapi_output(const struct http_route *route)
     if (route->shapes[0] == '\0') {
         return content_binary();
     }
-    if ((route->flags & (ROUTE_LIST | ROUTE_EVENTS)) != 0) {
-        return with(json_object(),
-                    (route->flags & ROUTE_LIST) != 0 ? "application/x-ndjson" : "text/event-stream",
-                    media_stream(schema_named(route->shapes)));
+    if ((route->flags & ROUTE_EVENTS) != 0) {
+        return with(json_object(), "text/event-stream",
+                    with(media_stream(schema_named(route->shapes)), "schema", of_type("string")));
+    }
+    if ((route->flags & ROUTE_LIST) != 0) { /* Generators use the first type. */
+        return with(content_of("application/json", page_named(route->shapes)),
+                    "application/x-ndjson", media_stream(schema_named(route->shapes)));
     }
     if (strchr(route->shapes, ' ') == NULL) {
         return content_of("application/json", schema_named(route->shapes));
@@ -237,6 +275,7 @@ static json_t *openapi_output(const struct http_route *route)
             choices = append(choices, schema_named(shape->name));
         }
     }
+    choices = append(choices, page_named("members"));
     return with(content_of("application/json", with(json_object(), "anyOf", choices)),
                 "application/x-ndjson", media_stream(schema_named("members")));
 }
@@ -311,6 +350,8 @@ char *http_openapi(void)
                   "info", "title", "meshnode", "version", MESHSYNC_VERSION_STRING, "security",
                   "token", "paths", paths, "components", "securitySchemes", "token", "type", "http",
                   "scheme", "bearer", "schemas", openapi_schemas());
+    /* A relative URL stays right behind a proxy that adds a path. */
+    document = with(document, "servers", json_pack("[{s:s}]", "url", "."));
     char *text = json_dumps(document, JSON_COMPACT);
     json_decref(document);
     return text;

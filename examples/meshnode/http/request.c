@@ -50,6 +50,14 @@ bool request_check(struct request *request, int code)
     return code == CLI_EXIT_DONE;
 }
 
+void request_clear_error(struct request *request)
+{
+    request->ctx.status = MESHSYNC_OK;
+    request->code = CLI_EXIT_DONE;
+    request->refusal = 0;
+    request->err.len = 0;
+}
+
 static meshsync_status request_status_of(unsigned status)
 {
     switch (status) {
@@ -120,6 +128,12 @@ static bool request_has_failed(const struct request *request)
     return !request->threaded && request->code != CLI_EXIT_DONE;
 }
 
+/* An upload's command may fail because the first attempt succeeded. Only the body can tell. */
+static bool request_may_replay(const struct request *request)
+{
+    return request->idempotency != NULL && request->refusal == 0;
+}
+
 static bool request_on_headers(struct request *request, const struct http_call *call)
 {
     request->connection = call->connection;
@@ -136,7 +150,7 @@ static bool request_on_headers(struct request *request, const struct http_call *
     const uint64_t bytes = length != NULL ? strtoull(length, NULL, 10) : 0;
     const uint32_t upload = ROUTE_FILE | ROUTE_BODY;
     if (admitted && request_body_fits(request, bytes) && request->route != NULL &&
-        request_arguments(request) && request_reserve(request)) {
+        request_arguments(request) && request_reserve(request) && idempotency_prepare(request)) {
         http_connection_touch(request->connection);
         if ((request->flags & upload) == upload) {
             request_spawn(request);
@@ -144,7 +158,8 @@ static bool request_on_headers(struct request *request, const struct http_call *
     }
     const bool at_once = request->closes || request->headers[HEADER_EXPECT] != NULL ||
                          bytes > REQUEST_DISCARD_BYTES_MAX;
-    return !(request_has_failed(request) && at_once) || respond_result(request);
+    return !(request_has_failed(request) && at_once && !request_may_replay(request)) ||
+           respond_result(request);
 }
 
 /* Passes the buffered part of an upload to its command. */
@@ -161,6 +176,7 @@ static void request_forward(struct request *request)
 
 static bool request_on_body(struct request *request, meshsync_bytes part)
 {
+    idempotency_add_body(request, part);
     if (request->threaded && request->body.len >= REQUEST_FORWARD_BYTES) {
         request_forward(request);
     }
@@ -169,7 +185,8 @@ static bool request_on_body(struct request *request, meshsync_bytes part)
         /* The library cannot answer before a body ends. An upload that the store has refused is
          * therefore read to its end, so that the client learns why. */
         return request->discarded_bytes <= REQUEST_DISCARD_BYTES_MAX ||
-               (request->channel.used && io_alive(&request->ctx.io));
+               ((request->channel.used || request_may_replay(request)) &&
+                io_alive(&request->ctx.io));
     }
     if ((request->threaded || request->server->bodies_bytes + part.len <= HTTP_BODIES_BYTES_MAX) &&
         http_buffer_append(&request->body, part.data, part.len)) {
@@ -185,7 +202,7 @@ static bool request_on_end(struct request *request)
 {
     request->counted = true;
     request->server->commands++;
-    if (request->threaded || request_has_failed(request)) {
+    if (!idempotency_begin(request) || request->threaded || request_has_failed(request)) {
         request_forward(request);
         request_join(request, CHANNEL_ENDED);
         return respond_result(request);
@@ -275,6 +292,8 @@ void request_end(void *state)
     struct request *request = state;
     request_join(request, CHANNEL_FAILED);
     request_record(request);
+    idempotency_end(request);
+    free(request->page.next);
     download_free(request->download);
     request->server->streams -= request->is_stream ? 1 : 0;
     request->server->commands -= request->counted ? 1 : 0;

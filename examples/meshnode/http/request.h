@@ -51,6 +51,7 @@ enum http_header {
     HEADER_RANGE,
     HEADER_IF_RANGE,
     HEADER_LAST_EVENT_ID,
+    HEADER_IDEMPOTENCY_KEY,
     HEADER_COUNT
 };
 
@@ -58,6 +59,17 @@ enum http_header {
 struct http_buffer {
     char *data;
     size_t len, capacity;
+};
+
+enum { HTTP_ID_BYTES = 16 };
+
+struct paging {
+    char *token, *size_text;     /* ?page, which is decoded in place, and ?page_size. */
+    uint64_t size;               /* 0 if the list is sent as lines. */
+    char *next;                  /* Owned. Set once the page is full and another item follows. */
+    uint8_t last[HTTP_ID_BYTES]; /* Identifies the last item of the page. */
+    bool skipping;               /* The item that the token names has not appeared yet. */
+    bool only_empty;             /* Only the empty key is left, at which no scan can start. */
 };
 
 struct request {
@@ -81,6 +93,8 @@ struct request {
     char *field, *after;
     char option_text[2 * MESHSYNC_CURSOR_BYTES_MAX]; /* A default --from or --limit. */
     bool unlimited;                                  /* A scan without ?limit. */
+    struct idempotency *idempotency;                 /* NULL without an Idempotency-Key. */
+    bool replayed; /* An earlier request with that key has run the command. */
     struct http_buffer body;
     size_t body_read;
     uint64_t discarded_bytes;
@@ -91,6 +105,7 @@ struct request {
     struct http_buffer out, err;
     size_t list_bytes; /* The part of `out` that counts in server->bodies_bytes. */
     uint64_t lines;
+    struct paging page;
     uint64_t checked_ms, sent_ms;
     bool interrupted; /* The command was told to stop, so its output may be incomplete. */
     bool is_stream;   /* It counts against HTTP_STREAMS_MAX. */
@@ -115,6 +130,7 @@ bool request_refuse(struct request *request, unsigned status, const char *format
     __attribute__((format(printf, 3, 4)));
 /* Keeps the exit code of a command's step, and returns true if it means success. */
 bool request_check(struct request *request, int code);
+void request_clear_error(struct request *request);
 /* Adds the request to the metrics and the audit log, once. */
 void request_record(struct request *request);
 bool http_buffer_append(struct http_buffer *buffer, const void *data, size_t len);
@@ -150,6 +166,20 @@ void request_spawn(struct request *request);
 void request_join(struct request *request, enum channel_state state);
 bool request_set_etag(struct request *request, const char *context);
 
+/* ---- paging.c ---- */
+/* Sets page.size if the client wants the list as a page of JSON. */
+bool paging_begin(struct request *request);
+void paging_add(struct request *request, const json_t *line);
+void paging_end(struct request *request);
+
+/* ---- idempotency.c. These do nothing for a request without an Idempotency-Key. ---- */
+bool idempotency_prepare(struct request *request);
+void idempotency_add_body(struct request *request, meshsync_bytes part);
+/* Call this after the body. Returns false if the result is ready, so the command must not run. */
+bool idempotency_begin(struct request *request);
+/* Stores the command's outcome, and lets the next request with the key proceed. */
+void idempotency_end(struct request *request);
+
 /* ---- respond.c and download.c. These return false if the connection must be closed. ---- */
 /* Sends the command's output or error. */
 bool respond_result(struct request *request);
@@ -162,6 +192,8 @@ bool respond(struct request *request, unsigned status, struct MHD_Response *resp
              const char *const *headers);
 /* Evaluates the conditions for `etag`. Returns 200, 304, or 412 after reporting the error. */
 unsigned respond_condition(struct request *request);
+/* Returns the status of the error that has been reported. */
+unsigned respond_status(const struct request *request);
 /* Lists the methods that the path has. */
 const char *respond_methods(const struct request *request, char text[64]);
 void download_free(struct download *download);

@@ -78,8 +78,11 @@ bool respond_page(struct request *request)
                                     "Referrer-Policy", "no-referrer", NULL});
 }
 
-static unsigned respond_status(const struct request *request)
+unsigned respond_status(const struct request *request)
 {
+    if (request->refusal != 0) {
+        return request->refusal;
+    }
     switch (request->ctx.status) {
     case MESHSYNC_E_INVALID: /* A context of another node is a failed condition, not a mistake. */
         return strstr(request->err.data, "context is malformed or from another store") != NULL
@@ -128,7 +131,7 @@ static bool respond_error(struct request *request)
         return false;
     }
     char methods[64];
-    const unsigned status = request->refusal != 0 ? request->refusal : respond_status(request);
+    const unsigned status = respond_status(request);
     /* The first line is the cause. An interrupted command may have added its own error. */
     const size_t len = strcspn(request->err.data, "\n");
     if (status == 500) {
@@ -189,10 +192,12 @@ static ssize_t respond_more(void *user, uint64_t position, char *data, size_t le
 bool respond_result(struct request *request)
 {
     struct cli_context *ctx = &request->ctx;
+    idempotency_end(request);
     /* Without a charset, some clients decode these as Latin-1. */
     const char *type = (request->flags & ROUTE_EVENTS) != 0 ? "text/event-stream; charset=utf-8"
-                       : (request->flags & ROUTE_LIST) != 0 ? "application/x-ndjson; charset=utf-8"
-                                                            : "application/json";
+                       : (request->flags & ROUTE_LIST) != 0 && request->page.size == 0
+                           ? "application/x-ndjson; charset=utf-8"
+                           : "application/json";
     if (request->threaded) {
         /* Version 0.9.75 sends a final chunk even for HEAD, which would corrupt the next reply. */
         return respond(request, 200,
@@ -226,7 +231,8 @@ bool respond_result(struct request *request)
                               ctx->io.flushed ? response_of(request->out.data, request->out.len)
                                               : response_of(ctx->io.buffer, ctx->io.buffer_len),
                               (const char *[]){"Content-Type", type, "ETag", request->etag,
-                                               "Meshsync-Warning", warning, NULL});
+                                               "Meshsync-Warning", warning, "Idempotent-Replayed",
+                                               request->replayed ? "true" : NULL, NULL});
     free(warning);
     return good;
 }

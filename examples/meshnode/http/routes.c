@@ -19,7 +19,8 @@ enum {
 
 const struct http_route http_routes[] = {
     {ROUTE("GET", COLLECTION "/keys/{key}"), "get", "Read a register, row, counter, map or set",
-     "get", "get mget mget-field", TOKEN_READ, ROUTE_ENTRY | ROUTE_AFTER, CLI_OPTIONS(CLI_OPT_AT)},
+     "get", "get mget mget-field", TOKEN_READ, ROUTE_ENTRY | ROUTE_AFTER | ROUTE_MAY_LIST,
+     CLI_OPTIONS(CLI_OPT_AT)},
     {ROUTE("PUT", COLLECTION "/keys/{key}"), "put", "Write a register, a row or a field of a map",
      "put", "write", TOKEN_WRITE, ROUTE_ENTRY | ROUTE_BODY,
      CLI_OPTIONS(WRITE_OPTIONS, CLI_OPT_TTL, CLI_OPT_CONTEXT, CLI_OPT_UPDATE, CLI_OPT_VALUE_TYPE)},

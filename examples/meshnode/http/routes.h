@@ -7,6 +7,7 @@
 #include "http/syntax.h"
 
 enum { HTTP_SCAN_ROWS_MAX = 10000 /* Bounds the time for which a scan holds its snapshot. */ };
+enum { HTTP_PAGE_ITEMS = 1000 /* The default size of a page. */ };
 
 enum route_flag {
     ROUTE_LIST = 1,        /* The response has one object per line. */
@@ -21,7 +22,8 @@ enum route_flag {
     ROUTE_CACHED = 512,    /* The command gets --cached. */
     ROUTE_SCOPED = 1024,   /* The command gets {space} as ctx->space, not as an argument. */
     ROUTE_SOURCE = 2048,   /* Takes ?source: rows or published profiles within the space. */
-    ROUTE_SOURCES = 4096   /* Takes two such sources, as ?from and ?to. */
+    ROUTE_SOURCES = 4096,  /* Takes two such sources, as ?from and ?to. */
+    ROUTE_MAY_LIST = 8192  /* The response is a list if the key holds a set. */
 };
 
 struct http_route {

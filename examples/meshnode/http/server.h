@@ -18,5 +18,8 @@ bool http_is_request(const struct cli_context *ctx);
 bool http_has_condition(const struct cli_context *ctx);
 /* Evaluates them for the current entry, or NULL if there is none. Returns an exit code. */
 int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry);
+/* If the request has an Idempotency-Key, adds to the lineage a note by which a retry finds the
+ * commit. `ops` is the count that the reply will report. Returns an exit code. */
+int http_mark_commit(struct cli_context *ctx, meshsync_txn *txn, uint64_t ops);
 
 #endif

@@ -116,6 +116,27 @@ bool http_etag_listed(const char *list, const char *tag)
     return strcmp(list, "*") == 0;
 }
 
+unsigned http_accepted(const char *list)
+{
+    static const char *const types[] = {"application/json", "application/x-ndjson", "application/*",
+                                        "*/*"};
+    unsigned accepted = 0;
+    while (*list != '\0') {
+        list += strspn(list, ", \t");
+        const size_t whole = strcspn(list, ",");
+        const size_t len = strcspn(list, ",; \t");
+        const char *weight = memmem(list, whole, "q=", 2);
+        for (size_t i = 0; i < sizeof types / sizeof types[0]; i++) {
+            if (strlen(types[i]) == len && strncasecmp(list, types[i], len) == 0 &&
+                (weight == NULL || strspn(weight + 2, "0.") < strspn(weight + 2, ".0123456789"))) {
+                accepted |= i == 0 ? HTTP_ACCEPTS_JSON : HTTP_ACCEPTS_LINES;
+            }
+        }
+        list += whole;
+    }
+    return accepted;
+}
+
 size_t http_host_length(const char *host)
 {
     size_t len = 0;

@@ -39,6 +39,9 @@ enum http_range http_range_parse(const char *text, uint64_t size, uint64_t *firs
  * proxy that compresses a response marks its tag as weak, but the tag still identifies the
  * value. */
 bool http_etag_listed(const char *list, const char *tag);
+enum { HTTP_ACCEPTS_JSON = 1, HTTP_ACCEPTS_LINES = 2 /* By name or through a wildcard. */ };
+/* Returns the forms of a list that an Accept header allows. */
+unsigned http_accepted(const char *list);
 /* Returns the length of the name in "NAME" or "NAME:PORT", or 0 if the text has another form. */
 size_t http_host_length(const char *host);
 /* Returns true for localhost and IP literals, which DNS cannot rebind. */

@@ -114,6 +114,14 @@ bool msy_graph_is_internal(const char *collection)
     return strncmp(collection, "meshsync.", strlen("meshsync.")) == 0;
 }
 
+/* The mark of an HTTP request differs in every commit, and would make each a step of its own. */
+static size_t graph_notes_count(const meshsync_lineage *lineage)
+{
+    return lineage->notes_count == 1 && strcmp(lineage->notes[0].name, "meshsync.request") == 0
+               ? 0
+               : lineage->notes_count;
+}
+
 static bool graph_key(struct msy_graph *graph, const meshsync_history_change *change,
                       const char *device)
 {
@@ -128,7 +136,7 @@ static bool graph_key(struct msy_graph *graph, const meshsync_history_change *ch
     for (size_t i = 0; i < lineage->inputs_count && good; i++) {
         good = graph_key_add(graph, 'i', lineage->inputs[i]);
     }
-    for (size_t i = 0; i < lineage->notes_count && good; i++) {
+    for (size_t i = 0; i < graph_notes_count(lineage) && good; i++) {
         good = graph_key_add(graph, 'n', lineage->notes[i].name) &&
                graph_key_add(graph, 't', lineage->notes[i].text);
     }
@@ -144,13 +152,13 @@ static bool graph_copy_lineage(struct msy_graph *graph, const meshsync_lineage *
                              .inputs = inputs,
                              .inputs_count = from->inputs_count,
                              .notes = notes,
-                             .notes_count = from->notes_count};
+                             .notes_count = graph_notes_count(from)};
     bool good = inputs != NULL && notes != NULL && graph_copy(graph, from->why, &to->why) &&
                 graph_copy(graph, from->job, &to->job) && graph_copy(graph, from->run, &to->run);
     for (size_t i = 0; i < from->inputs_count && good; i++) {
         good = graph_copy(graph, from->inputs[i], &inputs[i]);
     }
-    for (size_t i = 0; i < from->notes_count && good; i++) {
+    for (size_t i = 0; i < to->notes_count && good; i++) {
         good = graph_copy(graph, from->notes[i].name, &notes[i].name) &&
                graph_copy(graph, from->notes[i].text, &notes[i].text);
     }

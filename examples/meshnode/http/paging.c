@@ -1,0 +1,168 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Turns the lines of a list into one page of JSON. A page token names the first item of its page
+ * rather than an offset, so that concurrent writes cannot make a client skip items. */
+#include <sodium.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "commands.h"
+#include "http/request.h"
+
+enum { PAGING_BYTES_MAX = 4 << 20 /* A client holds a whole page in memory. */ };
+
+static enum MHD_Result paging_accept(void *user, enum MHD_ValueKind kind, const char *name,
+                                     const char *value)
+{
+    unsigned *accepted = user;
+    (void)kind;
+    *accepted |= strcasecmp(name, "Accept") == 0 ? http_accepted(value) : 0;
+    return MHD_YES;
+}
+
+/* Returns the member at whose value the command can start, or NULL if it cannot seek. */
+static const char *paging_seek_member(const struct request *request)
+{
+    const cli_handler handler = request->ctx.command->handler;
+    return handler == cmd_scan ? "key" : handler == cmd_members ? "element" : NULL;
+}
+
+static void paging_drop_option(struct cli_args *args, enum cli_option option)
+{
+    int kept = 0;
+    for (int i = 0; i < args->given_count; i++) {
+        if (args->given[i].option != option) {
+            args->given[kept++] = args->given[i];
+        }
+    }
+    args->given_count = kept;
+}
+
+static bool paging_read_token(struct request *request)
+{
+    struct paging *page = &request->page;
+    struct cli_args *args = &request->ctx.args;
+    const bool seeks = paging_seek_member(request) != NULL;
+    uint8_t *bytes = NULL;
+    size_t len = 0;
+    const bool valid = page->token[0] == (seeks ? 'k' : 'i') &&
+                       base64_parse(page->token + 1, strlen(page->token + 1), &bytes, &len) &&
+                       (seeks || len == sizeof page->last);
+    if (valid) { /* The decoded bytes are shorter than their text. */
+        memcpy(page->token, len > 0 ? bytes : page->last, len);
+        page->token[len] = '\0';
+    }
+    free(bytes);
+    page->skipping = !seeks;
+    page->only_empty = seeks && len == 0 && cli_given(args, CLI_OPT_REVERSE);
+    if (valid && seeks) {
+        paging_drop_option(args, CLI_OPT_FROM_KEY);
+        args->given[args->given_count++] =
+            (struct cli_use){.option = CLI_OPT_FROM_KEY, .text = page->token};
+        args->binary[args->binary_count++] = (meshsync_bytes){(const uint8_t *)page->token, len};
+    }
+    return valid || request_refuse(request, 400, "page takes the 'next' of this list's last page");
+}
+
+bool paging_begin(struct request *request)
+{
+    struct paging *page = &request->page;
+    unsigned accepted = 0;
+    (void)mhd.get_connection_values(request->connection, MHD_HEADER_KIND, paging_accept, &accepted);
+    if (page->token == NULL && page->size_text == NULL && accepted != HTTP_ACCEPTS_JSON) {
+        return true;
+    }
+    const char *const sizes[] = {page->size_text, cli_text(&request->ctx.args, CLI_OPT_LIMIT)};
+    page->size = sizes[0] == NULL && sizes[1] == NULL ? HTTP_PAGE_ITEMS : HTTP_SCAN_ROWS_MAX;
+    for (size_t i = 0; i < 2; i++) {
+        uint64_t size = page->size;
+        if (sizes[i] != NULL && (!parse_u64(sizes[i], HTTP_SCAN_ROWS_MAX, &size) || size == 0)) {
+            return request_refuse(request, 400, "%s takes 1 to %d; use page to read further pages",
+                                  i == 0 ? "page_size" : "limit", HTTP_SCAN_ROWS_MAX);
+        }
+        page->size = size < page->size ? size : page->size;
+    }
+    paging_drop_option(&request->ctx.args, CLI_OPT_LIMIT);
+    return page->token == NULL || page->token[0] == '\0' || paging_read_token(request);
+}
+
+static int paging_hash_part(const char *data, size_t len, void *state)
+{
+    return crypto_generichash_update(state, (const uint8_t *)data, len);
+}
+
+/* Hashes the members that tell an item from the others of its list. */
+static bool paging_identify(const json_t *line, uint8_t id[HTTP_ID_BYTES])
+{
+    static const char *const names[] = {"id",      "name",   "role",    "address", "collection",
+                                        "key",     "field",  "version", "device",  "hlc",
+                                        "time_ms", "before", "after"};
+    crypto_generichash_state state;
+    bool good = crypto_generichash_init(&state, NULL, 0, HTTP_ID_BYTES) == 0;
+    for (size_t i = 0; i < sizeof names / sizeof names[0] && good; i++) {
+        const json_t *member = json_object_get(line, names[i]);
+        good = json_dump_callback(member != NULL ? member : json_null(), paging_hash_part, &state,
+                                  JSON_ENCODE_ANY) == 0;
+    }
+    return good && crypto_generichash_final(&state, id, HTTP_ID_BYTES) == 0;
+}
+
+static char *paging_key_text(const json_t *key)
+{
+    const char *encoded = json_string_value(json_object_get(key, "b64"));
+    return encoded != NULL ? strdup(encoded)
+                           : base64_text(json_string_value(key), json_string_length(key));
+}
+
+void paging_add(struct request *request, const json_t *line)
+{
+    struct paging *page = &request->page;
+    struct io *io = &request->ctx.io;
+    const char *member = paging_seek_member(request);
+    const json_t *key = member != NULL ? json_object_get(line, member) : NULL;
+    uint8_t id[HTTP_ID_BYTES] = {0};
+    if (page->next != NULL ||
+        (page->only_empty && (!json_is_string(key) || json_string_length(key) > 0))) {
+        return;
+    }
+    io->broken = io->broken || (key == NULL && !paging_identify(line, id));
+    page->skipping = page->skipping && memcmp(id, page->token, sizeof id) != 0;
+    if (page->skipping) {
+        return;
+    }
+    /* Items that look alike stay on one page, because a token names the first of them. */
+    if ((request->lines >= page->size || request->out.len >= PAGING_BYTES_MAX) &&
+        (key != NULL || memcmp(id, page->last, sizeof id) != 0)) {
+        page->next = key != NULL ? paging_key_text(key) : base64_text(id, sizeof id);
+        io->broken = io->broken || page->next == NULL;
+        return;
+    }
+    memcpy(page->last, id, sizeof id);
+    io_text(io, request->lines++ == 0 ? "{\"items\":[" : ",");
+    json_print(io, line);
+}
+
+void paging_end(struct request *request)
+{
+    const struct paging *page = &request->page;
+    struct io *io = &request->ctx.io;
+    if (page->next != NULL && !request->interrupted && !io->broken &&
+        request->ctx.status == MESHSYNC_E_CANCELLED) {
+        request_clear_error(request); /* The full page has stopped the command. */
+    }
+    if (request->code != CLI_EXIT_DONE) {
+        return;
+    }
+    if (page->skipping) {
+        (void)request_refuse(request, 410,
+                             "the first item of this page has left the list; start again without "
+                             "page");
+        return;
+    }
+    io_text(io, request->lines == 0 ? "{\"items\":[]" : "]");
+    if (page->next != NULL) {
+        io_text(io, paging_seek_member(request) != NULL ? ",\"next\":\"k" : ",\"next\":\"i");
+        io_text(io, page->next);
+        io_text(io, "\"");
+    }
+    io_text(io, "}\n");
+}
