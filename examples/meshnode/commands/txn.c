@@ -275,6 +275,7 @@ int cmd_txn(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = txn_read(ctx, encoding, space, txn, &ops_count);
     }
+    code = code == CLI_EXIT_DONE ? http_mark_commit(ctx, txn, ops_count) : code;
     if (code == CLI_EXIT_DONE && !io_alive(&ctx->io)) {
         code = cli_fail(ctx, MESHSYNC_E_CANCELLED, "stopped; nothing was written");
     }
