@@ -85,25 +85,24 @@ bool paging_begin(struct request *request)
     return page->token == NULL || page->token[0] == '\0' || paging_read_token(request);
 }
 
-static int paging_hash_part(const char *data, size_t len, void *state)
+static void paging_hash_part(void *state, const void *data, size_t len)
 {
-    return crypto_generichash_update(state, (const uint8_t *)data, len);
+    (void)crypto_generichash_update(state, data, len);
 }
 
 /* Hashes the members that tell an item from the others of its list. */
-static bool paging_identify(const json_t *line, uint8_t id[HTTP_ID_BYTES])
+static void paging_identify(const json_t *line, uint8_t id[HTTP_ID_BYTES])
 {
     static const char *const names[] = {"id",      "name",   "role",    "address", "collection",
                                         "key",     "field",  "version", "device",  "hlc",
                                         "time_ms", "before", "after"};
     crypto_generichash_state state;
-    bool good = crypto_generichash_init(&state, NULL, 0, HTTP_ID_BYTES) == 0;
-    for (size_t i = 0; i < sizeof names / sizeof names[0] && good; i++) {
+    (void)crypto_generichash_init(&state, NULL, 0, HTTP_ID_BYTES);
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         const json_t *member = json_object_get(line, names[i]);
-        good = json_dump_callback(member != NULL ? member : json_null(), paging_hash_part, &state,
-                                  JSON_ENCODE_ANY) == 0;
+        json_write(member != NULL ? member : json_null(), JSON_ONE_LINE, paging_hash_part, &state);
     }
-    return good && crypto_generichash_final(&state, id, HTTP_ID_BYTES) == 0;
+    (void)crypto_generichash_final(&state, id, HTTP_ID_BYTES);
 }
 
 static char *paging_key_text(const json_t *key)
@@ -124,7 +123,9 @@ void paging_add(struct request *request, const json_t *line)
         (page->only_empty && (!json_is_string(key) || json_string_length(key) > 0))) {
         return;
     }
-    io->broken = io->broken || (key == NULL && !paging_identify(line, id));
+    if (key == NULL) {
+        paging_identify(line, id);
+    }
     page->skipping = page->skipping && memcmp(id, page->token, sizeof id) != 0;
     if (page->skipping) {
         return;
