@@ -190,3 +190,33 @@ groups:
         annotations:
           summary: "Connector {{ $labels.name }} on {{ $labels.instance }} has rejected messages"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/dead-letters.md
+
+      - alert: NotReady
+        expr: |
+          meshsync_ready == 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve its data"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/not-ready.md
+
+      - alert: Expiring
+        expr: |
+          meshsync_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The {{ $labels.kind }} {{ $labels.name }} on {{ $labels.instance }} needs renewal"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/expiring.md
+
+      - alert: LogBlocked
+        expr: |
+          increase(meshsync_log_dropped_lines_total[10m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} drops log lines"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/log-blocked.md

@@ -465,3 +465,39 @@ tests:
         expr: *firing
         exp_samples: [{labels: '{alertname="DeadLetters"}', value: 1}]
       - {eval_time: 20m, expr: *firing}
+
+  - name: a node is revoked and later reinstated
+    interval: 1m
+    input_series:
+      - series: 'meshsync_ready'
+        values: 0x19 1x9
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="NotReady"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
+  - name: a token nears its expiry and is replaced
+    interval: 1m
+    input_series:
+      - series: 'meshsync_expiry_timestamp_seconds{kind="token",name="a"}'
+        values: 1209690x19 9000000x9
+    promql_expr_test:
+      - {eval_time: 6m, expr: *firing}
+      - eval_time: 7m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="Expiring"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
+  - name: the reader of the log stalls once
+    interval: 1m
+    input_series:
+      - series: 'meshsync_log_dropped_lines_total'
+        values: 0 9x28
+    promql_expr_test:
+      - {eval_time: 5m, expr: *firing}
+      - eval_time: 6m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="LogBlocked"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}

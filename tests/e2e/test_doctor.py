@@ -197,7 +197,7 @@ def documented(checks):
     source, index, *tests = read("examples/meshnode/doctor/findings.c", "docs/runbooks/README.md",
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/connect/test_engine.py", "tests/e2e/test_store_health.py",
-                                 "tests/e2e/test_relayed_spaces.py",
+                                 "tests/e2e/test_relayed_spaces.py", "tests/e2e/test_health.py",
                                  "bindings/python/tests/test_local_program.py",
                                  "tests/e2e/test_mailboxes.py", "tests/e2e/test_rotation.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")

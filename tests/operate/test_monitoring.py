@@ -218,7 +218,8 @@ def test(checks):
     rules(checks)
     with Place("monitoring") as place:
         busy, steady, late = mesh(place, "busy", "steady", "late", options=["--http", "0"])
-        token = busy.json("token", "create", "t", "--role", "read").one()["token"]
+        token = busy.json("token", "create", "t", "--role", "read",
+                          "--expires", "90d").one()["token"]
         late.stop()
         load(busy)
         add_folder(place, busy, "shared", 300000)

@@ -34,7 +34,7 @@ FULL = {**MINIMAL, "image": {**MINIMAL["image"], "pullSecrets": ["pull"]},
         "http": {"enabled": True, "tokenSecret": "token", "tlsSecret": "tls", "hosts": ["a.test"],
                  "origins": ["https://a.test"]},
         "node": {"rate": 50000000, "history": "30d"}, "storage": {"className": "fast"},
-        "podLabels": {"team": "a"}, "podAnnotations": {"note": "b"},
+        "podLabels": {"team": "a"}, "podAnnotations": {"note": "b"}, "stopSeconds": 20,
         "nodeSelector": {"disk": "ssd"}, "tolerations": [{"operator": "Exists"}]}
 
 
@@ -130,6 +130,36 @@ def manifests(checks, api):
                            ({"http": {**plaintext, "tokenSecret": ""}}, "http.tokenSecret")):
         done = render({**MINIMAL, **wrong})
         checks.that(done.returncode != 0 and message in done.stderr, f"{wrong} is refused", done)
+
+
+def pod_settings(checks, api):
+    """The usual settings reach the pod, and values that look like numbers become strings."""
+    volume, mount = {"name": "x", "emptyDir": {}}, {"name": "x", "mountPath": "/x"}
+    values = {**MINIMAL, "podLabels": {"n": 20260101}, "podAnnotations": {"on": True},
+              "nodeSelector": {"gpu": True}, "service": {"annotations": {"port": 443}},
+              "serviceAccount": {"create": True, "annotations": {"id": 7}},
+              "podSecurityContext": {"runAsUser": 1000660000, "fsGroup": "auto"},
+              "securityContext": {"readOnlyRootFilesystem": False},
+              "extraEnv": [{"name": "N", "value": 0}], "extraVolumes": [volume],
+              "extraEnvFrom": [{"secretRef": {"name": "e"}}], "extraVolumeMounts": [mount],
+              "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "zone",
+                                             "whenUnsatisfiable": "DoNotSchedule"}]}
+    text = run(*api.helm, "template", "lab", CHART, "-f", "-", data=json.dumps(values))
+    found = {one["kind"]: one for one in json.loads(run(
+        *api.kubectl, "apply", "--dry-run=server", "-o", "json", "-f", "-", data=text))["items"]}
+    spec = found["StatefulSet"]["spec"]
+    pod = spec["template"]["spec"]
+    container, = pod["containers"]
+    checks.equal(spec["template"]["metadata"]["labels"]["n"], "20260101", "a label")
+    checks.equal(pod["serviceAccountName"], found["ServiceAccount"]["metadata"]["name"], "account")
+    checks.equal([*map(pod["securityContext"].get, ("runAsUser", "fsGroup", "runAsNonRoot")),
+                  container["securityContext"]["readOnlyRootFilesystem"]],
+                 [1000660000, None, True, False], "the security contexts")
+    checks.equal((container["env"], container["envFrom"]),
+                 ([{"name": "N", "value": "0"}], values["extraEnvFrom"]), "the environment")
+    checks.that(volume in pod["volumes"] and mount in container["volumeMounts"], "a volume")
+    checks.equal(pod["topologySpreadConstraints"][0]["labelSelector"], spec["selector"], "spread")
+    checks.that("--content" in container["lifecycle"]["preStop"]["exec"]["command"], "handover")
 
 
 def admission(checks, api, stateful_set):
@@ -320,6 +350,7 @@ def test(checks):
         buildah = load_image(place)
         api = Api(place, cleanup)
         manifests(checks, api)
+        pod_settings(checks, api)
         founder = place.node("founder")
         create = (*api.kubectl, "create", "secret")
         for space in SPACES:

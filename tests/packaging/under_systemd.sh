@@ -120,6 +120,17 @@ check 'doctor finds nothing' 'eventually "meshnode doctor"'
 before=$(pid)
 check 'the service restarts after a crash' 'systemctl kill -s KILL meshnode &&
     eventually "[ \$(pid) != $before ] && systemctl is-active meshnode"'
+cp $override kept.conf && printf '[Service]\nWatchdogSec=15\n' >>$override
+systemctl daemon-reload && systemctl restart meshnode
+stamp() { systemctl show --value -p WatchdogTimestampMonotonic meshnode; }
+before=$(pid) fed=$(stamp)
+check 'the node feeds the watchdog' 'eventually "[ \$(stamp) != $fed ]" && [ "$(pid)" = $before ]'
+check 'the watchdog restarts a frozen node' 'systemctl kill -s STOP meshnode &&
+    eventually "[ \$(pid) != $before ] && systemctl is-active meshnode"'
+cp kept.conf $override && systemctl daemon-reload
+echo 'nonsense = 1' >>$conf
+check 'an invalid file is not retried' '! systemctl restart meshnode && systemctl is-failed meshnode'
+sed -i '$d' $conf && systemctl start meshnode
 before=$(pid)
 check 'an upgrade restarts it, and keeps the configuration' 'dpkg -i meshnode_*.deb &&
     [ "$(pid)" != "$before" ] && get 9701 /readyz'

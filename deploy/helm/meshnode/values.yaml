@@ -14,8 +14,9 @@ replicas: 3
 #     relayTicketSecret: lab-mailbox # Optional: a mailbox to add, if the pod is an administrator.
 #     relayLabel: eu # With relayTicketSecret, if the space requires a label.
 spaces: []
-# Where its changes must be stored before a pod stops: peer, or relay if every space has one.
+# Where its changes and files must be before a pod stops: peer, or relay if every space has one.
 stopWaitsFor: peer
+stopSeconds: 60 # The longest wait for each space. Allow time to send your largest file.
 
 # Mailboxes that the pod hosts as a relay, by name. They need "replicas: 1".
 #   lab: {quota: 4GiB}
@@ -84,3 +85,21 @@ nodeSelector: {}
 tolerations: []
 affinity: {} # The default prefers a different machine for each pod.
 priorityClassName: ""
+topologySpreadConstraints: [] # Without a labelSelector, a constraint selects this release's pods.
+
+serviceAccount:
+  create: false
+  name: "" # The default is the StatefulSet's name with create, and otherwise "default".
+  annotations: {}
+  automount: false # The node does not use the Kubernetes API.
+
+# Fields that replace the defaults: user and group 65532, no capabilities, and a read-only root.
+# "auto" leaves a field to the cluster, as OpenShift needs for runAsUser, runAsGroup and fsGroup.
+podSecurityContext: {}
+securityContext: {}
+
+# Items of the pod's env, envFrom, volumes and volumeMounts.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []

@@ -17,6 +17,46 @@ labels:
   app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
+{{/* A map as JSON with string values, which Kubernetes requires of labels and annotations. */}}
+{{- define "meshnode.strings" -}}
+{{- $all := dict -}}
+{{- range $key, $value := . -}}
+{{- if not (kindIs "invalid" $value) -}}
+{{- $_ := set $all $key (kindIs "string" $value | ternary $value (toJson $value)) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
+
+{{/* The defaults are here, because 'helm upgrade --reuse-values' ignores a newer values.yaml.
+Another fsGroupChangePolicy opens the device key to the group, and the node refuses such a key. */}}
+{{- define "meshnode.security.pod" -}}
+runAsNonRoot: true
+runAsUser: 65532
+runAsGroup: 65532
+fsGroup: 65532
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: {type: RuntimeDefault}
+{{- end -}}
+
+{{- define "meshnode.security.container" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end -}}
+
+{{/* Takes "pod" or "container", and the fields to replace. "auto" or null removes a field. */}}
+{{- define "meshnode.security" -}}
+{{- $all := include (printf "meshnode.security.%s" (first .)) . | fromYaml -}}
+{{- range $key, $value := last . -}}
+{{- $_ := set $all $key $value -}}
+{{- if or (kindIs "invalid" $value) (eq (toString $value) "auto") -}}
+{{- $_ := unset $all $key -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
+
 {{/* The text of meshnode.conf. */}}
 {{- define "meshnode.conf" -}}
 {{- $name := include "meshnode.name" . -}}

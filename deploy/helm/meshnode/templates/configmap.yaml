@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "meshnode.name" . }}
+  name: {{ include "meshnode.name" . | quote }}
   {{- include "meshnode.metadata" . | nindent 2 }}
 data:
   meshnode.conf: |

@@ -1,7 +1,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ include "meshnode.name" . }}
+  name: {{ include "meshnode.name" . | quote }}
   {{- include "meshnode.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "meshnode.name" . }}-peers
+  name: {{ include "meshnode.name" . | printf "%s-peers" | quote }}
   {{- include "meshnode.metadata" . | nindent 2 }}
 spec:
   clusterIP: None
@@ -16,12 +16,12 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ include "meshnode.name" . }}
+  name: {{ include "meshnode.name" . | quote }}
   {{- include "meshnode.metadata" . | nindent 2 }}
-  annotations: {{ toJson .Values.service.annotations }}
+  annotations: {{ include "meshnode.strings" .Values.service.annotations }}
 spec:
-  type: {{ .Values.service.type }}
-  sessionAffinity: {{ .Values.service.sessionAffinity }}
+  type: {{ quote .Values.service.type }}
+  sessionAffinity: {{ quote .Values.service.sessionAffinity }}
   selector:
     {{- include "meshnode.selector" . | nindent 4 }}
   ports:

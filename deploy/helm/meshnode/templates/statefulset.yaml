@@ -1,11 +1,13 @@
+{{- $stop := .Values.stopSeconds | default 60 | int -}}
+{{- $account := .Values.serviceAccount | default dict -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ include "meshnode.name" . }}
+  name: {{ include "meshnode.name" . | quote }}
   {{- include "meshnode.metadata" . | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
-  serviceName: {{ include "meshnode.name" . }}-peers
+  serviceName: {{ include "meshnode.name" . | printf "%s-peers" | quote }}
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
@@ -16,30 +18,33 @@ spec:
   template:
     metadata:
       labels:
-        {{- merge (include "meshnode.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+        {{- merge (include "meshnode.selector" . | fromYaml) (include "meshnode.strings" .Values.podLabels | fromJson) | toYaml | nindent 8 }}
       annotations:
         checksum/config: {{ include "meshnode.conf" . | sha256sum | quote }}
         {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9701" }}
-        {{- mergeOverwrite $scrape .Values.podAnnotations | toYaml | nindent 8 }}
+        {{- mergeOverwrite $scrape (include "meshnode.strings" .Values.podAnnotations | fromJson) | toYaml | nindent 8 }}
     spec:
-      automountServiceAccountToken: false
+      {{- if or $account.create $account.name }}
+      serviceAccountName: {{ $account.name | default (include "meshnode.name" .) | quote }}
+      {{- end }}
+      automountServiceAccountToken: {{ $account.automount | default false }}
       enableServiceLinks: false
-      # preStop takes up to 20 seconds for each space.
-      terminationGracePeriodSeconds: {{ len .Values.spaces | mul 20 | add 30 }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        # The default policy opens the device key to the group at each start, and the node refuses
-        # such a key.
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
+      # preStop waits for one space after the other.
+      terminationGracePeriodSeconds: {{ len .Values.spaces | mul $stop | add 30 }}
+      securityContext: {{ include "meshnode.security" (list "pod" .Values.podSecurityContext) }}
       containers:
         - name: meshnode
-          image: "{{ required "set image.repository to where you pushed the result of 'make image'" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          image: {{ printf "%s:%s" (required "set image.repository to where you pushed the result of 'make image'" .Values.image.repository) (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          imagePullPolicy: {{ quote .Values.image.pullPolicy }}
+          {{- with .Values.extraEnv }}
+          env:
+            {{- range . }}
+            - {{ merge (include "meshnode.strings" (pick . "name" "value") | fromJson) (omit . "name" "value") | toJson }}
+            {{- end }}
+          {{- end }}
+          {{- with .Values.extraEnvFrom }}
+          envFrom: {{ toJson . }}
+          {{- end }}
           args: [run, --config, /etc/meshnode/meshnode.conf]
           terminationMessagePolicy: FallbackToLogsOnError
           ports:
@@ -65,13 +70,9 @@ spec:
           lifecycle:
             preStop:
               exec:
-                command: [meshnode, wait, {{ range .Values.spaces }}{{ quote .name }}, {{ end }}{{ if eq (.Values.stopWaitsFor | default "peer") "relay" }}--relay{{ else }}--peers, "1"{{ end }}, --timeout, "20"]
+                command: [meshnode, wait, {{ range .Values.spaces }}{{ quote .name }}, {{ end }}{{ if eq (.Values.stopWaitsFor | default "peer") "relay" }}--relay{{ else }}--peers, "1", --content{{ end }}, --timeout, {{ quote $stop }}]
           {{- end }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: [ALL]
+          securityContext: {{ include "meshnode.security" (list "container" .Values.securityContext) }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /data}
@@ -80,7 +81,13 @@ spec:
             {{- if .Values.connectorSecrets }}
             - {name: connectors, mountPath: /run/connectors, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
         {{- with .Values.connectorSecrets }}
         - name: connectors
           projected:
@@ -92,7 +99,7 @@ spec:
         {{- end }}
         - name: config
           configMap:
-            name: {{ include "meshnode.name" . }}
+            name: {{ include "meshnode.name" . | quote }}
         - name: secrets
           projected:
             defaultMode: 288 # 0440
@@ -100,11 +107,11 @@ spec:
               {{- range .Values.spaces }}
               - secret:
                   name: {{ quote .ticketSecret }}
-                  items: [{key: ticket, path: {{ .name }}.ticket}]
+                  items: [{key: ticket, path: {{ printf "%s.ticket" .name | quote }}}]
               {{- if .relayTicketSecret }}
               - secret:
                   name: {{ quote .relayTicketSecret }}
-                  items: [{key: ticket, path: {{ .name }}.mailbox}]
+                  items: [{key: ticket, path: {{ printf "%s.mailbox" .name | quote }}}]
               {{- end }}
               {{- end }}
               {{- with .Values.encryption }}
@@ -132,7 +139,17 @@ spec:
         - name: {{ quote . }}
         {{- end }}
       {{- end }}
-      {{- range $key := list "nodeSelector" "tolerations" "affinity" "priorityClassName" }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{ include "meshnode.strings" . }}
+      {{- end }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- $own := dict "matchLabels" (include "meshnode.selector" $ | fromYaml) }}
+        {{- range . }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $own) | toJson }}
+        {{- end }}
+      {{- end }}
+      {{- range $key := list "tolerations" "affinity" "priorityClassName" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
