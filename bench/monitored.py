@@ -30,8 +30,8 @@ def one_round(build, monitored):
     with Place("bench") as place:
         first, second = nodes = place.node("first"), place.node("second")
         for node in nodes:
-            node.program = os.path.join(build, "meshnode" if monitored else "unaudited/meshnode")
-        metrics = ["--metrics", "0"] if monitored else []
+            node.program = os.path.join(build, "meshnode")
+        metrics = ["--metrics", "0"] if monitored else ["--audit", "off"]
         must(first, "space", "create", "s")
         must(first, "collection", "s", "c", "--type", "register")
         token = first.json("token", "create", "bench", "--role", "write").one()["token"]

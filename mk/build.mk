@@ -57,7 +57,7 @@ examples: $(EXAMPLES)
 tests: $(TEST_PROGRAMS) $(TEST_PROGRAMS_CXX)
 fuzzers: $(FUZZERS)
 fuzz-replays: $(FUZZ_REPLAYS)
-benches: $(BENCHES) $(O)/unaudited/meshnode
+benches: $(BENCHES)
 
 # The dashboard's files. The folder is a prerequisite, so that deleting a file removes it too.
 UI_FILES := $(sort $(wildcard $(addprefix examples/meshnode/ui/web/*.,html css js svg)))
@@ -110,11 +110,7 @@ $(ML_SHARED): $(O)/$(ML_SHARED_FILE)
 # binary's libraries.
 $(O)/linked/meshnode: HTTP_LIBS = \
     -Wl,--no-as-needed $(if $(filter 0,$(HTTP)),,$(LIBMICROHTTPD_LIBS))
-# unaudited/meshnode is the baseline of bench/monitored.py.
-$(O)/unaudited/meshnode: HTTP_LIBS = $(O)/obj/bench/unaudited.o -Wl,--wrap=audit_wants
-$(O)/unaudited/meshnode: $(O)/obj/bench/unaudited.o
-$(O)/meshnode $(O)/linked/meshnode $(O)/unaudited/meshnode: $(MESHNODE_OBJECTS) $(ML_STATIC) \
-    $(STATIC)
+$(O)/meshnode $(O)/linked/meshnode: $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC) $(MESHNODE_LIBS) \
 	    $(HTTP_LIBS) -o $(PUBLISH)

@@ -140,7 +140,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_text_merges",
-        "e2e/test_late_rights",
+        "e2e/test_late_rights", "e2e/test_small_devices",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",
@@ -313,9 +313,7 @@ def bench_small():
                    environment_of("plain", MESHSYNC_BENCH_SMALL=1, PYTHONPATH=f"{BUILD}/python"),
                    plain(program, *(["python"] if helper else [])))
 
-    unaudited = f"{BUILD}/unaudited/meshnode"
-    return [*map(job, stems("bench/bench_*.c")),
-            Job("bench unaudited", [unaudited, "--version"], targets=plain(unaudited))]
+    return [*map(job, stems("bench/bench_*.c"))]
 
 
 # Scripts that run real nodes.

@@ -231,9 +231,10 @@ static const struct cli_command commands[] = {
                  CLI_OPT_NO_REMEMBER, CLI_OPT_NO_CREATE, CLI_OPT_RATE, CLI_OPT_PEER_RATE,
                  CLI_OPT_BURST, CLI_OPT_DAY_BYTES, CLI_OPT_HOURS, CLI_OPT_HISTORY, CLI_OPT_METERED,
                  CLI_OPT_SYNCS_PER_DAY, CLI_OPT_SYNC_BUDGET, CLI_OPT_CONTENT_PATH,
-                 CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT_MAX, CREATE_OPTIONS, CLI_OPT_CONVERT,
-                 CLI_OPT_OLD_SECRET_FILE, CLI_OPT_ROTATE_KEY, CLI_OPT_DECRYPTED_MAX,
-                 CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME, NODE_OPTIONS_BY_NAME, CLI_OPT_VERBOSE),
+                 CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT, CLI_OPT_AUDIT_MAX, CREATE_OPTIONS,
+                 CLI_OPT_CONVERT, CLI_OPT_OLD_SECRET_FILE, CLI_OPT_ROTATE_KEY,
+                 CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME, NODE_OPTIONS_BY_NAME,
+                 CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"

@@ -164,6 +164,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_QUOTA] = {"quota", "BYTES", "how much the mailbox may store (default: 10GiB)", 0},
     [CLI_OPT_ADDRESS] = {"address", "ADDRESS",
                          "where devices reach this node (default: its listening address)", 0},
+    [CLI_OPT_AUDIT] = {"audit", "on|off", "keep the access log (default: $MESHNODE_AUDIT, or on)",
+                       0},
     [CLI_OPT_AUDIT_MAX] = {"audit-max", "BYTES", "size limit of the access log (default: 512MiB)",
                            0},
     [CLI_OPT_LABEL] = {"label", "LABEL", "grant the label that the space requires", 0},

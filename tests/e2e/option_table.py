@@ -163,6 +163,7 @@ COMMANDS = {
         "clock-ahead-ms-max": Option("5s", "9s", "0", shown_by=SETTINGS),
         "compression": Option("1", "4", "9", shown_by=SETTINGS),
         "name": Option("hub", "edge", "x" * 300, shown_by=SETTINGS),
+        "audit": Option("off", "on", "maybe", shown_by="tests/e2e/test_small_devices.py"),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),

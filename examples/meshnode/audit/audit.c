@@ -9,12 +9,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "audit/local.h"
 #include "audit/segments.h"
 #include "base/byte_size.h"
 #include "daemon/daemon.h"
 #include "values/values.h"
+
+#define AUDIT_TURNED_OFF "the access log was turned off"
 
 enum {
     AUDIT_TEXT_BYTES_MAX = 512,      /* Of one field. Every valid key fits. */
@@ -24,8 +27,10 @@ enum {
     AUDIT_BYTES_MIN = 1 << 20,       /* Leaves room for several records in each segment. */
     AUDIT_RETRY_S = 10,              /* Pause after the store has refused a batch. */
     AUDIT_TRIM_S = 3600,             /* How often an idle node looks for expired segments. */
-    /* In each window, the first denials of the first sources are recorded, and the rest counted. */
-    AUDIT_WINDOW_MS = 60 * 1000,
+    /* In each window, the first distinct denials of the first sources are recorded, and the rest
+     * counted. A batch writes some 35 kB to the disk, so most wait for the end of the window. */
+    AUDIT_WINDOW_MS = 5 * 60 * 1000,
+    AUDIT_PROMPT_DENIALS_MAX = 3,
     AUDIT_SOURCES_MAX = 32,
     AUDIT_DENIALS_MAX = 60
 };
@@ -38,10 +43,14 @@ struct audit_lines {
 struct audit_source {
     char token[MESHSYNC_NAME_BYTES_MAX + 1], user[64], address[64];
     uint64_t recorded, counted;
+    struct {
+        char *fields; /* Those of a record between its time and its count; owned. */
+        uint64_t repeats;
+    } denials[AUDIT_DENIALS_MAX];
 };
 
 static struct {
-    atomic_bool reads;
+    atomic_bool reads, off;
     _Atomic uint64_t lost_total;
     uint64_t total_bytes;
     pthread_t thread;
@@ -54,6 +63,7 @@ static struct {
     uint64_t window_ms;
     uint64_t lost; /* Records that the log has yet to report as lost. */
     bool dirty, urgent, stopping;
+    bool denials_due; /* The queued denials do not wait for the end of the window. */
 
     pthread_mutex_t store_lock;
     struct audit_lines storing[AUDIT_KINDS]; /* After a failure, what remains to be stored. */
@@ -147,14 +157,18 @@ static void audit_enqueue(enum audit_kind kind, char *line)
         (void)atomic_fetch_add(&audit.lost_total, 1);
     }
     free(line);
-    audit_raise(&audit.dirty);
+    if (kind != AUDIT_DENIED) {
+        audit_raise(&audit.dirty);
+    }
     if (queue->len >= 4 * (size_t)AUDIT_BATCH_BYTES) {
+        audit.denials_due = true;
+        audit_raise(&audit.dirty);
         audit_raise(&audit.urgent);
     }
 }
 
-/* Queues the counts of denials and of lost records. The caller holds the lock. */
-static void audit_summarize(void)
+/* Queues the counts of denials. The caller holds the lock. */
+static void audit_summarize(bool ends_window)
 {
     for (size_t i = 0; i <= AUDIT_SOURCES_MAX; i++) {
         struct audit_source *source = &audit.sources[i];
@@ -167,7 +181,29 @@ static void audit_summarize(void)
             audit_enqueue(AUDIT_DENIED, audit_encode(&access, source->counted));
             source->counted = 0;
         }
+        for (size_t k = 0; k < source->recorded; k++) {
+            if (source->denials[k].repeats > 0) {
+                char *line = NULL;
+                const int len = asprintf(&line, "[%" PRIu64 "%s,%" PRIu64 "]", local_now_us(),
+                                         source->denials[k].fields, source->denials[k].repeats);
+                audit_enqueue(AUDIT_DENIED, len > 0 ? line : NULL);
+                source->denials[k].repeats = 0;
+            }
+            if (ends_window) {
+                free(source->denials[k].fields);
+            }
+        }
     }
+    if (ends_window) {
+        memset(audit.sources, 0, sizeof audit.sources);
+        audit.sources_count = 0;
+    }
+    audit.denials_due = true;
+}
+
+/* Queues the count of lost records. The caller holds the lock. */
+static void audit_note_losses(void)
+{
     if (audit.lost > 0 && audit.queued[AUDIT_ADMIN].len < AUDIT_BATCH_BYTES) {
         const struct audit_access access = {
             .command = "audit", .detail = "records were lost", .status = MESHSYNC_E_LIMIT};
@@ -177,19 +213,15 @@ static void audit_summarize(void)
     }
 }
 
-/* Returns false if a denial is only counted. */
-static bool audit_admit_denial(const struct audit_access *access)
+/* Returns false if a denial is only counted. The caller holds the lock. */
+static bool audit_admit_denial(const struct audit_access *access, const char *line)
 {
     struct audit_source own = {.recorded = 0};
     (void)snprintf(own.token, sizeof own.token, "%s", access->token != NULL ? access->token : "");
     (void)snprintf(own.user, sizeof own.user, "%s", access->user != NULL ? access->user : "");
     (void)snprintf(own.address, sizeof own.address, "%s",
                    access->address != NULL ? access->address : "");
-    (void)pthread_mutex_lock(&audit.lock);
-    if (monotonic_ms() - audit.window_ms >= AUDIT_WINDOW_MS) {
-        audit_summarize();
-        memset(audit.sources, 0, sizeof audit.sources);
-        audit.sources_count = 0;
+    if (audit.sources_count == 0) {
         audit.window_ms = monotonic_ms();
     }
     struct audit_source *source = audit.sources;
@@ -202,12 +234,26 @@ static bool audit_admit_denial(const struct audit_access *access)
     if (source == end && audit.sources_count < AUDIT_SOURCES_MAX) {
         audit.sources[audit.sources_count++] = own;
     }
-    const bool admitted = source->recorded < AUDIT_DENIALS_MAX;
-    source->recorded += admitted ? 1 : 0;
-    source->counted += admitted ? 0 : 1;
-    audit_raise(&audit.dirty);
-    (void)pthread_mutex_unlock(&audit.lock);
-    return admitted;
+    const char *begin = strchr(line, ',');
+    char *fields = strndup(begin, (size_t)(strrchr(line, ',') - begin));
+    for (size_t i = 0; fields != NULL && i < source->recorded; i++) {
+        if (strcmp(source->denials[i].fields, fields) == 0) {
+            source->denials[i].repeats++;
+            free(fields);
+            return false;
+        }
+    }
+    if (fields == NULL || source->recorded == AUDIT_DENIALS_MAX) {
+        source->counted++;
+        free(fields);
+        return false;
+    }
+    source->denials[source->recorded++].fields = fields;
+    if (source->recorded <= AUDIT_PROMPT_DENIALS_MAX) {
+        audit.denials_due = true;
+        audit_raise(&audit.dirty);
+    }
+    return true;
 }
 
 uint64_t audit_lost(void)
@@ -217,15 +263,20 @@ uint64_t audit_lost(void)
 
 bool audit_wants(enum audit_kind kind)
 {
-    return kind != AUDIT_READ || atomic_load(&audit.reads);
+    return !atomic_load(&audit.off) && (kind != AUDIT_READ || atomic_load(&audit.reads));
 }
 
 void audit_record(const struct audit_access *access)
 {
-    if (audit_wants(access->kind) && (access->kind != AUDIT_DENIED || audit_admit_denial(access))) {
+    const bool wrote = access->version != NULL && access->version->len > 0;
+    if (audit_wants(wrote ? AUDIT_WRITE : access->kind)) {
         char *line = audit_encode(access, 0);
         (void)pthread_mutex_lock(&audit.lock);
-        audit_enqueue(access->kind, line);
+        if (access->kind != AUDIT_DENIED || line == NULL || audit_admit_denial(access, line)) {
+            audit_enqueue(access->kind, line);
+        } else {
+            free(line);
+        }
         (void)pthread_mutex_unlock(&audit.lock);
     }
 }
@@ -290,15 +341,22 @@ static meshsync_status audit_flush_kind(meshsync_node *node, enum audit_kind kin
     return status == MESHSYNC_OK ? trimmed : status;
 }
 
-meshsync_status audit_flush(meshsync_node *node, meshsync_error *error)
+/* Unless `all` is set, denials are stored only if they are due. */
+static meshsync_status audit_flush_due(meshsync_node *node, bool all, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
     (void)pthread_mutex_lock(&audit.store_lock);
     (void)pthread_mutex_lock(&audit.lock);
-    audit_summarize();
-    audit.dirty = audit.urgent = false;
+    const bool over =
+        audit.sources_count == 0 || monotonic_ms() - audit.window_ms >= AUDIT_WINDOW_MS;
+    if (all || over) {
+        audit_summarize(over);
+    }
+    audit_note_losses();
+    const int kinds = audit.denials_due ? AUDIT_KINDS : AUDIT_DENIED;
+    audit.denials_due = audit.dirty = audit.urgent = false;
     (void)pthread_mutex_unlock(&audit.lock);
-    for (int kind = 0; kind < AUDIT_KINDS; kind++) {
+    for (int kind = 0; kind < kinds; kind++) {
         meshsync_error inner = {.status = MESHSYNC_OK};
         const meshsync_status stored = audit_flush_kind(node, (enum audit_kind)kind, &inner);
         if (stored != MESHSYNC_OK) {
@@ -310,13 +368,96 @@ meshsync_status audit_flush(meshsync_node *node, meshsync_error *error)
     if (status != MESHSYNC_OK) {
         (void)pthread_mutex_lock(&audit.lock);
         audit_raise(&audit.dirty);
+        audit.denials_due = true;
         (void)pthread_mutex_unlock(&audit.lock);
     }
     (void)pthread_mutex_unlock(&audit.store_lock);
     return status;
 }
 
+meshsync_status audit_flush(meshsync_node *node, meshsync_error *error)
+{
+    return audit_flush_due(node, true, error);
+}
+
+/* ---- Turning the log off ---- */
+
+static meshsync_status audit_read_switch(const struct cli_args *args, bool *off,
+                                         meshsync_error *error)
+{
+    const char *option = cli_text(args, CLI_OPT_AUDIT);
+    const char *text = option != NULL ? option : getenv("MESHNODE_AUDIT");
+    *off = text != NULL && strcmp(text, "off") == 0;
+    return text == NULL || *off || strcmp(text, "on") == 0 || (option == NULL && text[0] == '\0')
+               ? MESHSYNC_OK
+               : daemon_fail(error, MESHSYNC_E_INVALID, "%s takes on or off, not '%.64s'",
+                             option != NULL ? "--audit" : "MESHNODE_AUDIT", text);
+}
+
+/* Returns true if the newest administrative record says that the log was turned off. */
+static bool audit_was_off(meshsync_node *node)
+{
+    static const char ending[] = ",\"audit\",0,0,0,\"" AUDIT_TURNED_OFF "\",0,0,0,0]\n";
+    struct segments_reader reader = {.kind = AUDIT_ADMIN};
+    const bool off = segments_read(node, &reader, NULL) == MESHSYNC_OK &&
+                     reader.len > strlen(ending) &&
+                     strcmp(reader.batch + reader.len - strlen(ending), ending) == 0;
+    free(reader.batch);
+    return off;
+}
+
+meshsync_status audit_begin(meshsync_node *node, const struct cli_args *args, meshsync_error *error)
+{
+    char user[AUDIT_USER_BYTES];
+    bool off = false;
+    const meshsync_status status = audit_read_switch(args, &off, error);
+    const bool switches = off != audit_was_off(node) && segments_used(node) > 0;
+    const struct audit_access access = {.user = switches ? audit_user_name(geteuid(), user) : NULL,
+                                        .command = "audit",
+                                        .detail = off ? AUDIT_TURNED_OFF
+                                                      : "the access log was turned on"};
+    (void)pthread_mutex_lock(&audit.lock);
+    if (switches) {
+        audit_enqueue(AUDIT_ADMIN, audit_encode(&access, 0));
+    } else if (off) {
+        audit.queued[AUDIT_ADMIN].len = 0; /* Opening the node may have queued a change of keys. */
+    }
+    (void)pthread_mutex_unlock(&audit.lock);
+    atomic_store(&audit.off, off);
+    return status;
+}
+
+bool audit_report(struct cli_context *ctx, json_t *line)
+{
+    meshsync_error unused;
+    char size[32];
+    const uint64_t bytes = segments_used(ctx->node);
+    bool off = atomic_load(&audit.off);
+    if (ctx->daemon == NULL) {
+        (void)audit_read_switch(&ctx->args, &off, &unused); /* Commands that write report it. */
+    }
+    if (line == NULL) {
+        io_printf(&ctx->io, "audit  access log %s, %s\n", off ? "off" : "on",
+                  show_bytes(bytes, size));
+        return true;
+    }
+    return json_put(line, "audit",
+                    json_pack("{s:b,s:o}", "enabled", !off, "bytes", json_of_u64(bytes)));
+}
+
 /* ---- The service of a running node ---- */
+
+/* Returns how long the thread may sleep if no record wakes it. */
+static time_t audit_rest_s(void)
+{
+    (void)pthread_mutex_lock(&audit.lock);
+    const uint64_t age_ms = monotonic_ms() - audit.window_ms;
+    const time_t rest_s = audit.sources_count == 0   ? AUDIT_TRIM_S
+                          : age_ms < AUDIT_WINDOW_MS ? (time_t)((AUDIT_WINDOW_MS - age_ms) / 1000)
+                                                     : 0;
+    (void)pthread_mutex_unlock(&audit.lock);
+    return rest_s;
+}
 
 /* Waits until the flag is set or the time has passed. Returns false if the node is stopping. */
 static bool audit_wait(const bool *flag, time_t seconds)
@@ -339,9 +480,10 @@ static void *audit_main(void *node)
     bool failing = false;
     for (bool running = true; running;) {
         meshsync_error error = {.status = MESHSYNC_OK};
-        running = failing ? audit_wait(&audit.stopping, AUDIT_RETRY_S)
-                          : audit_wait(&audit.dirty, AUDIT_TRIM_S) && audit_wait(&audit.urgent, 1);
-        const bool failed = audit_flush(node, &error) != MESHSYNC_OK;
+        running = failing
+                      ? audit_wait(&audit.stopping, AUDIT_RETRY_S)
+                      : audit_wait(&audit.dirty, audit_rest_s()) && audit_wait(&audit.urgent, 1);
+        const bool failed = audit_flush_due(node, !running, &error) != MESHSYNC_OK;
         if (failed && (!failing || !running)) {
             daemon_log(MESHSYNC_LOG_WARN, "audit", "%s; the latest records are %s", error.message,
                        running ? "kept in memory until that is fixed" : "lost");
@@ -365,7 +507,9 @@ static meshsync_status audit_read_limit(const struct settings *settings, uint64_
 static meshsync_status audit_check(const struct settings *settings, meshsync_error *error)
 {
     uint64_t bytes = 0;
-    return audit_read_limit(settings, &bytes, error);
+    bool off = false;
+    const meshsync_status status = audit_read_switch(&settings->args, &off, error);
+    return status == MESHSYNC_OK ? audit_read_limit(settings, &bytes, error) : status;
 }
 
 static meshsync_status audit_configure(struct daemon *daemon, const struct settings *settings,
@@ -381,6 +525,11 @@ static meshsync_status audit_start(struct daemon *daemon, const struct settings 
                                    meshsync_error *error)
 {
     (void)audit_read_limit(settings, &audit.total_bytes, error); /* It has been checked. */
+    (void)audit_begin(daemon->node, &settings->args, error);
+    if (atomic_load(&audit.off)) { /* Store the switch before anything goes unrecorded. */
+        meshsync_error retried;
+        (void)audit_flush(daemon->node, &retried);
+    }
     const int failure = pthread_create(&audit.thread, NULL, audit_main, daemon->node);
     return failure == 0 ? audit_configure(daemon, settings, error)
                         : daemon_fail(error, MESHSYNC_E_RESOURCE,

@@ -4,7 +4,11 @@
 #ifndef MESHNODE_AUDIT_AUDIT_H
 #define MESHNODE_AUDIT_AUDIT_H
 
+#include <jansson.h>
+
 #include "cli.h"
+
+enum { AUDIT_USER_BYTES = 1024 };
 
 enum audit_kind { AUDIT_READ, AUDIT_WRITE, AUDIT_ADMIN, AUDIT_DENIED };
 
@@ -24,7 +28,14 @@ struct audit_access {
     const meshsync_token *version;
 };
 
-/* Queues a record. Reads are skipped unless audit_reads is set. */
+/* Turns this process's recording on or off, by --audit or MESHNODE_AUDIT, and queues a record of a
+ * switch. After an error, recording is on. */
+meshsync_status audit_begin(meshsync_node *node, const struct cli_args *args,
+                            meshsync_error *error);
+/* Adds "audit" to the line of 'status', or prints text if that is NULL. False means no memory. */
+bool audit_report(struct cli_context *ctx, json_t *line);
+const char *audit_user_name(uid_t uid, char text[AUDIT_USER_BYTES]);
+/* Queues a record. Reads that created no version are skipped unless audit_reads is set. */
 void audit_record(const struct audit_access *access);
 /* Records a command that has ended with exit code `code`. `who` has the token or user, the address
  * and the HTTP status. Its other members, unless set, are derived from ctx and its arguments. */

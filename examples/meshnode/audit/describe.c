@@ -118,7 +118,7 @@ void audit_command(const struct cli_context *ctx, int code, const struct audit_a
     struct audit_access found = {.space = NULL};
     char detail[DESCRIBE_DETAIL_BYTES];
     access.kind = who->kind != AUDIT_READ ? who->kind : describe_kind(ctx, code);
-    if (!audit_wants(access.kind)) {
+    if (ctx->version.len == 0 && !audit_wants(access.kind)) {
         return;
     }
     detail[0] = '\0';
@@ -146,16 +146,11 @@ void audit_command(const struct cli_context *ctx, int code, const struct audit_a
 
 void audit_user(const struct cli_context *ctx, int code, uid_t uid)
 {
-    struct passwd entry;
-    struct passwd *found = NULL;
-    char text[1024];
-    if (ctx != NULL && !audit_wants(describe_kind(ctx, code))) {
+    char text[AUDIT_USER_BYTES];
+    if (ctx != NULL && ctx->version.len == 0 && !audit_wants(describe_kind(ctx, code))) {
         return;
     }
-    if (getpwuid_r(uid, &entry, text, sizeof text, &found) != 0 || found == NULL) {
-        (void)snprintf(text, sizeof text, "%u", (unsigned)uid);
-    }
-    const char *user = found != NULL ? found->pw_name : text;
+    const char *user = audit_user_name(uid, text);
     if (ctx != NULL) {
         audit_command(ctx, code, &(struct audit_access){.user = user});
     } else {
@@ -171,14 +166,27 @@ void audit_direct(struct cli_context *ctx, int code)
     meshsync_error error = {.status = MESHSYNC_OK};
     const enum audit_kind kind = describe_kind(ctx, code);
     /* A mistyped command, or one that found the store damaged, leaves the store untouched. */
-    if ((ctx->command->flags & (CLI_WRITES | CLI_RUNNING)) == 0 || kind == AUDIT_READ ||
+    if ((ctx->command->flags & (CLI_WRITES | CLI_RUNNING)) == 0 ||
+        (kind == AUDIT_READ && ctx->version.len == 0) ||
         (ctx->status != MESHSYNC_OK && code != CLI_EXIT_DONE && kind != AUDIT_DENIED &&
          ctx->version.len == 0)) {
         return;
     }
+    const bool chosen = audit_begin(ctx->node, &ctx->args, &error) == MESHSYNC_OK;
     audit_user(ctx, code, geteuid());
-    if (audit_flush(ctx->node, &error) != MESHSYNC_OK && code == CLI_EXIT_DONE) {
+    if ((audit_flush(ctx->node, &error) != MESHSYNC_OK || !chosen) && code == CLI_EXIT_DONE) {
         cli_warn(ctx, "%s", error.message);
         cli_warn_end(ctx, code);
     }
+}
+
+const char *audit_user_name(uid_t uid, char text[AUDIT_USER_BYTES])
+{
+    struct passwd entry;
+    struct passwd *found = NULL;
+    if (getpwuid_r(uid, &entry, text, AUDIT_USER_BYTES, &found) == 0 && found != NULL) {
+        return found->pw_name;
+    }
+    (void)snprintf(text, AUDIT_USER_BYTES, "%u", (unsigned)uid);
+    return text;
 }

@@ -120,6 +120,24 @@ uint64_t segments_size(meshsync_node *node, enum audit_kind kind, uint64_t total
     return total_bytes / 8 * eighths[kind] / SEGMENTS_COUNT_MAX;
 }
 
+uint64_t segments_used(meshsync_node *node)
+{
+    uint64_t bytes = 0;
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_local_at(node, i, &space) == MESHSYNC_OK; i++) {
+        struct segments_reader first = {.space = space};
+        struct segments_reader last = first;
+        if (strncmp(meshsync_space_name(space), "_audit.", strlen("_audit.")) == 0 &&
+            segment_step(&first, MESHSYNC_ASCENDING, true, NULL) == MESHSYNC_OK &&
+            segment_step(&last, MESHSYNC_DESCENDING, false, NULL) == MESHSYNC_OK) {
+            bytes += first.len + SEGMENT_OVERHEAD_BYTES + local_get_u64(last.key) -
+                     local_get_u64(first.key);
+        }
+        free(first.batch);
+    }
+    return bytes;
+}
+
 meshsync_status segments_append(meshsync_node *node, enum audit_kind kind, meshsync_bytes batch,
                                 uint64_t segment_bytes, meshsync_error *error)
 {
@@ -136,9 +154,10 @@ meshsync_status segments_append(meshsync_node *node, enum audit_kind kind, meshs
         status =
             status == MESHSYNC_OK ? segment_step(&last, MESHSYNC_DESCENDING, false, error) : status;
         const uint64_t left = ~local_get_u64(last.key);
-        if (status == MESHSYNC_OK && left >= cost &&
+        /* A lower limit begins a segment, so that the keys of each show its size. */
+        if (status == MESHSYNC_OK && left >= cost && left <= capacity &&
             now_us / 1000 < first.stored_ms + SEGMENT_SPAN_MS) {
-            capacity = left < capacity ? left : capacity;
+            capacity = left;
         } else if (status != MESHSYNC_E_END) {
             number += 1;
         }

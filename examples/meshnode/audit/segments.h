@@ -35,6 +35,8 @@ extern const char *const audit_kind_names[AUDIT_KINDS];
 
 /* Returns the size limit of one segment. `total_bytes` limits the log; 0 is the default. */
 uint64_t segments_size(meshsync_node *node, enum audit_kind kind, uint64_t total_bytes);
+/* Returns the bytes that count against the log's limit, apart from those of damaged segments. */
+uint64_t segments_used(meshsync_node *node);
 /* Stores a batch. `segment_bytes` applies if this begins a segment. */
 meshsync_status segments_append(meshsync_node *node, enum audit_kind kind, meshsync_bytes batch,
                                 uint64_t segment_bytes, meshsync_error *error);

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "audit/audit.h"
 #include "commands.h"
 #include "commands/catch_up.h"
 #include "commands/compact_blocker.h"
@@ -393,7 +394,7 @@ static int status_json(struct cli_context *ctx, const uint8_t *id, const meshsyn
                 json_put(line, "stats", status_stats(stats));
     good = json_put(line, "spaces", spaces) && good;
     good = json_put(line, "peers", peers) && good && connectors_report(ctx, line) &&
-           mailboxes_report(ctx, line) && outlook_report(ctx, line);
+           mailboxes_report(ctx, line) && outlook_report(ctx, line) && audit_report(ctx, line);
     if (!good) {
         json_decref(line);
         return no_memory(ctx);
@@ -424,6 +425,7 @@ static int status_print(struct cli_context *ctx, const uint8_t *id, const meshsy
                   key->is_encrypted != 0 ? "" : "not ");
     }
     (void)outlook_report(ctx, NULL);
+    (void)audit_report(ctx, NULL);
     json_t *unused = json_array();
     int code = status_spaces(ctx, unused);
     json_decref(unused);

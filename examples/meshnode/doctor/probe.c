@@ -27,6 +27,7 @@ void subject_of_command(struct subject *subject, struct cli_context *ctx)
     subject_init(subject, ctx->node, ctx->dir, ctx->running);
     subject->wanted = subject_has_client;
     subject->user = &ctx->io;
+    subject->command = ctx;
 }
 
 uint64_t probe_age_ms(uint64_t unix_ms)

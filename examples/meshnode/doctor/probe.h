@@ -24,6 +24,7 @@ struct subject {
     bool hides_addresses;       /* The result goes to nodes that --exchange keeps them from. */
     bool (*wanted)(void *user); /* Returns false to end a wait early. */
     void *user;
+    struct cli_context *command; /* The command that examines it, or NULL. */
 };
 
 /* Another device of the space. */

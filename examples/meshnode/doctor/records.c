@@ -47,7 +47,7 @@ static meshsync_status record_get(meshsync_space *space, const char *key, const 
 }
 
 static meshsync_status record_put(meshsync_space *space, const char *key, const char *text,
-                                  meshsync_error *error)
+                                  meshsync_token *version, meshsync_error *error)
 {
     const meshsync_bytes part = meshsync_bytes_of(key);
     const meshsync_path path = {.parts = &part, .parts_count = 1};
@@ -64,7 +64,7 @@ static meshsync_status record_put(meshsync_space *space, const char *key, const 
         meshsync_txn_abort(txn);
         return status;
     }
-    return meshsync_txn_commit(txn, NULL, NULL, error);
+    return meshsync_txn_commit(txn, NULL, version, error);
 }
 
 meshsync_status record_read_request(meshsync_space *space, uint64_t *request, meshsync_error *error)
@@ -78,11 +78,13 @@ meshsync_status record_read_request(meshsync_space *space, uint64_t *request, me
     return status;
 }
 
-meshsync_status record_write_request(meshsync_space *space, meshsync_error *error)
+meshsync_status record_write_request(meshsync_space *space, meshsync_token *version,
+                                     meshsync_error *error)
 {
     const meshsync_status status = meshsync_collection_ensure(
         space, MESHSYNC_SURVEY_COLLECTION, MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0, error);
-    return status == MESHSYNC_OK ? record_put(space, record_request_key, "{}", error) : status;
+    return status == MESHSYNC_OK ? record_put(space, record_request_key, "{}", version, error)
+                                 : status;
 }
 
 meshsync_status record_read_answer(meshsync_space *space, const uint8_t *node,
@@ -111,5 +113,5 @@ meshsync_status record_write_answer(meshsync_space *space, const uint8_t *node, 
 {
     char key[RECORD_KEY_BYTES];
     return record_put(space, sodium_bin2hex(key, sizeof key, node, MESHSYNC_NODE_ID_BYTES), text,
-                      error);
+                      NULL, error);
 }

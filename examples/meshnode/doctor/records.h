@@ -16,7 +16,8 @@ struct record {
 /* Gets the HLC timestamp of the latest request, which identifies it, or 0 if there is none. */
 meshsync_status record_read_request(meshsync_space *space, uint64_t *request,
                                     meshsync_error *error);
-meshsync_status record_write_request(meshsync_space *space, meshsync_error *error);
+meshsync_status record_write_request(meshsync_space *space, meshsync_token *version,
+                                     meshsync_error *error);
 meshsync_status record_read_answer(meshsync_space *space, const uint8_t *node,
                                    struct record *record, meshsync_error *error);
 meshsync_status record_write_answer(meshsync_space *space, const uint8_t *node, const char *text,

@@ -7,8 +7,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "audit/audit.h"
 #include "commit.h"
 #include "doctor/records.h"
+#include "http/server.h"
 
 enum {
     SURVEY_WAIT_MS = 15000,      /* A node rests for up to 10 s, and then observes for up to 3 s. */
@@ -39,6 +41,10 @@ static const char *survey_obstacle(const struct probe *probe)
     if (!probe->self.writes) {
         return "this device may only read; run the survey on a device that may write";
     }
+    if (!audit_wants(AUDIT_WRITE) && http_may_only_read(probe->subject->command)) {
+        return "a request adds to the history, and the access log is off; use a token that may "
+               "write";
+    }
     if (probe->connected_count == 0) {
         return "no member of the space is connected to this node";
     }
@@ -49,7 +55,7 @@ static const char *survey_obstacle(const struct probe *probe)
 
 /* Commands that wait for the end of the same gap share one request. */
 static meshsync_status survey_request(meshsync_space *space, uint64_t *request,
-                                      meshsync_error *error)
+                                      meshsync_token *version, meshsync_error *error)
 {
     uint64_t before = 0;
     meshsync_status status = record_read_request(space, &before, error);
@@ -61,7 +67,7 @@ static meshsync_status survey_request(meshsync_space *space, uint64_t *request,
     (void)pthread_mutex_lock(&survey_request_lock);
     status = record_read_request(space, request, error);
     if (status == MESHSYNC_OK && *request <= before) {
-        status = record_write_request(space, error);
+        status = record_write_request(space, version, error);
         status = status == MESHSYNC_OK ? record_read_request(space, request, error) : status;
     }
     (void)pthread_mutex_unlock(&survey_request_lock);
@@ -72,7 +78,8 @@ void survey_ask(struct probe *probe, struct inquiry *inquiry)
 {
     const char *obstacle = survey_obstacle(probe);
     if (obstacle == NULL &&
-        survey_request(probe->space, &inquiry->request, &probe->error) != MESHSYNC_OK) {
+        survey_request(probe->space, &inquiry->request, &probe->subject->command->version,
+                       &probe->error) != MESHSYNC_OK) {
         obstacle = probe->error.message;
         inquiry->request = 0;
     }

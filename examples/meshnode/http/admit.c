@@ -74,9 +74,7 @@ static bool admit_framing(struct request *request, const struct http_call *call)
                               "the length of the body is ambiguous; send either Content-Length or "
                               "'Transfer-Encoding: chunked'");
     }
-    return !http_connection_is_surplus(request->connection) ||
-           request_refuse(request, 503, "the node has %d connections; close some, or try again",
-                          HTTP_CONNECTIONS_MAX);
+    return true;
 }
 
 static bool admit_listed(const struct settings_list *list, const char *text, size_t len)
@@ -178,6 +176,11 @@ static bool admit_api(struct request *request)
     request->secret = header + strspn(header, " ");
     if (!request_authenticate(request)) {
         return false;
+    }
+    if (!connection_admit(http_connection_entry(request->connection), request->token.name)) {
+        request->closes = true;
+        return request_refuse(request, 503, "the node has %d connections; close some, or try again",
+                              HTTP_CONNECTIONS_MAX);
     }
     if (request->route == NULL) {
         char methods[64];

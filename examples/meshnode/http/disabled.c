@@ -41,6 +41,11 @@ bool http_is_request(const struct cli_context *ctx)
     return false;
 }
 
+bool http_may_only_read(const struct cli_context *ctx)
+{
+    return http_is_request(ctx);
+}
+
 bool http_has_condition(const struct cli_context *ctx)
 {
     return http_is_request(ctx);

@@ -19,8 +19,7 @@ enum {
 
 static bool execute_count_stream(struct request *request)
 {
-    if (!request->is_stream && ++request->server->streams > HTTP_STREAMS_MAX) {
-        request->server->streams--;
+    if (!request->is_stream && !connection_stream(http_connection_entry(request->connection))) {
         return request_refuse(request, 503,
                               "the node is serving %d streams and waits; end some, or try again",
                               HTTP_STREAMS_MAX);
@@ -110,6 +109,10 @@ static ssize_t execute_read(void *self, void *data, size_t len)
         memcpy(data, request->body.data + request->body_read, part);
         request->body_read += part;
     }
+    if (part > 0 && part == left) { /* The command has a copy, which still counts as a body. */
+        free(request->body.data);
+        request->body.data = NULL;
+    }
     return (ssize_t)part;
 }
 
@@ -137,6 +140,12 @@ bool request_set_etag(struct request *request, const char *context)
 bool http_is_request(const struct cli_context *ctx)
 {
     return ctx->io.ops == &request_io_ops;
+}
+
+bool http_may_only_read(const struct cli_context *ctx)
+{
+    const struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
+    return request != NULL && request->token.role == TOKEN_READ;
 }
 
 bool http_has_condition(const struct cli_context *ctx)

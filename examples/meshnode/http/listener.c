@@ -6,7 +6,6 @@
 #include <fcntl.h>
 #include <netinet/tcp.h>
 #include <pthread.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,7 +21,6 @@
 enum {
     /* Connections that are accepted only to be told 503. */
     LISTENER_SURPLUS_MIN = 32,
-    LISTENER_SURPLUS_MAX = 1024,
     LISTENER_BUFFER_BYTES = 32 * 1024, /* For each connection. Each request clears it. */
     /* With more unsent bytes in the kernel, a slow reader would seem idle for a long time. */
     LISTENER_UNSENT_BYTES_MAX = 128 * 1024
@@ -32,7 +30,7 @@ struct http_listener {
     struct MHD_Daemon *daemon;
     struct http_handler handler;
     int fd;
-    atomic_int connections;
+    struct connections connections;
     char address[INET6_ADDRSTRLEN + sizeof "[]:65535"];
     http_page_fn serve;
     void *user;
@@ -79,8 +77,9 @@ static enum MHD_Result listener_step(void *user, struct MHD_Connection *connecti
 static void *listener_begin(void *user, const char *target, struct MHD_Connection *connection)
 {
     const struct http_listener *listener = user;
-    (void)connection;
-    return listener->handler.begin(listener->handler.user, target != NULL ? target : "");
+    return http_connection_entry(connection) == NULL
+               ? NULL
+               : listener->handler.begin(listener->handler.user, target != NULL ? target : "");
 }
 
 static void listener_end(void *user, struct MHD_Connection *connection, void **state,
@@ -92,28 +91,30 @@ static void listener_end(void *user, struct MHD_Connection *connection, void **s
                                     (unsigned)HTTP_IDLE_S_MAX);
     if (*state != NULL) {
         listener->handler.end(*state);
+        connection_end_request(http_connection_entry(connection));
         *state = NULL;
     }
 }
 
-/* Counts connections. Those within the limit get the listener as their context. */
+/* The library reports the end of a connection before it closes the socket. */
 static void listener_count(void *user, struct MHD_Connection *connection, void **context,
                            enum MHD_ConnectionNotificationCode code)
 {
     struct http_listener *listener = user;
-    (void)connection;
-    if (code != MHD_CONNECTION_NOTIFY_STARTED) {
-        listener->connections -= *context != NULL ? 1 : 0;
-    } else if (listener->connections < HTTP_CONNECTIONS_MAX) {
-        listener->connections++;
-        *context = listener;
+    if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+        const int fd =
+            mhd.get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+        *context = connection_add(
+            &listener->connections, fd,
+            mhd.get_connection_info(connection, MHD_CONNECTION_INFO_CLIENT_ADDRESS)->client_addr);
+    } else if (*context != NULL) {
+        connection_remove(*context);
     }
 }
 
-bool http_connection_is_surplus(struct MHD_Connection *connection)
+struct connection *http_connection_entry(struct MHD_Connection *connection)
 {
-    return mhd.get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)
-               ->socket_context == NULL;
+    return mhd.get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
 }
 
 void http_connection_touch(struct MHD_Connection *connection)
@@ -183,8 +184,8 @@ static unsigned listener_surplus(const struct http_listener *listener)
     if (listener->serve != NULL || getrlimit(RLIMIT_NOFILE, &files) != 0) {
         return LISTENER_SURPLUS_MIN;
     }
-    return files.rlim_cur / 8 < LISTENER_SURPLUS_MAX ? (unsigned)(files.rlim_cur / 8)
-                                                     : LISTENER_SURPLUS_MAX;
+    return files.rlim_cur / 8 < HTTP_SURPLUS_MAX ? (unsigned)(files.rlim_cur / 8)
+                                                 : HTTP_SURPLUS_MAX;
 }
 
 static struct MHD_Daemon *listener_start(struct http_listener *listener)
@@ -193,10 +194,12 @@ static struct MHD_Daemon *listener_start(struct http_listener *listener)
     const bool tls = handler->cert != NULL;
     const unsigned flags = MHD_USE_THREAD_PER_CONNECTION | MHD_USE_POLL_INTERNAL_THREAD |
                            MHD_USE_ITC | (tls ? MHD_USE_TLS : 0);
+    const unsigned limit = HTTP_CONNECTIONS_MAX + listener_surplus(listener);
+    listener->connections = (struct connections){.lock = PTHREAD_MUTEX_INITIALIZER, .limit = limit};
     /* clang-format off */
     return mhd.start_daemon(flags, 0, NULL, NULL, listener_step, listener,
         MHD_OPTION_LISTEN_SOCKET, listener->fd,
-        MHD_OPTION_CONNECTION_LIMIT, HTTP_CONNECTIONS_MAX + listener_surplus(listener),
+        MHD_OPTION_CONNECTION_LIMIT, limit + HTTP_CLOSING_MAX,
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)LISTENER_BUFFER_BYTES,
         MHD_OPTION_URI_LOG_CALLBACK, listener_begin, listener,

@@ -188,7 +188,9 @@ static bool request_on_body(struct request *request, meshsync_bytes part)
                ((request->channel.used || request_may_replay(request)) &&
                 io_alive(&request->ctx.io));
     }
-    if ((request->threaded || request->server->bodies_bytes + part.len <= HTTP_BODIES_BYTES_MAX) &&
+    /* Small bodies always fit, so that stalled large ones do not stop other clients. */
+    if ((request->threaded || request->body.len + part.len <= REQUEST_FORWARD_BYTES ||
+         request->server->bodies_bytes + part.len <= HTTP_BODIES_BYTES_MAX) &&
         http_buffer_append(&request->body, part.data, part.len)) {
         request->server->bodies_bytes += part.len;
     } else {
@@ -249,7 +251,8 @@ static void request_audit(struct request *request, unsigned status)
                                  : role == TOKEN_ADMIN          ? AUDIT_ADMIN
                                  : role == TOKEN_WRITE          ? AUDIT_WRITE
                                                                 : AUDIT_READ;
-    if (!audit_wants(kind) || (route == NULL && kind == AUDIT_READ)) {
+    const bool wrote = !request->threaded && request->ctx.version.len > 0;
+    if ((!wrote && !audit_wants(kind)) || (route == NULL && kind == AUDIT_READ)) {
         return;
     }
     char address[2 * INET6_ADDRSTRLEN] = "";
@@ -295,7 +298,6 @@ void request_end(void *state)
     idempotency_end(request);
     free(request->page.next);
     download_free(request->download);
-    request->server->streams -= request->is_stream ? 1 : 0;
     request->server->commands -= request->counted ? 1 : 0;
     request->server->bodies_bytes -= request->body.len + request->list_bytes;
     io_fini(&request->ctx.io);

@@ -19,7 +19,6 @@
 #include "values/values.h"
 
 enum {
-    HTTP_STREAMS_MAX = 192, /* Leaves 64 connections for short requests. */
     HTTP_BODY_BYTES_MAX = 16 << 20,
     HTTP_BODIES_BYTES_MAX = 256 << 20 /* Memory for the bodies of all requests together. */
 };
@@ -32,7 +31,6 @@ struct http_server {
     char *openapi;
     atomic_bool stopping;
     atomic_int commands; /* Requests that a stop should let finish. */
-    atomic_int streams;
     atomic_size_t bodies_bytes;
 };
 

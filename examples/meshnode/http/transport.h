@@ -6,10 +6,10 @@
 
 #include <microhttpd.h>
 
+#include "http/connections.h"
 #include "http/listener.h"
 
 enum {
-    HTTP_CONNECTIONS_MAX = 256, /* Each has a thread. */
     HTTP_HEADERS_BYTES_MAX = 16 * 1024,
     HTTP_IDLE_S_MAX = 10,
     /* Replaces the idle limit during an authorized request. TCP shows a reader's progress only in
@@ -56,8 +56,8 @@ struct http_listener *http_listen(const char *address, const struct http_listene
 /* Checks that the library is installed and, unless they are NULL, accepts the certificate and
  * key. */
 bool http_transport_check(const char *cert, const char *key, char message[CLI_MESSAGE_BYTES_MAX]);
-/* Returns true if the connection exceeded HTTP_CONNECTIONS_MAX when it arrived. */
-bool http_connection_is_surplus(struct MHD_Connection *connection);
+/* Returns the listener's entry for the connection of a request. */
+struct connection *http_connection_entry(struct MHD_Connection *connection);
 /* Gives the client HTTP_STALL_S_MAX from now, until the request ends. */
 void http_connection_touch(struct MHD_Connection *connection);
 
