@@ -135,7 +135,9 @@ static void thread_wait(struct msy_folders *folders, uint64_t due_ms)
     folders->polled[1] = (struct pollfd){folders->mailbox->fd, POLLIN, 0};
     (void)poll(folders->polled, 1, due_ms > 0 ? THREAD_REST_MS : 0);
     const uint64_t now_ms = msy_clock_mono_ms();
+    msy_pulse(NULL);
     (void)poll(folders->polled, folders->count + 2, due_ms > now_ms ? (int)(due_ms - now_ms) : 0);
+    msy_pulse("folder");
     (void)eventfd_read(folders->wake_fd, &count);
     const bool has_news = folders->polled[1].revents != 0;
     if (has_news) {
@@ -180,7 +182,6 @@ static void *thread_main(void *user)
             msy_folder_due(&due_ms,
                            is_active ? slot->due_ms : msy_clock_mono_ms() + THREAD_SLICE_MS);
         }
-        msy_pulse(NULL);
         thread_wait(folders, due_ms);
     }
     return NULL;

@@ -137,6 +137,9 @@ def pod_settings(checks, api):
     volume, mount = {"name": "x", "emptyDir": {}}, {"name": "x", "mountPath": "/x"}
     values = {**MINIMAL, "podLabels": {"n": 20260101}, "podAnnotations": {"on": True},
               "nodeSelector": {"gpu": True}, "service": {"annotations": {"port": 443}},
+              "replicas": 1, "node": {"name": "rack #2"},
+              "sinks": {"a": {"driver": "exec", "space": "lab", "command": 'sh -c "a ; b"',
+                              "prefix": "#", "collections": '"a b", c'}},
               "serviceAccount": {"create": True, "annotations": {"id": 7}},
               "podSecurityContext": {"runAsUser": 1000660000, "fsGroup": "auto"},
               "securityContext": {"readOnlyRootFilesystem": False},
@@ -147,6 +150,9 @@ def pod_settings(checks, api):
     text = run(*api.helm, "template", "lab", CHART, "-f", "-", data=json.dumps(values))
     found = {one["kind"]: one for one in json.loads(run(
         *api.kubectl, "apply", "--dry-run=server", "-o", "json", "-f", "-", data=text))["items"]}
+    checks.equal({'name = "rack #2"', "command = 'sh -c \"a ; b\"'", 'prefix = "#"',
+                  'collections = "a b", c'} -
+                 set(found["ConfigMap"]["data"]["meshnode.conf"].splitlines()), set(), "quotes")
     spec = found["StatefulSet"]["spec"]
     pod = spec["template"]["spec"]
     container, = pod["containers"]

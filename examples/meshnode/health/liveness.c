@@ -26,7 +26,7 @@ enum {
     LIVE_WORKING = 60, /* The thread computes, or the disk transfers data. */
     LIVE_WAITING = 5,  /* It may wait for a thread that computes, or for the drivers of a reload. */
     /* The least activity that counts as work, for each millisecond. */
-    LIVE_THREAD_US = 20,
+    LIVE_THREAD_US = 10,
     LIVE_PROCESS_US = 80,
     LIVE_DISK_BYTES = 128
 };

@@ -57,6 +57,22 @@ capabilities: {drop: [ALL]}
 {{- toJson $all -}}
 {{- end -}}
 
+{{/* Takes a key and a value, and quotes the value if the file's syntax would cut it short. A value
+or a list that has its own quotes stays as it is. */}}
+{{- define "meshnode.setting" -}}
+{{- $value := last . | toString -}}
+{{- $list := has (first .) (list "collections" "tags" "topics" "subjects" "nodes" "peer") -}}
+{{- $quoted := regexMatch (ternary `(^|[ ,])["']` `^("[^"]*"|'[^']*')$` $list) $value -}}
+{{- if and (not $quoted) (regexMatch `^[#;"'\s\x{2018}-\x{201f}]|\s([#;]|$)` $value) -}}
+{{- $mark := contains `"` $value | ternary `'` `"` -}}
+{{- if contains $mark $value -}}
+{{- fail (printf "the value of %s needs quotes, but contains both kinds; use only one kind" (first .)) -}}
+{{- end -}}
+{{- $value = print $mark $value $mark -}}
+{{- end -}}
+{{ first . }} = {{ $value }}
+{{- end -}}
+
 {{/* The text of meshnode.conf. */}}
 {{- define "meshnode.conf" -}}
 {{- $name := include "meshnode.name" . -}}
@@ -93,7 +109,7 @@ old_secret_file = /run/meshnode/previous-secret
 {{- else if kindIs "bool" $value }}
 {{ $key }} = {{ ternary "yes" "no" $value }}
 {{- else if kindIs "string" $value }}
-{{ $key }} = {{ $value }}
+{{ include "meshnode.setting" (list $key $value) }}
 {{- else }}
 {{ $key }} = {{ int64 $value }}
 {{- end }}
@@ -131,7 +147,7 @@ quota = {{ $keys.quota }}
 
 [{{ $role }} {{ $connector }}]
 {{- range $key, $value := $keys }}
-{{ $key }} = {{ kindIs "float64" $value | ternary (int64 $value) $value }}
+{{ include "meshnode.setting" (list $key (kindIs "float64" $value | ternary (int64 $value) $value)) }}
 {{- end }}
 {{- end }}
 {{- end }}
