@@ -20,7 +20,7 @@ check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev
     python3-venv"
 campaign="$check $servers clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
-    zsh fish curl nodejs npm chromium procps libsqlite3-0 libsqlcipher0"
+    zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
 packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"

@@ -31,6 +31,12 @@ RESTATED = {f"Space.add_folder has the default {name}={value}":
             f"Space.add_folder has the default {name}=None"
             for name, value in (("all_links", False), ("all_modes", False),
                                 ("receive_only", False), ("guard", True))}
+# The range includes the released type, with which generated Python clients could write no value.
+PUT_BODY = ("OpenAPI paths /v1/spaces/{space}/collections/{collection}/keys/{key} put requestBody "
+            "content application/")
+RESTATED.update({f"{PUT_BODY}octet-stream{rest}": f"{PUT_BODY}*{rest}" for rest in (
+    "", " schema", " schema type", " schema type = string", " schema format",
+    " schema format = binary")})
 
 
 def flags(build: str) -> Iterator[str]:

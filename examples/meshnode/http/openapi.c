@@ -317,8 +317,11 @@ static json_t *openapi_input(const struct http_route *route)
         return with(content_of("application/json", list), "application/x-ndjson",
                     media_stream(line));
     }
-    return with(with(content_binary(), "application/json", json_pack("{s:{}}", "schema")),
-                "text/plain", json_pack("{s:o}", "schema", of_type("string")));
+    /* Generators choose the first type, or emit code that cannot tell a file from "any JSON value".
+     * They leave a range of types alone. */
+    return json_pack("{s:{s:{}},s:{s:o},s:{s:{s:s,s:s}}}", "application/json", "schema",
+                     "text/plain", "schema", of_type("string"), "application/*", "schema", "type",
+                     "string", "format", "binary");
 }
 
 static json_t *openapi_operation(const struct http_route *route)
