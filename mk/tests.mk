@@ -140,6 +140,7 @@ TESTS := \
     tests/unit/api/test_options.c \
     tests/unit/api/test_pair.c \
     tests/unit/api/test_port_mapping.c \
+    tests/unit/api/test_proxy.c \
     tests/unit/api/test_process_fork.c \
     tests/unit/api/test_protection.c \
     tests/unit/api/test_queue.c \
