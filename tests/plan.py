@@ -140,7 +140,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_text_merges",
-        "e2e/test_late_rights", "e2e/test_health", "e2e/test_small_devices",
+        "e2e/test_late_rights", "e2e/test_share", "e2e/test_share_hosts", "e2e/test_health", "e2e/test_small_devices",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",

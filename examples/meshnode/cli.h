@@ -228,6 +228,10 @@ enum cli_option {
     CLI_OPT_SPENT,
     CLI_OPT_SYNCS_PER_DAY,
     CLI_OPT_SYNC_BUDGET,
+    CLI_OPT_WRITE,
+    CLI_OPT_FOLLOW,
+    CLI_OPT_RELAY_TICKET,
+    CLI_OPT_OVERWRITE,
     CLI_OPT_SECRET_FILE,
     CLI_OPT_SECRET_COMMAND,
     CLI_OPT_COUNT
@@ -299,6 +303,7 @@ struct cli_context {
     meshsync_node *node;   /* NULL for CLI_LOCAL commands, unless the handler opens a node. */
     meshsync_space *space; /* The space that the handler looked up, or NULL. */
     struct daemon *daemon; /* NULL unless the command runs inside 'meshnode run'. */
+    struct guest *guest;   /* NULL unless 'run' works for another command; see daemon/guest.h. */
     const char *dir;       /* Data directory. */
     char *warnings;        /* JSON warnings deferred until cli_warn_end(), or NULL. */
     uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */

@@ -49,6 +49,7 @@ static const char import_details[] =
     "    csv    a table with a header line\n"
     "A table with columns, or --infer-types, gives typed rows; --key may then list\n"
     "several columns, as in --key site,day. Unchanged typed rows are not written.\n"
+    "With --key or --infer-types, a missing table is created.\n"
     "Byte order marks, UTF-16 and the CSV separator are detected automatically.\n"
     "Ambiguous input is rejected, and the error names the option that resolves it.\n"
     "A large import takes several transactions; after an error, the rows that were\n"
@@ -225,17 +226,27 @@ static const struct cli_command commands[] = {
     {"version", "", "Print the versions of meshnode and its libraries", NULL, 0,
      CLI_LOCAL | CLI_PRINTS, 0, 0, cmd_version},
     {"run", "", "Run the node and sync with peers until it is stopped", run_details,
-     CLI_OPTIONS(CLI_OPT_CONFIG, CLI_OPT_LOG_LEVEL, CLI_OPT_HTTP, CLI_OPT_METRICS, CLI_OPT_LISTEN,
-                 CLI_OPT_PEER, CLI_OPT_LAN, CLI_OPT_LAN_GROUP, CLI_OPT_MAP_PORTS, CLI_OPT_ROUTER,
-                 CLI_OPT_ADVERTISE, CLI_OPT_PROXY, CLI_OPT_NO_PROXY, CLI_OPT_EXCHANGE,
-                 CLI_OPT_NO_REMEMBER, CLI_OPT_NO_CREATE, CLI_OPT_RATE, CLI_OPT_PEER_RATE,
-                 CLI_OPT_BURST, CLI_OPT_DAY_BYTES, CLI_OPT_HOURS, CLI_OPT_HISTORY, CLI_OPT_METERED,
-                 CLI_OPT_SYNCS_PER_DAY, CLI_OPT_SYNC_BUDGET, CLI_OPT_CONTENT_PATH,
-                 CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT, CLI_OPT_AUDIT_MAX, CREATE_OPTIONS,
-                 CLI_OPT_CONVERT, CLI_OPT_OLD_SECRET_FILE, CLI_OPT_ROTATE_KEY,
-                 CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME, NODE_OPTIONS_BY_NAME,
-                 CLI_OPT_VERBOSE),
+     CLI_OPTIONS(NETWORK_OPTIONS, CLI_OPT_CONFIG, CLI_OPT_LOG_LEVEL, CLI_OPT_HTTP, CLI_OPT_METRICS,
+                 CLI_OPT_NO_CREATE, CLI_OPT_HISTORY, CLI_OPT_METERED, CLI_OPT_SYNCS_PER_DAY,
+                 CLI_OPT_SYNC_BUDGET, CLI_OPT_CONTENT_PATH, CLI_OPT_CONTENT_MAX, CLI_OPT_AUDIT,
+                 CLI_OPT_AUDIT_MAX, CREATE_OPTIONS, CLI_OPT_CONVERT, CLI_OPT_OLD_SECRET_FILE,
+                 CLI_OPT_ROTATE_KEY, CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME,
+                 NODE_OPTIONS_BY_NAME, CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
+    {"share", "PATH", "Share a folder or a table, and print the command that clones it",
+     "PATH is a folder or, with --key, a CSV or JSON file. The command starts a node\n"
+     "that listens on all interfaces, and keeps running. If the node already runs, it\n"
+     "serves the data instead. Repeat the command for a new ticket or an edited file.\n",
+     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET,
+                 CLI_OPT_OVERWRITE, CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS,
+                 CREATE_OPTIONS),
+     CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_share},
+    {"clone", "TICKET PATH", "Copy a shared folder or table to this machine",
+     "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
+     "or empty folder, or a new file for a table. The command succeeds once the copy\n"
+     "is complete. Repeat it to resume or to update the copy.\n",
+     CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
+     CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 2, 2, cmd_clone},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
      "its line. See docs/reference/configuration.md.\n",
@@ -364,12 +375,9 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(REMOVE_OPTIONS, CLI_OPT_ENCODING, CLI_OPT_TTL),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 1, 1, cmd_txn},
     {"import", "SPACE COLLECTION FILE", "Import rows from a file into a collection", import_details,
-     CLI_OPTIONS(REMOVE_OPTIONS, CLI_OPT_TTL, CLI_OPT_FORMAT_IN, CLI_OPT_KEY, CLI_OPT_ENCODING,
-                 CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL, CLI_OPT_SKIP_LINES, CLI_OPT_COMMENT,
-                 CLI_OPT_QUOTE, CLI_OPT_SHORT_ROWS, CLI_OPT_LIST, CLI_OPT_REPLACE,
-                 CLI_OPT_INFER_TYPES, CLI_OPT_UPDATE, CLI_OPT_DUPLICATES, CLI_OPT_SKIP_MISSING_KEYS,
-                 CLI_OPT_ADD_COLUMNS, CLI_OPT_REWRITE, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER,
-                 CLI_OPT_SPREADSHEET, CLI_OPT_VERBOSE),
+     CLI_OPTIONS(TABLE_FILE_OPTIONS, REMOVE_OPTIONS, CLI_OPT_TTL, CLI_OPT_KEY, CLI_OPT_REPLACE,
+                 CLI_OPT_INFER_TYPES, CLI_OPT_UPDATE, CLI_OPT_ADD_COLUMNS, CLI_OPT_REWRITE,
+                 CLI_OPT_VERBOSE),
      CLI_WRITES | CLI_STDIN | CLI_LONG_RUNNING, 3, 3, cmd_import},
     {"export", "SPACE COLLECTION", "Print a collection in a format that 'import' can read", NULL,
      CLI_OPTIONS(CLI_OPT_FORMAT_OUT, CLI_OPT_SPREADSHEET, CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL,

@@ -5,6 +5,18 @@
 
 #include "cli.h"
 
+/* Options of the commands that put a node on the network. */
+#define NETWORK_OPTIONS                                                                            \
+    CLI_OPT_LISTEN, CLI_OPT_PEER, CLI_OPT_LAN, CLI_OPT_LAN_GROUP, CLI_OPT_MAP_PORTS,               \
+        CLI_OPT_ROUTER, CLI_OPT_ADVERTISE, CLI_OPT_PROXY, CLI_OPT_NO_PROXY, CLI_OPT_EXCHANGE,      \
+        CLI_OPT_NO_REMEMBER, CLI_OPT_RATE, CLI_OPT_PEER_RATE, CLI_OPT_BURST, CLI_OPT_DAY_BYTES,    \
+        CLI_OPT_HOURS
+/* Options that say how to read the rows of a file. */
+#define TABLE_FILE_OPTIONS                                                                         \
+    CLI_OPT_FORMAT_IN, CLI_OPT_ENCODING, CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL, CLI_OPT_SKIP_LINES,   \
+        CLI_OPT_COMMENT, CLI_OPT_QUOTE, CLI_OPT_SHORT_ROWS, CLI_OPT_LIST, CLI_OPT_DUPLICATES,      \
+        CLI_OPT_SKIP_MISSING_KEYS, CLI_OPT_MISSING, CLI_OPT_DATE_ORDER, CLI_OPT_SPREADSHEET
+
 /* Node administration. */
 int cmd_init(struct cli_context *ctx, int argc, char **argv);
 int cmd_id(struct cli_context *ctx, int argc, char **argv);
@@ -153,6 +165,8 @@ int cmd_watch(struct cli_context *ctx, int argc, char **argv);
 int cmd_diff(struct cli_context *ctx, int argc, char **argv);
 int cmd_history(struct cli_context *ctx, int argc, char **argv);
 int cmd_undo(struct cli_context *ctx, int argc, char **argv);
+int cmd_share(struct cli_context *ctx, int argc, char **argv);
+int cmd_clone(struct cli_context *ctx, int argc, char **argv);
 int cmd_run(struct cli_context *ctx, int argc, char **argv);
 int cmd_ui(struct cli_context *ctx, int argc, char **argv);
 int cmd_demo(struct cli_context *ctx, int argc, char **argv);

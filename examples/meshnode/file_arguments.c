@@ -178,6 +178,9 @@ static const char *files_text_input(const struct cli_context *ctx)
     if (handler == cmd_task_create || handler == cmd_task_submit) {
         return ctx->args.argv[ctx->args.argc - 1];
     }
+    if (handler == cmd_clone) {
+        return strcmp(ctx->args.argv[0], "-") == 0 ? "-" : NULL;
+    }
     if (handler == cmd_space_join || handler == cmd_relay_add) {
         return strcmp(ctx->args.argv[ctx->args.argc - 1], "-") == 0 ? "-" : NULL;
     }

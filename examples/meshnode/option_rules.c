@@ -60,6 +60,18 @@ static bool rule_demo(const struct cli_context *ctx, const char *text)
     return ctx->command->handler == cmd_demo;
 }
 
+static bool rule_share(const struct cli_context *ctx, const char *text)
+{
+    (void)text;
+    return ctx->command->handler == cmd_share;
+}
+
+/* 'share' listens by default. */
+static bool rule_not_share(const struct cli_context *ctx, const char *text)
+{
+    return !rule_share(ctx, text);
+}
+
 static bool rule_import(const struct cli_context *ctx, const char *text)
 {
     (void)text;
@@ -153,7 +165,7 @@ static const struct rule rules[] = {
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_ROUTER), 0, CLI_OPTIONS(CLI_OPT_MAP_PORTS), NULL,
      "needs --map-ports"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_LAN_GROUP), 0, CLI_OPTIONS(CLI_OPT_LAN), NULL, "needs --lan"},
-    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MAP_PORTS), 0, CLI_OPTIONS(CLI_OPT_LISTEN), NULL,
+    {RULE_WARN, CLI_OPTIONS(CLI_OPT_MAP_PORTS), 0, CLI_OPTIONS(CLI_OPT_LISTEN), rule_not_share,
      "has no port to map without --listen"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_ADVERTISE), 0, CLI_OPTIONS(CLI_OPT_LISTEN), rule_in_run,
      "leads to no port without --listen"},
@@ -183,6 +195,8 @@ static const struct rule rules[] = {
      "needs --encrypt"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_OLD_SECRET_FILE), 0, 0, rule_empty, "is empty: give a file"},
 
+    {RULE_REFUSE, CLI_OPTIONS(TABLE_FILE_OPTIONS, CLI_OPT_OVERWRITE), 0, CLI_OPTIONS(CLI_OPT_KEY),
+     rule_share, "applies only to a table: add --key"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_COMPACTABLE), 0, 0, rule_not_strict,
      "has no effect without --version 2: every other space is compactable"},
     {RULE_WARN, CLI_OPTIONS(CLI_OPT_UPGRADE_ANYWAY, CLI_OPT_WHY), CLI_OPTIONS(CLI_OPT_DRY_RUN), 0,

@@ -489,6 +489,10 @@ static bool load_row(struct load *load)
         }
         load->cells[i].name = column->name;
     }
+    if (file->row_fn != NULL &&
+        !file->row_fn(file->row_user, load->columns, load->cells, load->count)) {
+        return load_fail(load, load->rows.line, NULL, load_no_memory);
+    }
     load->cells[load->fields_count - 1] = meshsync_cell_int(NULL, (int64_t)load->rows.line);
     if (load->computed > 0 &&
         !file->key_fn(file->input.user, load->cells, load->count, &load->cells[load->count])) {
@@ -643,7 +647,8 @@ static meshsync_status load_run(struct load *load, meshsync_table *table,
     *report = (meshsync_load_report){.size = sizeof *report};
     load->options.check_only = 0;
     load->computed = parts;
-    return status == MESHSYNC_OK ? load_pass(load, table, report) : status;
+    return status == MESHSYNC_OK && !load->file->check_only ? load_pass(load, table, report)
+                                                            : status;
 }
 
 meshsync_status file_load(struct file_load *file, meshsync_table *table,

@@ -40,6 +40,11 @@ struct file_load {
     size_t chosen_count;
     file_key_fn key_fn; /* Used instead of key columns, or NULL. It receives input.user. */
     bool exported;      /* True to recognize the rows of 'meshnode export'. */
+    bool check_only;    /* True to omit the pass that writes. */
+    /* Sees each converted row, or is NULL. It returns false if memory runs out. */
+    bool (*row_fn)(void *user, const struct column *columns, const meshsync_cell *cells,
+                   size_t count);
+    void *row_user;
 
     /* Set by the load. */
     struct csv_notes notes;
@@ -56,6 +61,9 @@ struct file_load {
  * the table's typed key, or the column "key". */
 meshsync_status file_load(struct file_load *load, meshsync_table *table,
                           const meshsync_load_options *options, meshsync_load_report *report);
+/* Gives each named key column the type i8, u8 or date if that keeps the spelling of all its values,
+ * and otherwise str. The load reports any fault of the file. Returns false if out of memory. */
+bool file_infer_key(const struct file_input *file, meshsync_column *key, size_t count);
 /* Passes the warnings in the report of any load to `warn`. */
 void load_report_warn(const meshsync_load_report *report,
                       void (*warn)(void *user, const char *message), void *user);

@@ -76,6 +76,8 @@ REWORDED = {
         ("id_of(c), *options)", 'id_of(c), "--with-invited", *options)')],
     # The test demands a line for every command, also for one that was added later.
     ("0.3", "tests/e2e/test_times.py"): [
+        ("list(placeholders.uses())",
+         '[use for use in placeholders.uses() if use[0] not in ("share", "clone")]'),
         ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
     # The test looks for every route in the release's manual, also for one that was added later.
     ("0.3", "tests/e2e/test_http.py"): [('|" in manual,', '|" in manual or "/skip" in pattern,')],

@@ -465,3 +465,27 @@ COMMANDS = {
     "shrink": Command("shrink"),
     "repair": Command("repair"),
 }
+
+
+def borrowed(name, words):
+    """Options that share and clone pass on to the code of another command."""
+    return {word: Option(option.value, option.other,
+                         shown_by=option.shown_by or f"tests/e2e/option_table.py {word}")
+            for word in words.split() for option in [COMMANDS[name].options[word]]}
+
+
+SHARING = "tests/e2e/test_share.py"
+HOSTING = borrowed("run", "listen advertise peer lan lan-group map-ports router proxy no-proxy "
+                          "exchange no-remember rate peer-rate burst day-bytes hours encrypt cost "
+                          "verbose")
+# Both command lines fail at their path, before they start a node.
+COMMANDS["share"] = Command("share absent", {
+    **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
+                                    "quote short-rows list duplicates skip-missing-keys missing "
+                                    "date-order spreadsheet"),
+    "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING),
+    "expires": replace(SPAN, shown_by=SHARING),
+    "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})
+COMMANDS["clone"] = Command("clone {ticket} .", {
+    **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
+    "links": Option("all", "inside", "some", shown_by=SHARING)})

@@ -52,6 +52,8 @@ def cases(world):
         "version": [quiet()],
         "run": [Case("--listen", "127.0.0.1:" + EVIL, shows=False)],
         "config check": [Case(EVIL), Case("-", data=b"[node]\nrate = " + RAW)],
+        "share": [Case(EVIL + "?")],
+        "clone": [quiet(EVIL, EVIL)],
         "reload": [quiet()],
         "completion": [Case(EVIL), quiet("bash")],
         "status": [Case()],

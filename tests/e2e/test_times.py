@@ -23,6 +23,7 @@ LINES = {
     "watch": "s --from start --limit 1", "conflicts": "s", "wait": "s", "sync": "", "run": "",
     "diff": "s", "tag": "s new", "undo": "s --dry-run", "collection": "s policy --type register",
     "lineage": "s r", "profile": "s r",
+    "share": "no-such-folder", "clone": "no-ticket copy",
     "rules": "s r", "quarantine": "s r",
     "branch": "s r copy", "space caught-up": "s",
     "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
@@ -89,6 +90,9 @@ def durations(checks, node, uses):
                         f"{name} {option} {text}", answer)
         if name == "run":
             checks.that(node.start(extra=(option, "P1DT12H")) and node.stop() == 0, f"run {option}")
+        elif name in ("share", "clone"):  # They get as far as their first argument.
+            answer = ask(node, name, option, "PT1H30M")
+            checks.that(answer.error() and option not in answer.err, f"{name} {option}", answer)
         elif name == "sync":  # Without a peer, it waits for the whole timeout.
             checks.equal(ask(node, name, option, "PT0,05S").error().get("name"),
                          "MESHSYNC_E_TIMEOUT", f"sync {option}")

@@ -19,6 +19,7 @@
 #include "config/spaces.h"
 #include "connect/letters_erase.h"
 #include "daemon/control.h"
+#include "daemon/guest.h"
 #include "daemon/log.h"
 #include "daemon/node_options.h"
 #include "daemon/services.h"
@@ -73,6 +74,9 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
         status = creation_open(ctx, options, &error);
     }
     opening_end(&opening);
+    if (status == MESHSYNC_E_STORE_LOCKED && ctx->guest != NULL) {
+        return GUEST_AGAIN;
+    }
     if (status == MESHSYNC_E_STORE_LOCKED) {
         char owner[64];
         cli_find_owner(ctx);
@@ -92,7 +96,7 @@ static int run_open(struct cli_context *ctx, const sigset_t *signals)
     struct home_buffer expanded;
     options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
     options.log = log_from_library;
-    options.busy_wait_ms = CLI_BUSY_MS_MAX;
+    options.busy_wait_ms = ctx->guest == NULL ? CLI_BUSY_MS_MAX : 0;
     options.snapshot_ms_max = RUN_SNAPSHOT_MS_MAX;
     const int code = node_options_read(ctx, &options);
     return code == CLI_EXIT_DONE ? run_open_node(ctx, &options, signals) : code;
@@ -196,8 +200,8 @@ static void run_warn_if_isolated(struct cli_context *ctx, const struct settings 
         meshsync_known_peers_with(&options, &known, NULL) != MESHSYNC_OK) {
         return; /* The library has already logged the failure. */
     }
-    if (known == 0 && !cli_given(args, CLI_OPT_LISTEN) && first->peers.count == 0 &&
-        !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
+    if (known == 0 && ctx->guest == NULL && !cli_given(args, CLI_OPT_LISTEN) &&
+        first->peers.count == 0 && !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
         daemon_log(MESHSYNC_LOG_WARN, "node",
                    "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
                    "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
@@ -225,7 +229,9 @@ static void run_warn_if_unconnected(meshsync_node *node)
 static void run_print_ready(struct cli_context *ctx)
 {
     bool listening = cli_given(&ctx->args, CLI_OPT_LISTEN);
-    if (ctx->json) {
+    if (ctx->guest != NULL) {
+        io_discard(&ctx->io); /* Standard output is for the guest's result. */
+    } else if (ctx->json) {
         io_text(&ctx->io, "{\"ready\":true}\n");
     } else {
         io_printf(&ctx->io, "ready%s\n",
@@ -295,7 +301,7 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
                             {.fd = meshsync_queue_fd(queue), .events = POLLIN}};
     struct signalfd_siginfo taken = {.ssi_signo = 0};
     const uint64_t check_ms = monotonic_ms() + RUN_CONNECT_MS;
-    bool checked = false;
+    bool checked = ctx->guest != NULL;
     uint64_t erasures_ms = 0;
     while (taken.ssi_signo == 0 || taken.ssi_signo == SIGHUP) {
         meshsync_event event = {.size = sizeof event};
@@ -318,6 +324,21 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
     (void)close(fd);
     daemon_log(MESHSYNC_LOG_INFO, "node", "stopping on signal %u", taken.ssi_signo);
     return CLI_EXIT_DONE;
+}
+
+static int run_with_guest(struct cli_context *ctx, meshsync_queue *queue, const sigset_t *signals)
+{
+    struct guest *guest = ctx->guest;
+    int code = guest != NULL ? guest->start(guest) : CLI_EXIT_DONE;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    code = run_until_signal(ctx, queue, signals);
+    ctx->daemon->is_serving = false;
+    /* A second signal terminates the process immediately. */
+    (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
+    const int guest_code = guest != NULL ? guest->stop(guest) : CLI_EXIT_DONE;
+    return code != CLI_EXIT_DONE ? code : guest_code;
 }
 
 /* Starts the control server. If the disk is too full to create the socket, keeps retrying while the
@@ -350,6 +371,9 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     meshsync_queue *queue = NULL;
     const struct settings *first = ctx->daemon->settings;
     int code = config_spaces_join(ctx, first);
+    if (code == CLI_EXIT_DONE && ctx->guest != NULL) {
+        code = ctx->guest->prepare(ctx->guest);
+    }
     if (code == CLI_EXIT_DONE) {
         code = run_start(ctx, &queue);
     }
@@ -373,7 +397,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     if (meshsync_node_share(ctx->node, 1, &error) != MESHSYNC_OK) {
         cli_warn(ctx, "other programs cannot write to this node: %s", error.message);
     }
-    if (ctx->created) {
+    if (ctx->created && ctx->guest == NULL) {
         run_log_new_node(ctx);
     }
     (void)pthread_mutex_lock(&ctx->daemon->services_lock); /* An early reload may print too. */
@@ -386,10 +410,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     unlock_forget();
     run_print_ready(ctx);
     (void)pthread_mutex_unlock(&ctx->daemon->services_lock);
-    code = run_until_signal(ctx, queue, signals);
-    ctx->daemon->is_serving = false;
-    /* A second signal terminates the process immediately. */
-    (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
+    code = run_with_guest(ctx, queue, signals);
     (void)notify_send("STOPPING=1"); /* Best effort. */
     control_server_stop(&server);
     return code;

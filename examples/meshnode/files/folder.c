@@ -304,9 +304,8 @@ int cmd_folder_remove(struct cli_context *ctx, int argc, char **argv)
 
 /* ---- Waiting ---- */
 
-/* Combines the folder's totals, which count whole files, with the transfer's bytes. */
-static meshsync_content_progress folder_progress(const meshsync_folder_info *info,
-                                                 const meshsync_content_status *content)
+meshsync_content_progress folder_progress(const meshsync_folder_info *info,
+                                          const meshsync_content_status *content)
 {
     const uint64_t missing =
         content->missing_bytes < info->pending_bytes ? content->missing_bytes : info->pending_bytes;

@@ -24,6 +24,9 @@ static inline bool folder_holds_files(const meshsync_folder_info *info)
 {
     return info->state == MESHSYNC_FOLDER_IDLE && info->reason[0] != '\0';
 }
+/* Combines the folder's totals, which count whole files, with the transfer's bytes. */
+meshsync_content_progress folder_progress(const meshsync_folder_info *info,
+                                          const meshsync_content_status *content);
 /* Prints the folders of ctx->space with their notable paths. */
 int folders_print(struct cli_context *ctx, const struct folders *folders);
 /* Prints a folder's state and totals on one line. */

@@ -152,6 +152,17 @@ static void import_unread(struct import *import, json_t *row)
     }
 }
 
+static meshsync_status import_create(struct import *import, meshsync_error *error)
+{
+    const meshsync_table_options options = {.size = sizeof options, .create = 1};
+    meshsync_table *table = NULL;
+    const meshsync_status status =
+        meshsync_table_open(import->space, import->target.collection, &options, &table, error);
+    meshsync_table_close(table);
+    import->is_new = false;
+    return status;
+}
+
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
 {
     struct row_error error = {.status = MESHSYNC_OK};
@@ -159,7 +170,10 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
     import->bytes = input_bytes;
     if (import->target.txn == NULL) {
         meshsync_error failure = {.status = MESHSYNC_OK};
-        meshsync_status status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
+        meshsync_status status = import->is_new ? import_create(import, &failure) : MESHSYNC_OK;
+        if (status == MESHSYNC_OK) {
+            status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
+        }
         if (status != MESHSYNC_OK) {
             return import_fail(import, status, failure.message);
         }
@@ -319,9 +333,7 @@ static int import_print_result(struct import *import)
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
-/* Returns "jsonl", "json" or "csv" according to --format or the file extension, or NULL if the
- * format is unknown. */
-static const char *import_format(const struct cli_context *ctx, const char *file)
+const char *import_format(const struct cli_context *ctx, const char *file)
 {
     static const char *const ends[][2] = {{".jsonl", "jsonl"}, {".ndjson", "jsonl"},
                                           {".json", "json"},   {".csv", "csv"},
@@ -454,21 +466,65 @@ int import_values(struct import *import, const char *format)
     return code == CLI_EXIT_DONE ? import_commit(import, import->ack.ack) : code;
 }
 
+static int import_lacks_target(struct cli_context *ctx, const char *name, const char *reason)
+{
+    return cli_fail(
+        ctx, MESHSYNC_E_NOT_FOUND,
+        "there is no collection '%s' in this space, and %s; create it with 'meshnode "
+        "collection SPACE NAME --type register', or see 'meshnode collection list SPACE'",
+        name, reason);
+}
+
 static int import_file(struct import *import, const char *format)
 {
     int code = import_table(import, format);
+    if (code == CLI_EXIT_DONE && import->is_new && import->rows == 0) {
+        return import->mirror != NULL ? cli_fail(import->ctx, MESHSYNC_E_INVALID,
+                                                 "the file has no rows; add at least one")
+                                      : import_lacks_target(import->ctx, import->target.collection,
+                                                            "the file has no rows");
+    }
     if (code == CLI_EXIT_DONE) {
         import_progress(import, true);
         import_warn(import);
         code = await_peers(import->ctx, import->space, &import->ack, &import->token);
     }
-    return code == CLI_EXIT_DONE ? import_print_result(import) : code;
+    if (code == CLI_EXIT_DONE && import->mirror != NULL && !import->ctx->json) {
+        import_notes(import);
+    }
+    return code == CLI_EXIT_DONE && import->mirror == NULL ? import_print_result(import) : code;
+}
+
+static int import_find_target(struct import *import, const char *name,
+                              meshsync_collection_info *info)
+{
+    struct cli_context *ctx = import->ctx;
+    meshsync_catch_up state = {.size = sizeof state};
+    if (meshsync_collection_find(import->space, name, info, NULL) != MESHSYNC_E_NOT_FOUND) {
+        return find_collection(ctx, import->space, name, info);
+    }
+    /* Exported keys and values do not show whether they come from a register, counter or set. */
+    if (import->key == NULL && !cli_given(&ctx->args, CLI_OPT_INFER_TYPES)) {
+        return import_lacks_target(ctx, name, "only --key or --infer-types creates a table");
+    }
+    if (meshsync_space_catch_up_get(import->space, &state, NULL) != MESHSYNC_OK ||
+        state.caught_up == 0) {
+        return import_lacks_target(ctx, name, "it may still arrive from a peer");
+    }
+    import->is_new = true;
+    info->type = MESHSYNC_REGISTER;
+    return CLI_EXIT_DONE;
 }
 
 int cmd_import(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
-    struct import import = {.ctx = ctx, .key = cli_text(&ctx->args, CLI_OPT_KEY)};
+    return import_run(ctx, argv, NULL);
+}
+
+int import_run(struct cli_context *ctx, char **argv, struct mirror *mirror)
+{
+    struct import import = {.ctx = ctx, .mirror = mirror, .key = cli_text(&ctx->args, CLI_OPT_KEY)};
     meshsync_collection_info info = {.size = sizeof info};
     const char *format = import_format(ctx, argv[2]);
     if (format == NULL) {
@@ -493,17 +549,7 @@ int cmd_import(struct cli_context *ctx, int argc, char **argv)
     if (code == CLI_EXIT_DONE) {
         code = refuse_internal_collection(ctx, argv[1]);
     }
-    if (code == CLI_EXIT_DONE &&
-        meshsync_collection_find(import.space, argv[1], &info, NULL) == MESHSYNC_E_NOT_FOUND) {
-        return cli_fail(
-            ctx, MESHSYNC_E_NOT_FOUND,
-            "there is no collection '%s' in this space; create it with 'meshnode collection SPACE "
-            "NAME --type register', or see 'meshnode collection list SPACE'",
-            argv[1]);
-    }
-    if (code == CLI_EXIT_DONE) {
-        code = find_collection(ctx, import.space, argv[1], &info);
-    }
+    code = code == CLI_EXIT_DONE ? import_find_target(&import, argv[1], &info) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }

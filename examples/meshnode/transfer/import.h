@@ -20,6 +20,8 @@ struct import {
     struct csv_notes notes;
     char decimal; /* --decimal, or 0. */
     meshsync_space *space;
+    bool is_new;           /* True while the collection does not exist. */
+    struct mirror *mirror; /* NULL unless the table must equal the file. */
     struct row_target target;
     struct duplicates seen;
     struct write_ack ack;
@@ -43,6 +45,12 @@ struct import {
     uint64_t unchanged;                /* Number of typed rows that needed no write. */
     uint64_t begin_ms, shown_ms;
 };
+
+/* Runs 'import' on SPACE, COLLECTION and FILE. With a mirror, it prints no result. */
+int import_run(struct cli_context *ctx, char **argv, struct mirror *mirror);
+/* Returns "jsonl", "json" or "csv" according to --format or the file extension, or NULL if the
+ * format is unknown. */
+const char *import_format(const struct cli_context *ctx, const char *file);
 
 /* Aborts the open transaction and reports an error. The message includes import->line and the
  * number of rows already committed. */

@@ -13,6 +13,7 @@
 #include "reader/file_load.h"
 #include "reader/remedies.h"
 #include "transfer/import.h"
+#include "transfer/mirror.h"
 
 enum { SPOOL_CHUNK_BYTES = 16 * 1024 };
 
@@ -22,9 +23,11 @@ struct typed_import {
     meshsync_load_options options;
     const char *missing[CLI_GIVEN_MAX + 1];
     const char *key[MESHSYNC_KEY_COLUMNS_MAX + 1];
-    char *key_text;              /* Owned. */
-    meshsync_table *table;       /* Writes the rows. */
-    meshsync_table *description; /* Owns load.table, which a write would invalidate. */
+    meshsync_column new_key[MESHSYNC_KEY_COLUMNS_MAX];
+    meshsync_table_options shape; /* Of a new table. */
+    char *key_text;               /* Owned. */
+    meshsync_table *table;        /* Writes the rows. */
+    meshsync_table *description;  /* Owns load.table, which a write would invalidate. */
     meshsync_snapshot *snapshot;
     uint8_t spool_key[MESHSYNC_SPOOL_KEY_BYTES];
 };
@@ -190,14 +193,9 @@ static void typed_warn(void *ctx, const char *message)
     import_warning(ctx, message);
 }
 
-static int typed_load(struct typed_import *typed, const char *format)
+static void typed_set_input(struct typed_import *typed, const char *format)
 {
     struct import *import = typed->import;
-    struct lineage_options lineage;
-    meshsync_load_report report;
-    read_lineage(import->ctx, &lineage);
-    typed->options.lineage = &lineage.lineage;
-    typed->options.progress = typed_progress;
     typed->load.exported = import->key == NULL;
     typed->load.input = (struct file_input){.fd = typed->load.input.fd,
                                             .spool_key = typed->load.input.spool_key,
@@ -210,6 +208,16 @@ static int typed_load(struct typed_import *typed, const char *format)
                                             .csv = import->csv,
                                             .alive = typed_alive,
                                             .user = import};
+}
+
+static int typed_load(struct typed_import *typed, const char *format)
+{
+    struct import *import = typed->import;
+    struct lineage_options lineage;
+    meshsync_load_report report;
+    read_lineage(import->ctx, &lineage);
+    typed->options.lineage = &lineage.lineage;
+    typed->options.progress = typed_progress;
     const meshsync_status status = file_load(&typed->load, typed->table, &typed->options, &report);
     typed->options.lineage = NULL;
     if (typed->load.plain_values && typed_option(import->ctx) == NULL &&
@@ -257,18 +265,67 @@ static meshsync_status typed_describe(struct typed_import *typed, meshsync_error
                                  : status;
 }
 
+static int typed_infer_key(struct typed_import *typed)
+{
+    const size_t count = typed->options.key_count;
+    for (size_t i = 0; i < count; i++) {
+        typed->new_key[i].name = typed->key[i];
+    }
+    typed->shape = (meshsync_table_options){
+        .size = sizeof typed->shape, .key = typed->new_key, .key_count = count, .missing_ok = 1};
+    return count == 0 || file_infer_key(&typed->load.input, typed->new_key, count)
+               ? CLI_EXIT_DONE
+               : no_memory(typed->import->ctx);
+}
+
+/* The first rows create the table, so a file that is refused leaves nothing behind. */
+static int typed_load_new(struct typed_import *typed, const char *format)
+{
+    struct import *import = typed->import;
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_table_close(typed->table);
+    typed->table = NULL;
+    typed->load.table =
+        (meshsync_table_info){.key = typed->new_key, .key_count = typed->shape.key_count};
+    const meshsync_status status = meshsync_table_open(import->space, import->target.collection,
+                                                       &typed->shape, &typed->table, &error);
+    return status == MESHSYNC_OK ? typed_load(typed, format)
+                                 : cli_error(import->ctx, status, &error);
+}
+
+static int typed_mirror(struct typed_import *typed, const char *format)
+{
+    struct import *import = typed->import;
+    struct mirror *mirror = import->mirror;
+    const char *name = import->target.collection;
+    const meshsync_drop_options drop = {.size = sizeof drop, .mass = 1};
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_status status =
+        mirror_check(mirror, import->space, &typed->load, &typed->shape, typed->options);
+    const int code =
+        status == MESHSYNC_OK ? mirror->begin(mirror->user) : typed_fail(typed, status);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    status = mirror->reshaped ? meshsync_table_drop(import->space, name, &drop, NULL, &error)
+                              : mirror_prune(mirror, import->space, name, &error);
+    return status != MESHSYNC_OK ? cli_error(import->ctx, status, &error)
+           : mirror->reshaped    ? typed_load_new(typed, format)
+                                 : typed_load(typed, format);
+}
+
 static int typed_run(struct typed_import *typed, const char *format)
 {
     struct import *import = typed->import;
     struct cli_context *ctx = import->ctx;
     const meshsync_table_info *table = &typed->load.table;
     const char *option = typed_option(ctx);
-    const bool infer = cli_given(&ctx->args, CLI_OPT_INFER_TYPES);
+    const bool infer = cli_given(&ctx->args, CLI_OPT_INFER_TYPES) || import->mirror != NULL;
     meshsync_error error = {.status = MESHSYNC_OK};
     const bool rows =
         import->target.type == MESHSYNC_REGISTER || import->target.type == MESHSYNC_MAP;
     const meshsync_status status =
-        rows || option != NULL ? typed_describe(typed, &error) : MESHSYNC_OK;
+        !import->is_new && (rows || option != NULL) ? typed_describe(typed, &error) : MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
@@ -281,7 +338,14 @@ static int typed_run(struct typed_import *typed, const char *format)
     }
     int code = typed_read_options(typed);
     code = code == CLI_EXIT_DONE ? typed_spool(typed) : code;
-    return code == CLI_EXIT_DONE ? typed_load(typed, format) : code;
+    typed_set_input(typed, format);
+    if (code == CLI_EXIT_DONE && (import->is_new || import->mirror != NULL)) {
+        code = typed_infer_key(typed);
+    }
+    return code != CLI_EXIT_DONE    ? code
+           : import->is_new         ? typed_load_new(typed, format)
+           : import->mirror != NULL ? typed_mirror(typed, format)
+                                    : typed_load(typed, format);
 }
 
 int import_table(struct import *import, const char *format)

@@ -1,0 +1,500 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'clone' command, which joins a share and waits until its folder or table is complete. */
+#include <dirent.h>
+#include <errno.h>
+#include <poll.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "commands.h"
+#include "commands/pasted_ticket.h"
+#include "commit.h"
+#include "files/folder.h"
+#include "input.h"
+#include "share/sharing.h"
+#include "values/values.h"
+
+enum { CLONE_FOLLOW_MS = 250 };
+/* The fixed fields of a ticket, as in docs/internals/ticket.md. The rights fit their last byte. */
+enum { TICKET_SPACE_AT = 1, TICKET_RIGHTS_AT = 140, TICKET_HEAD_BYTES = 141 };
+
+struct clone {
+    struct sharing sharing; /* First, so that a callback can cast it. */
+    uint8_t ticket[TICKET_HEAD_BYTES];
+    meshsync_space_relay relay;
+    meshsync_folder_info folder;
+    meshsync_snapshot *snapshot; /* During the check of a folder. */
+    uint64_t connected_ms;       /* When a source of the data was last connected. */
+    uint64_t moved_ms, moved;    /* When the measure of progress last changed, and its value. */
+    int code;
+    bool is_done; /* True once the copy has been complete. */
+};
+
+static bool clone_is_folder(const struct clone *clone)
+{
+    return strcmp(clone->sharing.manifest.format, "folder") == 0;
+}
+
+/* ---- Joining and waiting ---- */
+
+static meshsync_status clone_dial(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_status status = MESHSYNC_OK;
+    const bool relayed =
+        meshsync_space_relay_get(sharing->ctx->space, &clone->relay, NULL) == MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        status = meshsync_ticket_address_at(sharing->ticket, i, address, &sharing->error);
+        if (status == MESHSYNC_OK && !(relayed && strcmp(address, clone->relay.address) == 0)) {
+            status = meshsync_peer_add(sharing->ctx->node, address, &sharing->error);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static int clone_join(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_space *known = sharing_space(ctx->node, clone->ticket + TICKET_SPACE_AT);
+    meshsync_space_info info = {.size = sizeof info};
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    sharing_space_name(sharing, name);
+    if (known != NULL && meshsync_space_get_info(known, &info, NULL) == MESHSYNC_OK &&
+        meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
+        memcmp(self, info.founder, sizeof self) == 0) {
+        return cli_fail(ctx, MESHSYNC_E_EXISTS,
+                        "the node in '%s' is the one that shares this data; to clone on the same "
+                        "machine, add -d DIR for a second node",
+                        ctx->dir);
+    }
+    meshsync_status status = meshsync_space_join(
+        ctx->node, sharing->ticket, known != NULL ? NULL : name, &ctx->space, &sharing->error);
+    /* A device that has joined needs only the addresses, so the ticket may have expired. */
+    if (known != NULL && info.left == 0 &&
+        (status == MESHSYNC_E_EXISTS || status == MESHSYNC_E_INVALID)) {
+        ctx->space = known;
+        status = clone_dial(clone);
+        if ((clone->ticket[TICKET_RIGHTS_AT] & ~info.rights & MESHSYNC_ACTION_WRITE) != 0) {
+            cli_warn(ctx, "this device stays a reader; the sharer can change that with 'meshnode "
+                          "access grant'");
+        }
+    }
+    return sharing_check(sharing, status);
+}
+
+static int clone_unreachable(struct clone *clone)
+{
+    struct cli_context *ctx = clone->sharing.ctx;
+    meshsync_peer_info peer = {.size = sizeof peer};
+    char *tried = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&tried, &len);
+    if (out == NULL) {
+        return no_memory(ctx);
+    }
+    for (uint32_t i = 0; meshsync_peer_at(ctx->node, i, &peer) == MESHSYNC_OK; i++) {
+        (void)fprintf(out, "tried %s (%s); ", peer.address,
+                      peer.last_error_text[0] != '\0'       ? peer.last_error_text
+                      : peer.state >= MESHSYNC_PEER_SYNCING ? "it does not offer this share"
+                                                            : "no answer");
+    }
+    if (clone->relay.address[0] != '\0') {
+        (void)fprintf(out, "tried the relay %s (%s); ", clone->relay.address,
+                      clone->relay.problem[0] != '\0' ? clone->relay.problem : "no answer");
+    }
+    const int code =
+        fclose(out) != 0
+            ? no_memory(ctx)
+            : cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                       "cannot reach the sharer: %scheck that 'meshnode share' is running and that "
+                       "no firewall blocks its port, and repeat this command. If the sharer has "
+                       "another address, add --peer ADDR:PORT. If it is behind NAT, share with "
+                       "--advertise or --relay",
+                       len > 0 ? tried : "the ticket has no address; ");
+    free(tried);
+    return code;
+}
+
+/* Fails if this device has lost its access, or will not get any. */
+static int clone_check_access(struct sharing *sharing)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    const meshsync_status status =
+        meshsync_space_refusal(sharing->ctx->space, &refusal, &sharing->error);
+    if (status == MESHSYNC_OK && refusal.reason >= MESHSYNC_REFUSAL_TICKET_USED_UP) {
+        progress_clear(&sharing->progress);
+        return cli_fail(sharing->ctx, MESHSYNC_E_REFUSED, "%s", refusal.message);
+    }
+    return sharing_check(sharing, status);
+}
+
+/* Shows progress, and fails if waiting longer is futile. `moved` changes with any progress. */
+static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_content_progress now)
+{
+    struct sharing *sharing = &clone->sharing;
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_space_peer peer = {.size = sizeof peer};
+    const uint64_t now_ms = monotonic_ms();
+    const bool relayed = meshsync_space_relay_get(ctx->space, &clone->relay, NULL) == MESHSYNC_OK &&
+                         (clone->relay.state == MESHSYNC_SPACE_RELAY_LIVE ||
+                          clone->relay.state == MESHSYNC_SPACE_RELAY_WAITING);
+    const bool connected =
+        relayed || meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_OK;
+    moved += clone->relay.in_bytes / IO_BUFFER_BYTES; /* Polling the mailbox is no progress. */
+    clone->moved_ms = moved != clone->moved ? now_ms : clone->moved_ms;
+    clone->connected_ms = connected || moved != clone->moved ? now_ms : clone->connected_ms;
+    clone->moved = moved;
+    if (clone->relay.state == MESHSYNC_SPACE_RELAY_WAITING && now.reason[0] == '\0') {
+        now.reason = "the relay is reachable, but 'meshnode share' must run to admit this device";
+    }
+    int code = sharing_report(sharing, connected ? "cloning" : "connecting", now);
+    code = code == CLI_EXIT_DONE ? clone_check_access(sharing) : code;
+    const bool patient = cli_given(&ctx->args, CLI_OPT_TIMEOUT);
+    if (code != CLI_EXIT_DONE ||
+        !(progress_is_late(&sharing->progress, clone->moved_ms) ||
+          (!patient && now_ms - clone->connected_ms >= SHARING_CONNECT_MS))) {
+        return code;
+    }
+    progress_clear(&sharing->progress);
+    return !connected ? clone_unreachable(clone)
+                      : cli_fail(ctx, MESHSYNC_E_TIMEOUT,
+                                 "the copy is not complete: %s; repeat the command to resume",
+                                 now.reason[0] != '\0' ? now.reason : "the time ran out");
+}
+
+/* True if the node has all the changes of a source that it can reach now. */
+static bool clone_is_current(struct clone *clone)
+{
+    struct cli_context *ctx = clone->sharing.ctx;
+    meshsync_catch_up state = {.size = sizeof state};
+    meshsync_space_peer peer = {.size = sizeof peer};
+    uint32_t peers = 0;
+    if (meshsync_space_catch_up_get(ctx->space, &state, NULL) != MESHSYNC_OK ||
+        state.has_data == 0 || (state.heard == 0 && !ctx->beside)) {
+        return false;
+    }
+    for (; meshsync_space_peer_at(ctx->space, peers, &peer, NULL) == MESHSYNC_OK; peers++) {
+        if (peer.behind_changes > 0 || peer.lag_changes == UINT64_MAX) {
+            return false;
+        }
+    }
+    return peers > 0 || (clone->relay.state == MESHSYNC_SPACE_RELAY_LIVE &&
+                         (!ctx->beside || meshsync_space_relay_wait(ctx->space, SHARING_CONNECT_MS,
+                                                                    NULL) == MESHSYNC_OK));
+}
+
+static int clone_await_manifest(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    meshsync_space_info info = {.size = sizeof info};
+    for (;;) {
+        const bool current = clone_is_current(clone);
+        meshsync_status status =
+            meshsync_space_get_info(sharing->ctx->space, &info, &sharing->error);
+        status = status == MESHSYNC_OK && current ? manifest_read(sharing) : status;
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            progress_clear(&sharing->progress);
+            return cli_fail(
+                sharing->ctx, status,
+                "the ticket is not from 'meshnode share'; this node has joined its space as '%s', "
+                "so continue with 'meshnode folder add' or 'meshnode export'",
+                info.name);
+        }
+        if (status != MESHSYNC_OK ||
+            (current && sharing->manifest.ready && io_alive(&sharing->ctx->io))) {
+            progress_clear(&sharing->progress);
+            return status == MESHSYNC_OK ? clone_check_access(sharing)
+                                         : sharing_check(sharing, status);
+        }
+        char digits[32];
+        char reason[64] = "";
+        if (info.joined != 0) {
+            (void)snprintf(reason, sizeof reason, "%s entries have arrived",
+                           group_digits(info.entries, digits));
+        }
+        const int code = clone_keep_waiting(
+            clone, info.changes + info.install_bytes,
+            (meshsync_content_progress){
+                .reason = current ? "'meshnode share' has not finished reading the data" : reason});
+        if (code != CLI_EXIT_DONE) {
+            return code;
+        }
+        (void)poll(NULL, 0, SHARING_POLL_MS);
+    }
+}
+
+/* ---- Folders ---- */
+
+static bool clone_is_vacant(const char *path)
+{
+    DIR *listing = opendir(path);
+    bool vacant = true;
+    if (listing == NULL) {
+        return errno == ENOENT;
+    }
+    for (const struct dirent *entry = NULL; vacant && (entry = readdir(listing)) != NULL;) {
+        vacant = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
+                 strcmp(entry->d_name, "lost+found") == 0 ||
+                 strcmp(entry->d_name, ".meshsync") == 0;
+    }
+    (void)closedir(listing);
+    return vacant;
+}
+
+static int clone_add_folder(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    struct cli_context *ctx = sharing->ctx;
+    const char *name = sharing->manifest.collection;
+    const char *links = cli_text(&ctx->args, CLI_OPT_LINKS);
+    meshsync_status status =
+        meshsync_folder_get_info(ctx->space, name, &clone->folder, &sharing->error);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return sharing_check(sharing, status);
+    }
+    const bool resumes =
+        status == MESHSYNC_OK && sharing_has(clone->folder.directory, SHARING_MARKER);
+    if (resumes && strcmp(clone->folder.directory, sharing->path) != 0) {
+        return cli_fail(ctx, MESHSYNC_E_EXISTS,
+                        "this node has already cloned the folder to %s; name that path, or add -d "
+                        "DIR for a second node",
+                        clone->folder.directory);
+    }
+    if (!resumes && !clone_is_vacant(sharing->path)) {
+        return cli_fail(ctx, MESHSYNC_E_EXISTS,
+                        "%s exists, and is neither empty nor a clone that the node in '%s' made of "
+                        "this folder; choose a new directory",
+                        sharing->path, ctx->dir);
+    }
+    /* The user has deleted the earlier clone. */
+    status = status == MESHSYNC_OK && !resumes
+                 ? meshsync_folder_remove(ctx->space, name, &sharing->error)
+                 : MESHSYNC_OK;
+    const meshsync_folder_options options = {
+        .size = sizeof options,
+        .ignore = resumes ? NULL : SHARING_NODE_NAME "/\n",
+        .all_links = links != NULL && strcmp(links, "all") == 0,
+        .reset = links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS : 0};
+    return sharing_check(sharing, status == MESHSYNC_OK
+                                      ? meshsync_folder_add(ctx->space, name, sharing->path,
+                                                            &options, &sharing->error)
+                                      : status);
+}
+
+static bool clone_lacks_key(struct clone *clone, meshsync_bytes key)
+{
+    meshsync_entry entry;
+    return meshsync_get(clone->snapshot, clone->sharing.manifest.collection,
+                        &(meshsync_path){&key, 1}, &entry, NULL) == MESHSYNC_E_NOT_FOUND;
+}
+
+/* A file that the user has added does not make the copy incomplete. */
+static int32_t clone_note_problem(void *user, const meshsync_folder_item *item)
+{
+    struct clone *clone = user;
+    struct cli_context *ctx = clone->sharing.ctx;
+    if (!sharing_has(clone->sharing.path, item->path) ||
+        !clone_lacks_key(clone, meshsync_bytes_of(item->path))) {
+        clone->code = cli_fail(
+            ctx, MESHSYNC_E_CONFLICT,
+            "the copy differs at '%s': %s; 'meshnode folder status %s' lists all such paths",
+            item->path, item->detail[0] != '\0' ? item->detail : "it is missing here",
+            meshsync_space_name(ctx->space));
+    }
+    return clone->code;
+}
+
+static int clone_check_folder(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    const json_t *omitted = sharing->manifest.omitted;
+    meshsync_status status =
+        meshsync_snapshot_open(sharing->ctx->space, &clone->snapshot, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_folder_list(sharing->ctx->space, sharing->manifest.collection,
+                                      MESHSYNC_FOLDER_PROBLEM | MESHSYNC_FOLDER_ABSENT |
+                                          MESHSYNC_FOLDER_HELD,
+                                      clone_note_problem, clone, &sharing->error);
+    }
+    for (size_t i = 0;
+         status == MESHSYNC_OK && clone->code == CLI_EXIT_DONE && i < json_array_size(omitted);
+         i++) {
+        struct owned_bytes path = {.memory = NULL};
+        if (bytes_from_json(json_array_get(omitted, i), &path) == NULL &&
+            clone_lacks_key(clone, path.bytes)) {
+            clone->code = cli_fail(sharing->ctx, MESHSYNC_E_NOT_FOUND,
+                                   "the copy lacks '%.*s', which the sharer could not read; "
+                                   "correct or ignore it there, and repeat both commands",
+                                   (int)path.bytes.len, (const char *)path.bytes.data);
+        }
+        owned_bytes_fini(&path);
+    }
+    meshsync_snapshot_close(clone->snapshot);
+    return status == MESHSYNC_OK ? clone->code : sharing_check(sharing, status);
+}
+
+static int clone_folder(struct clone *clone, bool *complete)
+{
+    struct sharing *sharing = &clone->sharing;
+    meshsync_space *space = sharing->ctx->space;
+    meshsync_folder_info *info = &clone->folder;
+    meshsync_content_status content = {.size = sizeof content};
+    int code = clone_add_folder(clone);
+    while (code == CLI_EXIT_DONE) {
+        const char *name = sharing->manifest.collection;
+        const meshsync_status synced =
+            meshsync_folder_sync(space, name, WAIT_SLICE_MS, &sharing->error);
+        meshsync_status status = synced == MESHSYNC_OK || synced == MESHSYNC_E_TIMEOUT
+                                     ? meshsync_folder_get_info(space, name, info, &sharing->error)
+                                     : synced;
+        if (status == MESHSYNC_OK) {
+            status = synced == MESHSYNC_OK
+                         ? manifest_read(sharing)
+                         : meshsync_content_get_status(space, &content, &sharing->error);
+        }
+        if (status != MESHSYNC_OK || synced == MESHSYNC_OK) {
+            progress_clear(&sharing->progress);
+            *complete = status == MESHSYNC_OK && sharing->manifest.ready;
+            return *complete ? clone_check_folder(clone) : sharing_check(sharing, status);
+        }
+        const meshsync_content_progress now = folder_progress(info, &content);
+        code = clone_keep_waiting(
+            clone, now.done_bytes + info->files + info->pending_files * 2 + info->work_done_bytes,
+            now);
+    }
+    return code;
+}
+
+/* ---- The command ---- */
+
+static int clone_print(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    struct cli_context *ctx = sharing->ctx;
+    const char *space = meshsync_space_name(ctx->space);
+    char text[2][32];
+    if (ctx->json) {
+        if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:o}", "space", space, "collection",
+                                      sharing->manifest.collection, "kind",
+                                      clone_is_folder(clone) ? "folder" : "table", "path",
+                                      json_of_bytes(meshsync_bytes_of(sharing->path))))) {
+            return no_memory(ctx);
+        }
+    } else if (clone_is_folder(clone)) {
+        io_printf(&ctx->io, "cloned %s file%s (%s) to %s\n",
+                  group_digits(clone->folder.files, text[0]), plural_s(clone->folder.files),
+                  show_bytes(clone->folder.bytes, text[1]), sharing->path);
+    } else {
+        io_printf(&ctx->io, "cloned the table '%s' of the space '%s' to %s\n",
+                  sharing->manifest.collection, space, sharing->path);
+    }
+    cli_warn_end(ctx, CLI_EXIT_DONE);
+    return io_deliver(&ctx->io) ? CLI_EXIT_DONE : CLI_EXIT_STORE;
+}
+
+/* The node syncs a folder by itself, but a table's file must be written again. */
+static int clone_follow(struct clone *clone)
+{
+    struct sharing *sharing = &clone->sharing;
+    uint8_t saved[SHARING_HASH_BYTES] = {0};
+    uint8_t now[SHARING_HASH_BYTES];
+    int code = CLI_EXIT_DONE;
+    while (code == CLI_EXIT_DONE && io_alive(&sharing->ctx->io)) {
+        bool written = false;
+        code = sharing_check(sharing, sharing_digest(sharing, sharing->manifest.collection, now));
+        if (code == CLI_EXIT_DONE && !clone_is_folder(clone) &&
+            memcmp(saved, now, sizeof now) != 0) {
+            code = clone_table(sharing, &written);
+        }
+        if (written) {
+            memcpy(saved, now, sizeof saved);
+        }
+        code = code == CLI_EXIT_DONE ? sharing_report(sharing, NULL, (meshsync_content_progress){0})
+                                     : code;
+        code = code == CLI_EXIT_DONE ? clone_check_access(sharing) : code;
+        (void)poll(NULL, 0, CLONE_FOLLOW_MS);
+    }
+    return code;
+}
+
+static int clone_work(struct sharing *sharing)
+{
+    struct clone *clone = (struct clone *)sharing;
+    int code = clone_join(clone);
+    clone->connected_ms = clone->moved_ms = monotonic_ms();
+    while (code == CLI_EXIT_DONE && !clone->is_done) {
+        bool complete = false;
+        code = clone_await_manifest(clone);
+        if (code == CLI_EXIT_DONE) {
+            code = clone_is_folder(clone) ? clone_folder(clone, &complete)
+                                          : clone_table(sharing, &complete);
+        }
+        clone->is_done = code == CLI_EXIT_DONE && complete;
+        code = clone->is_done ? clone_print(clone) : code;
+    }
+    return code == CLI_EXIT_DONE && cli_given(&sharing->ctx->args, CLI_OPT_FOLLOW)
+               ? clone_follow(clone)
+               : code;
+}
+
+/* The library validates the ticket first, so its fixed fields are all there. */
+static meshsync_status clone_decode_ticket(struct clone *clone)
+{
+    const char *text = clone->sharing.ticket;
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    const meshsync_status status =
+        meshsync_ticket_address_at(text, 0, address, &clone->sharing.error);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        return status;
+    }
+    return sodium_base642bin(clone->ticket, sizeof clone->ticket, text + strlen("mst1"),
+                             sizeof clone->ticket / 3 * 4, NULL, NULL, NULL,
+                             sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0
+               ? MESHSYNC_OK
+               : MESHSYNC_E_INVALID;
+}
+
+static int clone_read_ticket(struct clone *clone, const char *given)
+{
+    struct sharing *sharing = &clone->sharing;
+    meshsync_status status = MESHSYNC_E_INVALID;
+    char *text = NULL;
+    size_t len = 0;
+    const int code = strcmp(given, "-") == 0
+                         ? read_text(sharing->ctx, PASTED_TICKET_BYTES_MAX, &text, &len)
+                         : CLI_EXIT_DONE;
+    for (int wrapped = 0; code == CLI_EXIT_DONE && wrapped < 2 && status == MESHSYNC_E_INVALID;
+         wrapped++) {
+        free(sharing->ticket);
+        sharing->ticket = pasted_ticket(text != NULL ? text : given, wrapped == 1);
+        status = sharing->ticket != NULL ? clone_decode_ticket(clone) : MESHSYNC_E_NO_MEMORY;
+    }
+    free(text);
+    return code != CLI_EXIT_DONE || status == MESHSYNC_OK
+               ? code
+               : cli_error(sharing->ctx, status, &sharing->error);
+}
+
+int cmd_clone(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    const char *links = cli_text(&ctx->args, CLI_OPT_LINKS);
+    struct clone clone = {.sharing = {.work = clone_work, .ctx = ctx, .fd = -1},
+                          .relay.size = sizeof clone.relay,
+                          .folder.size = sizeof clone.folder};
+    if (links != NULL && strcmp(links, "all") != 0 && strcmp(links, "inside") != 0) {
+        return cli_usage(ctx, "--links takes inside or all, not '%s'", links);
+    }
+    int code = progress_begin(&clone.sharing.progress, ctx, "");
+    code = code == CLI_EXIT_DONE ? clone_read_ticket(&clone, argv[0]) : code;
+    code = code == CLI_EXIT_DONE ? sharing_locate(&clone.sharing, argv[1]) : code;
+    code = code == CLI_EXIT_DONE ? sharing_host(&clone.sharing) : code;
+    free(clone.sharing.ticket);
+    return code;
+}

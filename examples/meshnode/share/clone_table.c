@@ -1,0 +1,197 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Writes a cloned table to a file, which replaces only an unedited file of an earlier clone. */
+#include <errno.h>
+#include <fcntl.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "commands.h"
+#include "files/output_file.h"
+#include "share/sharing.h"
+#include "tables/tables.h"
+#include "transfer/import.h"
+
+struct saving {
+    struct cli_context ctx; /* Of the export. First, so that its filter can cast it. */
+    struct sharing *sharing;
+    meshsync_table_info table;
+    crypto_generichash_state *hash;
+    int fd;
+    int failure; /* An errno value. */
+    bool is_array, has_rows;
+};
+
+static bool saving_write(void *self, enum io_stream stream, const void *data, size_t len)
+{
+    struct saving *saving = self;
+    const struct io *io = &saving->sharing->ctx->io;
+    if (stream != IO_OUT) {
+        return io->ops->write(io->self, stream, data, len);
+    }
+    (void)crypto_generichash_update(saving->hash, data, len);
+    saving->failure = io_write_all(saving->fd, data, len) ? saving->failure : errno;
+    return saving->failure == 0;
+}
+
+static bool saving_alive(void *self)
+{
+    return io_alive(&((struct saving *)self)->sharing->ctx->io);
+}
+
+/* Prints an exported key and value as one object, as in the file that was shared. */
+static bool saving_flatten(struct cli_context *ctx, json_t *line)
+{
+    struct saving *saving = (struct saving *)ctx;
+    json_t *key = json_object_get(line, "key");
+    json_t *row = json_object();
+    bool good = saving->table.key_count > 0;
+    for (size_t i = 0; good && i < saving->table.key_count; i++) {
+        good = json_object_set(row, saving->table.key[i].name,
+                               saving->table.key_count > 1 ? json_array_get(key, i) : key) == 0;
+    }
+    good = good && json_object_update(row, json_object_get(line, "value")) == 0;
+    char *text = json_text(good ? row : line, JSON_ONE_LINE);
+    if (text != NULL) {
+        io_text(&ctx->io, !saving->is_array ? "" : saving->has_rows ? ",\n" : "\n");
+        io_out(&ctx->io, text, strlen(text));
+        io_text(&ctx->io, saving->is_array ? "" : "\n");
+    }
+    saving->failure = text != NULL ? saving->failure : ENOMEM;
+    saving->has_rows = true;
+    free(text);
+    json_decref(row);
+    return false;
+}
+
+static int saving_fail(struct sharing *sharing, int reason)
+{
+    return cli_fail(sharing->ctx, reason == ENOSPC ? MESHSYNC_E_DISK_FULL : MESHSYNC_E_IO,
+                    "cannot write %s: %s", sharing->path, strerror(reason));
+}
+
+static int saving_export(struct sharing *sharing, int fd, uint8_t hash[SHARING_HASH_BYTES])
+{
+    static const struct io_ops ops = {saving_write, NULL, saving_alive};
+    crypto_generichash_state state;
+    struct saving saving = {.ctx = *sharing->ctx, .sharing = sharing, .hash = &state, .fd = fd};
+    struct cli_context *ctx = &saving.ctx;
+    struct tables tables = {.space = ctx->space};
+    char space[MESHSYNC_NAME_BYTES_MAX + 1];
+    char *argv[] = {space, sharing->manifest.collection};
+    const char *dot = strrchr(sharing->path, '.');
+    const bool tabs = dot != NULL && (strcasecmp(dot, ".tsv") == 0 || strcasecmp(dot, ".tab") == 0);
+    const char *format = import_format(ctx, sharing->path);
+    format = format != NULL ? format : sharing->manifest.format;
+    saving.is_array = strcmp(format, "json") == 0;
+    (void)snprintf(space, sizeof space, "%s", meshsync_space_name(ctx->space));
+    ctx->args =
+        (struct cli_args){.given_count = tabs ? 2 : 1,
+                          .given = {{CLI_OPT_FORMAT_OUT, saving.is_array ? "jsonl" : format, NULL},
+                                    {CLI_OPT_SEPARATOR, "tab", NULL}}};
+    ctx->filter = saving_flatten;
+    if (!io_init(&ctx->io, &ops, &saving)) {
+        return no_memory(sharing->ctx);
+    }
+    (void)crypto_generichash_init(&state, NULL, 0, SHARING_HASH_BYTES);
+    io_text(&ctx->io, saving.is_array ? "[" : "");
+    const struct open_table *table = tables_find(&tables, argv[1]);
+    const meshsync_status status = table == NULL ? tables.error.status
+                                   : table->handle != NULL
+                                       ? tables_info(&tables, table, &saving.table)
+                                       : MESHSYNC_OK;
+    const int code =
+        status == MESHSYNC_OK ? cmd_export(ctx, 2, argv) : cli_error(ctx, status, &tables.error);
+    io_text(&ctx->io, saving.is_array ? "\n]\n" : "");
+    io_flush(&ctx->io);
+    io_fini(&ctx->io);
+    tables_close(&tables);
+    sharing->ctx->warnings = ctx->warnings;
+    (void)crypto_generichash_final(&state, hash, SHARING_HASH_BYTES);
+    return code == CLI_EXIT_DONE && saving.failure != 0 ? saving_fail(sharing, saving.failure)
+                                                        : code;
+}
+
+/* The record names both versions before the rename, so a crash leaves a file that is known. */
+static int saving_publish(struct sharing *sharing, struct output_file *file, int fd,
+                          struct file_record *now)
+{
+    struct cli_context *ctx = sharing->ctx;
+    struct file_record last;
+    struct stat about;
+    const bool exists = lstat(sharing->path, &about) == 0;
+    const int old = open(sharing->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    const bool hashed = old >= 0 && sharing_hash(old, now->other);
+    if (old >= 0) {
+        (void)close(old);
+    }
+    int code = sharing_check(sharing, file_record_read(sharing, &last));
+    const bool same = hashed && memcmp(now->other, now->file, sizeof now->file) == 0;
+    const bool ours = hashed && sharing_space(ctx->node, last.space) == ctx->space &&
+                      (memcmp(now->other, last.file, sizeof last.file) == 0 ||
+                       memcmp(now->other, last.other, sizeof last.other) == 0);
+    if (code == CLI_EXIT_DONE && exists && !same && !ours) {
+        return cli_fail(ctx, MESHSYNC_E_EXISTS,
+                        "%s exists, and is not an unedited clone of this table; move it, or choose "
+                        "another name",
+                        sharing->path);
+    }
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, file_record_write(sharing, now)) : code;
+    return code != CLI_EXIT_DONE || same || output_file_finish(file, fd)
+               ? code
+               : saving_fail(sharing, errno);
+}
+
+/* Creates the file's directories, and names a file if the path is a directory. */
+static bool saving_place(struct sharing *sharing)
+{
+    char *path = sharing->path;
+    char name[sizeof sharing->manifest];
+    struct stat about;
+    const size_t len = strlen(path);
+    for (char *slash = path; (slash = strchr(slash + 1, '/')) != NULL;) {
+        *slash = '\0';
+        (void)mkdir(path, 0777); /* Creating the file reports a failure. */
+        *slash = '/';
+    }
+    (void)snprintf(name, sizeof name, "/%s.%s", sharing->manifest.collection,
+                   sharing->manifest.format);
+    return stat(path, &about) != 0 || !S_ISDIR(about.st_mode) ||
+           (size_t)snprintf(path + len, PATH_MAX - len, "%s", name) < PATH_MAX - len;
+}
+
+int clone_table(struct sharing *sharing, bool *written)
+{
+    struct file_record now = {.space = {0}};
+    struct output_file file;
+    uint8_t before[SHARING_HASH_BYTES];
+    uint8_t after[SHARING_HASH_BYTES];
+    meshsync_status status = sharing_digest(sharing, SHARING_MANIFEST, before);
+    status = status == MESHSYNC_OK ? manifest_read(sharing) : status;
+    *written = false;
+    if (status != MESHSYNC_OK || !sharing->manifest.ready) {
+        return sharing_check(sharing, status);
+    }
+    if (!saving_place(sharing)) {
+        return saving_fail(sharing, ENAMETOOLONG);
+    }
+    const int fd = output_file_begin(&file, sharing->path);
+    int code = fd >= 0 ? saving_export(sharing, fd, now.file) : saving_fail(sharing, errno);
+    if (code == CLI_EXIT_DONE) {
+        code = sharing_check(sharing, sharing_digest(sharing, SHARING_MANIFEST, after));
+    }
+    if (code == CLI_EXIT_DONE && io_alive(&sharing->ctx->io) &&
+        memcmp(before, after, sizeof after) == 0) {
+        code = saving_publish(sharing, &file, fd, &now);
+        *written = true;
+    }
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    output_file_fini(&file);
+    return code;
+}

@@ -1,0 +1,466 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'share' command, which puts a folder or a table into a space of its own and prints a ticket. */
+#include <errno.h>
+#include <fcntl.h>
+#include <fts.h>
+#include <poll.h>
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "commands.h"
+#include "commands/pasted_ticket.h"
+#include "durations.h"
+#include "share/sharing.h"
+#include "transfer/import.h"
+#include "transfer/mirror.h"
+
+enum {
+    SHARE_HEARTBEAT_MS = PROGRESS_STALL_MS / 3, /* Keeps clones waiting during a long scan. */
+    SHARE_OMITTED_MAX = 16                      /* Enough to show the user a pattern. */
+};
+
+/* ---- The space ---- */
+
+/* The library accepts a new path for a folder only if the folder's marker has moved there. */
+static bool share_follow_move(struct sharing *sharing, meshsync_space *space,
+                              const meshsync_folder_info *folder)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_catch_up state = {.size = sizeof state};
+    /* A restored folder would accept any path. */
+    return sharing_has(sharing->path, SHARING_MARKER) &&
+           !sharing_has(folder->directory, SHARING_MARKER) &&
+           meshsync_space_catch_up_get(space, &state, NULL) == MESHSYNC_OK &&
+           state.cause == MESHSYNC_GAP_NONE &&
+           meshsync_collection_find(space, SHARING_MANIFEST, &info, NULL) == MESHSYNC_OK &&
+           meshsync_folder_add(space, folder->collection, sharing->path, NULL, NULL) == MESHSYNC_OK;
+}
+
+/* Sets ctx->space to the space that already has the path, if there is one. */
+static meshsync_status share_find(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_folder_info folder = {.size = sizeof folder};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *space = NULL;
+    struct file_record record;
+    if (sharing->fd >= 0) {
+        meshsync_status status = file_record_read(sharing, &record);
+        space = sharing_space(ctx->node, record.space);
+        status = space != NULL ? meshsync_space_get_info(space, &info, &sharing->error) : status;
+        ctx->space = info.left == 0 ? space : NULL;
+        return status;
+    }
+    for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
+        for (uint32_t i = 0; meshsync_folder_at(space, i, &folder, NULL) == MESHSYNC_OK; i++) {
+            if (strcmp(folder.directory, sharing->path) == 0 ||
+                share_follow_move(sharing, space, &folder)) {
+                ctx->space = space;
+                return MESHSYNC_OK;
+            }
+        }
+    }
+    return MESHSYNC_OK;
+}
+
+static int share_reuse(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_collection_info other = {.size = sizeof other};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_status status = meshsync_space_get_info(ctx->space, &info, &sharing->error);
+    status = status == MESHSYNC_OK ? manifest_read(sharing) : status;
+    bool alone = status != MESHSYNC_E_NOT_FOUND;
+    for (uint32_t i = 0; status == MESHSYNC_OK && alone; i++) {
+        status = meshsync_collection_at(ctx->space, i, &other, &sharing->error);
+        alone = status != MESHSYNC_OK || strcmp(other.name, sharing->manifest.collection) == 0 ||
+                strncmp(other.name, "meshsync.", strlen("meshsync.")) == 0;
+    }
+    if (!alone) {
+        return cli_fail(ctx, MESHSYNC_E_REFUSED,
+                        "%s is part of the space '%s', and a ticket would reveal all of that "
+                        "space; if you want that, use 'meshnode space invite'",
+                        sharing->path, info.name);
+    }
+    if (status != MESHSYNC_E_END) {
+        return sharing_check(sharing, status);
+    }
+    if (info.left != 0 || (info.rights & MESHSYNC_ACTION_INVITE) == 0) {
+        return cli_fail(ctx, MESHSYNC_E_REFUSED,
+                        "%s belongs to the space '%s', to which this node cannot invite; to share "
+                        "it separately, first run 'meshnode folder remove' on that space",
+                        sharing->path, info.name);
+    }
+    if (sharing->fd < 0 && !sharing_has(sharing->path, SHARING_MARKER)) {
+        return cli_fail(ctx, MESHSYNC_E_STATE,
+                        "%s is not the directory that was shared at this path; mount its disk, or "
+                        "end that share with 'meshnode folder remove %s' and share again",
+                        sharing->path, info.name);
+    }
+    return sharing->fd >= 0 ? CLI_EXIT_DONE
+                            : sharing_check(sharing, manifest_write(sharing, false));
+}
+
+/* An interrupted share is kept, so that it can resume. */
+static int share_undo_on_failure(struct sharing *sharing, int code)
+{
+    struct cli_context *ctx = sharing->ctx;
+    if (code > 0 && sharing->is_new && io_alive(&ctx->io)) {
+        if (meshsync_folder_remove(ctx->space, sharing->manifest.collection, NULL) ==
+                MESHSYNC_E_IO ||
+            meshsync_space_leave(ctx->space, MESHSYNC_LEAVE_ERASE, NULL) != MESHSYNC_OK) {
+            cli_warn(ctx, "the new space could not be removed; see 'meshnode space list'");
+        }
+        ctx->space = NULL;
+    }
+    return code;
+}
+
+static meshsync_status share_create(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    struct file_record record = {.space = {0}};
+    sharing_space_name(sharing, name);
+    sharing_name(sharing->path, false, sharing->manifest.collection);
+    meshsync_status status = meshsync_space_create(ctx->node, name, &ctx->space, &sharing->error);
+    sharing->is_new = status == MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? manifest_write(sharing, false) : status;
+    return status == MESHSYNC_OK && sharing->fd >= 0 ? file_record_write(sharing, &record) : status;
+}
+
+static int share_prepare(struct sharing *sharing)
+{
+    const int code = sharing_check(sharing, share_find(sharing));
+    return code == CLI_EXIT_DONE && sharing->ctx->space != NULL ? share_reuse(sharing) : code;
+}
+
+/* ---- Folders ---- */
+
+static int32_t share_note_problem(void *user, const meshsync_folder_item *item)
+{
+    struct sharing *sharing = user;
+    char path[2 * PATH_MAX];
+    struct stat about;
+    (void)snprintf(path, sizeof path, "%s/%s", sharing->path, item->path);
+    cli_warn(sharing->ctx, "%s is not shared: %s", path, item->detail);
+    /* A socket, pipe or device holds no data. */
+    if (lstat(path, &about) != 0 ? errno != ENOENT
+                                 : S_ISREG(about.st_mode) || S_ISDIR(about.st_mode)) {
+        (void)json_array_append_new(sharing->manifest.omitted,
+                                    json_of_bytes(meshsync_bytes_of(item->path)));
+    }
+    return json_array_size(sharing->manifest.omitted) >= SHARE_OMITTED_MAX;
+}
+
+static int share_scan(struct sharing *sharing, meshsync_folder_info *info)
+{
+    meshsync_space *space = sharing->ctx->space;
+    const char *name = sharing->manifest.collection;
+    meshsync_status synced = MESHSYNC_E_TIMEOUT;
+    int code = CLI_EXIT_DONE;
+    for (uint64_t beat_ms = monotonic_ms(); code == CLI_EXIT_DONE && synced != MESHSYNC_OK;) {
+        synced = meshsync_folder_sync(space, name, WAIT_SLICE_MS, &sharing->error);
+        meshsync_status status = synced == MESHSYNC_OK || synced == MESHSYNC_E_TIMEOUT
+                                     ? meshsync_folder_get_info(space, name, info, &sharing->error)
+                                     : synced;
+        if (status == MESHSYNC_OK && monotonic_ms() - beat_ms >= SHARE_HEARTBEAT_MS) {
+            if (info->reason[0] != '\0') {
+                progress_clear(&sharing->progress);
+                cli_warn(sharing->ctx, "the folder is not ready yet: %s", info->reason);
+            }
+            beat_ms = monotonic_ms();
+            status = manifest_write(sharing, false);
+        }
+        code = status != MESHSYNC_OK
+                   ? sharing_check(sharing, status)
+                   : sharing_report(sharing, "scanning",
+                                    (meshsync_content_progress){.done_bytes = info->work_done_bytes,
+                                                                .reason = info->reason});
+    }
+    progress_clear(&sharing->progress);
+    return code;
+}
+
+static int share_folder(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    struct manifest *manifest = &sharing->manifest;
+    meshsync_folder_info info = {.size = sizeof info};
+    const meshsync_folder_options options = {
+        .size = sizeof options, .ignore = sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL};
+    int code =
+        sharing_check(sharing, meshsync_folder_add(ctx->space, manifest->collection, sharing->path,
+                                                   &options, &sharing->error));
+    code = code == CLI_EXIT_DONE ? share_scan(sharing, &info) : code;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    if (info.held_deletions > 0) {
+        return cli_fail(ctx, MESHSYNC_E_STATE,
+                        "so many files were deleted that the share still lists them; run 'meshnode "
+                        "folder approve %s' or 'meshnode folder restore', and share again",
+                        meshsync_space_name(ctx->space));
+    }
+    json_decref(manifest->omitted);
+    manifest->omitted = json_array();
+    const meshsync_status status =
+        manifest->omitted == NULL
+            ? MESHSYNC_E_NO_MEMORY
+            : meshsync_folder_list(ctx->space, manifest->collection, MESHSYNC_FOLDER_PROBLEM,
+                                   share_note_problem, sharing, &sharing->error);
+    return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
+}
+
+/* Another node's directory holds its secret key and all its spaces. */
+static int share_refuse_nodes(struct sharing *sharing)
+{
+    char *roots[] = {sharing->path, NULL};
+    FTS *walk = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR | FTS_NOSTAT | FTS_XDEV, NULL);
+    int code = CLI_EXIT_DONE;
+    if (walk == NULL) {
+        return no_memory(sharing->ctx);
+    }
+    for (FTSENT *entry = NULL; code == CLI_EXIT_DONE && (entry = fts_read(walk)) != NULL;) {
+        meshsync_key_info key = {.size = sizeof key};
+        if (entry->fts_level > 0 && strcmp(entry->fts_name, SHARING_NODE_NAME) == 0) {
+            (void)fts_set(walk, entry, FTS_SKIP);
+        } else if (entry->fts_info == FTS_D &&
+                   meshsync_key_inspect(entry->fts_path, &key, NULL) == MESHSYNC_OK) {
+            code = cli_fail(sharing->ctx, MESHSYNC_E_REFUSED,
+                            "%s is a node's directory, which holds a secret key; move it, or share "
+                            "another folder",
+                            entry->fts_path);
+        }
+    }
+    (void)fts_close(walk);
+    return code;
+}
+
+/* ---- Tables ---- */
+
+static int share_begin_update(void *user)
+{
+    return sharing_check(user, manifest_write(user, false));
+}
+
+/* Hashes the file with the options that say how to read it. */
+static bool share_fingerprint(struct sharing *sharing, uint8_t hash[SHARING_HASH_BYTES])
+{
+    const bool good = sharing_hash(sharing->fd, hash);
+    cli_options options = CLI_OPTIONS(CLI_OPT_KEY, TABLE_FILE_OPTIONS);
+    for (; good && *options != CLI_OPT_COUNT; options++) {
+        const char *text = NULL;
+        for (int i = 0; (text = cli_text_at(&sharing->ctx->args, *options, i)) != NULL; i++) {
+            const char *name = cli_option_name(*options);
+            crypto_generichash_state state;
+            (void)crypto_generichash_init(&state, hash, SHARING_HASH_BYTES, SHARING_HASH_BYTES);
+            (void)crypto_generichash_update(&state, (const uint8_t *)name, strlen(name) + 1);
+            (void)crypto_generichash_update(&state, (const uint8_t *)text, strlen(text));
+            (void)crypto_generichash_final(&state, hash, SHARING_HASH_BYTES);
+        }
+    }
+    return good && lseek(sharing->fd, 0, SEEK_SET) == 0;
+}
+
+static int share_table(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    char *table = sharing->manifest.collection;
+    char space[MESHSYNC_NAME_BYTES_MAX + 1];
+    struct file_record last;
+    struct file_record now;
+    if (!share_fingerprint(sharing, now.file)) {
+        return cli_fail(ctx, MESHSYNC_E_IO, "cannot read %s: %s", sharing->path, strerror(errno));
+    }
+    meshsync_status status = file_record_read(sharing, &last);
+    status = status == MESHSYNC_OK ? sharing_digest(sharing, table, now.other) : status;
+    const bool careful = sharing->manifest.ready && !cli_given(&ctx->args, CLI_OPT_OVERWRITE);
+    if (status != MESHSYNC_OK || (careful && memcmp(last.file, now.file, sizeof now.file) == 0)) {
+        return sharing_check(sharing, status);
+    }
+    (void)snprintf(space, sizeof space, "%s", meshsync_space_name(ctx->space));
+    if (careful && memcmp(last.other, now.other, sizeof now.other) != 0) {
+        return cli_fail(ctx, MESHSYNC_E_CONFLICT,
+                        "both the file and its table have changed since the last share; 'meshnode "
+                        "export %s %s' shows the table, and --overwrite replaces it with the file",
+                        space, table);
+    }
+    struct mirror mirror = {.begin = share_begin_update, .user = sharing};
+    char *argv[] = {space, table, ctx->args.argv[0]};
+    const int code = import_run(ctx, argv, &mirror);
+    free(mirror.keys.slots);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    status = sharing_digest(sharing, table, now.other);
+    status = status == MESHSYNC_OK ? file_record_write(sharing, &now) : status;
+    return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
+}
+
+/* ---- The ticket ---- */
+
+static int share_read_expiry(struct cli_context *ctx, uint64_t *expires_ms)
+{
+    const char *text = cli_text(&ctx->args, CLI_OPT_EXPIRES);
+    text = text != NULL ? text : "24h";
+    return strcmp(text, "never") == 0 ? CLI_EXIT_DONE
+                                      : read_deadline(ctx, "--expires", text, expires_ms);
+}
+
+/* A relay turns a newcomer away until it knows the ticket. Files can follow later. */
+static int share_await_relay(struct sharing *sharing)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    int code = CLI_EXIT_DONE;
+    for (uint64_t well_ms = monotonic_ms(); code == CLI_EXIT_DONE;) {
+        const meshsync_status status =
+            meshsync_space_relay_get(sharing->ctx->space, &relay, &sharing->error);
+        if (status != MESHSYNC_OK ||
+            (relay.state == MESHSYNC_SPACE_RELAY_LIVE && relay.unsent_changes == 0)) {
+            return sharing_check(sharing, status);
+        }
+        well_ms = relay.state == MESHSYNC_SPACE_RELAY_LIVE ||
+                          relay.state == MESHSYNC_SPACE_RELAY_CONNECTING
+                      ? monotonic_ms()
+                      : well_ms;
+        if (monotonic_ms() - well_ms >= SHARING_CONNECT_MS) {
+            progress_clear(&sharing->progress);
+            return cli_fail(sharing->ctx, MESHSYNC_E_UNREACHABLE,
+                            "cannot use the relay %s: %s; check the relay, and repeat the command",
+                            relay.address,
+                            relay.problem[0] != '\0' ? relay.problem : "this node is metered");
+        }
+        code = sharing_report(
+            sharing, "uploading",
+            (meshsync_content_progress){.done_bytes = relay.out_bytes, .reason = relay.problem});
+        (void)poll(NULL, 0, SHARING_POLL_MS);
+    }
+    return code;
+}
+
+static int share_print(struct sharing *sharing, const meshsync_invite *invite, const char *ticket)
+{
+    struct cli_context *ctx = sharing->ctx;
+    const char *space = meshsync_space_name(ctx->space);
+    const char *expires = cli_text(&ctx->args, CLI_OPT_EXPIRES);
+    const bool writes = invite->rights == MESHSYNC_ROLE_WRITER;
+    char name[SHARING_NAME_BYTES];
+    char owner[64];
+    sharing_name(sharing->path, true, name);
+    progress_clear(&sharing->progress);
+    if (!ctx->json) {
+        io_errf(&ctx->io, "Sharing %s as the space '%s'. On the other machine, run:\n",
+                sharing->path, space);
+        io_printf(&ctx->io, "meshnode clone %s ./%s\n", ticket, name);
+        io_flush(&ctx->io);
+        io_errf(&ctx->io, "Anyone with this ticket can %s the data (expires: %s).\n",
+                writes ? "read and change" : "read", expires != NULL ? expires : "in 24 hours");
+        io_errf(&ctx->io, "The data is served %s%s.\n",
+                ctx->beside ? "by the running node, " : "until you press Ctrl-C",
+                ctx->beside ? cli_owner_name(ctx, owner) : "");
+    } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o}", "ticket", ticket, "space", space,
+                                         "collection", sharing->manifest.collection, "role",
+                                         writes ? "writer" : "reader", "expires_ms",
+                                         invite->expires_ms != 0 ? json_of_u64(invite->expires_ms)
+                                                                 : json_null()))) {
+        return no_memory(ctx);
+    }
+    return io_deliver(&ctx->io) ? CLI_EXIT_DONE
+                                : cli_fail(ctx, MESHSYNC_E_IO,
+                                           "the ticket could not be printed; repeat the command");
+}
+
+static int share_invite(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_invite invite = {.size = sizeof invite,
+                              .rights = cli_given(&ctx->args, CLI_OPT_WRITE)
+                                            ? MESHSYNC_ROLE_WRITER
+                                            : MESHSYNC_ROLE_READER};
+    int code = share_read_expiry(ctx, &invite.expires_ms);
+    if (code == CLI_EXIT_DONE) {
+        const meshsync_status status =
+            meshsync_invite_create(ctx->space, &invite, ticket, &sharing->error);
+        code = sharing_check(sharing, status);
+    }
+    if (code == CLI_EXIT_DONE &&
+        meshsync_ticket_address_at(ticket, 0, address, NULL) == MESHSYNC_E_END) {
+        code = cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                        "the node has no address that a clone could dial; restart it with "
+                        "--listen, add --relay TICKET, or use another node with -d DIR");
+    }
+    if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_RELAY_TICKET)) {
+        code = share_await_relay(sharing);
+    }
+    code = code == CLI_EXIT_DONE ? share_print(sharing, &invite, ticket) : code;
+    explicit_bzero(ticket, sizeof ticket);
+    return code;
+}
+
+static int share_work(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    const char *relay = cli_text(&ctx->args, CLI_OPT_RELAY_TICKET);
+    int code = ctx->space == NULL ? sharing_check(sharing, share_create(sharing)) : CLI_EXIT_DONE;
+    if (code == CLI_EXIT_DONE) {
+        code = sharing->fd >= 0 ? share_table(sharing) : share_folder(sharing);
+    }
+    if (code == CLI_EXIT_DONE && relay != NULL) { /* Last, because its ticket works only once. */
+        code = sharing_check(sharing,
+                             space_relay_add_pasted(ctx->space, relay, NULL, &sharing->error));
+    }
+    return code == CLI_EXIT_DONE ? share_invite(sharing) : share_undo_on_failure(sharing, code);
+}
+
+static int share_open(struct sharing *sharing, const char *given)
+{
+    struct cli_context *ctx = sharing->ctx;
+    const bool keyed = cli_given(&ctx->args, CLI_OPT_KEY);
+    const char *format = keyed ? import_format(ctx, given) : "folder";
+    struct stat about;
+    if (stat(sharing->path, &about) != 0 || access(sharing->path, R_OK) != 0 ||
+        (S_ISREG(about.st_mode) && (sharing->fd = open(sharing->path, O_RDONLY | O_CLOEXEC)) < 0)) {
+        return cli_fail(ctx, errno == ENOENT ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_PERMISSION,
+                        "'%s': %s", given, strerror(errno));
+    }
+    if (!keyed && !S_ISDIR(about.st_mode)) {
+        return cli_usage(ctx,
+                         "'%s' is not a folder: add --key COLUMN to share a CSV or JSON file as a "
+                         "table, or put the file into a folder",
+                         given);
+    }
+    if (keyed && (sharing->fd < 0 || format == NULL)) {
+        return cli_usage(ctx, "--key needs a CSV or JSON file: omit it for a folder, or give "
+                              "--format csv, json or jsonl");
+    }
+    (void)snprintf(sharing->manifest.format, sizeof sharing->manifest.format, "%s", format);
+    const char *home = getenv("HOME");
+    if (home != NULL && cli_same_file(home, sharing->path)) {
+        cli_warn(ctx, "this shares your whole home folder, including hidden files such as .ssh; "
+                      "list private paths in .meshignore");
+    }
+    return keyed ? CLI_EXIT_DONE : share_refuse_nodes(sharing);
+}
+
+int cmd_share(struct cli_context *ctx, int argc, char **argv)
+{
+    (void)argc;
+    struct sharing sharing = {
+        .prepare = share_prepare, .work = share_work, .stays = true, .ctx = ctx, .fd = -1};
+    uint64_t expires_ms = 0;
+    int code = share_read_expiry(ctx, &expires_ms);
+    code = code == CLI_EXIT_DONE ? sharing_locate(&sharing, argv[0]) : code;
+    code = code == CLI_EXIT_DONE ? share_open(&sharing, argv[0]) : code;
+    code = code == CLI_EXIT_DONE ? sharing_host(&sharing) : code;
+    if (sharing.fd >= 0) {
+        (void)close(sharing.fd);
+    }
+    return code;
+}

@@ -1,0 +1,92 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The common parts of 'share' and 'clone'. Each share is a space of its own, so that its ticket
+ * reveals nothing else. The space holds the data's collection and a manifest. Functions that return
+ * int report a failure and return the exit code. */
+#ifndef MESHNODE_SHARE_SHARING_H
+#define MESHNODE_SHARE_SHARING_H
+
+#include <jansson.h>
+#include <limits.h>
+
+#include "cli.h"
+#include "files/progress.h"
+
+#define SHARING_MANIFEST "meshsync.share"
+#define SHARING_MARKER ".meshsync/id"
+/* The name of the default data directory, which is ignored at any depth of a folder. */
+#define SHARING_NODE_NAME "meshnode-data"
+
+enum {
+    SHARING_CONNECT_MS = 8000, /* Allows for three lost SYN packets. */
+    SHARING_POLL_MS = 50,
+    SHARING_HASH_BYTES = 32,
+    SHARING_NAME_BYTES = 48 /* Leaves space for a number that makes a name unique. */
+};
+
+struct manifest {
+    char collection[MESHSYNC_NAME_BYTES_MAX + 1];
+    char format[8];  /* "folder", or a table's "csv", "json" or "jsonl". */
+    bool ready;      /* False while the sharer scans or imports. */
+    json_t *omitted; /* Some paths that the sharer could not commit, or NULL. Owned. */
+};
+
+/* What this node remembers about a table's file, in its local space "_shares". */
+struct file_record {
+    uint8_t space[MESHSYNC_SPACE_ID_BYTES];
+    uint8_t file[SHARING_HASH_BYTES];
+    /* For 'share', the table's digest after the import. For 'clone', the hash of the file that was
+     * about to be replaced. */
+    uint8_t other[SHARING_HASH_BYTES];
+};
+
+struct sharing {
+    /* Runs before a node that the command starts goes online. May be NULL. */
+    int (*prepare)(struct sharing *sharing);
+    int (*work)(struct sharing *sharing);
+    bool stays; /* True if a node that the command has started outlives the work. */
+
+    struct cli_context *ctx; /* During the callbacks, it has a node. */
+    struct progress progress;
+    struct manifest manifest;
+    meshsync_error error;
+    char path[PATH_MAX]; /* Of the folder or file, without links. */
+    char *ticket;
+    int fd;      /* The file of a table that is being shared, or -1. */
+    int retries; /* How often the work may still restart because the node's owner has ended. */
+    bool is_new; /* True if this command has created the space. */
+};
+
+/* ---- host.c ---- */
+/* Sets sharing->path, and selects a data directory that does not overlap it. */
+int sharing_locate(struct sharing *sharing, const char *path);
+/* Runs the callbacks as a client of the running node, or else in a node that it starts. */
+int sharing_host(struct sharing *sharing);
+/* Turns the result of a library call that was given sharing->error into an exit code. */
+int sharing_check(struct sharing *sharing, meshsync_status status);
+/* Shows progress, and fails if the command was interrupted. */
+int sharing_report(struct sharing *sharing, const char *action, meshsync_content_progress now);
+
+/* ---- records.c ---- */
+/* Derives a name that is valid for a space, a collection and a file, and safe in a shell. */
+void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_BYTES]);
+/* Derives a name that none of the node's spaces has. */
+void sharing_space_name(struct sharing *sharing, char name[MESHSYNC_NAME_BYTES_MAX + 1]);
+/* Returns NULL if the node does not have the space. */
+meshsync_space *sharing_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
+bool sharing_has(const char *directory, const char *name);
+/* Returns false and sets errno on failure. */
+bool sharing_hash(int fd, uint8_t hash[SHARING_HASH_BYTES]);
+meshsync_status sharing_digest(struct sharing *sharing, const char *collection,
+                               uint8_t digest[SHARING_HASH_BYTES]);
+/* Returns E_NOT_FOUND if ctx->space is not a share. */
+meshsync_status manifest_read(struct sharing *sharing);
+meshsync_status manifest_write(struct sharing *sharing, bool ready);
+/* A missing record reads as zeros. */
+meshsync_status file_record_read(struct sharing *sharing, struct file_record *record);
+meshsync_status file_record_write(struct sharing *sharing, struct file_record *record);
+
+/* ---- clone_table.c ---- */
+/* Writes the table to its file. Sets *written unless the sharer was changing the table. */
+int clone_table(struct sharing *sharing, bool *written);
+
+#endif

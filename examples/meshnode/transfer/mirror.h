@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Extends an import so that the table ends up with exactly the rows and columns of the file. */
+#ifndef MESHNODE_TRANSFER_MIRROR_H
+#define MESHNODE_TRANSFER_MIRROR_H
+
+#include "cli.h"
+#include "reader/file_load.h"
+#include "transfer/hash_set.h"
+
+struct mirror {
+    /* Called once the file is known to be valid, before the first write. Returns an exit code. */
+    int (*begin)(void *user);
+    void *user;
+
+    struct hash_set keys; /* Of the file. The caller frees the slots. */
+    bool reshaped;        /* True if the file has other columns or types than the table. */
+
+    /* Valid during mirror_check(). */
+    const meshsync_table_info *stored;
+    const meshsync_table_options *shape;
+    meshsync_table *packer;
+};
+
+/* Checks the file as if for a new table with the key of `shape`, and compares it with file->table.
+ * Writes nothing. A failure is described in file->message. */
+meshsync_status mirror_check(struct mirror *mirror, meshsync_space *space, struct file_load *file,
+                             const meshsync_table_options *shape, meshsync_load_options options);
+/* Deletes the rows that the checked file lacks. */
+meshsync_status mirror_prune(const struct mirror *mirror, meshsync_space *space, const char *name,
+                             meshsync_error *error);
+
+#endif

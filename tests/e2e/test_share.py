@@ -1,0 +1,189 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""`share` and `clone` copy folders and tables completely, can be repeated, and neither reveal nor
+overwrite anything else. `import` creates a missing table with a lossless key."""
+
+import json
+import os
+import shutil
+import sys
+import time
+
+from sharers import Machine, first_line
+from support import Place, main, until
+
+
+def refused(checks, answer, says):
+    checks.that(answer.code > 0 and says in answer.err and not answer.out, says, answer)
+
+
+def folders(checks, a, b, c):
+    for name, data in (("big", os.urandom(300_000)), ("sub/ä b", "x"), ("empty", "")):
+        a.write(f"data/{name}", data)
+    a.write("other/data/secret", "private")
+    sharer, ticket = a.serve("data")
+    a.share("other/data", "--expires", "never")
+    b.write("mine/big", "unrelated")
+    refused(checks, b.run("clone", ticket, "mine"), "choose a new directory")
+    checks.equal(os.listdir(b.home / "mine"), ["big"], "an unrelated folder is untouched")
+    refused(checks, a.run("clone", ticket, "copy"), "second node")
+    for _ in range(2):
+        shutil.rmtree(b.home / "copy", ignore_errors=True)
+        b.must("clone", "-", "copy", data=ticket)
+        checks.equal(b.tree("copy"), a.tree("data"), "a new or deleted copy is filled")
+    checks.equal(len(b.must("space", "list", "--json").lines()), 1, "a ticket gives one share")
+    checks.equal(b.run("put", "mine", "data", "k", "v").code, 5, "the ticket is read-only")
+    refused(checks, b.run("share", "copy", "--listen", "127.0.0.1:0"), "cannot invite")
+
+    checks.equal(sharer.stop(), 0, "a signal ends the share")
+    refused(checks, b.run("clone", ticket, "copy", "--timeout", "0.5"), "tried 127.0.0.1:")
+    (a.home / "data/empty").unlink()
+    a.write("data/new", "n")
+    sharer, brief = a.serve("data", "--expires", "0.5", "--write")
+    expired = time.time() + 0.6
+    until(lambda: time.time() > expired, 5)
+    checks.that("stays a reader" in b.must("clone", brief, "copy").err, "the role is reported")
+    checks.equal(b.tree("copy"), a.tree("data"), "an expired ticket updates a copy")
+    refused(checks, c.run("clone", brief, "copy"), "expired")
+    b.write("copy/notes", "mine")
+    b.must("clone", brief, "copy")
+    b.write("copy/new", "edited")
+    refused(checks, b.run("clone", brief, "copy"), "differs at 'new'")
+    checks.equal(b.text("copy/new"), "edited", "an edit is kept")
+
+    follower = c.start("clone", a.share("other/data", "--write"), "both", "--follow")
+    first_line(follower)
+    c.write("both/reply", "r")
+    checks.that(until(lambda: a.text("other/data/reply") == "r", 60), "a writer's file arrives")
+    c.must("clone", a.share("data"), "copy")
+    checks.equal(c.tree("copy"), a.tree("data"), "a clone uses the running node")
+    a.must("access", "revoke", "data-2", c.must("id", "--json").one()["id"])
+    checks.equal(follower.process.wait(60), 5, "a revoked follower ends")
+    (a.home / "other/data").rename(a.home / "moved")
+    checks.equal([a.must("share", name, "--json").one()["space"] for name in ("data", "moved")],
+                 ["data", "data-2"], "a moved folder keeps its share")
+    (a.home / "moved").rename(a.home / "gone")
+    a.write("moved/new", "not for the earlier readers")
+    refused(checks, a.run("share", "moved"), "folder remove data-2")
+    a.must("collection", "data", "payroll", "--type", "register")
+    refused(checks, a.run("share", "data"), "would reveal")
+
+
+def incomplete(checks, a, b, c):
+    a.write("data/big", os.urandom(3_000_000))
+    sharer, ticket = a.serve("data", "--rate", "16KiB")
+    for end, code in (("stop", 3), ("kill", -9)):
+        clone = b.start("clone", ticket, "copy")
+        until(lambda: b.run("peers").code == 0 and (b.home / "copy").exists(), 60)
+        checks.equal(getattr(clone, end)(), code, "an interrupted clone fails")
+    sharer.kill()
+    sharer, ticket = a.serve("data")
+    a.must("put", "data", "meshsync.share", "manifest",
+           '{"collection":"data","format":"folder","ready":false}')
+    clone = b.start("clone", ticket, "copy", "--verbose")
+    checks.that(until(lambda: "has not finished" in b.text(clone.log), 60), "it awaits the scan")
+    a.write("data/late", "l")
+    a.share("data")
+    checks.equal((clone.process.wait(60), b.tree("copy")), (0, a.tree("data")), "it resumes")
+    with open(a.home / "data/model.pt", "wb", buffering=0) as unfinished:
+        unfinished.write(b"half")
+        refused(checks, b.run("clone", a.share("data"), "copy"), "lacks 'model.pt'")
+    (a.home / "data/link").symlink_to("../outside")
+    refused(checks, b.run("clone", a.share("data"), "copy"), "differs at 'link'")
+    b.must("clone", ticket, "copy", "--links", "all")
+    a.write("t.csv", "id,v\n1,2\n")
+    both = [c.start("clone", *words, "--links", "all")
+            for words in ((a.share("t.csv", "--key", "id"), "t.csv"), (ticket, "copy"))]
+    checks.equal([one.process.wait(60) for one in both], [0, 0],
+                 "two clones start at once")
+    checks.equal(c.tree("copy"), a.tree("data"), "and complete")
+
+
+def own_directory(checks, a, b, _):
+    a.write("work/file", "f")
+    a.must("init", cwd="work")
+    (a.home / "nodes").mkdir()
+    a.must("init", "-d", "nodes/one")
+    for words in (["."], ["meshnode-data"], ["nodes"], ["work", "-d", "work/node"]):
+        refused(checks, a.run("share", *words), "node's")
+    refused(checks, a.run("share", "typo"), "No such file")
+    refused(checks, a.run("share", "work/file"), "--key")
+    _, ticket = a.serve(".", cwd="work")
+    (b.home / "here").mkdir()
+    b.write("secret", os.urandom(16).hex())
+    b.must("clone", ticket, ".", "--encrypt", "--cost", "minimal", "--secret-file", "../secret",
+           cwd="here")
+    checks.equal(b.tree("here"), {"file": b"f"}, "no node is shared")
+    checks.that("identity" not in a.must("scan", "work", "work").out, "or committed")
+
+
+def tables(checks, a, b, c):
+    share = ("t.csv", "--key", "id")
+    a.write("t.csv", "id,v\n1,a\n1,b\n")
+    refused(checks, a.run("share", *share, "--listen", "127.0.0.1:0"), "line 3")
+    checks.equal(a.run("space", "list").out, "", "a refused file leaves no space")
+    a.write("t.csv", "id,v\n10,1\n2,2\n")
+    _, ticket = a.serve(*share)
+    follower = c.start("clone", ticket, "t.csv", "--follow")
+    b.must("clone", ticket, "out/t.json")
+    checks.equal(json.loads(b.text("out/t.json")), [{"id": 2, "v": 2}, {"id": 10, "v": 1}], "JSON")
+    for rows in ("id,v\n2,5\n3,\n", "id,v,w\n2,0.5,x\n", "id,w\n", "id,w\n007,y\n7,z\n"):
+        a.write("t.csv", rows)
+        b.must("clone", a.share(*share), "t.csv")
+        wanted = "id,v,w\n" if rows == "id,w\n" else rows  # Only rows show the types.
+        checks.equal(b.text("t.csv"), wanted, "the copy follows an edited file")
+    checks.that(until(lambda: c.text("t.csv") == rows, 60), "so does a follower's")
+    checks.equal(follower.stop(), 0, "a signal ends it")
+    a.write("t.csv", "id,other\n1,a\n1,b\n")
+    refused(checks, a.run("share", *share), "line 3")
+    b.must("clone", ticket, "out")
+    checks.equal(b.text("out/t.csv"), rows, "a refused edit changes nothing")
+    for name in ("t.csv", "unrelated.csv"):
+        b.write(name, "mine")
+        refused(checks, b.run("clone", ticket, name), "not an unedited clone")
+        checks.equal(b.text(name), "mine", "the file is kept")
+    a.must("put", "t", "t", "8", '{"w":"put"}', "--json-value")
+    a.write("t.csv", "id,w\nk,v\n")
+    refused(checks, a.run("share", *share), "--overwrite")
+    b.must("clone", a.share(*share, "--overwrite"), "t.tsv")
+    checks.equal(b.text("t.tsv"), "id\tw\nk\tv\n", "the file wins on request")
+    objects = [{"site": "a", "day": f"2024-01-0{n}", "tags": ["x"], "n": 2**60 + n} for n in (1, 2)]
+    for kept in (objects, objects[1:]):
+        a.write("j.json", json.dumps(kept))
+        b.must("clone", a.share("j.json", "--key", "site,day"), "j")
+        checks.equal(json.loads(b.text("j")), kept, "a compound key")
+
+
+def imports(checks, a, *_):
+    a.must("space", "create", "s")
+    a.must("collection", "s", "old", "--type", "register")
+
+    def load(name, keys, *more, column="id"):
+        return a.run("import", "s", name, "-", "--format", "csv", "--key", column, *more,
+                     data=f"{column},v\n" + "".join(f"{key},1\n" for key in keys))
+
+    def stored(name):
+        return [line["key"] for line in a.must("export", "s", name).lines()]
+
+    for n, keys in enumerate(([-1, 2, 10], ["007", "7"], ["+1", "2"], ["-0", "0"], ["1.0", "2"],
+                              ["1", "9" * 30], ["1", "NA"], ["2024-01-31"], [" 1", "2"])):
+        load(f"t{n}", keys, "--infer-types")
+        checks.equal(stored(f"t{n}"), keys, "the key is lossless")
+    load("named", [2, 10], "--infer-types", column="key")
+    checks.equal(stored("named"), [2, 10], "a column named key")
+    load("old", [2, 10], "--infer-types")
+    load("plain", [2, 10])
+    checks.equal([stored("old"), stored("plain")], [["10", "2"]] * 2, "other keys stay text")
+    checks.equal((load("bad", [1, 1], "--infer-types").code, a.run("export", "s", "bad").code),
+                 (2, 1), "a refused file leaves no table")
+
+
+def test(checks):
+    for case in (imports, folders, incomplete, own_directory, tables):
+        if case.__name__ in sys.argv or len(sys.argv) == 1:
+            with Place("share") as place:
+                case(checks, *(Machine(place, name) for name in "abc"))
+
+
+if __name__ == "__main__":
+    main(test)
