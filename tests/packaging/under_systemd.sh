@@ -129,7 +129,8 @@ check 'the watchdog restarts a frozen node' 'systemctl kill -s STOP meshnode &&
     eventually "[ \$(pid) != $before ] && systemctl is-active meshnode"'
 cp kept.conf $override && systemctl daemon-reload
 echo 'nonsense = 1' >>$conf
-check 'an invalid file is not retried' '! systemctl restart meshnode && systemctl is-failed meshnode'
+check 'an invalid file is not retried' '! systemctl restart meshnode &&
+    systemctl is-failed meshnode'
 sed -i '$d' $conf && systemctl start meshnode
 before=$(pid)
 check 'an upgrade restarts it, and keeps the configuration' 'dpkg -i meshnode_*.deb &&
