@@ -140,7 +140,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_text_merges",
-        "e2e/test_late_rights", "e2e/test_share", "e2e/test_share_hosts", "e2e/test_health", "e2e/test_small_devices",
+        "e2e/test_late_rights", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts", "e2e/test_health", "e2e/test_small_devices",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",
@@ -206,6 +206,7 @@ def environment_of(flavour, **more):
     """The environment of a test: paths, test sizes and sanitizer options."""
     env = {
         "MESHSYNC_FLAVOUR": flavour,
+        "https_proxy": "",  # No test sends its made-up addresses to the machine's proxy.
         "MESHSYNC_BUILD": os.path.abspath(BUILD),
         "MESHNODE": os.path.abspath(os.path.join(folder_of(flavour), "meshnode")),
         # msgpack-c allocates up to 128 GiB for a corrupt length, which ASan takes a minute to mark.

@@ -149,7 +149,7 @@ static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *tick
 {
     if (ticket->addresses_count == 0 && !ticket->has_mailbox && admin_is_isolated(node)) {
         msy_log_write(&node->log, MSY_LOG_WARN, "node",
-                      "the ticket has no address, and this node knows no peer: add a member's "
+                      "the ticket has no address, and this node has no peer: add a member's "
                       "address as a peer");
     }
     for (uint32_t i = 0; i < ticket->addresses_count; i++) {

@@ -103,6 +103,7 @@ def new_secret(kind, *values):
 
 SETTINGS = "tests/e2e/test_settings.py"
 LAN = "tests/e2e/test_lan.py"
+NETWORKS = "tests/e2e/test_networks.py"
 PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
 RULES = "tests/e2e/cli_rules.py"
@@ -140,6 +141,10 @@ COMMANDS = {
         "lan": Option("lo", "127.0.0.1", "no-such-interface", shown_by=LAN),
         "lan-group": Option("239.1.2.3:4567", "239.1.2.4:4567", "nowhere", needs="--lan lo",
                             shown_by=LAN),
+        "advertise": Option("127.0.0.1:1", "127.0.0.1:2", "nowhere", shown_by=NETWORKS),
+        "proxy": Option("127.0.0.1:1", "none", "socks5://a:1", shown_by=NETWORKS),
+        "no-proxy": Option("a.test", "b.test", shown_by=NETWORKS),
+        "sessions-max": Option("1", "2", "513", shown_by=NETWORKS),
         "map-ports": Option(shown_by=PORTS),
         "router": Option("127.0.0.1", "127.0.0.2", "nowhere", needs="--map-ports", shown_by=PORTS),
         "exchange": Option("own", "none", "some", shown_by=LAN),

@@ -44,13 +44,18 @@ class World:
                      "-A FORWARD ! -i office -m conntrack --ctstate DNAT -j ACCEPT"):
             run(f"iptables {rule}")
         self.hub = place.node("hub")
-        self.do(self.hub, "space", "create", "lab")
+        self.create(self.hub, "lab")
         self.file = self.add_file(self.hub, "lab")
 
     def do(self, node: Node, *words: object) -> str:
         answer = node.run(*words)
-        self.checks.that(answer.code == 0, f"{words[:2]} succeeds", answer)
+        if not self.checks.that(answer.code == 0, f"{words[:2]} succeeds", answer):
+            sys.exit(1)
         return str(answer.out.strip())
+
+    def create(self, node: Node, space: str) -> None:
+        self.do(node, "space", "create", space)
+        self.do(node, "collection", space, "files", "--type", "register")
 
     def start(self, node: Node, site: str, *options: str, env: tuple[str, ...] = ()) -> None:
         self.checks.that(node.stop() in (None, 0), "the node stops in order")
@@ -74,8 +79,8 @@ class World:
 
     def shows(self, node: Node, command: str, text: str) -> None:
         found = until(lambda: text in node.run(*command.split()).out, 60)
-        self.checks.that(found, f"{node.folder}: {command} shows {text[:80]}",
-                         "" if found else node.run(*command.split()))
+        if not self.checks.that(found, f"{node.folder}: {command} shows {text[:80]}"):
+            sys.exit(repr(node.run(*command.split())))
 
 
 @contextmanager
@@ -114,6 +119,7 @@ def without_address(world: World) -> Node:
     invite = world.hub.run("space", "invite", "lab")
     for answer in (invite, home.run("space", "join", invite.out.strip())):
         world.checks.that(answer.code == 0 and "has no address" in answer.err, "a warning", answer)
+    world.checks.that("warning" in world.hub.json("space", "invite", "lab").one(), "also in JSON")
     world.start_hub("--advertise", PUBLIC, "--advertise", NAMED)
     world.checks.equal(world.hub.run("space", "invite", "lab").err, "", "no warning")
     world.start(home, "home", "--peer", PUBLIC)
@@ -133,7 +139,7 @@ def across_nat(world: World, home: Node) -> None:
     world.checks.equal(home.stop(), 0, "the first peer leaves")
     world.shows(late, "get lab files f", world.file)
     world.start(home, "home")  # The full hub still serves mailboxes.
-    world.do(home, "space", "create", "far")
+    world.create(home, "far")
     world.do(home, "relay", "add", "far", world.do(world.hub, "relay", "create", "far"))
     world.shows(home, "relay status far", PUBLIC)
     world.checks.equal(late.stop(), 0, "the second peer leaves")
@@ -144,9 +150,9 @@ def despite_proxy(world: World, home: Node) -> None:
                 broken_proxy(b""), broken_proxy(b"HTTP/1.1 403 No\r\n\r\n"),
                 broken_proxy(b"HTTP/1.1 200 OK\r\n\r\n")):
         world.start(home, "home", env=(f"https_proxy={url}",))
-        world.do(home, "put", "lab", "notes", "k", url)
-        world.shows(world.hub, "get lab notes k", url)
-        world.do(home, "put", "far", "notes", "k", url)
+        world.do(home, "put", "lab", "files", "k", url)
+        world.shows(world.hub, "get lab files k", url)
+        world.do(home, "put", "far", "files", "k", url)
         world.do(home, "wait", "far", "--relay")
 
 
@@ -162,7 +168,7 @@ def through_proxy(world: World, home: Node) -> Node:
 
     # The proxy resolves the name of both.
     world.start_hub("--config", world.place.write("hub.conf", f"[node]\nadvertise = {NAMED}\n"))
-    world.do(office, "space", "create", "named")
+    world.create(office, "named")
     relayed = world.add_file(office, "named")
     world.do(office, "relay", "add", "named", world.do(world.hub, "relay", "create", "named"))
     desk = world.guest("desk", world.hub)

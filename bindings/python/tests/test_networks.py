@@ -48,7 +48,7 @@ def test_a_ticket_without_an_address(tmp_path: Path, caplog: pytest.LogCaptureFi
         assert ticket.addresses == []
         eventually(lambda: "no address, because" in caplog.text)
         guest.join(ticket)
-        eventually(lambda: "no address, and this node knows no peer" in caplog.text)
+        eventually(lambda: "no address, and this node has no peer" in caplog.text)
 
 
 @pytest.mark.parametrize("from_environment", [False, True])

@@ -18,12 +18,20 @@
 /* Prints the text on a line, or as {"NAME":text} with --json. */
 static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)
 {
+    static const char warning[] =
+        "the ticket has no address, because this node has never listened: start 'meshnode run "
+        "--listen ADDR:PORT' and invite again, or its holder needs --peer or --lan";
+    const bool warns = pasted_ticket_lacks_address(text);
     if (!ctx->json) {
         io_printf(&ctx->io, "%s\n", text);
+        if (warns) {
+            cli_warn(ctx, "%s", warning);
+        }
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, name, json_string(text))) {
+    if (!json_put(line, name, json_string(text)) ||
+        (warns && !json_put(line, "warning", json_string(warning)))) {
         json_decref(line);
         return no_memory(ctx);
     }
@@ -119,11 +127,6 @@ static int invite_make(struct cli_context *ctx, meshsync_space *space)
     meshsync_status status = invite_create(ctx, space, &request, text, id, &error);
     code = status == MESHSYNC_OK ? invite_print_text(ctx, "ticket", text)
                                  : cli_error(ctx, status, &error);
-    if (code == CLI_EXIT_DONE && pasted_ticket_lacks_address(text)) {
-        cli_warn(ctx, "the ticket has no address, because this node has never listened: start "
-                      "'meshnode run --listen ADDR:PORT' and invite again, or its holder needs "
-                      "--peer or --lan");
-    }
     explicit_bzero(text, MESHSYNC_TICKET_TEXT_BYTES_MAX); /* The ticket is secret. */
     free(text);
     return code == CLI_EXIT_DONE && !io_deliver(&ctx->io) ? invite_roll_back(ctx, space, id) : code;
