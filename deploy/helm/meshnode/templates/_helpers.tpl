@@ -61,7 +61,7 @@ capabilities: {drop: [ALL]}
 or a list that has its own quotes stays as it is. */}}
 {{- define "meshnode.setting" -}}
 {{- $value := last . | toString -}}
-{{- $list := has (first .) (list "collections" "tags" "topics" "subjects" "nodes" "peer") -}}
+{{- $list := has (first .) (list "collections" "tags" "nodes" "brokers" "events" "owns" "peer" "advertise") -}}
 {{- $quoted := regexMatch (ternary `(^|[ ,])["']` `^("[^"]*"|'[^']*')$` $list) $value -}}
 {{- if and (not $quoted) (regexMatch `^[#;"'\s\x{2018}-\x{201f}]|\s([#;]|$)` $value) -}}
 {{- $mark := contains `"` $value | ternary `'` `"` -}}
