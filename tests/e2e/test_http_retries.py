@@ -38,8 +38,11 @@ def pages(checks, api):
     for day in (-1, 2, 10):
         api.put(f"{C}/t/keys/oslo/{day}", '{"x": 1.5, "label": "a"}')
         api.txn(200, {"op": "add", "collection": "e", "key": "k", "value": str(day)})
+    api.put(C + "/u?key=a:str,b:str&columns=x:f8")
+    for key in ("a/b", "a/bb", "a/c"):
+        api.put(f"{C}/u/keys/{key}", '{"x": 1}')
     for path in (C, C + "/r/keys", C + "/r/keys?reverse", C + "/t/keys?prefix=oslo/&from=oslo/0",
-                 C + "/t/keys?reverse", C + "/e/keys/k", C + "/e/history/k", C + "/r/quarantine",
+                 C + "/u/keys?reverse", C + "/e/keys/k", C + "/e/history/k", C + "/r/quarantine",
                  S + "/diff?from=k", S + "/conflicts", S + "/tags", S + "/connectors"):
         checks.equal(items(api, path), api.get(path).lines(), f"the pages of {path}")
     for accept, paged in (("application/json", True), ("Application/JSON; q=0.5, */*;q=0.0", True),
@@ -120,11 +123,11 @@ def crashes(checks, api):
     increment(api, "once")
     version = increment(api, "killed-midway", 202, "?ack=1&timeout=1ms").json()["version"]
     checks.equal(count(api) - before, 1, "a retry after a crash")
-    do(api, "erase", "s", "r", "p1", "--yes")
+    do(api, "erase", "s", "r", "p1")
     put(202, "p1")
     api.expect(404, "GET", C + "/r/keys/p1")
     api.put(C + "/r/keys/p2", "later")
-    do(api, "compact", "s", "--keep", "0")
+    do(api, "space", "compact", "s")
     put(409, "p2")
     checks.that(not any(b"killed-midway" in path.read_bytes()
                         for path in Path(api.node.folder).glob("*") if path.is_file()),
@@ -190,7 +193,7 @@ def failover(checks, place):
     a.expect(200, "DELETE", C + "/r/keys/gone")
     write(a, "gone")
     assert converged([a.node, b.node], "s", 120)
-    do(a, "compact", "s", "--keep", "0")
+    do(a, "space", "compact", "s")
     checks.equal(resumed(a, version)[0], None, "a compacted node starts with reread")
     assert converged([a.node, b.node], "s", 120)
     recent = write(b, "recent")
@@ -203,7 +206,14 @@ def failover(checks, place):
     b.start()
     rejoin()
     checks.equal(resumed(b, version)[0], None, "a restored node that has installed a snapshot")
-    assert (a.node.stop(), b.node.stop()) == (0, 0)
+    assert a.node.stop() == 0
+    version = write(b, "void")
+    device, = (row["id"] for row in b.get(S + "/devices").lines() if row["self"])
+    do(a, "access", "revoke", "s", device)
+    assert b.node.stop() == 0
+    a.start()
+    checks.that("void" not in resumed(a, version), "a version that will never arrive")
+    assert a.node.stop() == 0
 
 
 def test(checks):

@@ -16,7 +16,7 @@ import web_tools
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "e2e"))
 from http_support import Api, C, S, next_event, quote  # noqa: E402
-from support import ROOT, Place, main  # noqa: E402
+from support import ROOT, Place, main, until  # noqa: E402
 
 HERE = Path(__file__).resolve().parent
 PYTHON_TOOL = "openapi-python-client==0.29.1"
@@ -32,24 +32,26 @@ def run(folder, *argv, **environment):
 
 @contextlib.contextmanager
 def nginx(place, api):
-    """Yields the port of an nginx that inherits its listening socket."""
+    """Yields the port of an nginx in front of the node."""
     guide = Path(ROOT, "docs/guides/http.md").read_text(encoding="utf-8")
     recipe = re.search(r"```nginx\n(.*?)```", guide, re.DOTALL)[1].replace("8701", str(api.port))
     folders = "".join(f"{name}_temp_path temporary;"
                       for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        listener.setblocking(False)
-        port = listener.getsockname()[1]
+    with socket.socket() as reserved:  # Bound but not listening, so only nginx can take it.
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        port = reserved.getsockname()[1]
         place.write("nginx.conf", "daemon off; master_process off; pid nginx.pid; events {} http {"
                     f"access_log off; {folders} server {{ listen 127.0.0.1:{port};\n{recipe} }} }}")
         process = subprocess.Popen(
             [shutil.which("nginx") or "/usr/sbin/nginx", "-p", place.folder, "-c", "nginx.conf",
-             "-e", "stderr"], pass_fds=[listener.fileno()], env={"NGINX": f"{listener.fileno()};"})
-    try:
-        yield port
-    finally:
-        process.kill()
-        process.wait()
+             "-e", "stderr"])
+        try:
+            assert until(Path(place.path("nginx.pid")).exists, 120)  # It listens by then.
+            yield port
+        finally:
+            process.kill()
+            process.wait()
 
 
 def keys(checks, api, proxy):
