@@ -39,7 +39,7 @@ def pages(checks, api):
         api.put(f"{C}/t/keys/oslo/{day}", '{"x": 1.5, "label": "a"}')
         api.txn(200, {"op": "add", "collection": "e", "key": "k", "value": str(day)})
     api.put(C + "/u?key=a:str,b:str&columns=x:f8")
-    for key in ("a/b", "a/bb", "a/c"):
+    for key in ("a/b", "a/", "/"):
         api.put(f"{C}/u/keys/{key}", '{"x": 1}')
     for path in (C, C + "/r/keys", C + "/r/keys?reverse", C + "/t/keys?prefix=oslo/&from=oslo/0",
                  C + "/u/keys?reverse", C + "/e/keys/k", C + "/e/history/k", C + "/r/quarantine",
@@ -206,14 +206,23 @@ def failover(checks, place):
     b.start()
     rejoin()
     checks.equal(resumed(b, version)[0], None, "a restored node that has installed a snapshot")
+    revocation(checks, a, b)
+
+
+def revocation(checks, a, b):
+    c = Api(checks, a.place, "third", do(a, "space", "invite", "s").one()["ticket"],
+            [a.node.address(), b.node.address()])
+    assert converged([a.node, b.node, c.node], "s", 120)
     assert a.node.stop() == 0
     version = write(b, "void")
+    c.get(f"{S}?after={version}")
     device, = (row["id"] for row in b.get(S + "/devices").lines() if row["self"])
-    do(a, "access", "revoke", "s", device)
     assert b.node.stop() == 0
-    a.start()
-    checks.that("void" not in resumed(a, version), "a version that will never arrive")
-    assert a.node.stop() == 0
+    do(a, "access", "revoke", "s", device)
+    a.start(peers=[c.node.address()])
+    assert until(lambda: c.ask("GET", C + "/r/keys/void").status == 404, 120)
+    checks.equal(resumed(c, version)[:1], [None], "a revocation has cancelled the last event")
+    assert (a.node.stop(), c.node.stop()) == (0, 0)
 
 
 def test(checks):

@@ -11,6 +11,7 @@
 #include "commit.h"
 #include "files/bytes.h"
 #include "files/links.h"
+#include "http/server.h"
 #include "lookup.h"
 #include "ml/rules.h"
 #include "print.h"
@@ -239,7 +240,8 @@ static int scan_all(struct reading *reading, const char *collection,
         meshsync_entry entry;
         meshsync_snapshot_release(reading->snapshot);
         status = meshsync_scan_next(scan, &entry, &reading->error);
-        if (status == MESHSYNC_OK && !scan_print(reading, collection, &entry)) {
+        if (status == MESHSYNC_OK && http_page_takes(ctx, entry.key, 0) &&
+            !scan_print(reading, collection, &entry)) {
             code = no_memory(ctx);
         }
     }
@@ -279,7 +281,7 @@ int cmd_scan(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         options.prefix = bounds[0].bytes;
-        options.from = bounds[1].bytes;
+        options.from = http_page_start(ctx, bounds[1].bytes);
         code = scan_all(&reading, argv[1], &options);
     }
     reading_close(&reading);
@@ -305,12 +307,11 @@ static bool members_print(struct cli_context *ctx, meshsync_bytes element, int m
 
 static int members_list(struct reading *reading, const char *collection, const char *key_text)
 {
-    const struct cli_args *args = &reading->ctx->args;
-    const meshsync_bytes key = cli_bytes(args, key_text);
+    const meshsync_bytes key = cli_bytes(&reading->ctx->args, key_text);
     const meshsync_scan_options options = {
         .size = sizeof options,
         .below = {&key, 1},
-        .from = cli_bytes(args, cli_text(args, CLI_OPT_FROM_KEY)) /* A page of the HTTP API. */};
+        .from = http_page_start(reading->ctx, (meshsync_bytes){NULL, 0})};
     struct cli_context *ctx = reading->ctx;
     meshsync_scan *scan = NULL;
     meshsync_entry entry;
@@ -326,7 +327,7 @@ static int members_list(struct reading *reading, const char *collection, const c
         size_t len = 0;
         meshsync_snapshot_release(reading->snapshot);
         status = meshsync_scan_next(scan, &entry, &reading->error);
-        if (status == MESHSYNC_OK &&
+        if (status == MESHSYNC_OK && http_page_takes(ctx, entry.key, 1) &&
             (meshsync_entry_part(entry.key, 1, part, &len) != MESHSYNC_OK ||
              !members_print(ctx, (meshsync_bytes){part, len}, -1))) {
             code = no_memory(ctx);

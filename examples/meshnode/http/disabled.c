@@ -65,6 +65,19 @@ int http_mark_commit(struct cli_context *ctx, meshsync_txn *txn, uint64_t ops)
     return CLI_EXIT_DONE;
 }
 
+meshsync_bytes http_page_start(const struct cli_context *ctx, meshsync_bytes otherwise)
+{
+    (void)ctx;
+    return otherwise;
+}
+
+bool http_page_takes(struct cli_context *ctx, meshsync_bytes path, uint32_t part)
+{
+    (void)path;
+    (void)part;
+    return !http_is_request(ctx);
+}
+
 static meshsync_status disabled_check(const struct settings *settings, meshsync_error *error)
 {
     return settings->http.listen == NULL

@@ -7,6 +7,7 @@
 
 #include "commands.h"
 #include "http/request.h"
+#include "http/server.h"
 
 enum { PAGING_BYTES_MAX = 4 << 20 /* A client holds a whole page in memory. */ };
 
@@ -19,11 +20,16 @@ static enum MHD_Result paging_accept(void *user, enum MHD_ValueKind kind, const 
     return MHD_YES;
 }
 
-/* Returns the member at whose value the command can start, or NULL if it cannot seek. */
-static const char *paging_seek_member(const struct request *request)
+/* Returns true if the command can start at a key. */
+static bool paging_seeks(const struct request *request)
 {
-    const cli_handler handler = request->ctx.command->handler;
-    return handler == cmd_scan ? "key" : handler == cmd_members ? "element" : NULL;
+    return request->ctx.command->handler == cmd_scan ||
+           request->ctx.command->handler == cmd_members;
+}
+
+static bool paging_is_full(const struct request *request)
+{
+    return request->lines >= request->page.size || request->out.len >= PAGING_BYTES_MAX;
 }
 
 static void paging_drop_option(struct cli_args *args, enum cli_option option)
@@ -40,8 +46,7 @@ static void paging_drop_option(struct cli_args *args, enum cli_option option)
 static bool paging_read_token(struct request *request)
 {
     struct paging *page = &request->page;
-    struct cli_args *args = &request->ctx.args;
-    const bool seeks = paging_seek_member(request) != NULL;
+    const bool seeks = paging_seeks(request);
     uint8_t *bytes = NULL;
     size_t len = 0;
     const bool valid = page->token[0] == (seeks ? 'k' : 'i') &&
@@ -49,17 +54,10 @@ static bool paging_read_token(struct request *request)
                        (seeks || len == sizeof page->last);
     if (valid) { /* The decoded bytes are shorter than their text. */
         memcpy(page->token, len > 0 ? bytes : page->last, len);
-        page->token[len] = '\0';
+        page->start = (meshsync_bytes){(const uint8_t *)page->token, len};
     }
     free(bytes);
     page->skipping = !seeks;
-    page->only_empty = seeks && len == 0 && cli_given(args, CLI_OPT_REVERSE);
-    if (valid && seeks) {
-        paging_drop_option(args, CLI_OPT_FROM_KEY);
-        args->given[args->given_count++] =
-            (struct cli_use){.option = CLI_OPT_FROM_KEY, .text = page->token};
-        args->binary[args->binary_count++] = (meshsync_bytes){(const uint8_t *)page->token, len};
-    }
     return valid || request_refuse(request, 400, "page takes the 'next' of this list's last page");
 }
 
@@ -105,39 +103,59 @@ static void paging_identify(const json_t *line, uint8_t id[HTTP_ID_BYTES])
     (void)crypto_generichash_final(&state, id, HTTP_ID_BYTES);
 }
 
-static char *paging_key_text(const json_t *key)
+meshsync_bytes http_page_start(const struct cli_context *ctx, meshsync_bytes otherwise)
 {
-    const char *encoded = json_string_value(json_object_get(key, "b64"));
-    return encoded != NULL ? strdup(encoded)
-                           : base64_text(json_string_value(key), json_string_length(key));
+    const struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
+    return request != NULL && request->page.start.data != NULL ? request->page.start : otherwise;
+}
+
+/* The token holds the stored key, because the text of a typed key can also mean a range. */
+bool http_page_takes(struct cli_context *ctx, meshsync_bytes path, uint32_t part)
+{
+    struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
+    uint8_t key[MESHSYNC_PATH_BYTES_MAX];
+    size_t len = 0;
+    if (request == NULL || request->page.size == 0) {
+        return true;
+    }
+    struct paging *page = &request->page;
+    const bool valid = meshsync_entry_part(path, part, key, &len) == MESHSYNC_OK;
+    if (!valid || paging_is_full(request)) {
+        page->next = valid && page->next == NULL ? base64_text(key, len) : page->next;
+        ctx->io.broken = ctx->io.broken || page->next == NULL;
+        return false;
+    }
+    /* A scan takes the empty key for no bound, so a reverse scan cannot start there. */
+    return len == 0 || page->start.data == NULL || page->start.len > 0 ||
+           !cli_given(&ctx->args, CLI_OPT_REVERSE);
+}
+
+/* Like http_page_takes(), for a list that is read from its beginning. */
+static bool paging_takes_line(struct request *request, const json_t *line)
+{
+    struct paging *page = &request->page;
+    uint8_t id[HTTP_ID_BYTES];
+    paging_identify(line, id);
+    page->skipping = page->skipping && memcmp(id, page->start.data, sizeof id) != 0;
+    if (page->skipping || page->next != NULL) {
+        return false;
+    }
+    /* Items that look alike stay on one page, because a token names the first of them. */
+    if (paging_is_full(request) && memcmp(id, page->last, sizeof id) != 0) {
+        page->next = base64_text(id, sizeof id);
+        request->ctx.io.broken = request->ctx.io.broken || page->next == NULL;
+        return false;
+    }
+    memcpy(page->last, id, sizeof id);
+    return true;
 }
 
 void paging_add(struct request *request, const json_t *line)
 {
-    struct paging *page = &request->page;
     struct io *io = &request->ctx.io;
-    const char *member = paging_seek_member(request);
-    const json_t *key = member != NULL ? json_object_get(line, member) : NULL;
-    uint8_t id[HTTP_ID_BYTES] = {0};
-    if (page->next != NULL ||
-        (page->only_empty && (!json_is_string(key) || json_string_length(key) > 0))) {
+    if (!paging_seeks(request) && !paging_takes_line(request, line)) {
         return;
     }
-    if (key == NULL) {
-        paging_identify(line, id);
-    }
-    page->skipping = page->skipping && memcmp(id, page->token, sizeof id) != 0;
-    if (page->skipping) {
-        return;
-    }
-    /* Items that look alike stay on one page, because a token names the first of them. */
-    if ((request->lines >= page->size || request->out.len >= PAGING_BYTES_MAX) &&
-        (key != NULL || memcmp(id, page->last, sizeof id) != 0)) {
-        page->next = key != NULL ? paging_key_text(key) : base64_text(id, sizeof id);
-        io->broken = io->broken || page->next == NULL;
-        return;
-    }
-    memcpy(page->last, id, sizeof id);
     io_text(io, request->lines++ == 0 ? "{\"items\":[" : ",");
     json_print(io, line);
 }
@@ -161,7 +179,7 @@ void paging_end(struct request *request)
     }
     io_text(io, request->lines == 0 ? "{\"items\":[]" : "]");
     if (page->next != NULL) {
-        io_text(io, paging_seek_member(request) != NULL ? ",\"next\":\"k" : ",\"next\":\"i");
+        io_text(io, paging_seeks(request) ? ",\"next\":\"k" : ",\"next\":\"i");
         io_text(io, page->next);
         io_text(io, "\"");
     }

@@ -64,10 +64,10 @@ enum { HTTP_ID_BYTES = 16 };
 struct paging {
     char *token, *size_text;     /* ?page, which is decoded in place, and ?page_size. */
     uint64_t size;               /* 0 if the list is sent as lines. */
+    meshsync_bytes start;        /* The decoded token. `data` is NULL on the first page. */
     char *next;                  /* Owned. Set once the page is full and another item follows. */
     uint8_t last[HTTP_ID_BYTES]; /* Identifies the last item of the page. */
     bool skipping;               /* The item that the token names has not appeared yet. */
-    bool only_empty;             /* Only the empty key is left, at which no scan can start. */
 };
 
 struct request {

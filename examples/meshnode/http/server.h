@@ -23,5 +23,9 @@ int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry);
 /* If the request has an Idempotency-Key, adds to the lineage a note by which a retry finds the
  * commit. `ops` is the count that the reply will report. Returns an exit code. */
 int http_mark_commit(struct cli_context *ctx, meshsync_txn *txn, uint64_t ops);
+/* Returns the key or set element at which the requested page starts, or else `otherwise`. */
+meshsync_bytes http_page_start(const struct cli_context *ctx, meshsync_bytes otherwise);
+/* Returns false if a page is requested, and the key in this part of the path is not on it. */
+bool http_page_takes(struct cli_context *ctx, meshsync_bytes path, uint32_t part);
 
 #endif
