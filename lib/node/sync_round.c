@@ -159,6 +159,25 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     return status == MESHSYNC_E_TIMEOUT && round->peers > 0 ? MESHSYNC_OK : status;
 }
 
+/* Names a full peer or a proxy as the cause, because the usual remedy does not apply to them, and a
+ * short-lived node cannot be asked afterwards. */
+static void round_explain_dial(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    bool named = false;
+    if (error == NULL || strcmp(error->message, round_no_peer) != 0) {
+        return;
+    }
+    for (uint32_t i = 0; msy_network_peer_at(node->network, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.last_error == MESHSYNC_E_LIMIT ||
+            (!named && strstr(peer.last_error_text, "the proxy ") != NULL)) {
+            (void)msy_fail(error, MESHSYNC_E_TIMEOUT, "no peer to sync with: %.60s: %s",
+                           peer.address, peer.last_error_text);
+            named = true;
+        }
+    }
+}
+
 /* Names a refusal as the cause of a timeout. A space that was left is the cause only if the node
  * has no other. */
 static void round_explain(meshsync_node *node, meshsync_error *error)
@@ -270,6 +289,7 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
         status = msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
     }
     if (status == MESHSYNC_E_TIMEOUT) {
+        round_explain_dial(node, error);
         round_explain(node, error);
     }
     report->in_bytes = round.in_bytes;

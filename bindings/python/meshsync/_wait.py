@@ -59,6 +59,9 @@ class WaitMixin(RelayMixin):
                     why = relay.problem
                 elif (state := self.catch_up_state()).has_data and state.message:
                     why += f"; {state.message}"
+                elif (peers := self.node.peers()) and not any(peer["spaces"] for peer in peers):
+                    why += "".join(f"; {peer['address']}: {peer['error']}"
+                                   for peer in peers[:4] if peer["error"])
                 raise Timeout(f"{failure} after {timeout:g} s: {why}")
 
     def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,

@@ -71,6 +71,21 @@ def test_the_proxy_is_asked(tmp_path: Path, monkeypatch: pytest.MonkeyPatch,
                 ms.open(tmp_path, proxy=url[:-1])
 
 
+def test_waits_name_a_full_hub(tmp_path: Path) -> None:
+    def says_full(wait: Callable[[], object]) -> bool:
+        with pytest.raises(ms.Timeout) as caught:
+            wait()
+        return "the peer is full" in str(caught.value)
+
+    with (ms.open(tmp_path / "hub", listen="127.0.0.1:0", sessions_max=1) as hub,
+          ms.open(tmp_path / "first") as first,
+          ms.open(tmp_path / "late", metered="notes") as late):
+        ticket = hub.space("s").invite()
+        first.join(ticket, wait=60)
+        eventually(lambda: says_full(lambda: late.join(ticket, wait=0.05)))
+        eventually(lambda: says_full(lambda: late.sync(timeout=0.05)))
+
+
 @pytest.mark.parametrize("name, value", [
     *(("advertise", value) for value in ("hub", "hub:0", "0.0.0.0:1", "[::]:1", "unix:/a",
                                          "http://hub:1", "a:1,b:1,c:1,d:1,e:1", "h" * 300 + ":1")),
