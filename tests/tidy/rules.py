@@ -14,7 +14,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h",
              "base/link_walk.h", "base/branch_records.h")
 # meshnode links the static library, and writes its own files through the same layer.
-MESHNODE_UTILITIES = ("fs/fs.h", "fs/tree.h")
+MESHNODE_UTILITIES = ("fs/fs.h", "fs/tree.h", "secure/ticket_format.h", "system/pulse.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
