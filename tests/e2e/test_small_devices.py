@@ -43,14 +43,21 @@ def memory(checks, api):
     size = 15_000_000 if MEASURES else 5_000_000
     for what, status, body in (
             ("tiny elements", 413, put(listed("{}", size))),
-            ("deep nesting", 413, put(listed("[" * 500 + "]" * 500, size))),
+            ("deep nesting", 413, put(listed("[" * 500 + "]" * 500, 5_000_000))),
             ("many members", 413, put("{" + ",".join(f'"{i}":0' for i in range(500_000)) + "}")),
             ("many operations", 413, listed(put(1), size)),
             ("a string", 413, put('"\\n' + "x" * size + '"')),
-            ("an array", 400, put(f'{{"array":{listed("0", size)},"dtype":"f8","shape":[1]}}',
+            ("an array", 400, put(f'{{"array":{listed("0", size // 4)},"dtype":"f8","shape":[1]}}',
                                   more=',"type":"array"'))):
         api.expect(status, "POST", S + "/txn", body)
         small("refusing " + what)
+    api.put(C + "/q?type=register")
+    rules = {"properties": {"a": {"maxItems": 3, "uniqueItems": True,
+                                  "items": {"maximum": 5, "required": ["x"]}}}}
+    checks.equal(api.node.run("rules", "s", "q", api.place.write("q", json.dumps(rules))).code, 0,
+                 "rules are set")
+    api.expect(400, "PUT", C + "/q/keys/big", f'{{"a":{listed("{}", 1_500_000)}}}', JSON)
+    small("checking rules")
     api.put(C + "/r/keys/big", listed("{}", 1_500_000), JSON)
     checks.that(api.get(C + "/r/keys/big").json()["value"] == [{}] * 500_000, "a large value")
     small("writing and reading a value")
@@ -60,7 +67,7 @@ def large_like_small(checks, api):
     """White space makes a text large without changing its meaning."""
     def outcome(text):
         reply = api.ask("POST", S + "/txn", text.encode())
-        return api.get(C + "/r/files/big").body if reply.status == 200 else reply.body
+        return api.get(C + "/r/keys/big").json()["value"] if reply.status == 200 else reply.body
 
     for text in (put(r'{"a":[-0, -0.0,1e-0,"\u00e9\/\ud83d\ude00\u000a\u001f\\"," é\" -0",{ }]}'),
                  put(r'[{"a":1,"b":{"a":2},"\u0061":3}]'), put(r'[["\ud800"]]'), put("[[1,]]"),
@@ -70,6 +77,12 @@ def large_like_small(checks, api):
         large = "{" + " " * 70_000 + text[1:]
         checks.equal([outcome(large), outcome(f"[{large}]")],
                      [outcome(text), outcome(f"[{text}]")], text)
+    for status, items in ((200, '1,{"x":[]},"\\u0000"'), (400, "1,6"), (400, "1,2,3,4"),
+                          (400, "[1],[1]"), (400, '{"y":1}'), (400, "[1e999]"), (400, "1,"),
+                          (200, "-" + "9" * 30), (400, '[{"\\u0000" :1}]'), (400, '["\\ud800"]')):
+        for padding in ("", " " * 70_000):
+            api.txn(status, {"op": "put", "collection": "q", "key": "k", "type": "json",
+                             "value": f'{{"a":[9],"a":[{padding}{items}]}}'})
     row = {"id": "big", "a": {"b": {"c": {"d": list(range(20_000)), "e": {}}}}}
     answer = api.node.run("import", "s", "m", api.place.write("m.jsonl", json.dumps(row)),
                           "--key", "id")
@@ -126,8 +139,8 @@ def readers(checks, api):
     checks.that(until(lambda: not_asked() is None, 60), "a reader starts a survey")
     checks.equal([(record["command"], "version" in record)
                   for record in log(api.node, "--who", "reader")], [("survey", True)], "on record")
-    checks.that(until(lambda: api.node.run("scan", "s", "_survey").out.count("\n") == 3, 60),
-                "both nodes answer")
+    checks.that(until(lambda: [row["answer"] for row in peer.json("survey", "s", "--cached")
+                               .one()["nodes"]] == ["self", "fresh"], 60), "the node answers it")
     checks.equal((peer.stop(), api.node.stop()), (0, 0), "the nodes stop")
     api.start("[node]\naudit = off")
     before = written()

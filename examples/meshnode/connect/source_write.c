@@ -469,9 +469,10 @@ static bool patch_store(struct source_writer *writer, meshsync_txn *txn, json_t 
                          &target->tables.error);
     }
     struct owned_value value;
-    const bool good = value_from_json(object, "json", &value) == NULL
-                          ? write_value(writer, txn, &value.value)
-                          : write_no_memory(writer);
+    const char *problem = value_from_json(object, "json", &value);
+    const bool good = problem == NULL              ? write_value(writer, txn, &value.value)
+                      : problem == value_too_large ? row_fail(&writer->error, "value", problem)
+                                                   : write_no_memory(writer);
     owned_value_fini(&value);
     return good;
 }

@@ -15,7 +15,7 @@ enum { ROW_MEMBERS_BYTES = 160 };
 
 bool row_fail(struct row_error *error, const char *member, const char *message)
 {
-    error->status = MESHSYNC_E_INVALID;
+    error->status = message == value_too_large ? MESHSYNC_E_LIMIT : MESHSYNC_E_INVALID;
     (void)snprintf(error->message, sizeof error->message, "\"%.64s\" %s", member, message);
     return false;
 }

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "reader/json_buffer.h"
+
 static const char *const value_type_names[] = {
     [MESHSYNC_VALUE_NIL] = "nil",       [MESHSYNC_VALUE_BYTES] = "bytes",
     [MESHSYNC_VALUE_STRING] = "string", [MESHSYNC_VALUE_INT] = "int",
@@ -18,6 +20,7 @@ static const char *const value_type_names[] = {
 enum { VALUE_TYPES_COUNT = (int)(sizeof value_type_names / sizeof value_type_names[0]) };
 
 static const char value_no_memory[] = "out of memory";
+const char value_too_large[] = "is over the limit of 4194304 bytes: store it as a file";
 
 const char *value_type_name(int32_t type)
 {
@@ -121,17 +124,25 @@ static const char *value_of_text(const json_t *json, struct owned_value *out)
     return utf8_valid(out->value.bytes.data, out->value.bytes.len) ? NULL : "is not valid UTF-8";
 }
 
+/* Stops one byte beyond the limit of a value. */
+static void value_collect(void *user, const void *data, size_t len)
+{
+    struct json_buffer *text = user;
+    const size_t left = MESHSYNC_VALUE_BYTES_MAX + 1 - text->len;
+    json_buffer_add(text, data, len < left ? len : left);
+}
+
 /* Stores JSON as compact text. */
 static const char *value_of_any_json(const json_t *json, struct owned_value *out)
 {
-    char *text = json_text(json, JSON_ONE_LINE);
-    if (text == NULL) {
-        return value_no_memory;
-    }
-    out->memory = text;
+    struct json_buffer text = {.data = NULL};
+    json_write(json, JSON_ONE_LINE, value_collect, &text);
+    out->memory = text.data;
     out->value.type = MESHSYNC_VALUE_JSON;
-    out->value.bytes = meshsync_bytes_of(text);
-    return NULL;
+    out->value.bytes = (meshsync_bytes){out->memory, text.len};
+    return text.failed                           ? value_no_memory
+           : text.len > MESHSYNC_VALUE_BYTES_MAX ? value_too_large
+                                                 : NULL;
 }
 
 /* A number with a fraction or exponent becomes a float. An integer beyond 64 bits becomes a string,

@@ -75,6 +75,8 @@ struct owned_bytes {
 };
 void owned_bytes_fini(struct owned_bytes *owned);
 
+/* The one message of these conversions that means E_LIMIT. */
+extern const char value_too_large[];
 /* Conversions from JSON. Each returns NULL on success, or an error message. Release *out in either
  * case. */
 const char *value_from_json(const json_t *json, const char *type, struct owned_value *out);

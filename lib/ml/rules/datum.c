@@ -25,6 +25,7 @@ static inline void datum_set_real(struct msy_datum *datum, double real)
 
 void msy_datum_of_json(const json_t *json, struct msy_datum *datum)
 {
+    struct msy_unparsed large;
     *datum = (struct msy_datum){.type = MSY_JSON_NULL, .json = json};
     if (json_is_boolean(json)) {
         datum->type = MSY_JSON_BOOLEAN;
@@ -35,6 +36,8 @@ void msy_datum_of_json(const json_t *json, struct msy_datum *datum)
         datum->type = MSY_JSON_INTEGER;
         datum->integer = json_integer_value(json);
         datum->real = json_number_value(json);
+    } else if (msy_large_json_unparsed(json, &large)) {
+        datum->type = MSY_JSON_ARRAY;
     } else if (json_is_string(json)) {
         datum->type = MSY_JSON_STRING;
         datum->text = msy_bytes(json_string_value(json), json_string_length(json));
@@ -99,6 +102,29 @@ bool msy_datum_is_multiple(const struct msy_datum *number, const struct msy_datu
     return fabs(rest) <= fmax(noise, fmin(unit->real, 1) * 1e-9);
 }
 
+static bool datum_names_nonfinite(meshsync_bytes text)
+{
+    return msy_bytes_equal(text, meshsync_bytes_of("NaN")) ||
+           msy_bytes_equal(text, meshsync_bytes_of("Infinity")) ||
+           msy_bytes_equal(text, meshsync_bytes_of("-Infinity"));
+}
+
+static bool datum_large_is_finite(struct msy_json_span rest)
+{
+    bool finite = true;
+    char text[64]; /* Holds "-Infinity" with every letter escaped. */
+    size_t len = 0;
+    for (struct msy_json_span item; msy_json_next(&rest, NULL, &item);) {
+        if (item.at[0] == '"' && item.len <= sizeof text && msy_json_decode(item, text, &len) &&
+            datum_names_nonfinite(msy_bytes(text, len))) {
+            finite = false;
+        } else if (!msy_json_is_number(item.at, item.len)) {
+            return true;
+        }
+    }
+    return finite;
+}
+
 bool msy_datum_is_finite(const struct msy_datum *datum)
 {
     /* Inside a dict, an infinity arrives as the largest float, or as a string in a vector. */
@@ -107,14 +133,16 @@ bool msy_datum_is_finite(const struct msy_datum *datum)
         (datum->list != NULL && datum->kind != MESHSYNC_KIND_STR)) {
         return finite;
     }
+    struct msy_unparsed large;
+    if (msy_large_json_unparsed(datum->json, &large)) {
+        return datum_large_is_finite(large.text);
+    }
     for (size_t i = 0; i < msy_datum_length(datum); i++) {
         const json_t *item = json_array_get(datum->json, i);
         const meshsync_bytes text =
             datum->list != NULL ? datum->list->items[i].bytes
                                 : msy_bytes(json_string_value(item), json_string_length(item));
-        if (msy_bytes_equal(text, meshsync_bytes_of("NaN")) ||
-            msy_bytes_equal(text, meshsync_bytes_of("Infinity")) ||
-            msy_bytes_equal(text, meshsync_bytes_of("-Infinity"))) {
+        if (datum_names_nonfinite(text)) {
             finite = false;
         } else if (!json_is_number(item)) {
             return true;
@@ -148,6 +176,10 @@ bool msy_datum_is_partial(const struct msy_datum *datum)
 size_t msy_datum_length(const struct msy_datum *array)
 {
     const meshsync_cell *list = array->list;
+    struct msy_unparsed large;
+    if (msy_large_json_unparsed(array->json, &large)) {
+        return large.count;
+    }
     return list == NULL           ? json_array_size(array->json)
            : list->type.lists > 0 ? list->items_count
                                   : list->type.shape[0];
@@ -204,11 +236,30 @@ int msy_moment_compare(const struct msy_moment *a, const struct msy_moment *b)
 
 /* ---- Cells ---- */
 
+static meshsync_status cell_parse_part(struct msy_unparsed part, struct msy_cell_memory *memory,
+                                       struct msy_datum *datum)
+{
+    memory->json = msy_large_json_parse(part);
+    msy_datum_of_json(memory->json, datum);
+    return memory->json != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
 /* Returns E_REFUSED for JSON that Jansson cannot represent, such as 1e999. */
 static meshsync_status cell_parse(meshsync_bytes text, struct msy_cell_memory *memory,
                                   struct msy_datum *datum)
 {
     const size_t flags = JSON_DECODE_ANY | JSON_ALLOW_NUL;
+    struct msy_unparsed large = {{(const char *)text.data, text.len}, flags, 0};
+    /* Jansson skips a zero byte after a number, so only it can decide about such text. */
+    if (text.len >= MSY_LARGE_JSON_BYTES_MIN && memchr(text.data, 0, text.len) == NULL) {
+        if (!msy_json_valid(&large.text, MSY_JSON_DEPTH_MAX)) {
+            return MESHSYNC_E_REFUSED;
+        }
+        if (large.text.at[0] == '[' || large.text.at[0] == '{') {
+            const meshsync_status status = msy_large_json_check(&large);
+            return status == MESHSYNC_OK ? cell_parse_part(large, memory, datum) : status;
+        }
+    }
     json_error_t problem = {.line = 0};
     memory->json = json_loadb((const char *)text.data, text.len, flags, &problem);
     if (memory->json == NULL && json_error_code(&problem) == json_error_numeric_overflow) {
@@ -335,7 +386,7 @@ bool msy_child_is_given(const struct msy_child *child)
 {
     const meshsync_cell *cell = child->cell;
     return cell == NULL
-               ? child->json != NULL || child->map != NULL
+               ? child->json != NULL || child->unparsed != NULL || child->map != NULL
                : cell->type.kind != MESHSYNC_KIND_NULL || cell->type.lists > 0 || !child->typed;
 }
 
@@ -344,6 +395,10 @@ meshsync_status msy_child_read(const struct msy_child *child, struct msy_cell_me
 {
     if (child->cell != NULL) {
         return cell_read(child->cell, memory, datum);
+    }
+    struct msy_unparsed member;
+    if (child->unparsed != NULL || msy_large_json_unparsed(child->json, &member)) {
+        return cell_parse_part(child->unparsed != NULL ? *child->unparsed : member, memory, datum);
     }
     memory->json = NULL;
     if (child->map != NULL) {
@@ -394,6 +449,10 @@ bool msy_walk_next(struct msy_walk *walk)
     if (parent->list != NULL) {
         walk->item = cell_item(parent->list, walk->next++);
         walk->child.cell = &walk->item;
+    } else if (msy_large_json_unparsed(parent->json, &walk->unparsed)) {
+        walk->rest = walk->next++ == 0 ? walk->unparsed.text : walk->rest;
+        walk->child.unparsed = &walk->unparsed;
+        return msy_json_next(&walk->rest, NULL, &walk->unparsed.text);
     } else {
         walk->child.json = json_array_get(parent->json, walk->next++);
     }

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "ml/common/common.h"
+#include "ml/rules/large_json.h"
 
 /* An arbitrary number for meshsync_validator.nan_as. */
 #define MSY_DATUM_NAN (-0x1.fff5a3c96e1b7p1023)
@@ -76,6 +77,7 @@ static inline const meshsync_cell *msy_datum_column(const meshsync_candidate *ro
 struct msy_child {
     const meshsync_cell *cell;
     const json_t *json;
+    const struct msy_unparsed *unparsed; /* An item of a large array. */
     const meshsync_candidate *map; /* Set for each part of a field's path. The last has a cell. */
     size_t level;
     bool typed; /* It belongs to a typed row, where null and absent are the same. */
@@ -99,6 +101,8 @@ struct msy_walk {
     size_t next;
     void *iterator;
     meshsync_cell item;
+    struct msy_json_span rest; /* Of a large array. */
+    struct msy_unparsed unparsed;
     meshsync_bytes name; /* Its data is NULL for an item. */
     struct msy_child child;
 };
