@@ -54,9 +54,10 @@ def memory(checks, api):
     api.put(C + "/q?type=register")
     rules = {"properties": {"a": {"maxItems": 3, "uniqueItems": True,
                                   "items": {"maximum": 5, "required": ["x"]}}}}
+    rules = {"properties": {"o": rules}}
     checks.equal(api.node.run("rules", "s", "q", api.place.write("q", json.dumps(rules))).code, 0,
                  "rules are set")
-    api.expect(400, "PUT", C + "/q/keys/big", f'{{"a":{listed("{}", 1_500_000)}}}', JSON)
+    api.expect(400, "PUT", C + "/q/keys/big", f'{{"o":{{"a":{listed("{}", 1_500_000)}}}}}', JSON)
     small("checking rules")
     api.put(C + "/r/keys/big", listed("{}", 1_500_000), JSON)
     checks.that(api.get(C + "/r/keys/big").json()["value"] == [{}] * 500_000, "a large value")
@@ -82,7 +83,7 @@ def large_like_small(checks, api):
                           (200, "-" + "9" * 30), (400, '[{"\\u0000" :1}]'), (400, '["\\ud800"]')):
         for padding in ("", " " * 70_000):
             api.txn(status, {"op": "put", "collection": "q", "key": "k", "type": "json",
-                             "value": f'{{"a":[9],"a":[{padding}{items}]}}'})
+                             "value": f'{{"o":{{"a":[9],"a":[{padding}{items}]}}}}'})
     row = {"id": "big", "a": {"b": {"c": {"d": list(range(20_000)), "e": {}}}}}
     answer = api.node.run("import", "s", "m", api.place.write("m.jsonl", json.dumps(row)),
                           "--key", "id")
@@ -116,8 +117,8 @@ def denials(checks, api):
         api.ask("GET", C + "/r/keys/same", token="dead")
         api.ask("GET", f"{C}/r/keys/{i}", token="dead")
     checks.equal(api.node.stop(), 0, "the node stops")
-    checks.equal([record.get("count") for record in log(api.node, "--prefix", "same")], [99, None],
-                 "repeats are summed up")
+    checks.equal([record.get("count") for record in log(api.node, "--prefix", "same")],
+                 [95] + [None] * 5, "repeats are summed up")
     checks.equal(sum(record.get("count", 1) for record in log(api.node, "--kind", "denied")), 200,
                  "and a stop loses no count")
 

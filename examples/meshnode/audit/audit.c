@@ -27,10 +27,11 @@ enum {
     AUDIT_BYTES_MIN = 1 << 20,       /* Leaves room for several records in each segment. */
     AUDIT_RETRY_S = 10,              /* Pause after the store has refused a batch. */
     AUDIT_TRIM_S = 3600,             /* How often an idle node looks for expired segments. */
-    /* In each window, the first distinct denials of the first sources are recorded, and the rest
+    /* In each window, the first denials of the first sources are recorded, and the rest
      * counted. A batch writes some 35 kB to the disk, so most wait for the end of the window. */
     AUDIT_WINDOW_MS = 5 * 60 * 1000,
     AUDIT_PROMPT_DENIALS_MAX = 3,
+    AUDIT_SAME_DENIALS_MAX = 5, /* A few attempts keep their own times. */
     AUDIT_SOURCES_MAX = 32,
     AUDIT_DENIALS_MAX = 60
 };
@@ -42,7 +43,7 @@ struct audit_lines {
 
 struct audit_source {
     char token[MESHSYNC_NAME_BYTES_MAX + 1], user[64], address[64];
-    uint64_t recorded, counted;
+    uint64_t recorded, distinct, counted;
     struct {
         char *fields; /* Those of a record between its time and its count; owned. */
         uint64_t repeats;
@@ -236,8 +237,9 @@ static bool audit_admit_denial(const struct audit_access *access, const char *li
     }
     const char *begin = strchr(line, ',');
     char *fields = strndup(begin, (size_t)(strrchr(line, ',') - begin));
+    size_t same = 0;
     for (size_t i = 0; fields != NULL && i < source->recorded; i++) {
-        if (strcmp(source->denials[i].fields, fields) == 0) {
+        if (strcmp(source->denials[i].fields, fields) == 0 && ++same == AUDIT_SAME_DENIALS_MAX) {
             source->denials[i].repeats++;
             free(fields);
             return false;
@@ -249,7 +251,7 @@ static bool audit_admit_denial(const struct audit_access *access, const char *li
         return false;
     }
     source->denials[source->recorded++].fields = fields;
-    if (source->recorded <= AUDIT_PROMPT_DENIALS_MAX) {
+    if (same == 0 && ++source->distinct <= AUDIT_PROMPT_DENIALS_MAX) {
         audit.denials_due = true;
         audit_raise(&audit.dirty);
     }
