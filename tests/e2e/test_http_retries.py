@@ -4,6 +4,7 @@
 
 import glob
 import json
+import lzma
 import os
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -11,7 +12,7 @@ from pathlib import Path
 from unittest import mock
 
 from http_support import Api, C, S, next_event, quote
-from support import Place, converged, main, until
+from support import ROOT, Place, converged, main, until
 
 PAGED = {"Accept": "application/json"}
 INCREMENT = json.dumps({"op": "incr", "collection": "c", "key": "k"})
@@ -150,6 +151,17 @@ def expiry(checks, api):
         checks.equal("Idempotent-Replayed" in increment(api, "once").headers, kept, f"{hours} h")
 
 
+def kept_sample(checks, api):
+    token = "a-token-for-this-sample"
+    backup = lzma.decompress(Path(ROOT, "tests/vectors/receipts-1.xz").read_bytes())
+    assert api.node.stop() == 0
+    api.node = api.place.node("kept")
+    do(api, "restore", api.place.write("kept.backup", backup))
+    os.chmod(api.place.write("token", token), 0o600)
+    api.start(f"token_file = {api.place.path('token')}")
+    checks.that("Idempotent-Replayed" in increment(api, "kept", token=token).headers, "a sample")
+
+
 def write(api, *keys):
     return api.txn(200, *({"op": "put", "collection": "r", "key": key, "value": 1}
                           for key in keys)).json()["version"]
@@ -193,6 +205,7 @@ def failover(checks, place):
     a.expect(200, "DELETE", C + "/r/keys/gone")
     write(a, "gone")
     assert converged([a.node, b.node], "s", 120)
+    a.get(S + "/wait?peers=1")
     do(a, "space", "compact", "s")
     checks.equal(resumed(a, version)[0], None, "a compacted node starts with reread")
     assert converged([a.node, b.node], "s", 120)
@@ -229,7 +242,7 @@ def test(checks):
     with Place("http-retries") as place:
         api = Api(checks, place)
         api.fill()
-        for part in (pages, retries, crashes, expiry):
+        for part in (pages, retries, crashes, expiry, kept_sample):
             part(checks, api)
         checks.equal(api.node.stop(), 0, "the node stops")
         failover(checks, place)

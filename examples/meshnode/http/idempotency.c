@@ -116,9 +116,10 @@ bool idempotency_prepare(struct request *request)
     (void)crypto_generichash_init(&own->hash, NULL, 0, sizeof own->name);
     idempotency_hash_text(own, request->secret);
     idempotency_hash_text(own, key);
-    idempotency_hash(own, info.id, sizeof info.id);
+    idempotency_hash_text(own, info.name);
     (void)crypto_generichash_final(&own->hash, (uint8_t *)&own->name, sizeof own->name);
     idempotency_hash_head(own, request);
+    idempotency_hash(own, info.id, sizeof info.id); /* Another space may have taken the name. */
     return true;
 }
 
