@@ -53,7 +53,8 @@ MAY_INCLUDE = {
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "node/salvage.h", "net/net.h", "node/node.h", "node/files_hooks.h",
             "node/keep_lineage.h",
-            "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h"),
+            "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
+            "state/feed_resume.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,
