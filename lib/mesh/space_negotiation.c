@@ -609,11 +609,15 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
     }
     struct msy_mesh_space *space = spaces_unblind(mesh, link, open.id);
     if (space == NULL) { /* We have left the space. Still mark the channel number as used. */
+        link->missed_open = link->missed_open || open.grant;
         return msy_channel_set_slot(mesh, link, NULL, open.channel);
     }
     struct msy_channel *channel = msy_channel_open(mesh, link, space->number);
     if (channel == NULL) {
         return MESHSYNC_E_NO_MEMORY;
+    }
+    if (link->missed_open && !channel->has_theirs && open.channel < link->slots_count) {
+        channel->ignored = true; /* The peer's vector came before we joined again. */
     }
     meshsync_status status = msy_channel_set_slot(mesh, link, channel, open.channel);
     if (status != MESHSYNC_OK) {

@@ -104,13 +104,14 @@ struct msy_mesh_link {
     enum msy_mesh_link_state state;
     uint32_t number;
     bool accepted;
-    bool lost;    /* True if the connection is already gone, so no CLOSE is needed. */
-    bool greeted; /* True if the peer's preamble has arrived. */
-    bool hello;   /* True if the peer's HELLO has arrived, or the session needs none. */
-    bool bye;     /* True if the peer's BYE has arrived, so we need not send one. */
-    bool opened;  /* True if the peer has proved that it knows one of our spaces. */
-    bool listed;  /* True if the peer's SPACES message has arrived. */
-    bool alone;   /* True if the peer had no other session at the handshake. */
+    bool lost;        /* True if the connection is already gone, so no CLOSE is needed. */
+    bool greeted;     /* True if the peer's preamble has arrived. */
+    bool hello;       /* True if the peer's HELLO has arrived, or the session needs none. */
+    bool bye;         /* True if the peer's BYE has arrived, so we need not send one. */
+    bool opened;      /* True if the peer has proved that it knows one of our spaces. */
+    bool missed_open; /* The peer has granted a space that we did not have at the time. */
+    bool listed;      /* True if the peer's SPACES message has arrived. */
+    bool alone;       /* True if the peer had no other session at the handshake. */
     uint64_t greet_by_ms;
     uint64_t live_ms;  /* When the handshake completed. */
     uint64_t heard_ms; /* When we last received bytes (monotonic). */

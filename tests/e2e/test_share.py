@@ -21,7 +21,7 @@ def folders(checks, a, b, c):
     for name, data in (("big", os.urandom(300_000)), ("sub/ä b", "x"), ("empty", "")):
         a.write(f"data/{name}", data)
     a.write("other/data/secret", "private")
-    sharer, ticket = a.serve("data")
+    sharer, ticket = a.serve("data", "-v")
     a.share("other/data", "--expires", "never")
     b.write("mine/big", "unrelated")
     refused(checks, b.run("clone", ticket, "mine"), "choose a new directory")
@@ -34,6 +34,14 @@ def folders(checks, a, b, c):
     checks.equal(len(b.must("space", "list", "--json").lines()), 1, "a ticket gives one share")
     checks.equal(b.run("put", "mine", "data", "k", "v").code, 5, "the ticket is read-only")
     refused(checks, b.run("share", "copy", "--listen", "127.0.0.1:0"), "cannot invite")
+
+    b.must("space", "leave", "mine", "--erase")
+    shutil.rmtree(b.home / "copy")
+    idle = b.start("run", "--peer", a.text(sharer.log).split("listening on ")[1].split()[0])
+    assert until(lambda: '"live"' in b.run("peers", "--json").out, 60)
+    b.must("clone", ticket, "copy")
+    checks.equal(b.tree("copy"), a.tree("data"), "a connected node that has left clones again")
+    idle.stop()
 
     checks.equal(sharer.stop(), 0, "a signal ends the share")
     refused(checks, b.run("clone", ticket, "copy", "--timeout", "0.5"), "tried 127.0.0.1:")
@@ -60,6 +68,8 @@ def folders(checks, a, b, c):
     a.must("access", "revoke", "data-2", c.must("id", "--json").one()["id"])
     checks.equal(follower.process.wait(60), 5, "a revoked follower ends")
     (a.home / "other/data").rename(a.home / "moved")
+    refused(checks, a.run("share", "moved"), "moved folder")
+    a.must("folder", "add", "data-2", "moved", "--collection", "data")
     checks.equal([a.must("share", name, "--json").one()["space"] for name in ("data", "moved")],
                  ["data", "data-2"], "a moved folder keeps its share")
     (a.home / "moved").rename(a.home / "gone")

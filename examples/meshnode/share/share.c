@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'share' command, which puts a folder or a table into a space of its own and prints a ticket. */
+/* The 'share' command, which gives a folder or a table its own space and prints a ticket. */
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
@@ -25,21 +25,6 @@ enum {
 
 /* ---- The space ---- */
 
-/* The library accepts a new path for a folder only if the folder's marker has moved there. */
-static bool share_follow_move(struct sharing *sharing, meshsync_space *space,
-                              const meshsync_folder_info *folder)
-{
-    meshsync_collection_info info = {.size = sizeof info};
-    meshsync_catch_up state = {.size = sizeof state};
-    /* A restored folder would accept any path. */
-    return sharing_has(sharing->path, SHARING_MARKER) &&
-           !sharing_has(folder->directory, SHARING_MARKER) &&
-           meshsync_space_catch_up_get(space, &state, NULL) == MESHSYNC_OK &&
-           state.cause == MESHSYNC_GAP_NONE &&
-           meshsync_collection_find(space, SHARING_MANIFEST, &info, NULL) == MESHSYNC_OK &&
-           meshsync_folder_add(space, folder->collection, sharing->path, NULL, NULL) == MESHSYNC_OK;
-}
-
 /* Sets ctx->space to the space that already has the path, if there is one. */
 static meshsync_status share_find(struct sharing *sharing)
 {
@@ -57,8 +42,7 @@ static meshsync_status share_find(struct sharing *sharing)
     }
     for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
         for (uint32_t i = 0; meshsync_folder_at(space, i, &folder, NULL) == MESHSYNC_OK; i++) {
-            if (strcmp(folder.directory, sharing->path) == 0 ||
-                share_follow_move(sharing, space, &folder)) {
+            if (strcmp(folder.directory, sharing->path) == 0) {
                 ctx->space = space;
                 return MESHSYNC_OK;
             }
@@ -202,7 +186,7 @@ static int share_folder(struct sharing *sharing)
     }
     if (info.held_deletions > 0) {
         return cli_fail(ctx, MESHSYNC_E_STATE,
-                        "so many files were deleted that the share still lists them; run 'meshnode "
+                        "the delete guard keeps deleted files in the share; run 'meshnode "
                         "folder approve %s' or 'meshnode folder restore', and share again",
                         meshsync_space_name(ctx->space));
     }
