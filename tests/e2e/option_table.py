@@ -474,7 +474,7 @@ COMMANDS = {
 
 def borrowed(name, words):
     """Options that share and clone pass on to the code of another command."""
-    return {word: Option(option.value, option.other,
+    return {word: Option(option.value, option.other, needs=option.needs if name == "run" else "",
                          shown_by=option.shown_by or f"tests/e2e/option_table.py {word}")
             for word in words.split() for option in [COMMANDS[name].options[word]]}
 

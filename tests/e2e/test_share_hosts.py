@@ -5,6 +5,7 @@ hosts without a route to each other do the same through a relay."""
 
 import os
 import re
+import socket
 from pathlib import Path
 
 from network_namespaces import Networks, again, inside, run
@@ -46,6 +47,12 @@ def test(checks):
         _, printed = copy(checks, Machine(place, "a", hosts["left"]), Machine(place, "b"))
         lost = Machine(place, "lost", hosts["right"])
         attempt = lost.start(*printed[0])
+
+        cloud = Machine(place, "cloud", hosts["left"])
+        cloud.write("data/file", "x")
+        line = first_line(cloud.start("share", "data", "--advertise", "10.7.0.2:7400"))
+        socket.create_connection(("10.7.0.2", 7400), 60).close()  # It listens on that port.
+        Machine(place, "visitor").must(*line.split()[1:])
 
         relay = place.node("relay")
         assert relay.start(listen=["10.7.0.1:0"])
