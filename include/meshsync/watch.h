@@ -46,8 +46,8 @@ typedef struct meshsync_cursor {
  */
 MESHSYNC_API void meshsync_cursor_format(const meshsync_cursor *cursor, char *out);
 /**
- * Parse a cursor from the text that meshsync_cursor_format() produces. Whether the cursor belongs
- * to a given store is checked only when a feed is opened with it.
+ * Parse the text that meshsync_cursor_format() produces or, since 0.4, a version from any node,
+ * from which a feed may repeat events. The store is checked only when a feed is opened.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID  The text is not a cursor.
