@@ -19,7 +19,8 @@ check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev
     python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format
     python3-venv"
 campaign="$check $servers clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
-    e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd iproute2 iptables tinyproxy-bin
+    e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
+    iproute2 iptables tinyproxy-bin
     zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"

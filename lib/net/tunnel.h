@@ -12,7 +12,7 @@
 
 #include "net/proxy.h"
 
-/* Head start of a direct connection over one through a proxy, in ms. It exceeds most round trips. */
+/* Head start of a direct connection over a tunnel, in ms. It exceeds most round trips. */
 #define MSY_TUNNEL_DELAY_MS 500
 /* Time for a proxy to open a tunnel, in ms. The proxy must resolve a name and connect. */
 #define MSY_TUNNEL_MS_MAX 10000

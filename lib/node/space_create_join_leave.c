@@ -3,7 +3,6 @@
 #include "node/space_create_join_leave.h"
 
 #include "base/interrupt.h"
-#include "net/network.h"
 #include "node/catch_up.h"
 #include "node/derived_copies.h"
 #include "node/files_hooks.h"
@@ -139,10 +138,10 @@ meshsync_status msy_admin_adopt(meshsync_node *node, const struct msy_ticket *or
 /* Not inlined, because the ticket nearly fills the caller's stack frame. */
 __attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
 {
-    char known[MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_peer_info peer = {.size = sizeof peer};
     return node->simulation == NULL && node->remember != NULL &&
-           !msy_addrfile_peer_at(node->remember, 0, known) &&
-           !msy_network_dial_at(node->network, 0, known);
+           !msy_addrfile_peer_at(node->remember, 0, peer.address) &&
+           msy_network_peer_at(node->network, 0, &peer) == MESHSYNC_E_END;
 }
 
 static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)

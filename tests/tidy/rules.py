@@ -52,7 +52,7 @@ MAY_INCLUDE = {
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "node/salvage.h", "net/net.h", "node/node.h", "node/files_hooks.h",
-            "node/keep_lineage.h",
+            "node/keep_lineage.h", "net/proxy.h",
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
             "state/feed_resume.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
