@@ -21,7 +21,7 @@ def folders(checks, a, b, c):
     for name, data in (("big", os.urandom(300_000)), ("sub/ä b", "x"), ("empty", "")):
         a.write(f"data/{name}", data)
     a.write("other/data/secret", "private")
-    sharer, ticket = a.serve("data", "-v")
+    sharer, ticket = a.serve("data")
     a.share("other/data", "--expires", "never")
     b.write("mine/big", "unrelated")
     refused(checks, b.run("clone", ticket, "mine"), "choose a new directory")
@@ -34,14 +34,6 @@ def folders(checks, a, b, c):
     checks.equal(len(b.must("space", "list", "--json").lines()), 1, "a ticket gives one share")
     checks.equal(b.run("put", "mine", "data", "k", "v").code, 5, "the ticket is read-only")
     refused(checks, b.run("share", "copy", "--listen", "127.0.0.1:0"), "cannot invite")
-
-    b.must("space", "leave", "mine", "--erase")
-    shutil.rmtree(b.home / "copy")
-    idle = b.start("run", "--peer", a.text(sharer.log).split("listening on ")[1].split()[0])
-    assert until(lambda: '"live"' in b.run("peers", "--json").out, 60)
-    b.must("clone", ticket, "copy")
-    checks.equal(b.tree("copy"), a.tree("data"), "a connected node that has left clones again")
-    idle.stop()
 
     checks.equal(sharer.stop(), 0, "a signal ends the share")
     refused(checks, b.run("clone", ticket, "copy", "--timeout", "0.5"), "tried 127.0.0.1:")
@@ -77,6 +69,19 @@ def folders(checks, a, b, c):
     refused(checks, a.run("share", "moved"), "folder remove data-2")
     a.must("collection", "data", "payroll", "--type", "register")
     refused(checks, a.run("share", "data"), "would reveal")
+
+
+def rejoin(checks, a, b, _):
+    """The sharer opens the space at the start of the session, when the other node lacks it."""
+    a.write("data/file", "x" * 999)
+    _, ticket = a.serve("data")
+    b.must("clone", ticket, "first")
+    b.must("space", "leave", "first", "--erase")
+    idle = b.start("run")
+    assert until(lambda: '"live"' in b.run("peers", "--json").out, 60)
+    b.must("clone", ticket, "second", "--timeout", "20")
+    checks.equal(b.tree("second"), a.tree("data"), "a node that has left clones again")
+    checks.that("PROTOCOL" not in b.text(idle.log), "without a violation", b.text(idle.log))
 
 
 def incomplete(checks, a, b, c):
@@ -189,7 +194,7 @@ def imports(checks, a, *_):
 
 
 def test(checks):
-    for case in (imports, folders, incomplete, own_directory, tables):
+    for case in (imports, folders, rejoin, incomplete, own_directory, tables):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("share") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))
