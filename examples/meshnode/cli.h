@@ -30,6 +30,10 @@ enum cli_option {
     CLI_OPT_METRICS,
     CLI_OPT_LISTEN,
     CLI_OPT_PEER,
+    CLI_OPT_ADVERTISE,
+    CLI_OPT_PROXY,
+    CLI_OPT_NO_PROXY,
+    CLI_OPT_SESSIONS_MAX,
     CLI_OPT_LAN,
     CLI_OPT_LAN_GROUP,
     CLI_OPT_MAP_PORTS,
@@ -167,6 +171,7 @@ enum cli_option {
     CLI_OPT_ALLOW_GAPS,
     CLI_OPT_QUOTA,
     CLI_OPT_ADDRESS,
+    CLI_OPT_AUDIT,
     CLI_OPT_AUDIT_MAX,
     CLI_OPT_LABEL,
     CLI_OPT_REQUIRE_LABEL,
@@ -180,6 +185,17 @@ enum cli_option {
     CLI_OPT_CONVERT,
     CLI_OPT_DECRYPTED_MAX,
     CLI_OPT_MEMTABLE_MAX,
+    CLI_OPT_STORE_BYTES_MAX,
+    CLI_OPT_STORE_MAP_BYTES,
+    CLI_OPT_MEMORY_BYTES_MAX,
+    CLI_OPT_READERS_MAX,
+    CLI_OPT_SNAPSHOT_MS_MAX,
+    CLI_OPT_BUSY_WAIT_MS,
+    CLI_OPT_KEEPALIVE_MS,
+    CLI_OPT_RETRY_MS_MAX,
+    CLI_OPT_CLOCK_AHEAD_MS_MAX,
+    CLI_OPT_COMPRESSION,
+    CLI_OPT_NAME,
     CLI_OPT_FORCE_RULES,
     CLI_OPT_ONLY_COLUMNS,
     CLI_OPT_PUBLISH,
@@ -212,6 +228,10 @@ enum cli_option {
     CLI_OPT_SPENT,
     CLI_OPT_SYNCS_PER_DAY,
     CLI_OPT_SYNC_BUDGET,
+    CLI_OPT_WRITE,
+    CLI_OPT_FOLLOW,
+    CLI_OPT_RELAY_TICKET,
+    CLI_OPT_OVERWRITE,
     CLI_OPT_SECRET_FILE,
     CLI_OPT_SECRET_COMMAND,
     CLI_OPT_COUNT
@@ -283,6 +303,7 @@ struct cli_context {
     meshsync_node *node;   /* NULL for CLI_LOCAL commands, unless the handler opens a node. */
     meshsync_space *space; /* The space that the handler looked up, or NULL. */
     struct daemon *daemon; /* NULL unless the command runs inside 'meshnode run'. */
+    struct guest *guest;   /* NULL unless 'run' works for another command; see daemon/guest.h. */
     const char *dir;       /* Data directory. */
     char *warnings;        /* JSON warnings deferred until cli_warn_end(), or NULL. */
     uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */

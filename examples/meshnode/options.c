@@ -20,7 +20,8 @@ enum { PARSE_NUMBER_MARK = '\001' };
  * distinct value. All other options take at most one value. */
 #define PARSE_EVERY_USE CLI_OPT_LISTEN, CLI_OPT_INPUT, CLI_OPT_IGNORE
 #define PARSE_EVERY_VALUE                                                                          \
-    CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT, CLI_OPT_MISSING, CLI_OPT_DEVICES
+    CLI_OPT_ADVERTISE, CLI_OPT_PEER, CLI_OPT_FIELDS, CLI_OPT_FIELD, CLI_OPT_COMMENT,               \
+        CLI_OPT_MISSING, CLI_OPT_DEVICES
 
 /* Help for options whose meaning depends on the command. */
 static const struct {
@@ -32,6 +33,11 @@ static const struct {
     {CLI_OPT_FILE, ",text,", "FILE", "read the edited text from FILE, or from standard input if -"},
     {CLI_OPT_CONFIG, ",connector check,", "FILE",
      "check this file instead of the running node's settings"},
+    {CLI_OPT_EXPIRES, ",share,", "S",
+     "the ticket's expiry: a duration, a time or 'never' (default: 24h)"},
+    {CLI_OPT_KEY, ",share,", "FIELD", "share a file as a table with this key, e.g. id or site,day"},
+    {CLI_OPT_TIMEOUT, ",clone,", "S",
+     "seconds, or a duration (default: 8 s to connect, 30 s without progress)"},
     {CLI_OPT_DELETE, ",branch,", NULL, "delete the branch with its data"},
     {CLI_OPT_DRY_RUN, ",merge,", NULL,
      "count the changes and list the conflicts, but write nothing"},
@@ -483,24 +489,4 @@ void cli_help(const struct cli_command *command, struct io *io)
                   option->letter != 0 ? option->letter : ' ', option->letter != 0 ? "," : " ", name,
                   option->help, parse_is_repeatable((enum cli_option)i) ? "; may be repeated" : "");
     }
-}
-
-void cli_help_all(struct io *io)
-{
-    io_text(io, "usage: meshnode [-d DIR] [--json] COMMAND [arguments] [options]\n\n");
-    const struct cli_command *command = NULL;
-    for (size_t i = 0; (command = cli_command_at(i)) != NULL; i++) {
-        char name[80];
-        (void)snprintf(name, sizeof name, "%s %s", command->name, command->arguments);
-        if (strlen(name) > 40) {
-            io_printf(io, "  %s\n  %-40s  %s\n", name, "", command->summary);
-        } else {
-            io_printf(io, "  %-40s  %s\n", name, command->summary);
-        }
-    }
-    io_text(io, "\n"
-                "Run 'meshnode COMMAND --help' for the options of a command.\n"
-                "Exit codes: 0 success; 1 negative result (not found, different, not in sync);\n"
-                "2 usage error; 3 node or peer unreachable; 4 storage error; 5 refused.\n"
-                "See docs/reference/cli.md for the JSON output formats.\n");
 }

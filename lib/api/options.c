@@ -8,6 +8,7 @@
 
 #include "api/check_arguments.h"
 #include "base/byte_size.h"
+#include "net/proxy.h"
 
 #define OPTION_KIB ((uint64_t)1 << 10)
 #define OPTION_MIB ((uint64_t)1 << 20)
@@ -16,7 +17,7 @@
 #define OPTION_DAY_MS ((uint64_t)24 * 3600 * 1000)
 
 _Static_assert(sizeof(meshsync_options) ==
-                   offsetof(meshsync_options, memtable_bytes_max) + sizeof(uint64_t),
+                   offsetof(meshsync_options, sessions_max) + sizeof(uint64_t),
                "meshsync_options ends in padding");
 
 static const struct msy_option option_table[] = {
@@ -75,6 +76,12 @@ static const struct msy_option option_table[] = {
      false},
     {"memtable_bytes_max", MSY_OPTION_BYTES, offsetof(meshsync_options, memtable_bytes_max), 0,
      OPTION_MIB, 128 * OPTION_MIB, true},
+    {"advertise", MSY_OPTION_TEXT, offsetof(meshsync_options, advertise), 0, 0, 0, false},
+    {"proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, proxy), 0, 0, 0, false},
+    {"fallback_proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, fallback_proxy), 0, 0, 0, false},
+    {"no_proxy", MSY_OPTION_TEXT, offsetof(meshsync_options, no_proxy), 0, 0, 0, false},
+    {"sessions_max", MSY_OPTION_U64, offsetof(meshsync_options, sessions_max), 0, 1,
+     MSY_SESSIONS_MAX, true},
 };
 
 const struct msy_option *msy_options_table(size_t *count)
@@ -125,6 +132,16 @@ static meshsync_status option_check(const struct msy_option *option, uint64_t nu
                     "option %s: %lld is invalid, expected %s%llu to %llu", option->name,
                     (long long)number, option->zero ? "0 or " : "", (unsigned long long)option->min,
                     (unsigned long long)option->max);
+}
+
+static meshsync_status option_check_text(const char *name, const char *text, meshsync_error *error)
+{
+    char addresses[MSY_PUBLIC_ADDRESSES_MAX][MESHSYNC_ADDRESS_BYTES_MAX];
+    uint32_t count = 0;
+    if (strcmp(name, "advertise") == 0) {
+        return msy_address_parse_public(text, addresses, &count, error);
+    }
+    return strcmp(name, "proxy") == 0 ? msy_proxy_check(text, error) : MESHSYNC_OK;
 }
 
 void meshsync_options_init(meshsync_options *options, size_t size)
@@ -187,8 +204,11 @@ meshsync_status meshsync_options_set(meshsync_options *options, const char *key,
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no option \"%.64s\"", key);
     }
     if (option->kind == MSY_OPTION_TEXT) {
-        memcpy((uint8_t *)options + option->offset, &value, sizeof value);
-        return MESHSYNC_OK;
+        status = option_check_text(key, value, error);
+        if (status == MESHSYNC_OK) {
+            memcpy((uint8_t *)options + option->offset, &value, sizeof value);
+        }
+        return status;
     }
     if (strstr(key, "_ms") != NULL) {
         meshsync_error inner;
@@ -240,6 +260,8 @@ meshsync_status msy_options_complete(const meshsync_options *given, meshsync_opt
     if (full->path[0] == '\0') {
         return msy_fail(error, MESHSYNC_E_INVALID, "option path is empty");
     }
+    status = option_check_text("advertise", full->advertise, error);
+    status = status == MESHSYNC_OK ? option_check_text("proxy", full->proxy, error) : status;
     for (size_t i = 0; i < sizeof option_table / sizeof option_table[0]; i++) {
         const struct msy_option *option = &option_table[i];
         if (status == MESHSYNC_OK && option->kind != MSY_OPTION_TEXT) {

@@ -10,6 +10,7 @@
 #include "folder/follow.h"
 #include "folder/registry.h"
 #include "folder/step.h"
+#include "system/pulse.h"
 
 enum {
     THREAD_REST_MS = 10,   /* Events gather for this long, so that a step serves many. */
@@ -134,7 +135,9 @@ static void thread_wait(struct msy_folders *folders, uint64_t due_ms)
     folders->polled[1] = (struct pollfd){folders->mailbox->fd, POLLIN, 0};
     (void)poll(folders->polled, 1, due_ms > 0 ? THREAD_REST_MS : 0);
     const uint64_t now_ms = msy_clock_mono_ms();
+    msy_pulse(NULL);
     (void)poll(folders->polled, folders->count + 2, due_ms > now_ms ? (int)(due_ms - now_ms) : 0);
+    msy_pulse("folder");
     (void)eventfd_read(folders->wake_fd, &count);
     const bool has_news = folders->polled[1].revents != 0;
     if (has_news) {
@@ -158,6 +161,7 @@ static void *thread_main(void *user)
 {
     struct msy_folders *folders = user;
     while (!atomic_load(&folders->must_exit)) {
+        msy_pulse("folder");
         uint64_t due_ms = msy_clock_mono_ms() + THREAD_SLEEP_MS;
         if (atomic_exchange(&folders->has_new_rules, false)) {
             for (uint32_t i = 0; i < folders->count; i++) {

@@ -135,8 +135,22 @@ meshsync_status msy_admin_adopt(meshsync_node *node, const struct msy_ticket *or
     return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
 }
 
+/* Not inlined, because the ticket nearly fills the caller's stack frame. */
+__attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    return node->simulation == NULL && node->remember != NULL &&
+           !msy_addrfile_peer_at(node->remember, 0, peer.address) &&
+           msy_network_peer_at(node->network, 0, &peer) == MESHSYNC_E_END;
+}
+
 static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
 {
+    if (ticket->addresses_count == 0 && !ticket->has_mailbox && admin_is_isolated(node)) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "node",
+                      "the ticket has no address, and this node has no peer: add a member's "
+                      "address as a peer");
+    }
     for (uint32_t i = 0; i < ticket->addresses_count; i++) {
         meshsync_error error;
         /* An address that cannot be dialled is ignored. */

@@ -101,7 +101,9 @@ def new_secret(kind, *values):
                   shown_by=f"{ENCRYPTION} --new-secret-{kind}")
 
 
+SETTINGS = "tests/e2e/test_settings.py"
 LAN = "tests/e2e/test_lan.py"
+NETWORKS = "tests/e2e/test_networks.py"
 PORTS = "tests/e2e/test_port_mapping.py"
 CLI = "tests/e2e/test_cli.py"
 RULES = "tests/e2e/cli_rules.py"
@@ -139,6 +141,10 @@ COMMANDS = {
         "lan": Option("lo", "127.0.0.1", "no-such-interface", shown_by=LAN),
         "lan-group": Option("239.1.2.3:4567", "239.1.2.4:4567", "nowhere", needs="--lan lo",
                             shown_by=LAN),
+        "advertise": Option("127.0.0.1:1", "127.0.0.1:2", "nowhere", shown_by=NETWORKS),
+        "proxy": Option("127.0.0.1:1", "none", "socks5://a:1", shown_by=NETWORKS),
+        "no-proxy": Option("a.test", "b.test", shown_by=NETWORKS),
+        "sessions-max": Option("1", "2", "513", shown_by=NETWORKS),
         "map-ports": Option(shown_by=PORTS),
         "router": Option("127.0.0.1", "127.0.0.2", "nowhere", needs="--map-ports", shown_by=PORTS),
         "exchange": Option("own", "none", "some", shown_by=LAN),
@@ -151,6 +157,18 @@ COMMANDS = {
         "old-secret-file": Option("secret", "five", "", shown_by=ENCRYPTION + " old_secret_file"),
         "decrypted-max": Option("2MB", "3MB", "1", shown_by=ENCRYPTION),
         "memtable-max": Option("2MB", "3MB", "1", shown_by=CLI),
+        "store-bytes-max": Option("100GiB", "1GiB", "1", shown_by=SETTINGS),
+        "store-map-bytes": Option("100GiB", "200GiB", "1", shown_by=SETTINGS),
+        "memory-bytes-max": Option("1GiB", "2GiB", "1", shown_by=SETTINGS),
+        "readers-max": Option("512", "256", "1", shown_by=SETTINGS),
+        "snapshot-ms-max": Option("1h", "2h", "0", shown_by=SETTINGS),
+        "busy-wait-ms": Option("1s", "2s", "soon", shown_by=SETTINGS),
+        "keepalive-ms": Option("5s", "9s", "1", shown_by=SETTINGS),
+        "retry-ms-max": Option("5s", "9s", "1", shown_by=SETTINGS),
+        "clock-ahead-ms-max": Option("5s", "9s", "0", shown_by=SETTINGS),
+        "compression": Option("1", "4", "9", shown_by=SETTINGS),
+        "name": Option("hub", "edge", "x" * 300, shown_by=SETTINGS),
+        "audit": Option("off", "on", "maybe", shown_by="tests/e2e/test_small_devices.py"),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
         "rate": rate(CLI), "day-bytes": rate(CLI),
@@ -452,3 +470,27 @@ COMMANDS = {
     "shrink": Command("shrink"),
     "repair": Command("repair"),
 }
+
+
+def borrowed(name, words):
+    """Options that share and clone pass on to the code of another command."""
+    return {word: Option(option.value, option.other, needs=option.needs if name == "run" else "",
+                         shown_by=option.shown_by or f"tests/e2e/option_table.py {word}")
+            for word in words.split() for option in [COMMANDS[name].options[word]]}
+
+
+SHARING = "tests/e2e/test_share.py"
+HOSTING = borrowed("run", "listen advertise peer lan lan-group map-ports router proxy no-proxy "
+                          "exchange no-remember rate peer-rate burst day-bytes hours encrypt cost "
+                          "verbose")
+# Both command lines fail at their path, before they start a node.
+COMMANDS["share"] = Command("share absent", {
+    **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
+                                    "quote short-rows list duplicates skip-missing-keys missing "
+                                    "date-order spreadsheet"),
+    "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING),
+    "expires": replace(SPAN, shown_by=SHARING),
+    "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})
+COMMANDS["clone"] = Command("clone {ticket} .", {
+    **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
+    "links": Option("all", "inside", "some", shown_by=SHARING)})

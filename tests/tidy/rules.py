@@ -14,7 +14,7 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h")
 # meshnode links the static library, and writes its own files through the same layer.
-MESHNODE_UTILITIES = ("fs/fs.h", "fs/tree.h")
+MESHNODE_UTILITIES = ("fs/fs.h", "fs/tree.h", "secure/ticket_format.h", "system/pulse.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
@@ -52,8 +52,9 @@ MAY_INCLUDE = {
     "api": ("base", "system", "state/state.h", "undo/undo.h", "replica/replica.h", "mesh/mesh.h",
             "state/rules_filter.h", "node/key_rotation.h", "node/private_files.h", "node/sampler.h",
             "node/protection.h", "node/salvage.h", "net/net.h", "node/node.h", "node/files_hooks.h",
-            "node/keep_lineage.h",
-            "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h"),
+            "node/keep_lineage.h", "net/proxy.h",
+            "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
+            "state/feed_resume.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,

@@ -9,6 +9,7 @@
 #include "commands.h"
 #include "commands/access.h"
 #include "commands/open_tickets.h"
+#include "commands/pasted_ticket.h"
 #include "durations.h"
 #include "lookup.h"
 #include "print.h"
@@ -17,12 +18,20 @@
 /* Prints the text on a line, or as {"NAME":text} with --json. */
 static int invite_print_text(struct cli_context *ctx, const char *name, const char *text)
 {
+    static const char warning[] =
+        "the ticket has no address, because this node has never listened: start 'meshnode run "
+        "--listen ADDR:PORT' and invite again, or its holder needs --peer or --lan";
+    const bool warns = pasted_ticket_lacks_address(text);
     if (!ctx->json) {
         io_printf(&ctx->io, "%s\n", text);
+        if (warns) {
+            cli_warn(ctx, "%s", warning);
+        }
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
-    if (!json_put(line, name, json_string(text))) {
+    if (!json_put(line, name, json_string(text)) ||
+        (warns && !json_put(line, "warning", json_string(warning)))) {
         json_decref(line);
         return no_memory(ctx);
     }

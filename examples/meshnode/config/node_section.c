@@ -136,7 +136,7 @@ bool node_section_set(struct settings *settings, const struct config_entry *entr
     } else if (use.option == CLI_OPT_DIR || use.option == CLI_OPT_CONTENT_PATH ||
                use.option == CLI_OPT_SECRET_FILE || use.option == CLI_OPT_OLD_SECRET_FILE) {
         use.text = config_path(file, entry->value);
-    } else if (!cli_option_is_single(use.option)) {
+    } else if (!cli_option_is_single(use.option) && use.option != CLI_OPT_ADVERTISE) {
         use.text = settings_boolean(settings, entry) ? "" : NULL;
     } else {
         const struct cli_args one = {.given_count = 1, .given = {use}};
@@ -195,5 +195,8 @@ void node_section_finish(struct settings *settings, const struct cli_args *flags
     settings->http.listen = cli_text(args, CLI_OPT_HTTP);
     if (config_is_valid(&settings->file)) {
         section_try(&settings->file, 0, args, cli_check);
+    }
+    if (settings->file.path != NULL && config_is_valid(&settings->file)) {
+        section_try(&settings->file, 0, args, section_check_values);
     }
 }

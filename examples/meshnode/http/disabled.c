@@ -41,6 +41,11 @@ bool http_is_request(const struct cli_context *ctx)
     return false;
 }
 
+bool http_may_only_read(const struct cli_context *ctx)
+{
+    return http_is_request(ctx);
+}
+
 bool http_has_condition(const struct cli_context *ctx)
 {
     return http_is_request(ctx);
@@ -50,6 +55,27 @@ int http_check_condition(struct cli_context *ctx, const meshsync_entry *entry)
 {
     (void)entry;
     return cli_fail(ctx, MESHSYNC_E_UNSUPPORTED, "%s", disabled);
+}
+
+int http_mark_commit(struct cli_context *ctx, meshsync_txn *txn, uint64_t ops)
+{
+    (void)ctx;
+    (void)txn;
+    (void)ops;
+    return CLI_EXIT_DONE;
+}
+
+meshsync_bytes http_page_start(const struct cli_context *ctx, meshsync_bytes otherwise)
+{
+    (void)ctx;
+    return otherwise;
+}
+
+bool http_page_takes(struct cli_context *ctx, meshsync_bytes path, uint32_t part)
+{
+    (void)path;
+    (void)part;
+    return !http_is_request(ctx);
 }
 
 static meshsync_status disabled_check(const struct settings *settings, meshsync_error *error)

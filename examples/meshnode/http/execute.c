@@ -19,8 +19,7 @@ enum {
 
 static bool execute_count_stream(struct request *request)
 {
-    if (!request->is_stream && ++request->server->streams > HTTP_STREAMS_MAX) {
-        request->server->streams--;
+    if (!request->is_stream && !connection_stream(http_connection_entry(request->connection))) {
         return request_refuse(request, 503,
                               "the node is serving %d streams and waits; end some, or try again",
                               HTTP_STREAMS_MAX);
@@ -110,6 +109,10 @@ static ssize_t execute_read(void *self, void *data, size_t len)
         memcpy(data, request->body.data + request->body_read, part);
         request->body_read += part;
     }
+    if (part > 0 && part == left) { /* The command has a copy, which still counts as a body. */
+        free(request->body.data);
+        request->body.data = NULL;
+    }
     return (ssize_t)part;
 }
 
@@ -120,7 +123,7 @@ static bool execute_alive(void *self)
         monotonic_ms() - request->sent_ms >= EXECUTE_HEARTBEAT_MS) {
         return execute_send(request, ":\n\n", strlen(":\n\n")); /* 'watch' has just flushed. */
     }
-    return execute_may_continue(request);
+    return request->page.next == NULL && execute_may_continue(request);
 }
 
 const struct io_ops request_io_ops = {execute_write, execute_read, execute_alive};
@@ -137,6 +140,12 @@ bool request_set_etag(struct request *request, const char *context)
 bool http_is_request(const struct cli_context *ctx)
 {
     return ctx->io.ops == &request_io_ops;
+}
+
+bool http_may_only_read(const struct cli_context *ctx)
+{
+    const struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
+    return request != NULL && request->token.role == TOKEN_READ;
 }
 
 bool http_has_condition(const struct cli_context *ctx)
@@ -188,8 +197,13 @@ bool request_filter(struct cli_context *ctx, json_t *line)
         io_text(&ctx->io, "}\n");
         return false;
     }
-    if (ctx->command->handler == cmd_space_list && request->token.space[0] != '\0') {
-        return strcmp(json_string_value(json_object_get(line, "name")), request->token.space) == 0;
+    if (ctx->command->handler == cmd_space_list && request->token.space[0] != '\0' &&
+        strcmp(json_string_value(json_object_get(line, "name")), request->token.space) != 0) {
+        return false;
+    }
+    if (request->page.size != 0) {
+        paging_add(request, line);
+        return false;
     }
     /* A counter has no siblings, and its context does not change with its value. */
     const char *context = json_string_value(json_object_get(line, "context"));
@@ -248,6 +262,9 @@ static void *execute_thread(void *user)
         io_text(io, "\n");
     }
     request_run(request);
+    if (request->page.size != 0) {
+        paging_end(request);
+    }
     if (io->flushed || events) { /* Otherwise the output is sent as a whole. */
         io_flush(io);
     }

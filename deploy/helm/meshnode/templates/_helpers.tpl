@@ -17,6 +17,62 @@ labels:
   app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end -}}
 
+{{/* A map as JSON with string values, which Kubernetes requires of labels and annotations. */}}
+{{- define "meshnode.strings" -}}
+{{- $all := dict -}}
+{{- range $key, $value := . -}}
+{{- if not (kindIs "invalid" $value) -}}
+{{- $_ := set $all $key (kindIs "string" $value | ternary $value (toJson $value)) -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
+
+{{/* The defaults are here, because 'helm upgrade --reuse-values' ignores a newer values.yaml.
+Another fsGroupChangePolicy opens the device key to the group, and the node refuses such a key. */}}
+{{- define "meshnode.security.pod" -}}
+runAsNonRoot: true
+runAsUser: 65532
+runAsGroup: 65532
+fsGroup: 65532
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: {type: RuntimeDefault}
+{{- end -}}
+
+{{- define "meshnode.security.container" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end -}}
+
+{{/* Takes "pod" or "container", and the fields to replace. "auto" or null removes a field. */}}
+{{- define "meshnode.security" -}}
+{{- $all := include (printf "meshnode.security.%s" (first .)) . | fromYaml -}}
+{{- range $key, $value := last . -}}
+{{- $_ := set $all $key $value -}}
+{{- if or (kindIs "invalid" $value) (eq (toString $value) "auto") -}}
+{{- $_ := unset $all $key -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
+
+{{/* Takes a key and a value, and quotes the value if the file's syntax would cut it short. A value
+or a list that has its own quotes stays as it is. */}}
+{{- define "meshnode.setting" -}}
+{{- $value := last . | toString -}}
+{{- $list := has (first .) (list "collections" "tags" "nodes" "brokers" "events" "owns" "peer" "advertise") -}}
+{{- $quoted := regexMatch (ternary `(^|[ ,])["']` `^("[^"]*"|'[^']*')$` $list) $value -}}
+{{- if and (not $quoted) (regexMatch `^[#;"'\s\x{2018}-\x{201f}]|\s([#;]|$)` $value) -}}
+{{- $mark := contains `"` $value | ternary `'` `"` -}}
+{{- if contains $mark $value -}}
+{{- fail (printf "the value of %s needs quotes, but contains both kinds; use only one kind" (first .)) -}}
+{{- end -}}
+{{- $value = print $mark $value $mark -}}
+{{- end -}}
+{{ first . }} = {{ $value }}
+{{- end -}}
+
 {{/* The text of meshnode.conf. */}}
 {{- define "meshnode.conf" -}}
 {{- $name := include "meshnode.name" . -}}
@@ -53,7 +109,7 @@ old_secret_file = /run/meshnode/previous-secret
 {{- else if kindIs "bool" $value }}
 {{ $key }} = {{ ternary "yes" "no" $value }}
 {{- else if kindIs "string" $value }}
-{{ $key }} = {{ $value }}
+{{ include "meshnode.setting" (list $key $value) }}
 {{- else }}
 {{ $key }} = {{ int64 $value }}
 {{- end }}
@@ -91,7 +147,7 @@ quota = {{ $keys.quota }}
 
 [{{ $role }} {{ $connector }}]
 {{- range $key, $value := $keys }}
-{{ $key }} = {{ kindIs "float64" $value | ternary (int64 $value) $value }}
+{{ include "meshnode.setting" (list $key (kindIs "float64" $value | ternary (int64 $value) $value)) }}
 {{- end }}
 {{- end }}
 {{- end }}
