@@ -82,7 +82,7 @@ def folders_and_names(checks, place):
         checks.equal(published(), keys, "only a reset drops patterns")
     assert converged([hub, edge], "s")
     assert hub.run("access", "revoke", "s", edge.json("id").one()["id"]).code == 0
-    checks.that(until(lambda: "device-removed" in edge.run("doctor").out, 60), "the device is revoked")
+    checks.that(until(lambda: "device-removed" in edge.run("doctor").out, 60), "it is revoked")
     edge.stop()
     checks.that(edge.start(extra=theirs), "a revoked node still starts")
     edge.stop()
