@@ -64,6 +64,17 @@ def pages(checks, api):
     api.expect(404, "GET", C + "/none/keys", None, PAGED)
 
 
+def reverse_scans(checks, api):
+    """The row after the first 10,000 has a key whose text also means a range."""
+    keys = [f"b/{i:04}" for i in reversed(range(10_000))] + ["b/", "a/", "/"]
+    api.put(C + "/long?key=a:str,b:str&columns=x:i8")
+    rows = "a,b,x\n" + "".join('"{}","{}",1\n'.format(*key.split("/")) for key in keys)
+    do(api, "import", "s", "long", api.place.write("long.csv", rows))
+    *first, last = api.get(C + "/long/keys?reverse").lines()
+    rest = api.get(f"{C}/long/keys?reverse&from={quote(last['next'])}").lines()
+    checks.that([row.get("key") for row in first + rest] == keys, "no row repeats", last)
+
+
 def count(api):
     return api.get(C + "/c/keys/k").json()["value"]
 
@@ -238,14 +249,41 @@ def revocation(checks, a, b):
     assert (a.node.stop(), c.node.stop()) == (0, 0)
 
 
+def lost_receipts(checks, place):
+    a = Api(checks, place, "original")
+    a.put(C + "/c?type=counter")
+    b = Api(checks, place, "witness", do(a, "space", "invite", "s").one()["ticket"],
+            [a.node.address()])
+    increment(a, "early")
+    assert converged([a.node, b.node], "s", 120)
+    do(a, "backup", place.path("early"))
+    increment(a, "late")
+    increment(a, "later")
+    assert converged([a.node, b.node], "s", 120)
+    assert (a.node.stop(), b.node.stop()) == (0, 0)
+    a.node = place.node("replacement")
+    do(a, "restore", place.path("early"))
+    a.start()
+    increment(a, "early")
+    increment(a, "late", 503)
+    b.start(peers=[a.node.address()])
+    assert until(lambda: a.ask("POST", S + "/txn", INCREMENT,
+                               {"Idempotency-Key": "new"}).status == 200, 120)
+    for key, status in (("late", 409), ("later", 409), ("new", 200), ("newer", 200)):
+        increment(a, key, status)
+    checks.equal(count(a), 5, "a restored node applies each write once")
+    assert (a.node.stop(), b.node.stop()) == (0, 0)
+
+
 def test(checks):
     with Place("http-retries") as place:
         api = Api(checks, place)
         api.fill()
-        for part in (pages, retries, crashes, expiry, kept_sample):
+        for part in (pages, reverse_scans, retries, crashes, expiry, kept_sample):
             part(checks, api)
         checks.equal(api.node.stop(), 0, "the node stops")
         failover(checks, place)
+        lost_receipts(checks, place)
 
 
 if __name__ == "__main__":

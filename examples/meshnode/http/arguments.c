@@ -184,9 +184,9 @@ static bool arguments_of_scan(struct request *request)
     const char *text = cli_text(&request->ctx.args, CLI_OPT_LIMIT);
     uint64_t limit = 0;
     request->unlimited = text == NULL;
-    if (request->unlimited) { /* One more row shows whether the scan is complete. */
+    if (request->unlimited) { /* The extra rows show where the scan continues. */
         (void)snprintf(request->option_text, sizeof request->option_text, "%d",
-                       HTTP_SCAN_ROWS_MAX + 1);
+                       HTTP_SCAN_ROWS_MAX + 2);
         add_option(request, CLI_OPT_LIMIT, request->option_text);
         return true;
     }

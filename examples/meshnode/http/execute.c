@@ -181,6 +181,27 @@ static void execute_event_id(struct io *io, const char *cursor)
     io_text(io, "\n");
 }
 
+/* Ends a full scan with "next". Returns false if the row must be sent instead: as the start of a
+ * reverse scan, an empty key or last column means a whole range, of which this row is the last. */
+static bool execute_cut_scan(struct request *request, const json_t *key)
+{
+    struct cli_context *ctx = &request->ctx;
+    const char *text = json_string_value(key);
+    const size_t len = json_string_length(key);
+    if (request->lines > HTTP_SCAN_ROWS_MAX + 2) {
+        return true;
+    }
+    if (text != NULL && cli_given(&ctx->args, CLI_OPT_REVERSE) &&
+        (len == 0 || (text[len - 1] == '/' && request->lines == HTTP_SCAN_ROWS_MAX + 1))) {
+        return false;
+    }
+    request->lines = HTTP_SCAN_ROWS_MAX + 2;
+    io_text(&ctx->io, "{\"next\":");
+    json_print(&ctx->io, key);
+    io_text(&ctx->io, "}\n");
+    return true;
+}
+
 bool request_filter(struct cli_context *ctx, json_t *line)
 {
     struct request *request = ctx->io.self;
@@ -191,10 +212,8 @@ bool request_filter(struct cli_context *ctx, json_t *line)
         io_text(&ctx->io, "\n\n");
         return false;
     }
-    if (request->unlimited && ++request->lines > HTTP_SCAN_ROWS_MAX) {
-        io_text(&ctx->io, "{\"next\":");
-        json_print(&ctx->io, json_object_get(line, "key"));
-        io_text(&ctx->io, "}\n");
+    if (request->unlimited && ++request->lines > HTTP_SCAN_ROWS_MAX &&
+        execute_cut_scan(request, json_object_get(line, "key"))) {
         return false;
     }
     if (ctx->command->handler == cmd_space_list && request->token.space[0] != '\0' &&

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Applies a request with an Idempotency-Key at most once. Its receipt is stored before the command
- * runs, and completed afterwards. The command's commit carries the receipt's random mark as a note,
+ * runs, and completed afterwards. The command's commit carries the receipt's mark as a note,
  * so the history shows what became of a request whose receipt a crash has left incomplete.
+ * Half of a mark derives from the key, so the history also shows the keys that a restore has lost.
  *
  * A receipt has the "request" fingerprint, and one of three sets of members:
  *     "mark" and "cursor"   The command may have run.
@@ -26,8 +27,11 @@
 #define IDEMPOTENCY_NOTE "meshsync.request"
 
 enum {
-    IDEMPOTENCY_KEY_BYTES_MAX = 255, /* As in other APIs. */
-    IDEMPOTENCY_WAIT_MS_MAX = 30000, /* A waiting retry occupies a connection. */
+    IDEMPOTENCY_KEY_BYTES_MAX = 255,        /* As in other APIs. */
+    IDEMPOTENCY_WAIT_MS_MAX = 30000,        /* A waiting retry occupies a connection. */
+    IDEMPOTENCY_LOST_MS = 25 * 3600 * 1000, /* The life of a key, and the clock skew. */
+    IDEMPOTENCY_SKEW_MS = 3600 * 1000,
+    IDEMPOTENCY_PREFIX_LEN = HTTP_ID_BYTES, /* The digits of a mark that derive from the key. */
     IDEMPOTENCY_POLL_NS = 10000000
 };
 
@@ -50,6 +54,21 @@ static struct {
     pthread_mutex_t lock;
     struct idempotency *first;
 } in_progress = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* The marks in a space's history from the day before a gap. Each change is read only once. */
+struct lost_marks {
+    struct lost_marks *next;
+    const meshsync_space *space;
+    uint64_t gap_ms;
+    uint64_t lsn; /* Of the newest change that was read. */
+    char (*prefixes)[IDEMPOTENCY_PREFIX_LEN];
+    size_t count, capacity;
+};
+
+static struct {
+    pthread_mutex_t lock;
+    struct lost_marks *first;
+} lost_keys = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 static void idempotency_hash(struct idempotency *own, const void *data, size_t len)
 {
@@ -111,13 +130,14 @@ bool idempotency_prepare(struct request *request)
     }
     *own = (struct idempotency){.node = request->ctx.node, .space = space};
     request->idempotency = own;
-    randombytes_buf(mark, sizeof mark);
-    meshsync_hex_format(mark, sizeof mark, own->mark);
     (void)crypto_generichash_init(&own->hash, NULL, 0, sizeof own->name);
     idempotency_hash_text(own, request->secret);
     idempotency_hash_text(own, key);
     idempotency_hash_text(own, info.name);
     (void)crypto_generichash_final(&own->hash, (uint8_t *)&own->name, sizeof own->name);
+    randombytes_buf(mark, sizeof mark);
+    memcpy(mark, own->name.id, IDEMPOTENCY_PREFIX_LEN / 2);
+    meshsync_hex_format(mark, sizeof mark, own->mark);
     idempotency_hash_head(own, request);
     idempotency_hash(own, info.id, sizeof info.id); /* Another space may have taken the name. */
     return true;
@@ -242,6 +262,95 @@ static meshsync_status idempotency_recover(struct idempotency *own, bool marked)
                              "outcome is unknown; check its effect before you use a new key");
 }
 
+/* Returns false if memory runs out. */
+static bool lost_marks_add(struct lost_marks *marks, const meshsync_history_change *change)
+{
+    const meshsync_note *note = change->lineage->notes;
+    const uint64_t at_ms = change->hlc >> 16;
+    if (change->lineage->notes_count != 1 || strcmp(note->name, IDEMPOTENCY_NOTE) != 0 ||
+        strlen(note->text) < IDEMPOTENCY_PREFIX_LEN ||
+        at_ms + IDEMPOTENCY_LOST_MS < marks->gap_ms ||
+        at_ms > marks->gap_ms + IDEMPOTENCY_SKEW_MS) {
+        return true;
+    }
+    if (marks->count == marks->capacity) {
+        const size_t capacity = 2 * marks->capacity + 1;
+        void *grown = realloc(marks->prefixes, capacity * sizeof *marks->prefixes);
+        if (grown == NULL) {
+            return false;
+        }
+        marks->prefixes = grown;
+        marks->capacity = capacity;
+    }
+    memcpy(marks->prefixes[marks->count++], note->text, IDEMPOTENCY_PREFIX_LEN);
+    return true;
+}
+
+/* Returns E_NOT_FOUND if no commit has the request's key. The caller holds `lost_keys.lock`. */
+static meshsync_status lost_marks_search(struct lost_marks *marks, struct idempotency *own)
+{
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    const size_t known = marks->count;
+    uint64_t newest = marks->lsn;
+    meshsync_status status = meshsync_history_open(own->space, NULL, NULL, &history, &own->error);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_history_next(history, &change, &own->error)) == MESHSYNC_OK &&
+           change.lsn > marks->lsn) {
+        newest = change.lsn > newest ? change.lsn : newest;
+        if (!lost_marks_add(marks, &change)) {
+            status = daemon_fail(&own->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        }
+    }
+    meshsync_history_close(history);
+    if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+        marks->count = known;
+        return status;
+    }
+    marks->lsn = newest;
+    for (size_t i = 0; i < marks->count; i++) {
+        if (memcmp(marks->prefixes[i], own->mark, IDEMPOTENCY_PREFIX_LEN) == 0) {
+            return daemon_fail(&own->error, MESHSYNC_E_STATE,
+                               "a write with this Idempotency-Key was already applied, but a "
+                               "restore or repair has lost its reply; do not repeat the write");
+        }
+    }
+    return MESHSYNC_E_NOT_FOUND;
+}
+
+/* After a restore or repair, a key without a receipt may have been used. Returns E_NOT_FOUND if
+ * the history does not have the key either. */
+static meshsync_status idempotency_find_lost(struct idempotency *own)
+{
+    meshsync_catch_up gap = {.size = sizeof gap};
+    meshsync_status status = meshsync_space_catch_up_get(own->space, &gap, &own->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if ((gap.cause != MESHSYNC_GAP_RESTORED && gap.cause != MESHSYNC_GAP_REPAIRED) ||
+        gap.since_ms + IDEMPOTENCY_LOST_MS < own->created_ms) {
+        return MESHSYNC_E_NOT_FOUND;
+    }
+    if (gap.caught_up == 0) {
+        return daemon_fail(&own->error, MESHSYNC_E_BUSY, "cannot check the Idempotency-Key: %s",
+                           gap.message);
+    }
+    (void)pthread_mutex_lock(&lost_keys.lock);
+    struct lost_marks *marks = lost_keys.first;
+    while (marks != NULL && (marks->space != own->space || marks->gap_ms != gap.since_ms)) {
+        marks = marks->next;
+    }
+    if (marks == NULL && (marks = malloc(sizeof *marks)) != NULL) {
+        *marks = (struct lost_marks){
+            .next = lost_keys.first, .space = own->space, .gap_ms = gap.since_ms};
+        lost_keys.first = marks;
+    }
+    status = marks != NULL ? lost_marks_search(marks, own)
+                           : daemon_fail(&own->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    (void)pthread_mutex_unlock(&lost_keys.lock);
+    return status;
+}
+
 /* Returns E_NOT_FOUND if the command may run, and E_EXISTS if another request has used the key. */
 static meshsync_status idempotency_look_up(struct idempotency *own, const struct request *request)
 {
@@ -253,6 +362,9 @@ static meshsync_status idempotency_look_up(struct idempotency *own, const struct
     status = status == MESHSYNC_OK
                  ? receipt_read(own->node, &own->name, &own->receipt, &own->created_ms, &own->error)
                  : status;
+    if (status == MESHSYNC_E_NOT_FOUND && request->route->role == TOKEN_WRITE) {
+        return idempotency_find_lost(own);
+    }
     if (status == MESHSYNC_OK && strcmp(idempotency_text(own, "request"), own->fingerprint) != 0) {
         return MESHSYNC_E_EXISTS;
     }
