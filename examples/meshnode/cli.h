@@ -436,6 +436,8 @@ const char *cli_owner_name(const struct cli_context *ctx, char out[64]);
 /* Reopens a read-only node as a client, if another program owns the folder. All handles become
  * invalid, and the node may be used again only if ctx->running is set. Returns an exit code. */
 int cli_reach_owner(struct cli_context *ctx);
+/* Like cli_reach_owner(), but leaves a failure to the caller. */
+meshsync_status cli_try_owner(struct cli_context *ctx, meshsync_error *error);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);

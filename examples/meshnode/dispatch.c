@@ -149,19 +149,24 @@ static meshsync_status dispatch_attach(struct cli_context *ctx, meshsync_error *
     return MESHSYNC_OK;
 }
 
-int cli_reach_owner(struct cli_context *ctx)
+meshsync_status cli_try_owner(struct cli_context *ctx, meshsync_error *error)
 {
-    meshsync_error error = {.status = MESHSYNC_OK};
     cli_find_owner(ctx);
     if (!ctx->beside) {
-        return CLI_EXIT_DONE;
+        return MESHSYNC_OK;
     }
     (void)meshsync_node_close(ctx->node); /* Nothing was written. */
     ctx->node = NULL;
     ctx->space = NULL;
-    const meshsync_status status = dispatch_attach(ctx, &error);
-    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? CLI_EXIT_DONE
-                                                                   : cli_error(ctx, status, &error);
+    const meshsync_status status = dispatch_attach(ctx, error);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+int cli_reach_owner(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const meshsync_status status = cli_try_owner(ctx, &error);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
 static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, meshsync_error *error)

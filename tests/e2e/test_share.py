@@ -35,6 +35,8 @@ def folders(checks, a, b, c):
     checks.equal(b.run("put", "mine", "data", "k", "v").code, 5, "the ticket is read-only")
     refused(checks, b.run("share", "copy", "--listen", "127.0.0.1:0"), "cannot invite")
 
+    found = {item["code"] for item in a.run("doctor", "--json").one()["findings"]}
+    checks.equal(found & {"isolated", "no-peer-address", "node-stopped"}, set(), "clones may exit")
     checks.equal(sharer.stop(), 0, "a signal ends the share")
     refused(checks, b.run("clone", ticket, "copy", "--timeout", "0.5"), "tried 127.0.0.1:")
     (a.home / "data/empty").unlink()
@@ -105,12 +107,13 @@ def incomplete(checks, a, b, c):
         refused(checks, b.run("clone", a.share("data"), "copy"), "lacks 'model.pt'")
     (a.home / "data/link").symlink_to("../outside")
     refused(checks, b.run("clone", a.share("data"), "copy"), "differs at 'link'")
+    refused(checks, b.run("clone", ticket, "copy"), "--links all")
     b.must("clone", ticket, "copy", "--links", "all")
     a.write("t.csv", "id,v\n1,2\n")
     both = [c.start("clone", *words, "--links", "all")
             for words in ((a.share("t.csv", "--key", "id"), "t.csv"), (ticket, "copy"))]
     checks.equal([one.process.wait(60) for one in both], [0, 0],
-                 "two clones start at once")
+                 f"two clones start at once: {[c.text(one.log) for one in both]}")
     checks.equal(c.tree("copy"), a.tree("data"), "and complete")
 
 
@@ -158,6 +161,8 @@ def tables(checks, a, b, c):
         refused(checks, b.run("clone", ticket, name), "not an unedited clone")
         checks.equal(b.text(name), "mine", "the file is kept")
     a.must("put", "t", "t", "8", '{"w":"put"}', "--json-value")
+    a.write("t.csv", rows)
+    checks.that("clones get the table" in a.must("share", *share).err, "the file is outdated")
     a.write("t.csv", "id,w\nk,v\n")
     refused(checks, a.run("share", *share), "--overwrite")
     b.must("clone", a.share(*share, "--overwrite"), "t.tsv")
@@ -191,6 +196,13 @@ def imports(checks, a, *_):
     checks.equal([stored("old"), stored("plain")], [["10", "2"]] * 2, "other keys stay text")
     checks.equal((load("bad", [1, 1], "--infer-types").code, a.run("export", "s", "bad").code),
                  (2, 1), "a refused file leaves no table")
+    for keys in ([1, 1], [1, ""], [1, "2,3,4"], [1, "k" * 5000]):
+        refused(checks, load("bad", keys), "line 3")
+        checks.equal(a.run("export", "s", "bad").code, 1, "nor does one without types")
+    for name in ("plain", "many"):
+        checks.equal(load(name, range(1001)).code, 0, "two batches")
+    checks.equal(a.must("export", "s", "many").out, a.must("export", "s", "plain").out,
+                 "a new table gets the same rows as an existing one")
 
 
 def test(checks):

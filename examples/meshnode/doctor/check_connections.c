@@ -6,6 +6,7 @@
 
 #include "commands/space_relay.h"
 #include "doctor/checks.h"
+#include "share/sharing.h"
 
 enum { RELAY_FAULT_MS = 24 * 3600 * 1000 /* How long a repaired fault is reported. */ };
 
@@ -183,12 +184,21 @@ static bool connection_relay(struct probe *probe)
     return true;
 }
 
+/* Returns true if this node made the space with 'share'. Its clones exit once they are complete. */
+static bool connection_is_sharer(const struct probe *probe)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    return memcmp(probe->info.founder, probe->self.id, sizeof probe->self.id) == 0 &&
+           meshsync_collection_find(probe->space, SHARING_MANIFEST, &info, NULL) == MESHSYNC_OK;
+}
+
 void check_connections(struct probe *probe)
 {
     struct connections all = {.probe = probe};
     char label[PROBE_LABEL_BYTES];
     const bool direct = !connection_relay(probe);
-    for (size_t i = 0; i < probe->devices_count && direct; i++) {
+    const bool expects_members = direct && !connection_is_sharer(probe);
+    for (size_t i = 0; i < probe->devices_count && expects_members; i++) {
         const int32_t state = probe->devices[i].state;
         all.missing += state != MESHSYNC_MEMBER_ALIVE && state != MESHSYNC_MEMBER_LEFT ? 1 : 0;
         connection_member(probe, &probe->devices[i]);
@@ -209,7 +219,7 @@ void check_connections(struct probe *probe)
                         "%" PRIu64 " peer%s cannot sync compacted history, which needs release 0.3",
                         probe->info.outdated_peers, plural_s(probe->info.outdated_peers));
     }
-    if (probe->connected_count == 0 && !all.refused && direct) {
+    if (probe->connected_count == 0 && !all.refused && expects_members) {
         connection_isolated(&all);
     }
 }

@@ -303,8 +303,9 @@ static int32_t clone_note_problem(void *user, const meshsync_folder_item *item)
         !clone_lacks_key(clone, meshsync_bytes_of(item->path))) {
         clone->code = cli_fail(
             ctx, MESHSYNC_E_CONFLICT,
-            "the copy differs at '%s': %s; 'meshnode folder status %s' lists all such paths",
+            "the copy differs at '%s': %s%s; 'meshnode folder status %s' lists all such paths",
             item->path, item->detail[0] != '\0' ? item->detail : "it is missing here",
+            strstr(item->detail, "allow all links") != NULL ? " (--links all)" : "",
             meshsync_space_name(ctx->space));
     }
     return clone->code;

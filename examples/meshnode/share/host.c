@@ -16,8 +16,9 @@
 #include "share/sharing.h"
 
 enum {
-    HOST_RETRIES = 8,    /* One for each of several clones that run at once. */
+    HOST_RETRIES = 20,   /* For several clones at once, or an owner that is slow to exit. */
     HOST_RETRY_MS = 250, /* Lets the previous owner close. */
+    HOST_FROZEN_MS = 3000,
     HOST_ATTEMPTS = 40
 };
 
@@ -260,9 +261,15 @@ static int host_attempt(struct host *host)
     struct cli_context *ctx = &host->ctx;
     ctx->node = NULL;
     ctx->space = NULL;
-    int code = cli_reach_owner(ctx);
+    /* An owner that is starting or exiting refuses at once. A frozen one is not asked again. */
+    const uint64_t begin_ms = monotonic_ms();
+    const meshsync_status status = cli_try_owner(ctx, &host->sharing->error);
+    if (status != MESHSYNC_OK && monotonic_ms() - begin_ms >= HOST_FROZEN_MS) {
+        host->sharing->retries = 0;
+    }
+    int code = sharing_check(host->sharing, status);
     if (code == CLI_EXIT_DONE && ctx->node != NULL) {
-        code = host_as_client(host);
+        code = !ctx->running && host->sharing->retries-- > 0 ? GUEST_AGAIN : host_as_client(host);
         (void)meshsync_node_close(ctx->node); /* The owner has answered every commit. */
         return code;
     }

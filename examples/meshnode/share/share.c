@@ -265,6 +265,10 @@ static int share_table(struct sharing *sharing)
     status = status == MESHSYNC_OK ? sharing_digest(sharing, table, now.other) : status;
     const bool careful = sharing->manifest.ready && !cli_given(&ctx->args, CLI_OPT_OVERWRITE);
     if (status != MESHSYNC_OK || (careful && memcmp(last.file, now.file, sizeof now.file) == 0)) {
+        if (status == MESHSYNC_OK && memcmp(last.other, now.other, sizeof now.other) != 0) {
+            cli_warn(ctx, "the table has changed since the file was shared, and clones get the "
+                          "table; --overwrite replaces it with the file");
+        }
         return sharing_check(sharing, status);
     }
     (void)snprintf(space, sizeof space, "%s", meshsync_space_name(ctx->space));

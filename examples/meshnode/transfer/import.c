@@ -70,6 +70,35 @@ int import_fail(struct import *import, meshsync_status status, const char *messa
                     import->line_committed, import->load);
 }
 
+static meshsync_bytes import_held_bytes(const json_t *put, size_t index)
+{
+    const json_t *text = json_array_get(put, index);
+    return (meshsync_bytes){(const uint8_t *)json_string_value(text), json_string_length(text)};
+}
+
+/* Runs once the first batch has been read, so that a refused file leaves no table. */
+static meshsync_status import_create(struct import *import, meshsync_error *error)
+{
+    const meshsync_table_options options = {.size = sizeof options, .create = 1};
+    meshsync_table *table = NULL;
+    meshsync_status status =
+        meshsync_table_open(import->space, import->target.collection, &options, &table, error);
+    meshsync_table_close(table);
+    struct row_target *target = &import->target;
+    for (size_t i = 0; status == MESHSYNC_OK && i < json_array_size(target->held); i++) {
+        const json_t *put = json_array_get(target->held, i);
+        const meshsync_bytes key = import_held_bytes(put, 0);
+        const meshsync_value value = {.type = (int32_t)json_integer_value(json_array_get(put, 1)),
+                                      .bytes = import_held_bytes(put, 2)};
+        status = meshsync_txn_put(target->txn, target->collection, &(meshsync_path){&key, 1},
+                                  &value, NULL, error);
+    }
+    json_decref(target->held);
+    target->held = NULL;
+    import->is_new = false;
+    return status;
+}
+
 static int import_commit(struct import *import, int32_t ack)
 {
     if (import->target.txn == NULL) {
@@ -80,9 +109,11 @@ static int import_commit(struct import *import, int32_t ack)
         .ack = ack,
         .mass = cli_given(&import->ctx->args, CLI_OPT_MASS) ? 1 : 0};
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_status status =
-        meshsync_txn_commit(import->target.txn, &options, &import->token, &error);
-    import->target.txn = NULL;
+    meshsync_status status = import->is_new ? import_create(import, &error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        status = meshsync_txn_commit(import->target.txn, &options, &import->token, &error);
+        import->target.txn = NULL;
+    }
     if (status != MESHSYNC_OK) {
         return import_fail(import, status,
                            error.message[0] != '\0' ? error.message : meshsync_strerror(status));
@@ -152,17 +183,6 @@ static void import_unread(struct import *import, json_t *row)
     }
 }
 
-static meshsync_status import_create(struct import *import, meshsync_error *error)
-{
-    const meshsync_table_options options = {.size = sizeof options, .create = 1};
-    meshsync_table *table = NULL;
-    const meshsync_status status =
-        meshsync_table_open(import->space, import->target.collection, &options, &table, error);
-    meshsync_table_close(table);
-    import->is_new = false;
-    return status;
-}
-
 int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input_bytes)
 {
     struct row_error error = {.status = MESHSYNC_OK};
@@ -170,10 +190,7 @@ int import_row(struct import *import, json_t *row, uint64_t line, uint64_t input
     import->bytes = input_bytes;
     if (import->target.txn == NULL) {
         meshsync_error failure = {.status = MESHSYNC_OK};
-        meshsync_status status = import->is_new ? import_create(import, &failure) : MESHSYNC_OK;
-        if (status == MESHSYNC_OK) {
-            status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
-        }
+        meshsync_status status = meshsync_txn_begin(import->space, &import->target.txn, &failure);
         if (status != MESHSYNC_OK) {
             return import_fail(import, status, failure.message);
         }
@@ -458,6 +475,10 @@ static void import_warn(const struct import *import)
 int import_values(struct import *import, const char *format)
 {
     int code = CLI_EXIT_DONE;
+    import->target.held = import->is_new ? json_array() : NULL;
+    if (import->is_new && import->target.held == NULL) {
+        return no_memory(import->ctx);
+    }
     if (strcmp(format, "csv") == 0) {
         code = import_csv(import);
     } else {
@@ -571,6 +592,7 @@ int import_run(struct cli_context *ctx, char **argv, struct mirror *mirror)
     if (code == CLI_EXIT_DONE) {
         rules_warn(ctx, argv[1]);
     }
+    json_decref(import.target.held);
     duplicates_fini(&import.seen);
     return code;
 }

@@ -40,6 +40,14 @@ static bool row_is_object(const json_t *json, const char *name, struct row_error
                                                 : "is not a JSON object");
 }
 
+static meshsync_status row_hold(json_t *held, meshsync_bytes key, const meshsync_value *value)
+{
+    json_t *put =
+        json_pack("[oio]", json_stringn_nocheck((const char *)key.data, key.len), (int)value->type,
+                  json_stringn_nocheck((const char *)value->bytes.data, value->bytes.len));
+    return json_array_append_new(held, put) == 0 ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+}
+
 static bool row_put(struct row_target *target, const struct field_path *fields,
                     const meshsync_value *value, struct row_error *error)
 {
@@ -54,6 +62,12 @@ static bool row_put(struct row_target *target, const struct field_path *fields,
     target->ops_count++;
     meshsync_status status = meshsync_txn_put(target->txn, target->collection, &path, value,
                                               &target->condition, &failure);
+    if (target->held != NULL && (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND)) {
+        if (path.parts[0].len > MESHSYNC_PATH_BYTES_MAX) {
+            return row_fail(error, "key", "is too long: choose another column with --key");
+        }
+        status = row_hold(target->held, path.parts[0], value);
+    }
     if (status == MESHSYNC_OK && target->seen != NULL) {
         status = duplicates_add(target->seen, &path, &before, &failure);
     }

@@ -15,6 +15,7 @@ struct row_error {
 /* The transaction and collection to which rows are written. All pointers are borrowed. */
 struct row_target {
     struct tables *tables; /* Borrowed, or NULL. Checks the rows that are stored as given. */
+    json_t *held;          /* While the register does not exist, its puts as [key, type, bytes]. */
     meshsync_txn *txn;
     const char *collection;
     int32_t type;            /* enum meshsync_collection_type. */
