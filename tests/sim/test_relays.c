@@ -213,7 +213,7 @@ static int end(void **state)
     return 0;
 }
 
-static void send(uint32_t at, const char *key)
+static void post(uint32_t at, const char *key)
 {
     api_put(sites[at].space, key, key);
     API_OK(visit(at));
@@ -250,7 +250,7 @@ static void one_visit_of_any_member_admits_a_newcomer(void **state)
     (void)state;
     begin(2);
     join(C, A, (meshsync_invite){.uses = 1, .rights = MESHSYNC_ROLE_READER});
-    send(A, "before");
+    post(A, "before");
     API_FAILS(MESHSYNC_E_REFUSED, visit(C));
     API_OK(visit(B));
     API_OK(visit(C));
@@ -295,7 +295,7 @@ static void an_envelope_that_misses_a_newcomer_is_sent_again(void **state)
     begin(2);
     join(C, A, (meshsync_invite){.uses = 1});
     fake.commits = admit_meanwhile;
-    send(B, "concurrent");
+    post(B, "concurrent");
     API_OK(visit(C));
     assert_true(has(C, "concurrent"));
 }
@@ -309,12 +309,12 @@ static void two_removals_across_a_partition(void **state)
     fake.never_removes = true;
     revoke_by(A, C);
     revoke_by(B, D);
-    send(A, "a");
+    post(A, "a");
     API_OK(visit(D));
     assert_true(has(D, "a")); /* Its sender had not heard of the other removal. */
     api_put(sites[E].space, "offline", "written before E heard of either");
-    send(B, "b");
-    send(A, "later");
+    post(B, "b");
+    post(A, "later");
     settle();
     for (uint32_t i = C; i <= D; i++) {
         (void)visit(i);
@@ -330,7 +330,7 @@ static void a_relay_can_hide_a_removal(void **state)
     revoke_by(A, C);
     API_OK(visit(A));
     fake.items[fake.last].hidden = true;
-    send(B, "leaks");
+    post(B, "leaks");
     API_OK(visit(C));
     assert_true(has(C, "leaks"));
 }
@@ -347,7 +347,7 @@ static void a_removal_cancels_an_upload(void **state)
     begin(2);
     fake.never_removes = true;
     fake.begins = revoke_meanwhile;
-    send(A, "prepared");
+    post(A, "prepared");
     (void)visit(B);
     assert_false(has(B, "prepared"));
 }
@@ -356,7 +356,7 @@ static void an_erasure_empties_the_mailbox(void **state)
 {
     (void)state;
     begin(3);
-    send(B, "secret");
+    post(B, "secret");
     const uint64_t seq = fake.last;
     erase(B, "secret");
     API_OK(visit(B));
@@ -493,8 +493,8 @@ static void a_newcomer_checks_who_redacts(void **state)
 {
     (void)state;
     begin(2);
-    send(A, "secret");
-    send(A, "kept");
+    post(A, "secret");
+    post(A, "kept");
     erase(A, "secret");
     settle();
     join(C, A, (meshsync_invite){.uses = 1});
@@ -515,12 +515,12 @@ static void a_newcomer_refuses_the_redactions_of_a_revoked_device(void **state)
     begin(2);
     revoke_by(A, B);
     join(C, A, (meshsync_invite){.uses = 1});
-    send(A, "early");
+    post(A, "early");
     post_copy(A, A, A, C);
     fake.items[fake.last].hidden = true;
     const struct fake_item revocation = fake.items[fake.last];
-    send(A, "secret");
-    send(A, "kept");
+    post(A, "secret");
+    post(A, "kept");
     erase(A, "secret");
     API_OK(visit(A));
     fake_append((struct fake_item){.data = revocation.data, .len = revocation.len});
@@ -534,9 +534,9 @@ static void a_member_that_joined_after_an_erasure_admits(void **state)
 {
     (void)state;
     begin(1);
-    send(A, "secret");
+    post(A, "secret");
     erase(A, "secret");
-    send(A, "kept");
+    post(A, "kept");
     join(B, A, (meshsync_invite){.uses = 1});
     settle();
     join(C, B, (meshsync_invite){.uses = 1});
@@ -558,7 +558,7 @@ static void a_restart_does_not_postpone_a_rewrite(void **state)
     join(B, A, (meshsync_invite){.uses = 1});
     settle();
     assert_true(compact(A) > 0);
-    send(A, "secret"); /* A small envelope carries the signed snapshot. */
+    post(A, "secret"); /* A small envelope carries the signed snapshot. */
     restart(A, false);
     fake.quota = fake_bytes_from(0) + sizeof value;
     API_OK(visit(A));
@@ -580,7 +580,7 @@ static void catching_up_takes_few_commits(void **state)
     meshsync_sim_stats stats[2] = {{.size = sizeof *stats}, {.size = sizeof *stats}};
     begin(2);
     for (int i = 0; i < 100; i++) {
-        send(A, "key");
+        post(A, "key");
     }
     API_OK(meshsync_sim_get_stats(sim, &stats[0]));
     API_OK(visit(B));
@@ -615,7 +615,7 @@ static void a_tag_that_cannot_be_computed_is_fetched(void **state)
     (void)state;
     meshsync_snapshot *snapshot = NULL;
     begin(2);
-    send(A, "key");
+    post(A, "key");
     API_OK(visit(B));
     api_put(sites[B].space, "other", "v");
     API_OK(meshsync_tag_create(sites[B].space, "v1", NULL, NULL, NULL, &error));
@@ -650,8 +650,8 @@ static void future_changes_are_not_the_relays_fault(void **state)
     (void)state;
     begin(2);
     API_OK(meshsync_sim_clock_jump(sim, B, 100000));
-    send(B, "early");
-    send(B, "earlier");
+    post(B, "early");
+    post(B, "earlier");
     const uint64_t marks = fake.marks;
     API_FAILS(MESHSYNC_E_PROTOCOL, visit(A));
     restart(A, false);
@@ -684,8 +684,8 @@ static void each_misdeed_is_reported_and_repaired(void **state)
     begin(3);
     for (uint32_t how = 0; how < MISDEEDS; how++) {
         const uint64_t before = faults();
-        send(B, "first");
-        send(B, "second");
+        post(B, "first");
+        post(B, "second");
         misbehave(how, fake.last - 1);
         settle();
         assert_true(faults() > before);

@@ -51,7 +51,7 @@ static int space_get_info(struct cli_context *ctx, meshsync_space *space, meshsy
  * new node may be a surprise, for example if the disk with the existing node is not mounted. `key`
  * is the recovery key, or "" if there is none. */
 static int space_print_result(struct cli_context *ctx, meshsync_space *space, const char *verb,
-                              const char *key)
+                              const char *key, const char *warning)
 {
     meshsync_space_info info;
     int code = space_get_info(ctx, space, &info);
@@ -89,6 +89,9 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
                       "has full control of the space.\n",
                       key);
         }
+        if (warning != NULL) {
+            cli_warn(ctx, "%s", warning);
+        }
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -97,6 +100,7 @@ static int space_print_result(struct cli_context *ctx, meshsync_space *space, co
         (info.label[0] != '\0' && !json_put(line, "label", json_string(info.label))) ||
         (has_role && !json_put(line, "role", json_string(role_name(info.rights)))) ||
         (ctx->created && !json_put(line, "new_node", json_true())) ||
+        (warning != NULL && !json_put(line, "warning", json_string(warning))) ||
         (key[0] != '\0' && !json_put(line, "recovery_key", json_string(key)))) {
         json_decref(line);
         return no_memory(ctx);
@@ -146,7 +150,7 @@ int cmd_space_create(struct cli_context *ctx, int argc, char **argv)
     int code =
         status == MESHSYNC_OK ? space_get_info(ctx, space, &info) : cli_error(ctx, status, &error);
     if (code == CLI_EXIT_DONE) {
-        code = space_print_result(ctx, space, "created", key);
+        code = space_print_result(ctx, space, "created", key, NULL);
     }
     if (code == CLI_EXIT_DONE && !ctx->json && plan.version == 2 && plan.compactable == 0) {
         io_text(&ctx->io, "\nThe space keeps all history forever. To allow compaction, create it "
@@ -259,12 +263,13 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
         const meshsync_status status =
             space_join_pasted(ctx->node, text != NULL ? text : argv[0],
                               cli_text(&ctx->args, CLI_OPT_AS), &space, &error);
-        code = status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "")
+        const char *warning =
+            pasted_ticket_lacks_address(text != NULL ? text : argv[0])
+                ? "the ticket has no address: unless this node already reaches a member, "
+                  "use 'meshnode peer add ADDR:PORT', or run it with --peer or --lan"
+                : NULL;
+        code = status == MESHSYNC_OK ? space_print_result(ctx, space, "joined", "", warning)
                                      : cli_error(ctx, status, &error);
-        if (code == CLI_EXIT_DONE && pasted_ticket_lacks_address(text != NULL ? text : argv[0])) {
-            cli_warn(ctx, "the ticket has no address: unless this node already reaches a member, "
-                          "use 'meshnode peer add ADDR:PORT', or run it with --peer or --lan");
-        }
     }
     free(text);
     return alarms_end(ctx, alarms, code);
