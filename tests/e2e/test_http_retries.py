@@ -254,8 +254,11 @@ def lost_receipts(checks, place):
     a.put(C + "/c?type=counter")
     b = Api(checks, place, "witness", do(a, "space", "invite", "s").one()["ticket"],
             [a.node.address()])
+    c = Api(checks, place, "absent", do(a, "space", "invite", "s").one()["ticket"],
+            [a.node.address()])
     increment(a, "early")
-    assert converged([a.node, b.node], "s", 120)
+    assert converged([a.node, b.node, c.node], "s", 120)
+    assert c.node.stop() == 0
     do(a, "backup", place.path("early"))
     increment(a, "late")
     increment(a, "later")
@@ -267,12 +270,21 @@ def lost_receipts(checks, place):
     increment(a, "early")
     increment(a, "late", 503)
     b.start(peers=[a.node.address()])
+    checks.that(until(lambda: b"may hold" in increment(a, "new", 503).body, 120), "an absent peer")
+    c.start(peers=[a.node.address()])
     assert until(lambda: a.ask("POST", S + "/txn", INCREMENT,
                                {"Idempotency-Key": "new"}).status == 200, 120)
     for key, status in (("late", 409), ("later", 409), ("new", 200), ("newer", 200)):
         increment(a, key, status)
     checks.equal(count(a), 5, "a restored node applies each write once")
-    assert (a.node.stop(), b.node.stop()) == (0, 0)
+    assert converged([a.node, b.node, c.node], "s", 120)
+    do(a, "space", "compact", "s", "--force")
+    assert a.node.stop() == 0
+    a.start()
+    checks.that(b"compacted" in increment(a, "late", 409).body, "missing history proves nothing")
+    increment(a, "newest", token=a.token("fresh", "write"))
+    checks.equal(count(a), 6, "a new token has lost no keys")
+    assert (a.node.stop(), b.node.stop(), c.node.stop()) == (0, 0, 0)
 
 
 def test(checks):

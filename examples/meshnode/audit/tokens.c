@@ -14,7 +14,6 @@
 #define TOKENS_SPACE "_local"
 #define TOKENS_BY_HASH "tokens"
 #define TOKENS_BY_NAME "token_names"
-#define TOKENS_PROVISIONED "token_file"
 #define TOKENS_PREFIX "msk_" /* Lets secret scanners recognize a token. */
 #define TOKENS_LETTERS "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789"
 

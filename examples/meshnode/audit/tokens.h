@@ -9,6 +9,7 @@
 /* Each role includes the lower ones. */
 enum token_role { TOKEN_READ = 1, TOKEN_WRITE = 2, TOKEN_ADMIN = 3 };
 
+#define TOKENS_PROVISIONED "token_file"
 enum { TOKEN_SECRET_BYTES = 48 /* Including the terminating zero. */ };
 
 struct token {

@@ -318,22 +318,48 @@ static meshsync_status lost_marks_search(struct lost_marks *marks, struct idempo
     return MESHSYNC_E_NOT_FOUND;
 }
 
+/* Returns E_NOT_FOUND if the history covers the life of a key. */
+static meshsync_status idempotency_check_history(struct idempotency *own)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    const meshsync_status status = meshsync_space_get_info(own->space, &info, &own->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    return info.readable_ms + IDEMPOTENCY_LOST_MS < own->created_ms
+               ? MESHSYNC_E_NOT_FOUND
+               : daemon_fail(&own->error, MESHSYNC_E_STATE,
+                             "cannot check the Idempotency-Key, because the node was restored or "
+                             "repaired and its recent history is compacted; check the effect of "
+                             "earlier requests, and use a new token from 'meshnode token create'");
+}
+
 /* After a restore or repair, a key without a receipt may have been used. Returns E_NOT_FOUND if
  * the history does not have the key either. */
-static meshsync_status idempotency_find_lost(struct idempotency *own)
+static meshsync_status idempotency_find_lost(struct idempotency *own, const struct token *token)
 {
     meshsync_catch_up gap = {.size = sizeof gap};
     meshsync_status status = meshsync_space_catch_up_get(own->space, &gap, &own->error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if ((gap.cause != MESHSYNC_GAP_RESTORED && gap.cause != MESHSYNC_GAP_REPAIRED) ||
+    /* Keys belong to a token. The one from token_file is older than it seems. */
+    const bool is_new =
+        token->created_ms > gap.since_ms && strcmp(token->name, TOKENS_PROVISIONED) != 0;
+    if (is_new || (gap.cause != MESHSYNC_GAP_RESTORED && gap.cause != MESHSYNC_GAP_REPAIRED) ||
         gap.since_ms + IDEMPOTENCY_LOST_MS < own->created_ms) {
         return MESHSYNC_E_NOT_FOUND;
     }
     if (gap.caught_up == 0) {
         return daemon_fail(&own->error, MESHSYNC_E_BUSY, "cannot check the Idempotency-Key: %s",
                            gap.message);
+    }
+    if (gap.unheard[0] != '\0') {
+        return daemon_fail(&own->error, MESHSYNC_E_BUSY,
+                           "cannot check the Idempotency-Key, because %s may hold writes that a "
+                           "restore or repair has lost; let it sync, or use a new token from "
+                           "'meshnode token create' for new requests",
+                           gap.unheard);
     }
     (void)pthread_mutex_lock(&lost_keys.lock);
     struct lost_marks *marks = lost_keys.first;
@@ -348,7 +374,7 @@ static meshsync_status idempotency_find_lost(struct idempotency *own)
     status = marks != NULL ? lost_marks_search(marks, own)
                            : daemon_fail(&own->error, MESHSYNC_E_NO_MEMORY, "out of memory");
     (void)pthread_mutex_unlock(&lost_keys.lock);
-    return status;
+    return status == MESHSYNC_E_NOT_FOUND ? idempotency_check_history(own) : status;
 }
 
 /* Returns E_NOT_FOUND if the command may run, and E_EXISTS if another request has used the key. */
@@ -363,7 +389,7 @@ static meshsync_status idempotency_look_up(struct idempotency *own, const struct
                  ? receipt_read(own->node, &own->name, &own->receipt, &own->created_ms, &own->error)
                  : status;
     if (status == MESHSYNC_E_NOT_FOUND && request->route->role == TOKEN_WRITE) {
-        return idempotency_find_lost(own);
+        return idempotency_find_lost(own, &request->token);
     }
     if (status == MESHSYNC_OK && strcmp(idempotency_text(own, "request"), own->fingerprint) != 0) {
         return MESHSYNC_E_EXISTS;
