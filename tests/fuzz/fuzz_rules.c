@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "ml/rules/check.h"
+#include "ml/rules/large_json.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -53,6 +54,28 @@ static void check_all(struct msy_ruleset *stored, struct msy_ruleset *strict, me
     }
 }
 
+/* Large containers have a parser of their own. White space must not change the verdict. */
+static void check_padded(struct msy_ruleset *rules, meshsync_bytes value)
+{
+    static const uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    static uint8_t padded[2 * MSY_LARGE_JSON_BYTES_MIN];
+    size_t head = 0;
+    while (head < value.len && (value.data[head] == '[' || value.data[head] == '{')) {
+        head++;
+    }
+    if (head == 0 || value.len > MSY_LARGE_JSON_BYTES_MIN) {
+        return;
+    }
+    meshsync_cell cell = {.name = "a", .type.kind = MESHSYNC_KIND_JSON, .bytes = value};
+    const meshsync_candidate form = {.cells = &cell, .cells_count = 1, .device = device};
+    const meshsync_status verdict = msy_ruleset_check(rules, &form, NULL);
+    memcpy(padded, value.data, head);
+    memset(padded + head, ' ', MSY_LARGE_JSON_BYTES_MIN);
+    memcpy(padded + head + MSY_LARGE_JSON_BYTES_MIN, value.data + head, value.len - head);
+    cell.bytes = msy_bytes(padded, value.len + MSY_LARGE_JSON_BYTES_MIN);
+    must(msy_ruleset_check(rules, &form, NULL) == verdict);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const uint8_t *end = size > 0 ? memchr(data, '\n', size) : NULL;
@@ -72,6 +95,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         const bool same = strict != NULL &&
                           (strict->legacy == stored->legacy || (old != NULL && !strict->ambiguous));
         check_all(stored, same ? strict : old, value);
+        check_padded(stored, value);
         if (strict != NULL && !same) {
             check_all(strict, NULL, value);
         }
