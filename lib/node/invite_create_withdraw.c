@@ -197,7 +197,9 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         }
         if (status == MESHSYNC_OK && ticket.addresses_count == 0 && !ticket.has_mailbox &&
             node->simulation == NULL) {
-            msy_log_write(&node->log, MSY_LOG_WARN, "node",
+            /* A node that was not started may be meant for bundles only. */
+            const bool online = node->network != NULL && msy_network_started(node->network);
+            msy_log_write(&node->log, online ? MSY_LOG_WARN : MSY_LOG_INFO, "node",
                           "the ticket has no address, because this node has never listened: listen "
                           "and invite again, or give its holder the address of a peer");
         }

@@ -147,7 +147,8 @@ __attribute__((noinline)) static bool admin_is_isolated(meshsync_node *node)
 static void admin_dial_ticket(meshsync_node *node, const struct msy_ticket *ticket)
 {
     if (ticket->addresses_count == 0 && !ticket->has_mailbox && admin_is_isolated(node)) {
-        msy_log_write(&node->log, MSY_LOG_WARN, "node",
+        /* This is no warning, because programs often add the peer next. */
+        msy_log_write(&node->log, MSY_LOG_INFO, "node",
                       "the ticket has no address, and this node has no peer: add a member's "
                       "address as a peer");
     }

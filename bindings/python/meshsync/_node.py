@@ -238,7 +238,8 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
             warn(f"name={name!r} has no effect: this node has already joined the space as "
                  f"{space.name!r}")
         if seconds is not None:
-            space._wait_for(space._wait_synced, seconds, "first sync not finished")
+            hint = "" if Ticket(ticket).addresses else " (the ticket has no address)"
+            space._wait_for(space._wait_synced, seconds, "first sync not finished" + hint)
         return space
 
     def _joined_with(self, ticket: str) -> Space | None:

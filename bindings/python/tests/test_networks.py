@@ -47,8 +47,8 @@ def test_a_ticket_without_an_address(tmp_path: Path, caplog: pytest.LogCaptureFi
         ticket = host.space("s").invite()
         assert ticket.addresses == []
         eventually(lambda: "no address, because" in caplog.text)
-        guest.join(ticket)
-        eventually(lambda: "no address, and this node has no peer" in caplog.text)
+        with pytest.raises(ms.Timeout, match="has no address"):
+            guest.join(ticket, wait=0.1)
 
 
 @pytest.mark.parametrize("from_environment", [False, True])
