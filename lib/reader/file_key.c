@@ -59,7 +59,7 @@ bool file_infer_key(const struct file_input *file, meshsync_column *key, size_t 
     }
     for (size_t i = 0; i < count; i++) {
         key[i].type = (meshsync_type){.kind = MESHSYNC_KIND_STR};
-        for (int k = KEY_KINDS; problem == NULL && k-- > 0;) {
+        for (int k = KEY_KINDS - 1; problem == NULL && k >= 0; k--) {
             key[i].type.kind = excluded[i][k] ? key[i].type.kind : key_kinds[k];
         }
     }
