@@ -113,7 +113,7 @@ $(O)/linked/meshnode: HTTP_LIBS = \
 $(O)/meshnode $(O)/linked/meshnode: $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK) $(MESHNODE_OBJECTS) $(ML_STATIC) $(STATIC) $(MESHNODE_LIBS) \
-	    $(HTTP_LIBS) -o $(PUBLISH)
+	    $(HTTP_LIBS) $(THREAD_STACKS) -o $(PUBLISH)
 
 $(EXAMPLES): $(O)/examples/%: $(O)/obj/examples/%.o $(ML_STATIC) $(SIM_STATIC) $(STATIC)
 	@mkdir -p $(@D)

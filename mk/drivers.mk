@@ -43,7 +43,7 @@ define driver_rules
 $(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(call client_flags,CFLAGS,$(1))
 $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
 	$$(call say,LD)$$(LINK) $$^ -Wl,--as-needed $(call client_flags,LIBS,$(1)) \
-	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm -o $$(PUBLISH)
+	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm $(THREAD_STACKS) -o $$(PUBLISH)
 endef
 $(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
 

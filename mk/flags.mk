@@ -53,6 +53,8 @@ endif
 # Exceptions end at the calls of the application's functions: see lib/base/callback_wrappers.h.
 CALL_CFLAGS := -fno-exceptions -fno-unwind-tables -fno-asynchronous-unwind-tables \
     -fno-optimize-sibling-calls -fno-lto
+# musl takes the size of a program's thread stacks from this. Its default is only 128 KiB.
+THREAD_STACKS := -Wl,-z,stack-size=8388608
 MSY_LDFLAGS = -pthread $(FLAVOUR_LDFLAGS_$(FLAVOUR))
 
 # Only the tests of the C++ headers need a C++ compiler.

@@ -32,3 +32,9 @@ const char *home_address(const char *address, struct home_buffer *buffer)
 {
     return home_expand("unix:", address, buffer);
 }
+
+const char *path_file_name(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    return slash != NULL ? slash + 1 : path;
+}

@@ -13,5 +13,7 @@ struct home_buffer {
 const char *home_path(const char *path, struct home_buffer *buffer);
 /* Does the same for the path of a "unix:" address. */
 const char *home_address(const char *address, struct home_buffer *buffer);
+/* Returns the part after the last slash. Only glibc has a basename() that does this. */
+const char *path_file_name(const char *path);
 
 #endif

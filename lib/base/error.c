@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/errno_text.h"
 
 /* Number of failed assertions in this process. It never decreases. */
 static uint64_t assert_failures;
@@ -49,9 +50,8 @@ meshsync_status msy_fail_errno(meshsync_error *error, meshsync_status status, in
     error_write(error, status, errno_value, format, args);
     va_end(args);
 
-    /* strerror() is not thread-safe. The GNU strerror_r() returns a pointer to the description. */
     char scratch[96];
-    const char *description = strerror_r(errno_value, scratch, sizeof scratch);
+    const char *description = msy_errno_text(errno_value, scratch, sizeof scratch);
     (void)msy_fail(error, status, "%s: %s", error->message, description);
     error->system_errno = errno_value;
     return status;

@@ -11,6 +11,7 @@
 #include "content_store/pieces.h"
 #include "fs/fs.h"
 #include "fs/identity.h"
+#include "fs/kernel.h"
 #include "secure/crypto.h"
 #include "store/memtable.h"
 #include "store/store.h"
@@ -175,7 +176,7 @@ meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *erro
         msy_store_limit_memtable(store->index, INDEX_DIRECT_BYTES);
     }
     if (status == MESHSYNC_OK && !options.read_only &&
-        faccessat(store->dir_fd, MSY_CS_REBUILD_NAME, F_OK, 0) == 0 && data.st_size > 0) {
+        msy_fs_access(store->dir_fd, MSY_CS_REBUILD_NAME, F_OK) == 0 && data.st_size > 0) {
         return msy_cs_explain(store, MESHSYNC_E_STORE_CORRUPT, error);
     }
     return status;

@@ -10,6 +10,7 @@
 #include "content_store/recover.h"
 #include "content_store/unshare.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "fs/tree.h"
 #include "secure/aead.h"
 #include "store/memtable.h"
@@ -91,7 +92,7 @@ static int open_format(const struct msy_cstore *store)
     int result = file.fd >= 0 && read(file.fd, text, format.len) >= 0 ? 0 : errno;
     /* A power loss can leave any bytes in a new file. "data" is created only after its sync. */
     if (strncmp(text, OPEN_FORMAT, strlen("meshsync")) != 0 &&
-        faccessat(store->dir_fd, "data", F_OK, 0) != 0 && errno == ENOENT) {
+        msy_fs_access(store->dir_fd, "data", F_OK) != 0 && errno == ENOENT) {
         text[0] = '\0';
     }
     if (result == 0 && memcmp(text, format.data, strlen(text)) != 0) {

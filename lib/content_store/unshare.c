@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "fs/tree.h"
 
 #define UNSHARE_TEMPORARY "unshare.tmp"
@@ -60,7 +61,7 @@ static int unshare_visit(void *user, int dir_fd, const char *name)
 void msy_cs_unshare(struct msy_cstore *store)
 {
     const struct msy_cs_disk *disk = &store->disk;
-    if (faccessat(disk->fd, UNSHARE_TEMPORARY, F_OK, 0) == 0) { /* A crash has left it. */
+    if (msy_fs_access(disk->fd, UNSHARE_TEMPORARY, F_OK) == 0) { /* A crash has left it. */
         (void)unlinkat(disk->fd, UNSHARE_TEMPORARY, 0);
     }
     (void)msy_fs_each(disk->fd, ".", unshare_visit, store); /* The store works with links too. */

@@ -13,6 +13,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 
 enum {
     READ_AHEAD_FIRST_BYTES = 256 << 10,
@@ -415,7 +416,7 @@ static meshsync_status save_directory(struct save *save, bool must_sync)
     }
     /* A directory that this user may write but not read cannot be synced. */
     const bool has_failed = must_sync ? msy_fs_sync_dir_at(AT_FDCWD, path) != 0 && errno != EACCES
-                                      : faccessat(AT_FDCWD, path, W_OK, AT_EACCESS) != 0;
+                                      : msy_fs_access(AT_FDCWD, path, W_OK) != 0;
     return has_failed ? msy_files_fail_errno(&save->call->error, "write", save->path) : MESHSYNC_OK;
 }
 

@@ -23,6 +23,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/files_hooks.h"
 
 /* ---- Opening and closing ---- */
@@ -309,7 +310,7 @@ static meshsync_status files_check_path(const meshsync_space *space, meshsync_er
 {
     const meshsync_node *node = space->node;
     return !space->local && msy_store_is_moved(node->store) &&
-                   faccessat(node->folder_fd, "content", F_OK, 0) == 0
+                   msy_fs_access(node->folder_fd, "content", F_OK) == 0
                ? msy_node_check_path(node, error)
                : MESHSYNC_OK;
 }

@@ -16,13 +16,13 @@
 
 #include "base/dynamic_array.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
 #include "system/file_writers.h"
 
 enum {
     /* The kernel's values, which the headers of older systems lack. */
-    DISK_SYS_OPENAT2 = 437,
     DISK_RESOLVE_NO_XDEV = 1,
     DISK_RESOLVE_NO_SYMLINKS = 4,
     DISK_RESOLVE_BENEATH = 8,
@@ -108,7 +108,7 @@ static int disk_directory(struct msy_disk *disk, const char *path, size_t len, b
         const uint64_t how[3] = {O_PATH | O_DIRECTORY | O_CLOEXEC, 0,
                                  DISK_RESOLVE_BENEATH | DISK_RESOLVE_NO_SYMLINKS |
                                      DISK_RESOLVE_NO_XDEV};
-        *fd = (int)syscall(DISK_SYS_OPENAT2, disk->root, disk->scratch, how, sizeof how);
+        *fd = (int)syscall(MSY_SYS_OPENAT2, disk->root, disk->scratch, how, sizeof how);
         const int result = disk_result(*fd);
         disk->lacks_openat2 = result == ENOSYS || result == EPERM;
         if (!disk->lacks_openat2 && (result != ENOENT || !creates)) {
@@ -558,12 +558,13 @@ static int disk_rename(struct msy_disk *disk, const char *from, const char *to, 
     int source = -1;
     int target = -1;
     int result = disk_parent(disk, from, false, &source);
-    result = result == 0 ? disk_parent(disk, to, flags == RENAME_NOREPLACE, &target) : result;
+    result =
+        result == 0 ? disk_parent(disk, to, flags == MSY_FS_RENAME_NOREPLACE, &target) : result;
     if (result == 0) {
         result = disk_result(
             syscall(SYS_renameat2, source, msy_file_name(from), target, msy_file_name(to), flags));
-        if (result == EINVAL || result == ENOSYS || result == ENOTSUP) {
-            result = flags == RENAME_NOREPLACE
+        if (result == EINVAL || result == ENOSYS || result == EPERM || result == ENOTSUP) {
+            result = flags == MSY_FS_RENAME_NOREPLACE
                          ? disk_rename_plain(source, from, target, msy_file_name(to))
                          : ENOTSUP;
         }
@@ -575,7 +576,7 @@ static int disk_rename(struct msy_disk *disk, const char *from, const char *to, 
 
 int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to)
 {
-    return disk_rename(disk, from, to, RENAME_NOREPLACE);
+    return disk_rename(disk, from, to, MSY_FS_RENAME_NOREPLACE);
 }
 
 int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to)
@@ -601,7 +602,7 @@ int msy_disk_hard_link(struct msy_disk *disk, const char *from, const char *to)
 
 int msy_disk_exchange(struct msy_disk *disk, const char *a, const char *b)
 {
-    return disk_rename(disk, a, b, RENAME_EXCHANGE);
+    return disk_rename(disk, a, b, MSY_FS_RENAME_EXCHANGE);
 }
 
 int msy_disk_remove(struct msy_disk *disk, const char *path, bool is_directory)

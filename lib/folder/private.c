@@ -10,6 +10,7 @@
 
 #include "files/ignore.h"
 #include "folder/patterns.h"
+#include "fs/identity.h"
 #include "secure/crypto.h"
 
 static uint64_t private_hash(const char *path)
@@ -137,10 +138,5 @@ void msy_private_approve(struct msy_folder *folder, const char *path, const char
 
 void msy_private_get_birth(struct msy_folder *folder, const char *local, int64_t *unix_ns)
 {
-    struct statx file = {0};
-    if (statx(AT_FDCWD, msy_rows_join(&folder->rows, folder->directory, local), AT_SYMLINK_NOFOLLOW,
-              STATX_BTIME, &file) == 0 &&
-        (file.stx_mask & STATX_BTIME) != 0 && file.stx_btime.tv_sec > 0) {
-        *unix_ns = (int64_t)((uint64_t)file.stx_btime.tv_sec * 1000000000 + file.stx_btime.tv_nsec);
-    }
+    msy_fs_get_birth(msy_rows_join(&folder->rows, folder->directory, local), unix_ns);
 }

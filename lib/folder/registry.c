@@ -16,6 +16,7 @@
 #include "folder/serial.h"
 #include "folder/step.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/catch_up.h"
 #include "store/store.h"
 
@@ -32,7 +33,7 @@ enum { REGISTRY_READERS = 126, REGISTRY_DIRECT_COMMITS = 16 };
 bool msy_folders_exist(meshsync_node *node)
 {
     const int fd = open(node->options.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const bool exists = fd >= 0 && faccessat(fd, MSY_FILES_FOLDERS, F_OK, 0) == 0;
+    const bool exists = fd >= 0 && msy_fs_access(fd, MSY_FILES_FOLDERS, F_OK) == 0;
     if (fd >= 0) {
         (void)close(fd);
     }

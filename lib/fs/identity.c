@@ -5,17 +5,45 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+/* The kernel's struct statx and its masks, which musl lacks before 1.2.5. */
+enum { IDENTITY_INODE = 0x100, IDENTITY_SIZE = 0x200, IDENTITY_BIRTH = 0x800 };
+struct identity_statx {
+    uint32_t mask, before_inode[7];
+    uint64_t inode, size, before_birth[4];
+    int64_t birth_s;
+    uint32_t birth_ns, before_device[11];
+    uint32_t device_major, device_minor, rest[28];
+};
+_Static_assert(sizeof(struct identity_statx) == 256, "the kernel writes this many bytes");
 
 int msy_fs_identify(int fd, const char *name, struct msy_fs_identity *identity)
 {
-    struct statx file;
+    struct identity_statx file = {0};
+    struct stat plain;
     /* After a query of the times, as by stat(), the next write would have to update the inode. */
-    if (statx(fd, name, AT_EMPTY_PATH, STATX_INO | STATX_SIZE, &file) != 0) {
+    if (syscall(SYS_statx, fd, name, AT_EMPTY_PATH, IDENTITY_INODE | IDENTITY_SIZE, &file) == 0) {
+        *identity = (struct msy_fs_identity){makedev(file.device_major, file.device_minor),
+                                             file.inode, file.size};
+        return 0;
+    }
+    if ((errno != ENOSYS && errno != EPERM) || fstatat(fd, name, &plain, AT_EMPTY_PATH) != 0) {
         return errno;
     }
-    *identity = (struct msy_fs_identity){(uint64_t)file.stx_dev_major << 32 | file.stx_dev_minor,
-                                         file.stx_ino, file.stx_size};
+    *identity = (struct msy_fs_identity){plain.st_dev, plain.st_ino, (uint64_t)plain.st_size};
     return 0;
+}
+
+void msy_fs_get_birth(const char *path, int64_t *unix_ns)
+{
+    struct identity_statx file = {0};
+    if (syscall(SYS_statx, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, IDENTITY_BIRTH, &file) == 0 &&
+        (file.mask & IDENTITY_BIRTH) != 0 && file.birth_s > 0) {
+        *unix_ns = (int64_t)((uint64_t)file.birth_s * 1000000000 + file.birth_ns);
+    }
 }
 
 bool msy_fs_differs(int dir_fd, const char *name, const struct msy_fs_identity *identity)

@@ -12,6 +12,8 @@ struct msy_fs_identity {
 
 /* Describes `name`, or `fd` itself if the name is empty. Returns 0 or an errno value. */
 int msy_fs_identify(int fd, const char *name, struct msy_fs_identity *identity);
+/* Leaves *unix_ns unchanged if the system does not tell when the file was created. */
+void msy_fs_get_birth(const char *path, int64_t *unix_ns);
 /* True if `name` is missing or is another file. Other errors prove nothing, and give false. */
 bool msy_fs_differs(int dir_fd, const char *name, const struct msy_fs_identity *identity);
 /* The same for the open file `fd`. */

@@ -21,10 +21,10 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "fs/kernel.h"
 
 enum {
-    /* The kernel's values, which the headers of older systems lack. */
-    TABLE_SYS_CLOSE_RANGE = 436,
+    /* The kernel's value, which the headers of older systems lack. */
     TABLE_CLOSE_RANGE_UNSHARE = 2,
 
     TABLE_THREADS = 1024, /* One for each thread that is reading a file. */
@@ -134,8 +134,8 @@ int msy_fs_table_receive(int socket_fd, int flags)
 /* A copy of a pipe, socket or lock file would keep it open after the program has closed it. */
 static void table_close_others(int kept)
 {
-    if ((kept == 0 || syscall(TABLE_SYS_CLOSE_RANGE, 0, kept - 1, 0) == 0) &&
-        syscall(TABLE_SYS_CLOSE_RANGE, kept + 1, ~0u, 0) == 0) {
+    if ((kept == 0 || syscall(MSY_SYS_CLOSE_RANGE, 0, kept - 1, 0) == 0) &&
+        syscall(MSY_SYS_CLOSE_RANGE, kept + 1, ~0u, 0) == 0) {
         return;
     }
     char names[1024] = "";
@@ -144,9 +144,9 @@ static void table_close_others(int kept)
     while (list >= 0 && (len = syscall(SYS_getdents64, list, names, sizeof names)) > 0) {
         unsigned short step = 0;
         for (long at = 0; at < len; at += step) {
-            const char *name = names + at + offsetof(struct dirent64, d_name);
+            const char *name = names + at + offsetof(struct dirent, d_name);
             const long fd = name[0] == '.' ? kept : strtol(name, NULL, 10);
-            memcpy(&step, names + at + offsetof(struct dirent64, d_reclen), sizeof step);
+            memcpy(&step, names + at + offsetof(struct dirent, d_reclen), sizeof step);
             (void)(fd != kept && fd != list && syscall(SYS_close, fd));
         }
     }
@@ -206,7 +206,7 @@ static void *table_main(void *user)
     struct table_thread *own = user;
     const int other = own->sockets[0];
     (void)prctl(PR_SET_NAME, "meshsync-read", 0, 0, 0);
-    if (syscall(TABLE_SYS_CLOSE_RANGE, other, other, TABLE_CLOSE_RANGE_UNSHARE) == 0 ||
+    if (syscall(MSY_SYS_CLOSE_RANGE, other, other, TABLE_CLOSE_RANGE_UNSHARE) == 0 ||
         unshare(CLONE_FILES) == 0) {
         (void)table_serve(own);
     } else {

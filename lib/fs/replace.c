@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 
 int msy_fs_replace_begin(struct msy_fs_replacement *replacement)
 {
@@ -31,7 +32,7 @@ static bool replace_rename_exclusive(int dir_fd, const char *from, const char *t
         return true;
     }
     return (errno == EPERM || errno == EOPNOTSUPP || errno == ENOSYS) &&
-           renameat2(dir_fd, from, dir_fd, to, RENAME_NOREPLACE) == 0;
+           msy_fs_rename_exclusive(dir_fd, from, to) == 0;
 }
 
 int msy_fs_replace_end(struct msy_fs_replacement *replacement, int failure)

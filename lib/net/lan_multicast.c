@@ -12,6 +12,7 @@
 #include "base/error.h"
 
 enum { LAN_DATAGRAM_BYTES = 2048, LAN_READS_MAX = 16 };
+enum { LAN_IPV6_MULTICAST_ALL = 29 }; /* The kernel's value, which older headers lack. */
 
 /* ---- Setup ---- */
 
@@ -63,7 +64,7 @@ static bool lan_bind_socket(struct msy_lan_socket *at)
      * processes joined, on any interface. The IPv6 option needs Linux 4.20, so its failure is
      * ignored. */
     if (at->group.any.sa_family == AF_INET6) {
-        (void)setsockopt(at->fd, IPPROTO_IPV6, IPV6_MULTICAST_ALL, &zero, sizeof zero);
+        (void)setsockopt(at->fd, IPPROTO_IPV6, LAN_IPV6_MULTICAST_ALL, &zero, sizeof zero);
     } else if (setsockopt(at->fd, IPPROTO_IP, IP_MULTICAST_ALL, &zero, sizeof zero) != 0) {
         return false;
     }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "base/errno_text.h"
 #include "net/dns.h"
 #include "system/clock.h"
 
@@ -73,7 +74,7 @@ static void link_fail_errno(struct msy_link *link, const char *what, int errno_v
 {
     char message[sizeof link->message];
     char text[64] = "";
-    const char *reason = strerror_r(errno_value, text, sizeof text);
+    const char *reason = msy_errno_text(errno_value, text, sizeof text);
     (void)snprintf(message, sizeof message, "%s: %s", what, reason);
     link_fail(link, MESHSYNC_E_UNREACHABLE, message);
 }

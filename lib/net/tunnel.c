@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/close_on_fork.h"
+#include "base/errno_text.h"
 #include "net/dns.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
@@ -113,7 +114,7 @@ static void tunnel_try_next(struct msy_tunnel *tunnel, int failure)
         failure = tunnel_connect(tunnel, tunnel->next->ai_addr, tunnel->next->ai_addrlen);
     }
     if (failure != 0) {
-        tunnel_fail(tunnel, "cannot be reached", strerror_r(failure, text, sizeof text));
+        tunnel_fail(tunnel, "cannot be reached", msy_errno_text(failure, text, sizeof text));
     }
 }
 

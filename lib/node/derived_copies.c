@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "fs/tree.h"
 #include "node/share_client.h"
 #include "store/journal_wipe.h"
@@ -50,9 +51,9 @@ static bool derived_matches(const struct derived_frozen *frozen, int dir_fd, con
     }
     /* Release 0.3 did not record the spaces, so its tables may belong to any. */
     (void)snprintf(path, sizeof path, "%.255s/sources/spaces", name);
-    const bool has_spaces = faccessat(dir_fd, path, F_OK, 0) == 0;
+    const bool has_spaces = msy_fs_access(dir_fd, path, F_OK) == 0;
     (void)snprintf(path, sizeof path, "%.255s/sources/spaces/%s", name, frozen->space);
-    return !has_spaces || faccessat(dir_fd, path, F_OK, 0) == 0 || errno != ENOENT;
+    return !has_spaces || msy_fs_access(dir_fd, path, F_OK) == 0 || errno != ENOENT;
 }
 
 static int derived_visit_frozen(void *user, int dir_fd, const char *name)

@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "fs/kernel.h"
 
 enum { FOLDER_LINE_BYTES_MAX = 4096 };
 
@@ -38,9 +39,9 @@ static const struct {
     uint32_t magic;
     const char *name;
 } folder_remotes[] = {
-    {NFS_SUPER_MAGIC, "NFS"},  {SMB_SUPER_MAGIC, "SMB"},   {CIFS_SUPER_MAGIC, "SMB"},
-    {SMB2_SUPER_MAGIC, "SMB"}, {V9FS_MAGIC, "9p"},         {AFS_SUPER_MAGIC, "AFS"},
-    {AFS_FS_MAGIC, "AFS"},     {CEPH_SUPER_MAGIC, "Ceph"}, {CODA_SUPER_MAGIC, "Coda"},
+    {NFS_SUPER_MAGIC, "NFS"},   {SMB_SUPER_MAGIC, "SMB"},    {MSY_FS_CIFS_MAGIC, "SMB"},
+    {MSY_FS_SMB2_MAGIC, "SMB"}, {V9FS_MAGIC, "9p"},          {AFS_SUPER_MAGIC, "AFS"},
+    {AFS_FS_MAGIC, "AFS"},      {MSY_FS_CEPH_MAGIC, "Ceph"}, {CODA_SUPER_MAGIC, "Coda"},
     {NCP_SUPER_MAGIC, "NCP"},
 };
 
@@ -241,9 +242,9 @@ void msy_folder_explain_denied(const char *folder, meshsync_error *error)
         return;
     }
     int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    bool found = faccessat(AT_FDCWD, folder, R_OK | W_OK | X_OK, AT_EACCESS) != 0;
+    bool found = msy_fs_access(AT_FDCWD, folder, R_OK | W_OK | X_OK) != 0;
     for (size_t i = 0; i < sizeof names / sizeof names[0] && fd >= 0 && !found; i++) {
-        found = faccessat(fd, names[i], R_OK | W_OK, AT_EACCESS) != 0 && errno == EACCES &&
+        found = msy_fs_access(fd, names[i], R_OK | W_OK) != 0 && errno == EACCES &&
                 fstatat(fd, names[i], &info, AT_SYMLINK_NOFOLLOW) == 0;
         name = found ? names[i] : "";
     }

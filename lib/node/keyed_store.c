@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
+#include "fs/kernel.h"
 #include "node/common.h"
 #include "node/files_conversion.h"
 #include "node/outlook_file.h"
@@ -151,7 +152,7 @@ static meshsync_status keyed_open_with(struct msy_keyed_store *at, const uint8_t
 static bool keyed_lacks_store(const char *folder)
 {
     const int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const bool lacks = fd >= 0 && faccessat(fd, "data.mdb", F_OK, 0) != 0 && errno == ENOENT;
+    const bool lacks = fd >= 0 && msy_fs_access(fd, "data.mdb", F_OK) != 0 && errno == ENOENT;
     if (fd >= 0) {
         (void)close(fd);
     }

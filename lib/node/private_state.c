@@ -12,6 +12,7 @@
 #include "base/callback_wrappers.h"
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/common.h"
 
 enum { OPENING_STATE_BYTES_MAX = 64 << 10 };
@@ -197,7 +198,7 @@ static bool opening_may_store(const meshsync_node *node)
 {
     struct stat folder;
     return !node->read_only || node->client != NULL ||
-           (faccessat(node->folder_fd, ".", W_OK, AT_EACCESS) == 0 &&
+           (msy_fs_access(node->folder_fd, ".", W_OK) == 0 &&
             fstat(node->folder_fd, &folder) == 0 && (geteuid() == 0 || geteuid() == folder.st_uid));
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/common.h"
 #include "node/keyed_store.h"
 #include "state/state.h"
@@ -96,7 +97,7 @@ meshsync_status msy_salvage_report(meshsync_node *node, meshsync_journal_damage 
 static meshsync_status salvage_find(const char *folder, meshsync_error *error)
 {
     const int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    const int failure = fd >= 0 && faccessat(fd, "data.mdb", F_OK, 0) == 0 ? 0 : errno;
+    const int failure = fd >= 0 && msy_fs_access(fd, "data.mdb", F_OK) == 0 ? 0 : errno;
     if (fd >= 0) {
         (void)close(fd);
     }

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <netdb.h>
 
+#include "base/errno_text.h"
 #include "base/error.h"
 #include "system/clock.h"
 
@@ -52,7 +53,7 @@ meshsync_status msy_pipeline_explain(const struct msy_mailbox *client, meshsync_
         char buffer[64] = "";
         const char *direct = dial->lookup_result != 0 ? "DNS lookup failed"
                              : dial->errno_value != 0
-                                 ? strerror_r(dial->errno_value, buffer, sizeof buffer)
+                                 ? msy_errno_text(dial->errno_value, buffer, sizeof buffer)
                                  : "";
         return msy_fail(error, status, "cannot reach the relay at %.100s: %s%s%s", dial->at.address,
                         direct, direct[0] != '\0' ? "; " : "", dial->proxy_problem);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "fs/kernel.h"
 #include "store/encrypted.h"
 #include "store/journal_damage.h"
 #include "store/lmdb_store.h"
@@ -112,7 +113,7 @@ meshsync_status msy_store_open_journaled(struct msy_store *tree,
     store->loss = options->loss;
     store->access.pause = options->pause;
     const bool has_journal =
-        options->key != NULL && faccessat(folder_fd, MSY_JOURNAL_NAME, F_OK, 0) == 0;
+        options->key != NULL && msy_fs_access(folder_fd, MSY_JOURNAL_NAME, F_OK) == 0;
     status = msy_encrypted_open(tree, options, has_journal, &store->rows, error);
     store->head.encrypted = store->rows != tree;
     if (store->head.encrypted) {

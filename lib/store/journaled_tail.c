@@ -20,6 +20,7 @@
 #include "base/close_on_fork.h"
 #include "base/error.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "store/encrypted.h"
 #include "store/lmdb_store.h"
 #include "store/reader_watch.h"
@@ -173,7 +174,7 @@ static meshsync_status tail_recover(struct journaled_store *store, meshsync_erro
                          store->memtable, &tail->at, error);
     tail->missing_count = durable > tail->at.count ? durable - tail->at.count : 0;
     if (status == MESHSYNC_OK && store->access.count_fd < 0 &&
-        faccessat(store->journal.folder_fd, MSY_LMDB_LOCK_NAME, F_OK, 0) != 0 && errno == ENOENT) {
+        msy_fs_access(store->journal.folder_fd, MSY_LMDB_LOCK_NAME, F_OK) != 0 && errno == ENOENT) {
         tail->missing_count = msy_journal_has_remains(&store->journal, &tail->at) ? 1 : 0;
     }
     return status;
@@ -203,7 +204,7 @@ static meshsync_status tail_replay(struct journaled_store *store,
         return MESHSYNC_OK;
     }
     if (store->head.encrypted && tail->at.count == checkpoint->from.count) {
-        const bool is_plain = faccessat(store->journal.folder_fd, MSY_JOURNAL_NAME, F_OK, 0) == 0;
+        const bool is_plain = msy_fs_access(store->journal.folder_fd, MSY_JOURNAL_NAME, F_OK) == 0;
         store->journal.name = is_plain ? MSY_JOURNAL_NAME : MSY_JOURNAL_ENCRYPTED_NAME;
     }
     const bool wanted_flushes = store->access.wants_flushes;

@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "fs/kernel.h"
 #include "store/file_preallocation.h"
 #include "store/lmdb_store.h"
 
@@ -91,7 +92,7 @@ void msy_lmdb_disk_trim(struct msy_lmdb_store *store)
     /* Count the blocks, because a killed process may have reserved them. Truncating a file to its
      * own length frees those past its end, which punching a hole does not do on ext4. */
     if (reserve_measure(store, &usage) && fstat(usage.fd, &file) == 0 &&
-        file.st_blocks * S_BLKSIZE >= file.st_size + RESERVE_IDLE_BYTES &&
+        file.st_blocks * MSY_FS_STAT_BLOCK_BYTES >= file.st_size + RESERVE_IDLE_BYTES &&
         ftruncate(usage.fd, file.st_size) == 0) {
         store->reserved_end = 0;
         /* On failure the next commit tries again. */

@@ -14,6 +14,7 @@
 #include "base/close_on_fork.h"
 #include "base/error.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
@@ -223,7 +224,7 @@ static meshsync_status open_lock(struct opening *opening)
 {
     struct msy_lmdb_store *store = opening->store;
     store->lacked_lock =
-        faccessat(opening->dir_fd, MSY_LMDB_LOCK_NAME, F_OK, 0) != 0 && errno == ENOENT;
+        msy_fs_access(opening->dir_fd, MSY_LMDB_LOCK_NAME, F_OK) != 0 && errno == ENOENT;
     store->lock_fd = openat(opening->dir_fd, MSY_LMDB_LOCK_NAME,
                             O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (store->lock_fd < 0) {
@@ -521,7 +522,7 @@ static meshsync_status open_reader(struct opening *opening)
     struct msy_lmdb_store *store = opening->store;
     int result = MDB_SUCCESS;
     store->shows = !open_is_locked(opening, OPEN_LOCK_BYTES);
-    if (!store->shows && faccessat(opening->dir_fd, "lock.mdb", W_OK, 0) != 0 && errno != ENOENT) {
+    if (!store->shows && msy_fs_access(opening->dir_fd, "lock.mdb", W_OK) != 0 && errno != ENOENT) {
         return msy_fail_errno(
             opening->error, MESHSYNC_E_PERMISSION, errno,
             "store %.120s: it is open in a node of an earlier release, which requires readers to "

@@ -10,6 +10,7 @@
 
 #include <linux/magic.h>
 
+#include "fs/kernel.h"
 #include "store/file_preallocation.h"
 #include "store/lmdb_store.h"
 
@@ -21,7 +22,7 @@ static bool private_may_copy_on_write(int fd)
 {
     struct statfs system;
     const uint32_t type = fstatfs(fd, &system) == 0 ? (uint32_t)system.f_type : 0;
-    return type == BTRFS_SUPER_MAGIC || type == XFS_SUPER_MAGIC || type == PRIVATE_ZFS_MAGIC ||
+    return type == BTRFS_SUPER_MAGIC || type == MSY_FS_XFS_MAGIC || type == PRIVATE_ZFS_MAGIC ||
            type == PRIVATE_BCACHEFS_MAGIC || type == F2FS_SUPER_MAGIC || type == NILFS_SUPER_MAGIC;
 }
 

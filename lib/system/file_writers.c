@@ -11,13 +11,15 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 
 /* NFS, CIFS and SMB2 also refuse a lease if the server has not delegated the file. */
 static bool writers_is_remote(int fd)
 {
     struct statfs found;
     return fstatfs(fd, &found) != 0 || found.f_type == 0x6969 ||
-           (uint32_t)found.f_type == 0xFF534D42 || (uint32_t)found.f_type == 0xFE534D42;
+           (uint32_t)found.f_type == MSY_FS_CIFS_MAGIC ||
+           (uint32_t)found.f_type == MSY_FS_SMB2_MAGIC;
 }
 
 static int writers_probe(int fd, void *user)

@@ -2,6 +2,7 @@
 /* Starts threads, protects application threads from signals and cancellation, and detects forks. */
 #include "system/thread.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stddef.h>
 #include <sys/mman.h>
@@ -11,6 +12,8 @@
 #include "base/error.h"
 
 enum { FORK_PAGE_BYTES = 4096, FORK_MARK = 0x6d657368 };
+/* The smaller of glibc's defaults. musl's 128 KiB are too few for an application's callbacks. */
+enum { THREAD_STACK_BYTES_MIN = 2 << 20 };
 
 /* Fills `set` with all signals except synchronous faults such as SIGSEGV. */
 static void thread_signals(sigset_t *set)
@@ -22,31 +25,43 @@ static void thread_signals(sigset_t *set)
     }
 }
 
+static int thread_create(pthread_t *thread, pthread_attr_t *attributes, bool detached,
+                         void *(*run)(void *user), void *user)
+{
+    size_t stack_bytes = 0;
+    int result = pthread_attr_getstacksize(attributes, &stack_bytes);
+    if (result == 0 && stack_bytes < THREAD_STACK_BYTES_MIN) {
+        result = pthread_attr_setstacksize(attributes, THREAD_STACK_BYTES_MIN);
+    }
+    if (result == 0 && detached) {
+        result = pthread_attr_setdetachstate(attributes, PTHREAD_CREATE_DETACHED);
+    }
+    if (result == 0) {
+        sigset_t blocked, before;
+        thread_signals(&blocked);
+        (void)pthread_sigmask(SIG_SETMASK, &blocked, &before); /* The thread inherits the mask. */
+        result = pthread_create(thread, attributes, run, user);
+        (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    }
+    return result;
+}
+
 meshsync_status msy_thread_start(pthread_t *thread, const char *name, bool detached,
                                  void *(*run)(void *user), void *user, meshsync_error *error)
 {
     pthread_attr_t attributes;
-    sigset_t blocked;
     int result = pthread_attr_init(&attributes);
-    if (result != 0) {
-        return msy_fail_errno(
-            error, MESHSYNC_E_RESOURCE, result,
-            "cannot start thread %s: check the process and memory limits (ulimit -u, -v)", name);
-    }
-    thread_signals(&blocked);
-    /* Set the signal mask as an attribute, so that the caller's own mask stays unchanged. */
-    result = pthread_attr_setsigmask_np(&attributes, &blocked);
-    if (result == 0 && detached) {
-        result = pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
-    }
     if (result == 0) {
-        result = pthread_create(thread, &attributes, run, user);
+        result = thread_create(thread, &attributes, detached, run, user);
+        (void)pthread_attr_destroy(&attributes);
     }
-    (void)pthread_attr_destroy(&attributes);
     if (result != 0) {
-        return msy_fail_errno(
-            error, MESHSYNC_E_RESOURCE, result,
-            "cannot start thread %s: check the process and memory limits (ulimit -u, -v)", name);
+        const char *remedy = result == EPERM
+                                 ? "a system call filter refuses clone3; allow it, or "
+                                   "update the container runtime"
+                                 : "check the process and memory limits (ulimit -u, -v)";
+        return msy_fail_errno(error, MESHSYNC_E_RESOURCE, result, "cannot start thread %s: %s",
+                              name, remedy);
     }
     if (!detached) {
         (void)pthread_setname_np(*thread, name); /* For debuggers only. */

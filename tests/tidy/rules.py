@@ -14,7 +14,8 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h")
 # meshnode links the static library, and writes its own files through the same layer.
-MESHNODE_UTILITIES = ("fs/fs.h", "fs/tree.h", "secure/ticket_format.h", "system/pulse.h")
+MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
+                      "system/pulse.h", "system/thread.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
@@ -160,6 +161,9 @@ BANNED_IN_LIB = {
     "srand": "randomness is base/prng or the entropy port",
     "strerror": "is not safe among threads", "localtime": "is not safe among threads",
     "gmtime": "is not safe among threads",
+    "strerror_r": "differs among C libraries: use msy_errno_text",
+    "faccessat": "fails in older containers: use msy_fs_access",
+    "statx": "fails in older containers: use fs/identity.h",
     "msgpack_unpack_next": "trusts unchecked lengths",
 }
 # Calls that would make the core depend on something besides its events.
@@ -171,6 +175,8 @@ BANNED_IN_CORE = {
 }
 # Files that exist to make a banned call.
 MAY_CALL = {
+    "lib/base/errno_text.h": ("strerror_r",),
+    "lib/fs/kernel.c": ("faccessat",),
     "lib/fs/private_table.c": ("clock_gettime",),
     "lib/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
@@ -213,4 +219,4 @@ RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"
                r"_Noreturn", r"_Thread_local", r"_Generic", r"_GNU_SOURCE", r"_FORTIFY_SOURCE",
                r"RD_KAFKA_RESP_ERR__\w+", r"_private",  # Declared by librdkafka.
                r"_mm\d*_\w+", r"__m\d+i?", r"_exit", r"_SC_\w+", r"_IO\w*", r"__SIZEOF_\w+__",
-               r"__typeof__", r"__thread", r"__asm__")
+               r"__typeof__", r"__thread", r"__asm__", r"__GLIBC__", r"__crc32c[bhwd]")

@@ -3,6 +3,7 @@
  * when the command ends. */
 #include "audit/audit.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@
 #include "audit/segments.h"
 #include "base/byte_size.h"
 #include "daemon/daemon.h"
+#include "system/thread.h"
 #include "values/values.h"
 
 #define AUDIT_TURNED_OFF "the access log was turned off"
@@ -470,7 +472,7 @@ static bool audit_wait(const bool *flag, time_t seconds)
     deadline.tv_sec += seconds;
     (void)pthread_mutex_lock(&audit.lock);
     while (!*flag && !audit.stopping && late == 0) {
-        late = pthread_cond_clockwait(&audit.wake, &audit.lock, CLOCK_MONOTONIC, &deadline);
+        late = pthread_cond_timedwait(&audit.wake, &audit.lock, &deadline);
     }
     const bool stopping = audit.stopping;
     (void)pthread_mutex_unlock(&audit.lock);
@@ -532,7 +534,12 @@ static meshsync_status audit_start(struct daemon *daemon, const struct settings 
         meshsync_error retried;
         (void)audit_flush(daemon->node, &retried);
     }
-    const int failure = pthread_create(&audit.thread, NULL, audit_main, daemon->node);
+    (void)pthread_mutex_lock(&audit.lock);
+    (void)pthread_cond_destroy(&audit.wake); /* A static one waits by the wall clock. */
+    const bool can_wait = msy_cond_init(&audit.wake) == MESHSYNC_OK;
+    (void)pthread_mutex_unlock(&audit.lock);
+    const int failure =
+        !can_wait ? ENOMEM : pthread_create(&audit.thread, NULL, audit_main, daemon->node);
     return failure == 0 ? audit_configure(daemon, settings, error)
                         : daemon_fail(error, MESHSYNC_E_RESOURCE,
                                       "cannot start the audit log's thread: %s", strerror(failure));

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "connect/section.h"
+#include "fs/kernel.h"
 #include "values/values.h"
 
 #define CHILD_NODE "MESHNODE_DIR="
@@ -95,9 +96,7 @@ static _Noreturn void child_execute(char *path, char **environment, const char *
         good = dup2(ends[fd], fd) == fd;
     }
     if (good) {
-#ifdef SYS_close_range
-        fds_max = syscall(SYS_close_range, CHILD_FDS, ~0U, 0) == 0 ? 0 : fds_max;
-#endif
+        fds_max = syscall(MSY_SYS_CLOSE_RANGE, CHILD_FDS, ~0U, 0) == 0 ? 0 : fds_max;
         for (int fd = CHILD_FDS; fd < fds_max; fd++) {
             (void)close(fd);
         }
@@ -149,9 +148,7 @@ static int child_fork(struct child *child, char *path, const char *directory, co
            errno == EINTR) {
     }
     child_close(&child->fds[CHILD_EXIT]);
-#ifdef SYS_pidfd_open
-    child->fds[CHILD_EXIT] = number == 0 ? (int)syscall(SYS_pidfd_open, child->pid, 0) : -1;
-#endif
+    child->fds[CHILD_EXIT] = number == 0 ? (int)syscall(MSY_SYS_PIDFD_OPEN, child->pid, 0) : -1;
     return number;
 }
 

@@ -12,6 +12,7 @@
 #include "connect/service.h"
 #include "connect/warnings.h"
 #include "doctor/findings.h"
+#include "home_paths.h"
 #include "print.h"
 
 const char *connector_state_name(enum connector_state state)
@@ -37,7 +38,7 @@ static bool command_add_warnings(meshsync_node *node, const char *label, json_t 
 
 static json_t *command_json(meshsync_node *node, const struct connector_status *at)
 {
-    const char *name = basename(at->label);
+    const char *name = path_file_name(at->label);
     json_t *line = json_object();
     if (json_put(line, "name", json_string(name)) &&
         json_put(line, "role", json_stringn(at->label, strcspn(at->label, "/"))) &&
@@ -173,7 +174,7 @@ static int command_find(struct cli_context *ctx, const char *name, struct connec
     int code = CLI_EXIT_DONE;
     unsigned count = 0;
     for (struct connector_status at = {.pid = 0}; command_next(ctx, &at, &code);) {
-        if (strcmp(at.label, name) == 0 || strcmp(basename(at.label), name) == 0) {
+        if (strcmp(at.label, name) == 0 || strcmp(path_file_name(at.label), name) == 0) {
             *found = at;
             count++;
         }

@@ -14,6 +14,7 @@
 
 #include "audit/local.h"
 #include "connect/warnings.h"
+#include "home_paths.h"
 
 enum {
     SUPERVISOR_SPACE_MS = 500,        /* Interval between checks of the space; no event tells. */
@@ -526,7 +527,7 @@ struct supervisor *supervisor_new(struct daemon *daemon, const struct settings *
     status->state = CONNECTOR_STARTING;
     (void)snprintf(status->label, sizeof status->label, "%s", settings->label);
     (void)snprintf(status->space, sizeof status->space, "%s", settings->space);
-    (void)snprintf(status->driver, sizeof status->driver, "%s", basename(settings->driver));
+    (void)snprintf(status->driver, sizeof status->driver, "%s", path_file_name(settings->driver));
     return own;
 }
 

@@ -75,7 +75,7 @@ void settings_list_add(struct settings *settings, struct settings_list *list, co
 const char *settings_shown_path(const char *path)
 {
     enum { SECRET_BYTES_MIN = 32 };
-    const char *name = basename(path);
+    const char *name = path_file_name(path);
     return strlen(name) >= SECRET_BYTES_MIN && strchr(name, '.') == NULL
                ? "(not shown: it may be the secret instead of a path)"
                : path;

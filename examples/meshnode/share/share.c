@@ -2,7 +2,7 @@
 /* The 'share' command, which gives a folder or a table its own space and prints a ticket. */
 #include <errno.h>
 #include <fcntl.h>
-#include <fts.h>
+#include <limits.h>
 #include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -14,6 +14,7 @@
 #include "commands.h"
 #include "commands/pasted_ticket.h"
 #include "durations.h"
+#include "fs/tree.h"
 #include "share/sharing.h"
 #include "transfer/import.h"
 #include "transfer/mirror.h"
@@ -200,29 +201,54 @@ static int share_folder(struct sharing *sharing)
     return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
 }
 
+struct share_search {
+    char path[PATH_MAX]; /* The directory being searched, and in the end the node's. */
+    dev_t device;
+    bool has_found;
+};
+
+static int share_search_entry(void *user, int dir_fd, const char *name);
+
+static void share_search(struct share_search *search, dev_t device)
+{
+    meshsync_key_info key = {.size = sizeof key};
+    search->has_found = meshsync_key_inspect(search->path, &key, NULL) == MESHSYNC_OK;
+    if (!search->has_found && device == search->device) {
+        /* A directory that cannot be listed cannot be shared either. */
+        (void)msy_fs_each(AT_FDCWD, search->path, share_search_entry, search);
+    }
+}
+
+static int share_search_entry(void *user, int dir_fd, const char *name)
+{
+    struct share_search *search = user;
+    const size_t len = strlen(search->path);
+    struct stat entry;
+    if (!search->has_found && strcmp(name, SHARING_NODE_NAME) != 0 &&
+        len + 1 + strlen(name) < sizeof search->path &&
+        fstatat(dir_fd, name, &entry, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(entry.st_mode)) {
+        (void)snprintf(search->path + len, sizeof search->path - len, "/%s", name);
+        share_search(search, entry.st_dev);
+        search->path[len] = search->has_found ? '/' : 0;
+    }
+    return 0;
+}
+
 /* Another node's directory holds its secret key and all its spaces. */
 static int share_refuse_nodes(struct sharing *sharing)
 {
-    char *roots[] = {sharing->path, NULL};
-    FTS *walk = fts_open(roots, FTS_PHYSICAL | FTS_NOCHDIR | FTS_NOSTAT | FTS_XDEV, NULL);
-    int code = CLI_EXIT_DONE;
-    if (walk == NULL) {
-        return no_memory(sharing->ctx);
+    struct share_search search = {.has_found = false};
+    struct stat root;
+    if (stat(sharing->path, &root) == 0 && S_ISDIR(root.st_mode)) {
+        (void)snprintf(search.path, sizeof search.path, "%s", sharing->path);
+        search.device = root.st_dev;
+        share_search(&search, root.st_dev);
     }
-    for (FTSENT *entry = NULL; code == CLI_EXIT_DONE && (entry = fts_read(walk)) != NULL;) {
-        meshsync_key_info key = {.size = sizeof key};
-        if (entry->fts_level > 0 && strcmp(entry->fts_name, SHARING_NODE_NAME) == 0) {
-            (void)fts_set(walk, entry, FTS_SKIP);
-        } else if (entry->fts_info == FTS_D &&
-                   meshsync_key_inspect(entry->fts_path, &key, NULL) == MESHSYNC_OK) {
-            code = cli_fail(sharing->ctx, MESHSYNC_E_REFUSED,
-                            "%s is a node's directory, which holds a secret key; move it, or share "
-                            "another folder",
-                            entry->fts_path);
-        }
-    }
-    (void)fts_close(walk);
-    return code;
+    return search.has_found ? cli_fail(sharing->ctx, MESHSYNC_E_REFUSED,
+                                       "%s is a node's directory, which holds a secret key; move "
+                                       "it, or share another folder",
+                                       search.path)
+                            : CLI_EXIT_DONE;
 }
 
 /* ---- Tables ---- */
