@@ -2,11 +2,11 @@
 """Generates bindings/api.json, a machine-readable description of the public C API.
 
 The file lists the constants, errors, struct layouts and functions of the headers, for use by
-bindings in any language.
+bindings in any language. The raw layers of the bindings in RAW_LAYERS are generated from it.
 
 usage: python3 bindings/generate.py [--check]
 
-With --check, the script only reports whether the file is up to date.
+With --check, the script only reports whether the files are up to date.
 """
 
 from __future__ import annotations
@@ -18,9 +18,14 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
+import raw_rust
+
 FILE = "bindings/api.json"
+# Each function takes the description of libmeshsync, and returns the text of its files by path.
+RAW_LAYERS = (raw_rust.files,)
 Node = dict[str, Any]
 
 
@@ -69,6 +74,12 @@ def syntax_tree(source: str) -> list[Node]:
 def declarations() -> list[Node]:
     return [node for node in syntax_tree(includes())
             if node.get("name", "").startswith("meshsync_")]
+
+
+def library(function: Node) -> str:
+    """Each header of libmeshsync-ml has a folder of the same name."""
+    header = os.path.basename(function["loc"]["file"]).removesuffix(".h")
+    return "meshsync-ml" if os.path.isdir(f"lib/ml/{header}") else "meshsync"
 
 
 def members(record: Node) -> list[Node]:
@@ -129,6 +140,7 @@ def api() -> Node:
                 "returns": node["type"]["qualType"].split("(")[0].strip(),
                 "parameters": [{"name": part["name"], "type": part["type"]["qualType"]}
                                for part in node.get("inner", ()) if part["kind"] == "ParmVarDecl"],
+                "library": library(node),
                 "inline": bool(node.get("inline")),
                 "words": summary(node),
             } for node in found if node["kind"] == "FunctionDecl"},
@@ -136,16 +148,21 @@ def api() -> Node:
 
 
 def main() -> int:
-    text = json.dumps(api(), indent=1) + "\n"
-    if "--check" not in sys.argv:
-        with open(FILE, "w", encoding="utf-8") as file:
-            file.write(text)
-        return 0
-    with open(FILE, encoding="utf-8") as file:
-        if file.read() == text:
-            return 0
-    print(f"{FILE} is out of date: run python3 bindings/generate.py")
-    return 1
+    described = api()
+    core = {**described, "functions": {name: one for name, one in described["functions"].items()
+                                       if one["library"] == "meshsync"}}
+    files = {FILE: json.dumps(described, indent=1) + "\n"}
+    for layer in RAW_LAYERS:
+        files.update(layer(core))
+    stale = [path for path, text in files.items()
+             if not os.path.exists(path) or Path(path).read_text(encoding="utf-8") != text]
+    if "--check" in sys.argv:
+        for path in stale:
+            print(f"{path} is out of date: run python3 bindings/generate.py")
+        return 1 if stale else 0
+    for path in stale:
+        Path(path).write_text(files[path], encoding="utf-8")
+    return 0
 
 
 if __name__ == "__main__":

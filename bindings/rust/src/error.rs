@@ -1,0 +1,81 @@
+// SPDX-License-Identifier: Apache-2.0
+//! The error type.
+
+use std::{fmt, io, mem::MaybeUninit};
+
+use crate::{ErrorKind, ffi::text_at, sys};
+
+/// The result of a call.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Why a call failed. Match on [`Error::kind`], and show the message to users.
+#[derive(Clone, Debug)]
+pub struct Error {
+    kind: ErrorKind,
+    message: Box<str>,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Self {
+        Self { kind, message: message.to_string().into() }
+    }
+
+    pub(crate) fn mismatch(message: impl fmt::Display) -> Self {
+        Self::new(ErrorKind::Type, message)
+    }
+
+    pub(crate) fn within(self, place: impl fmt::Display) -> Self {
+        Self::new(self.kind, format_args!("{place}: {self}"))
+    }
+
+    /// The cause.
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+}
+
+#[inline]
+pub(crate) fn checked(call: impl FnOnce(*mut sys::meshsync_error) -> i32) -> Result<()> {
+    let mut error = MaybeUninit::<sys::meshsync_error>::uninit();
+    let error = error.as_mut_ptr();
+    // SAFETY: only the message is read. It is empty unless the call stores another C string.
+    unsafe {
+        let message = (&raw mut (*error).message).cast::<std::ffi::c_char>();
+        message.write(0);
+        match call(error) {
+            sys::MESHSYNC_OK => Ok(()),
+            status => {
+                let message = if *message == 0 { sys::meshsync_strerror(status) } else { message };
+                Err(Error::new(status.into(), text_at(message)))
+            }
+        }
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}
+
+impl serde::de::Error for Error {
+    fn custom<T: fmt::Display>(message: T) -> Self {
+        Self::mismatch(message)
+    }
+}
+
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        let kind = match error.kind {
+            ErrorKind::Invalid => io::ErrorKind::InvalidInput,
+            ErrorKind::NotFound => io::ErrorKind::NotFound,
+            ErrorKind::Timeout => io::ErrorKind::TimedOut,
+            ErrorKind::DiskFull | ErrorKind::StoreFull => io::ErrorKind::StorageFull,
+            ErrorKind::Permission | ErrorKind::Refused => io::ErrorKind::PermissionDenied,
+            _ => io::ErrorKind::Other,
+        };
+        Self::new(kind, error)
+    }
+}

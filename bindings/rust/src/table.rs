@@ -1,0 +1,385 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Tables, whose keys and rows are serde types.
+
+use std::ops::{Bound, RangeBounds};
+use std::{borrow::Borrow, collections::HashMap, marker::PhantomData};
+
+use serde::{Serialize, de::DeserializeOwned};
+
+use crate::cell::{Arena, Cell};
+use crate::ffi::{bytes, c_string, slice, text_at, unless};
+use crate::range::{ALL, Bounds, Scan, prefix_bounds};
+use crate::transaction::Source;
+use crate::value::with_path;
+use crate::{Collection, Condition, Entry, Error, ErrorKind, Path, Range, Result, Sibling, Value};
+use crate::{ReadTransaction, Space, WriteTransaction, decode, sys};
+
+/// Pairs of a column's name and its type, such as `("embedding", "f4[384]")`.
+type Columns<'a> = &'a [(&'a str, &'a str)];
+
+#[derive(Clone, Copy, Debug)]
+struct Schema<'a> {
+    name: &'a str,
+    key: Columns<'a>,
+    columns: Columns<'a>,
+    by_column: bool,
+}
+
+/// The name and columns of a table with keys of the type `K` and rows of the type `R`.
+#[derive(Debug)]
+pub struct TableDefinition<'a, K, R>(Schema<'a>, PhantomData<fn() -> (K, R)>);
+
+impl<K, R> Clone for TableDefinition<'_, K, R> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<K, R> Copy for TableDefinition<'_, K, R> {}
+
+impl<'a, K, R> TableDefinition<'a, K, R> {
+    /// A table with the key and the columns that it already has.
+    pub const fn new(name: &'a str) -> Self {
+        Self(Schema { name, key: &[], columns: &[], by_column: false }, PhantomData)
+    }
+
+    /// Declares a typed key. `K` is a tuple if it has several columns. Other tables have keys of
+    /// the type `String` or `Vec<u8>`.
+    pub const fn key(self, key: Columns<'a>) -> Self {
+        Self(Schema { key, ..self.0 }, PhantomData)
+    }
+
+    /// Declares the names and types of the columns that this program knows.
+    pub const fn columns(self, columns: Columns<'a>) -> Self {
+        Self(Schema { columns, ..self.0 }, PhantomData)
+    }
+
+    /// Stores a new table by column, so that writes to different columns never conflict.
+    pub const fn by_column(self) -> Self {
+        Self(Schema { by_column: true, ..self.0 }, PhantomData)
+    }
+}
+
+/// The part of a table that does not depend on its Rust types.
+struct Handle {
+    raw: *mut sys::meshsync_table,
+    key: Vec<sys::meshsync_type>,
+    columns: HashMap<String, sys::meshsync_type>,
+    /// Without this, the node could close before the destructor runs.
+    _space: Space,
+}
+
+impl Drop for Handle {
+    fn drop(&mut self) {
+        // SAFETY: nothing borrows from the handle.
+        unsafe { sys::meshsync_table_close(self.raw) }
+    }
+}
+
+fn c_name(arena: &mut Arena, name: &str) -> Result<*const std::ffi::c_char> {
+    Ok(arena.keep(c_string(name)?.into_bytes_with_nul()).data.cast())
+}
+
+/// Copies a row that the library has just returned.
+unsafe fn copy_row(row: &sys::meshsync_table_row) -> Result<Cell> {
+    if row.is_row == 0 {
+        return Err(Error::mismatch("it holds a plain value; read it with open_collection()"));
+    }
+    // SAFETY: the caller guarantees it.
+    let cells = unsafe {
+        (slice(row.cells, row.cells_count).iter())
+            .map(|cell| Ok((Cell::Str(text_at(cell.name)), decode::copy(cell)?)))
+    };
+    cells.collect::<Result<_>>().map(Cell::Map)
+}
+
+impl Handle {
+    fn open(space: &Space, source: Source<'_>, schema: Schema<'_>) -> Result<Self> {
+        let mut arena = Arena::default();
+        let name = c_name(&mut arena, schema.name)?;
+        let mut parse = |&(name, kind): &(&str, &str)| {
+            let kind = c_string(kind)?;
+            // SAFETY: the text outlives the call.
+            let type_ = unsafe { output!(meshsync_type_parse(kind.as_ptr())) }?;
+            Ok(sys::meshsync_column { name: c_name(&mut arena, name)?, type_ })
+        };
+        let key = schema.key.iter().map(&mut parse).collect::<Result<Vec<_>>>()?;
+        let columns = schema.columns.iter().map(&mut parse).collect::<Result<Vec<_>>>()?;
+        let writes = matches!(source, Source::Write(_));
+        let options = sys::meshsync_table_options {
+            columns: columns.as_ptr(),
+            columns_count: columns.len(),
+            key: key.as_ptr(),
+            key_count: key.len(),
+            create: (writes && !columns.is_empty()).into(),
+            by_column: schema.by_column.into(),
+            missing_ok: (!writes).into(),
+            ..Default::default()
+        };
+        // SAFETY: the arena owns the names, and the info is copied before the next call.
+        unsafe {
+            let raw = handle!(meshsync_table_open(space.as_raw(), name, &options))?;
+            let mut table = Self { raw, key: vec![], columns: [].into(), _space: space.clone() };
+            let current = writes.then(|| space.begin_read()).transpose()?;
+            let snapshot = current.as_ref().map_or(source, Source::Read).snapshot()?;
+            let info = output!(meshsync_table_get_info(raw, snapshot))?;
+            let key = if key.is_empty() { slice(info.key, info.key_count) } else { &key };
+            table.key = key.iter().map(|column| column.type_).collect();
+            let columns = slice(info.columns, info.columns_count).iter().chain(&columns);
+            table.columns = columns.map(|column| (text_at(column.name), column.type_)).collect();
+            Ok(table)
+        }
+    }
+
+    fn pack_key(&self, key: Cell, is_prefix: bool) -> Result<Vec<u8>> {
+        let count = self.key.len();
+        let parts = match (count, key) {
+            (0, Cell::Str(text)) => return Ok(text.into()),
+            (0, key) => {
+                let message = "the table has no typed key; use strings or bytes, or declare key()";
+                return key.to_bytes().ok_or_else(|| Error::mismatch(message));
+            }
+            (2.., Cell::List(parts)) => parts,
+            (_, key) => vec![key],
+        };
+        if parts.len() > count || parts.len() < count && !is_prefix {
+            return Err(Error::mismatch(format!("the key must be a tuple of {count} values")));
+        }
+        let mut arena = Arena::default();
+        let cells = parts.into_iter().zip(&self.key).map(|(part, kind)| arena.raw(part, *kind));
+        let cells = cells.collect::<Result<Vec<_>>>()?;
+        // SAFETY: the arena owns the cells' memory, and the key is copied at once.
+        unsafe {
+            let key = output!(meshsync_table_key_pack(self.raw, cells.as_ptr(), cells.len()))?;
+            Ok(slice(key.data, key.len).to_vec())
+        }
+    }
+
+    fn read_key(&self, key: &[u8]) -> Result<Cell> {
+        if self.key.is_empty() {
+            return Ok(Cell::Bytes(key.to_vec()));
+        }
+        let mut cells = [Default::default(); sys::MESHSYNC_KEY_COLUMNS_MAX];
+        // SAFETY: the array has the required size, and the cells are copied at once.
+        let mut parts = unsafe {
+            let count = output!(meshsync_table_key_read(self.raw, bytes(key), cells.as_mut_ptr()))?;
+            cells[..count].iter().map(|cell| decode::copy(cell)).collect::<Result<Vec<_>>>()?
+        };
+        Ok(if parts.len() == 1 { parts.remove(0) } else { Cell::List(parts) })
+    }
+
+    fn name_key(&self, key: &[u8], error: Error) -> Error {
+        let json = self.read_key(key).ok().and_then(|key| serde_json::to_string(&key).ok());
+        let text = json.unwrap_or_else(|| format!("{:?}", String::from_utf8_lossy(key)));
+        error.within(format_args!("key {text}"))
+    }
+
+    fn convert<T: DeserializeOwned>(&self, key: &[u8], cell: Result<Cell>) -> Result<T> {
+        cell.and_then(|cell| T::deserialize(&cell)).map_err(|error| self.name_key(key, error))
+    }
+
+    fn cells(&self, arena: &mut Arena, row: Cell) -> Result<Vec<sys::meshsync_cell>> {
+        let not_a_row = || Error::mismatch("a row must be a struct, or a map with string keys");
+        let Cell::Map(fields) = row else { return Err(not_a_row()) };
+        let cells = fields.into_iter().map(|field| {
+            let (Cell::Str(name), cell) = field else { return Err(not_a_row()) };
+            let raw = (arena.raw(cell, self.columns.get(&name).copied().unwrap_or_default()))
+                .map_err(|error| error.within(format_args!("column {name:?}")))?;
+            Ok(sys::meshsync_cell { name: c_name(arena, &name)?, ..raw })
+        });
+        cells.collect()
+    }
+}
+
+/// A table within a transaction of the type `T`. A value that does not fit its column or its field
+/// causes [`ErrorKind::Type`], with a message that names the key and the column.
+pub struct Table<'t, K, R, T = ReadTransaction> {
+    values: Collection<'t, T>,
+    handle: Handle,
+    types: PhantomData<fn() -> (K, R)>,
+}
+
+impl ReadTransaction {
+    /// Opens a table, or fails with [`ErrorKind::NotFound`].
+    pub fn open_table<K, R>(&self, table: TableDefinition<'_, K, R>) -> Result<Table<'_, K, R>> {
+        let values = self.existing(table.0.name)?;
+        let handle = Handle::open(&self.space, values.source, table.0)?;
+        Ok(Table { values, handle, types: PhantomData })
+    }
+}
+
+impl WriteTransaction {
+    /// Opens a table. A missing table or column that the definition declares is created at once,
+    /// even if the transaction aborts. Open new tables before the transaction's first read.
+    pub fn open_table<K, R>(
+        &self,
+        table: TableDefinition<'_, K, R>,
+    ) -> Result<Table<'_, K, R, Self>> {
+        let (source, name) = (Source::Write(self), c_string(table.0.name)?);
+        let handle = Handle::open(&self.space, source, table.0)?;
+        let values = self.existing(name)?;
+        Ok(Table { values, handle, types: PhantomData })
+    }
+}
+
+impl<K, R, T> Table<'_, K, R, T> {
+    fn key(&self, key: &(impl Serialize + ?Sized)) -> Result<Vec<u8>> {
+        self.handle.pack_key(Cell::of(key)?, false)
+    }
+
+    /// Counts the rows, which reads all keys.
+    pub fn len(&self) -> Result<u64> {
+        self.values.len()
+    }
+
+    /// Checks whether there are no rows.
+    pub fn is_empty(&self) -> Result<bool> {
+        self.values.is_empty()
+    }
+}
+
+impl<K: Serialize + DeserializeOwned, R: DeserializeOwned, T> Table<'_, K, R, T> {
+    /// Reads a row.
+    pub fn get<Q: Serialize + ?Sized>(&self, key: &Q) -> Result<Option<R>>
+    where
+        K: Borrow<Q>,
+    {
+        let (key, snapshot) = (self.key(key)?, self.values.source.snapshot()?);
+        // SAFETY: the row is copied before it is converted.
+        let row = unsafe {
+            output!(meshsync_table_get(self.handle.raw, snapshot, bytes(&key)))
+                .map(|r| copy_row(&r))
+        };
+        unless(ErrorKind::NotFound, row)?.map(|row| self.handle.convert(&key, row)).transpose()
+    }
+
+    /// Reads all concurrent rows of a key. For a table stored by column, open it as a collection of
+    /// maps, and read the entry of a cell.
+    pub fn entry<Q: Serialize + ?Sized>(&self, key: &Q) -> Result<Entry<R>>
+    where
+        K: Borrow<Q>,
+    {
+        let path = Path(vec![self.key(key)?]);
+        let Entry { siblings, context } = self.values.entry(&path)?;
+        let rows = siblings.into_iter().map(|Sibling { value, device, time }| {
+            Ok(Sibling { value: self.decode(&path, &value)?, device, time })
+        });
+        Ok(Entry { siblings: rows.collect::<Result<_>>()?, context })
+    }
+
+    /// Decodes the key of an event or a conflict.
+    pub fn decode_key(&self, path: &Path) -> Result<K> {
+        let key = path.0.first().ok_or_else(|| Error::mismatch("an empty path has no key"))?;
+        self.handle.convert(key, self.handle.read_key(key))
+    }
+
+    /// Decodes the row of an event. In a table stored by column, it has only one cell.
+    pub fn decode(&self, path: &Path, value: &Value<'_>) -> Result<R> {
+        let (table, snapshot) = (self.handle.raw, self.values.source.snapshot()?);
+        let sibling = sys::meshsync_sibling { value: value.raw(), ..Default::default() };
+        // SAFETY: the row is copied before it is converted.
+        let row = with_path(path, |path| unsafe {
+            output!(meshsync_table_decode(table, snapshot, path, &sibling)).map(|r| copy_row(&r))
+        })?;
+        self.handle.convert(path.0.first().map_or(&[], Vec::as_slice), row)
+    }
+
+    fn scan(&self, bounds: Bounds) -> Range<'_, (K, R)> {
+        let table = &self.handle;
+        let step = move |scan: &Scan<'_>| {
+            scan.source.snapshot()?;
+            let mut row = sys::meshsync_table_row::default();
+            // SAFETY: the key is also set after a type error. Both are copied at once.
+            let (key, cells) = unsafe {
+                match call!(meshsync_table_next(table.raw, scan.raw, &mut row)) {
+                    Err(error) if error.kind() != ErrorKind::Type || row.key.data.is_null() => {
+                        return Err(error);
+                    }
+                    read => {
+                        (slice(row.key.data, row.key.len).to_vec(), read.map(|()| copy_row(&row)))
+                    }
+                }
+            };
+            let item = cells.and_then(|cells| {
+                Ok((table.convert(&key, table.read_key(&key))?, table.convert(&key, cells)?))
+            });
+            Ok((key, item))
+        };
+        Range::new(self.values.source, &self.values.name, Path::default(), bounds, Box::new(step))
+    }
+
+    /// Iterates over all keys and rows.
+    pub fn iter(&self) -> Range<'_, (K, R)> {
+        self.scan(ALL)
+    }
+
+    /// Iterates over a range of keys.
+    pub fn range(&self, keys: impl RangeBounds<K>) -> Result<Range<'_, (K, R)>> {
+        let pack = |bound| match bound {
+            Bound::Included(key) => self.key(key).map(Bound::Included),
+            Bound::Excluded(key) => self.key(key).map(Bound::Excluded),
+            Bound::Unbounded => Ok(Bound::Unbounded),
+        };
+        Ok(self.scan([pack(keys.start_bound())?, pack(keys.end_bound())?]))
+    }
+
+    /// Iterates over the typed keys that begin with these columns, such as `&("berlin",)`, or over
+    /// the untyped keys that begin with these bytes.
+    pub fn prefix(&self, prefix: &(impl Serialize + ?Sized)) -> Result<Range<'_, (K, R)>> {
+        Ok(self.scan(prefix_bounds(&self.handle.pack_key(Cell::of(prefix)?, true)?)))
+    }
+}
+
+impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
+    fn put(&self, key: &[u8], row: Cell, mode: i32, condition: Condition<'_>) -> Result<()> {
+        let (table, mut arena) = (&self.handle, Arena::default());
+        let cells = table.cells(&mut arena, row).map_err(|error| table.name_key(key, error))?;
+        let write = sys::meshsync_table_write {
+            key: bytes(key),
+            cells: cells.as_ptr(),
+            cells_count: cells.len(),
+            condition: condition.raw(),
+            mode,
+            ..Default::default()
+        };
+        // SAFETY: the arena owns the cells' memory, which the library copies.
+        unsafe { call!(meshsync_table_put(table.raw, self.values.transaction.raw, &write)) }
+    }
+
+    /// Replaces the declared columns of a row, or all columns if the definition declares none.
+    pub fn insert<Q: Serialize + ?Sized>(&mut self, key: &Q, row: &R) -> Result<()>
+    where
+        K: Borrow<Q>,
+    {
+        self.insert_if(key, row, Condition::Always)
+    }
+
+    /// Writes a row under a condition.
+    pub fn insert_if<Q: Serialize + ?Sized>(
+        &mut self,
+        key: &Q,
+        row: &R,
+        condition: Condition<'_>,
+    ) -> Result<()>
+    where
+        K: Borrow<Q>,
+    {
+        self.put(&self.key(key)?, Cell::of(row)?, sys::MESHSYNC_ROW_REPLACE, condition)
+    }
+
+    /// Writes the columns that a struct or map names, and keeps all others.
+    pub fn update<Q: Serialize + ?Sized>(&mut self, key: &Q, cells: &impl Serialize) -> Result<()>
+    where
+        K: Borrow<Q>,
+    {
+        self.put(&self.key(key)?, Cell::of(cells)?, sys::MESHSYNC_ROW_UPDATE, Condition::Always)
+    }
+
+    /// Deletes a row.
+    pub fn remove<Q: Serialize + ?Sized>(&mut self, key: &Q) -> Result<()>
+    where
+        K: Borrow<Q>,
+    {
+        self.values.remove(self.key(key)?)
+    }
+}

@@ -1,0 +1,121 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Rows keep their values in every column type, and a value that does not fit is an error.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value as Json, json};
+
+use crate::*;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub struct One<T> {
+    pub x: T,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+enum Shape {
+    Dot,
+    Circle { radius: f64 },
+}
+
+/// Writes a value to a column of the given type, and reads it.
+fn through<R: DeserializeOwned>(space: &Space, kind: &str, x: impl Serialize) -> Result<R> {
+    let txn = space.begin_write()?;
+    txn.open_table(TableDefinition::<String, _>::new(kind).columns(&[("x", kind)]))?
+        .insert("k", &One { x })?;
+    txn.commit()?;
+    let table = TableDefinition::<String, One<R>>::new(kind);
+    Ok(space.begin_read()?.open_table(table)?.get("k")?.unwrap().x)
+}
+
+#[track_caller]
+fn same<T: Serialize + DeserializeOwned + std::fmt::Debug>(space: &Space, kind: &str, x: T) {
+    assert_eq!(format!("{:?}", through::<T>(space, kind, &x).unwrap()), format!("{x:?}"));
+}
+
+#[test]
+fn every_type_keeps_its_values() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    let cases = json!({
+        "bool": true, "i1": -128, "i8": i64::MIN, "u8": u64::MAX, "f8": 0.1, "str": "a\0é",
+        "date": "1969-07-20", "decimal(9,2)": "-12.50", "time_of_day": "23:59:01",
+        "i2[2,2]": [[-1, 2], [-32768, 4]], "u8[1]": [u64::MAX], "i8[1]": [-5], "f8[1]": [0.1],
+        "bool[2]": [true, false], "list[list[str]]": [["a", null], []], "list[f4[1]]": [[1.5]],
+        "list[date]": ["2026-01-02"], "list[json]": [{"a": 1}, [2]], "json": {"a": [0.1, null]},
+    });
+    for (kind, x) in cases.as_object().unwrap() {
+        same(&space, kind, x.clone());
+    }
+    same(&space, "f2[5]", [-0.0, 65504.0, 1.0 / 16_777_216.0, f32::NEG_INFINITY, f32::NAN]);
+    same(&space, "list[bytes]", vec![vec![0u8, 255], vec![]]);
+    same(&space, "str", Some(Shape::Dot));
+    same(&space, "json", Some(Shape::Circle { radius: 0.3 }));
+    same(&space, "json", None::<Shape>);
+    same(&space, "time_ns", SystemTime::now());
+    same(&space, "time", Timestamp(UNIX_EPOCH - Duration::from_micros(1_500_001)));
+    same(&space, "duration", Duration::from_micros(1_500_001));
+    Ok(())
+}
+
+#[test]
+fn a_value_that_does_not_fit_names_its_key_and_column() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    for result in [
+        through::<f32>(&space, "i1", json!(128)),
+        through(&space, "i8", json!("7")),
+        through(&space, "f4[2]", json!([1])),
+        through(&space, "str", json!({"a": 1})),
+        through(&space, "f8", json!(0.1)),
+        through(&space, "i8", json!(16_777_217)),
+        through(&space, "json", f64::NAN),
+    ] {
+        fails(result.clone(), ErrorKind::Type, "\"x\"");
+        fails(result, ErrorKind::Type, "\"k\"");
+    }
+    fails(through::<f32>(&space, "f4", json!(null)), ErrorKind::Type, "missing field `x`");
+    Ok(())
+}
+
+#[test]
+fn typed_keys_ranges_and_updates() -> Outcome {
+    let by_row = TableDefinition::<(String, i64), Json>::new("t")
+        .key(&[("site", "str"), ("n", "i8")])
+        .columns(&[("x", "i8"), ("y", "i8")]);
+    let key = |n| ("a".to_string(), n);
+    for definition in [by_row, by_row.by_column()] {
+        let (_folder, space) = lab(offline())?;
+        let txn = space.begin_write()?;
+        let mut table = txn.open_table(definition)?;
+        for key in [key(10), key(-1), key(9), key(11), ("ab".into(), 0), ("a\0".into(), 0)] {
+            table.insert(&key, &json!({"x": 1, "y": 2}))?;
+        }
+        table.update(&key(9), &json!({"x": 5}))?;
+        table.insert(&key(10), &json!({"x": 5}))?;
+        table.remove(&key(11))?;
+        fails(table.insert(&key(0), &json!({"typo": 1})), ErrorKind::Invalid, "typo");
+        txn.commit()?;
+        let snapshot = space.begin_read()?;
+        let table = snapshot.open_table(definition)?;
+        assert_eq!(keys(table.prefix(&("a",))?), [key(-1), key(9), key(10)]);
+        assert_eq!(keys(table.range(key(0)..=key(10))?.rev()), [key(10), key(9)]);
+        assert_eq!(table.get(&key(9))?, Some(json!({"x": 5, "y": 2})));
+        assert_eq!(table.get(&key(10))?, Some(json!({"x": 5, "y": null})));
+        assert_eq!((table.get(&key(11))?, table.len()?), (None, 5));
+        let partial = snapshot.open_table(TableDefinition::<String, Json>::new("t"))?;
+        fails(partial.get("a"), ErrorKind::Type, "tuple of 2");
+    }
+    Ok(())
+}
+
+#[test]
+fn a_scan_continues_after_a_bad_row() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    put(&space, "a", 7)?;
+    put(&space, "b", Value::Json(r#"{"x": 1.5}"#.into()))?;
+    put(&space, "c", Value::pack(&One { x: 3 })?)?;
+    let table = TableDefinition::<String, Json>::new("notes").columns(&[("x", "i8")]);
+    let rows = Vec::from_iter(space.begin_read()?.open_table(table)?.iter().map(Result::ok));
+    assert_eq!(rows, [None, None, Some(("c".into(), json!({"x": 3})))]);
+    Ok(())
+}
