@@ -27,7 +27,8 @@ GROUPS = {
     "main": ("writes", "read", "python", "local", "replicate", "memory", "instructions", "peers"),
     "large": ("rows", "mesh"),
     "features": ("catchup", "heal", "session", "idle", "turns", "client", "arrow", "encrypted",
-                 "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile"),
+                 "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile",
+                 "bindings"),
 }
 FORMATTERS = {"files": files_table, "http": http_table, "kafka": kafka_table, "cdc": cdc_table}
 PHASES = {"load": "Load", "scan": "Ordered scan", "get": "Random get", "verify": "Verify",

@@ -20,9 +20,13 @@ CEILINGS = {"writes: pause": 10, "instructions: batched": 22000, "instructions: 
 ROWS_PHASES = ("load", "scan", "get", "verify", "install")
 ROWS_GROWTH_MAX = 2
 ROWS_MIB_MAX = 256
+# The lowest acceptable rate of each binding, as a ratio to C.
+BINDINGS = {f"{language} {what}": target for language, target in {"Rust": 0.9}.items()
+            for what in ("gets", "batched puts")}
 # The lowest acceptable ratio to the baseline.
 TARGETS = {
     **{name: target for name, (target, _) in HEADLINES.items()},
+    **{f"bindings: {name}": target for name, target in BINDINGS.items()},
     "local: batched": 0.75,
     "read: batched puts on top": 0.75,
     "local: batches in flight": 2,
@@ -93,6 +97,7 @@ TABLES = {
         "instructions: batched": ("Put on one node", "Budget"),
         "instructions: replicate": ("Put on two nodes", "Budget"),
     },
+    "bindings": {f"bindings: {name}": (name, "C") for name in BINDINGS},
     "python": {
         f"python: {what}": (f"Python {what}", "py-lmdb")
         for what in ("get from a snapshot", "get of an absent key", "ordered scan")
