@@ -24,7 +24,7 @@ from typing import Any
 import raw_rust
 
 FILE = "bindings/api.json"
-# Each function takes the description of libmeshsync, and returns the text of its files by path.
+# Each function takes the description, and returns the text of its files by path.
 RAW_LAYERS = (raw_rust.files,)
 Node = dict[str, Any]
 
@@ -74,12 +74,6 @@ def syntax_tree(source: str) -> list[Node]:
 def declarations() -> list[Node]:
     return [node for node in syntax_tree(includes())
             if node.get("name", "").startswith("meshsync_")]
-
-
-def library(function: Node) -> str:
-    """Each header of libmeshsync-ml has a folder of the same name."""
-    header = os.path.basename(function["loc"]["file"]).removesuffix(".h")
-    return "meshsync-ml" if os.path.isdir(f"lib/ml/{header}") else "meshsync"
 
 
 def members(record: Node) -> list[Node]:
@@ -140,7 +134,6 @@ def api() -> Node:
                 "returns": node["type"]["qualType"].split("(")[0].strip(),
                 "parameters": [{"name": part["name"], "type": part["type"]["qualType"]}
                                for part in node.get("inner", ()) if part["kind"] == "ParmVarDecl"],
-                "library": library(node),
                 "inline": bool(node.get("inline")),
                 "words": summary(node),
             } for node in found if node["kind"] == "FunctionDecl"},
@@ -149,11 +142,9 @@ def api() -> Node:
 
 def main() -> int:
     described = api()
-    core = {**described, "functions": {name: one for name, one in described["functions"].items()
-                                       if one["library"] == "meshsync"}}
     files = {FILE: json.dumps(described, indent=1) + "\n"}
     for layer in RAW_LAYERS:
-        files.update(layer(core))
+        files.update(layer(described))
     stale = [path for path, text in files.items()
              if not os.path.exists(path) or Path(path).read_text(encoding="utf-8") != text]
     if "--check" in sys.argv:

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include <meshsync/meshsync.h>
+#include <meshsync/rules.h>
 
 enum { KEYS = 50000, BATCH = 1000, KEY_BYTES = 16, VALUE_BYTES = 100, STRIDE = 7919 };
 
@@ -66,6 +67,7 @@ int main(int argc, char **argv)
     meshsync_options_init(&options, sizeof options);
     options.path = argc == 2 ? argv[1] : NULL;
     check(meshsync_node_open(&options, &node, &error));
+    check(meshsync_rules_enable(node, &error)); /* As the bindings do. */
     check(meshsync_space_create(node, "bench", &space, &error));
     check(meshsync_collection_ensure(space, "rows", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW, NULL, 0,
                                      &error));

@@ -65,7 +65,7 @@ def main(folder: Path) -> None:
     origin, project = folder / folder.name, folder / "project"
     try:
         if "--from-source" in sys.argv:
-            check_project(project, repository(origin, "."), MESHSYNC_NO_PKG_CONFIG="1",
+            check_project(project, repository(origin, "."), MESHSYNC_ML_NO_PKG_CONFIG="1",
                           LD_LIBRARY_PATH="", CARGO_TARGET_DIR=str(folder / "target"))
         else:
             check_crates()

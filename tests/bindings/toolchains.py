@@ -17,12 +17,12 @@ COMMAND_SECONDS_MAX = 1500
 def environment() -> dict[str, str]:
     """Make pkg-config and the loader find the library, as they would after an installation."""
     version = (BUILD / "libmeshsync.so").resolve(strict=True).name.partition(".so.")[2]
-    text = (f"Name: meshsync\nDescription: The library in the build folder\nVersion: {version}\n"
-            f"Cflags: -I{ROOT}/include\nLibs: -L{BUILD} -lmeshsync\n")
     OUT.mkdir(exist_ok=True)
-    draft = OUT / f"meshsync.{os.getpid()}"  # Other jobs may be reading the file.
-    draft.write_text(text)
-    draft.replace(OUT / "meshsync.pc")
+    for name, more in (("meshsync", ""), ("meshsync-ml", "-lmeshsync-ml ")):
+        draft = OUT / f"{name}.{os.getpid()}"  # Other jobs may be reading the file.
+        draft.write_text(f"Name: {name}\nDescription: In the build folder\nVersion: {version}\n"
+                         f"Cflags: -I{ROOT}/include\nLibs: -L{BUILD} {more}-lmeshsync\n")
+        draft.replace(OUT / f"{name}.pc")
     return {**os.environ, "PKG_CONFIG_PATH": str(OUT), "LD_LIBRARY_PATH": str(BUILD),
             "PYTHONPATH": str(BUILD / "python"), "MESHNODE": str(BUILD / "meshnode"),
             "CARGO_TARGET_DIR": str(OUT / "rust"), "CARGO_INCREMENTAL": "0",
@@ -51,7 +51,7 @@ def repository(folder: Path, *paths: str) -> str:
 def c_program(name: str) -> Path:
     source = {"member": "tests/bindings/member.c", "rates": "bench/bindings/rates.c"}[name]
     run("cc", "-std=c11", "-O2", "-Wall", "-Wextra", "-Werror", source, "-o", OUT / name,
-        *run("pkg-config", "--cflags", "--libs", "meshsync").split())
+        *run("pkg-config", "--cflags", "--libs", "meshsync-ml").split())
     return OUT / name
 
 

@@ -99,6 +99,8 @@ impl<'a> Builder<'a> {
         // A reader may lack access to the key file. Assuming encryption only costs copies.
         open.encrypted = keys.map_or(true, |keys| keys.is_encrypted != 0);
         let node = Node(Arc::new(open));
+        // SAFETY: the node is open.
+        unsafe { call!(meshsync_rules_enable(raw)) }?;
         if !self.offline && options.mode != sys::MESHSYNC_MODE_READ {
             node.start()?;
         }

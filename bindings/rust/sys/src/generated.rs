@@ -3898,6 +3898,60 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_basis(snapshot: *mut meshsync_snapshot, collection: *const c_char, path: *const meshsync_path, basis: *mut meshsync_basis, error: *mut meshsync_error) -> meshsync_status;
     /// Get random bytes that belong to the committed value of each field of the map at They are equal on all nodes, differ for each write, and are destroyed when the value is erased. Use them as the key of a hash that outlives an erasure, such as one in a field's name.
     pub fn meshsync_snapshot_secrets(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, secrets: *mut meshsync_field_secret, count: usize, error: *mut meshsync_error) -> meshsync_status;
+    /// Copy a collection with its expiry times, columns, rules, quarantined values and policy. Of concurrent values, the branch gets the one that reads return. Do not write to the branch before the call has returned.
+    pub fn meshsync_branch_create(space: *mut meshsync_space, source: *const c_char, name: *const c_char, options: *const meshsync_branch_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Apply the changes of a branch to its target, with its new and widened columns. The target keeps its rules and policy. Rows merge cell by cell. Conflicts, types, rules and the delete guard are checked before the first write. The merged state of the branch is the base of the next merge.
+    pub fn meshsync_branch_merge(space: *mut meshsync_space, name: *const c_char, options: *const meshsync_branch_merge_options, report: *mut meshsync_branch_report, error: *mut meshsync_error) -> meshsync_status;
+    /// Delete a branch with its rules and its tag, whether or not it is complete or merged.
+    pub fn meshsync_branch_delete(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate over the branches of a space. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
+    pub fn meshsync_branch_next(space: *mut meshsync_space, related: *const c_char, branch: *mut meshsync_branch, error: *mut meshsync_error) -> meshsync_status;
+    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
+    pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
+    /// List the state that refers to a collection by name, and stays when the collection is dropped. The kinds are "branch", "rules", "policy", "folder" and "content_rule".
+    pub fn meshsync_collection_dependents(space: *mut meshsync_space, collection: *const c_char, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Publish a task. The same definition always gives the same task.
+    pub fn meshsync_task_create(space: *mut meshsync_space, json: *const c_char, id: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate over the ids of a space's tasks. Returns MESHSYNC_E_END after the last one.
+    pub fn meshsync_task_next(space: *mut meshsync_space, id: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Open a task. Passing an id means trusting the definition that has this hash.
+    pub fn meshsync_task_open(space: *mut meshsync_space, id: *const c_char, budget: *const c_char, task: *mut *mut meshsync_task, error: *mut meshsync_error) -> meshsync_status;
+    /// Free a handle and wipe its rows. Accepts NULL. One at a time.
+    pub fn meshsync_task_close(task: *mut meshsync_task);
+    /// Return the definition as JSON, valid until the close. One at a time.
+    pub fn meshsync_task_definition(task: *const meshsync_task) -> *const c_char;
+    /// Name the values of the rows that are added from now on, and of the results that are read. Rows and sites are then matched by name, in any order. Unless the task declares a layout, a submission publishes its own to all members. With noise it publishes none, so meshsync_task_add() then refuses a layout that is not positional.
+    pub fn meshsync_task_set_layout(task: *mut meshsync_task, json: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Clip rows, and add them to the next submission. With noise, each person must have at most one row in a submission. After a failure, no row of this call has been added.
+    pub fn meshsync_task_add(task: *mut meshsync_task, rows: *const f64, count: usize, weight: u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Check that the task's budget, if it has one, can pay for all remaining rounds. This reserves nothing.
+    pub fn meshsync_task_check_budget(task: *mut meshsync_task, error: *mut meshsync_error) -> meshsync_status;
+    /// Charge the budget, and publish the masked sum of the added rows. The rows are discarded even if the call fails, so that none counts twice. The errors below cost nothing. After a success, check meshsync_task_warning().
+    pub fn meshsync_task_submit(task: *mut meshsync_task, round: u32, receipt: *mut meshsync_task_receipt, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the mean of a round: its sum divided by max(count, 1). A void round has the mean zero.
+    pub fn meshsync_task_result(task: *mut meshsync_task, round: u32, mean: *mut f64, count: usize, outcome: *mut meshsync_task_outcome, error: *mut meshsync_error) -> meshsync_status;
+    /// Return the layout of the mean that meshsync_task_result() last gave, or NULL if it has no names. That is the first to exist of: the handle's layout, the task's, this device's, and the first contributor's. The text is valid until the next result or the close.
+    pub fn meshsync_task_result_layout(task: *const meshsync_task) -> *const c_char;
+    /// Return a warning about the handle's last submission or result, or NULL. For example, clipping or quantization may have destroyed most of an input. The text describes private data, so it must not be published. It is valid until the next call with the handle.
+    pub fn meshsync_task_warning(task: *const meshsync_task) -> *const c_char;
+    /// Get the progress of a task. One at a time per task. Reads the store.
+    pub fn meshsync_task_status(task: *mut meshsync_task, progress: *mut meshsync_task_progress, error: *mut meshsync_error) -> meshsync_status;
+    /// Do whatever is due from this aggregator, and return. Repeat the call until the task is finished.
+    pub fn meshsync_task_aggregate(task: *mut meshsync_task, finished: *mut i32, error: *mut meshsync_error) -> meshsync_status;
+    /// Create a budget or change its limit. This never lowers what it has spent. A node that was restored from a backup first waits up to 10 seconds per space to hear from every member and the relay, and then continues from the totals that it had published.
+    pub fn meshsync_budget_set(node: *mut meshsync_node, name: *const c_char, epsilon: f64, delta: f64, spent: *const f64, error: *mut meshsync_error) -> meshsync_status;
+    /// Get a budget of this device. Returns MESHSYNC_E_NOT_FOUND if it is not set.
+    pub fn meshsync_budget_get(node: *mut meshsync_node, name: *const c_char, budget: *mut meshsync_budget, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate over a space's ledger: each budget as its device signed it with its latest input.
+    pub fn meshsync_budget_next(space: *mut meshsync_space, budget: *mut meshsync_budget, error: *mut meshsync_error) -> meshsync_status;
+    /// Run a lineage query. Each combination of commit, written collection and input is reported once, so cycles are harmless. Changes that were excluded for lack of authorization are left out.
+    pub fn meshsync_lineage_open(space: *mut meshsync_space, collection: *const c_char, direction: i32, version: *const c_char, walk: *mut *mut meshsync_lineage_walk, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the next step, depth first. The steps below one parent come newest first upstream, and oldest first downstream.
+    pub fn meshsync_lineage_next(walk: *mut meshsync_lineage_walk, step: *mut meshsync_lineage_step, error: *mut meshsync_error) -> meshsync_status;
+    /// Find out whether compaction has cut the history that the query read. An upstream query at a tag is complete if the lineage of the tag was kept.
+    pub fn meshsync_lineage_compacted(walk: *const meshsync_lineage_walk, before_ms: *mut u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Free a walk. NULL is a no-op. One at a time per walk.
+    pub fn meshsync_lineage_close(walk: *mut meshsync_lineage_walk);
     /// Start networking on the application's libuv loop. Call this instead of meshsync_node_start(). The loop must come from the same copy of libuv that this library is linked with. To close the node, call meshsync_node_close_async() and run the loop until the close callback has been called.
     pub fn meshsync_node_start_on_loop(node: *mut meshsync_node, loop_: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Start networking on any other event loop. Call this instead of meshsync_node_start(). The loop must then repeat two steps: poll meshsync_node_fd() for reading, with meshsync_node_timeout_ms() as the timeout, and call meshsync_node_process().
@@ -3922,6 +3976,50 @@ unsafe extern "C" {
     pub fn meshsync_private_update(node: *mut meshsync_node, name: *const c_char, callback: meshsync_private_update_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Find out whether an opening that meshsync_private_update() has named still exists.
     pub fn meshsync_private_is_open(node: *mut meshsync_node, opening: u64, is_open: *mut i32, error: *mut meshsync_error) -> meshsync_status;
+    /// Return the name of a meshsync_profile_type, or "invalid". Any.
+    pub fn meshsync_profile_type_name(type_: i32) -> *const c_char;
+    /// Create a profile of no rows. Release it with meshsync_profile_free().
+    pub fn meshsync_profile_new(options: *const meshsync_profile_options, profile: *mut *mut meshsync_profile, error: *mut meshsync_error) -> meshsync_status;
+    /// Free a profile. Accepts NULL. One at a time per profile.
+    pub fn meshsync_profile_free(profile: *mut meshsync_profile);
+    /// Create a profile of the rows that a snapshot of shows in a collection. A counter, or a value that is not a row, counts as a row with the single column "value". The call includes meshsync_snapshot_release(), and the snapshot does not expire during it.
+    pub fn meshsync_profile_take(space: *mut meshsync_space, snapshot: *mut meshsync_snapshot, collection: *const c_char, options: *const meshsync_profile_options, profile: *mut *mut meshsync_profile, error: *mut meshsync_error) -> meshsync_status;
+    /// Add a row that is not stored. NaN and absent columns count as nulls. may be NULL if there are none. A failure leaves the profile unchanged.
+    pub fn meshsync_profile_add_row(profile: *mut meshsync_profile, cells: *const meshsync_cell, cells_count: usize, error: *mut meshsync_error) -> meshsync_status;
+    /// Add the rows of another profile. Rows that both have seen count twice. The histograms do not depend on how rows were split or merged. A failure leaves the profile unchanged.
+    pub fn meshsync_profile_merge(profile: *mut meshsync_profile, other: *const meshsync_profile, error: *mut meshsync_error) -> meshsync_status;
+    /// Encode a profile, for example to store it as a BYTES value.
+    pub fn meshsync_profile_pack(profile: *const meshsync_profile, out: *mut u8, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
+    /// Create a profile from the result of meshsync_profile_pack().
+    pub fn meshsync_profile_unpack(bytes: meshsync_bytes, profile: *mut *mut meshsync_profile, error: *mut meshsync_error) -> meshsync_status;
+    /// Return the number of rows, or 0 for NULL. Any.
+    pub fn meshsync_profile_rows(profile: *const meshsync_profile) -> u64;
+    /// Return the name of a column, or NULL after the last. Any.
+    pub fn meshsync_profile_name_at(profile: *const meshsync_profile, index: usize) -> *const c_char;
+    /// Get the statistics of a column.
+    pub fn meshsync_profile_column(profile: *const meshsync_profile, column: *const c_char, stats: *mut meshsync_profile_stats, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the least value that at least of a column's values do not exceed.
+    pub fn meshsync_profile_quantile(profile: *const meshsync_profile, column: *const c_char, share: f64, quantile: *mut meshsync_quantile, error: *mut meshsync_error) -> meshsync_status;
+    /// Compare two profiles, and report every column of either. A difference is drift if it exceeds both its margin and the threshold. For independent rows from one distribution, under 1% of the reports show any drift. A class whose share has clearly more than doubled or halved is drift too.
+    pub fn meshsync_profile_drift(before: *const meshsync_profile, after: *const meshsync_profile, threshold: f64, report: meshsync_drift_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Start a roll-out, or widen the active roll-out of the same tag, which only adds devices. A plan for another tag replaces the current plan.
+    pub fn meshsync_rollout_set(space: *mut meshsync_space, alias: *const c_char, plan: *const meshsync_rollout_plan, error: *mut meshsync_error) -> meshsync_status;
+    /// Return all devices to the alias. An abort wins over a concurrent widening.
+    pub fn meshsync_rollout_abort(space: *mut meshsync_space, alias: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the state of an alias's roll-out, without writing anything.
+    pub fn meshsync_rollout_status(space: *mut meshsync_space, alias: *const c_char, each: meshsync_rollout_device_fn, user: *mut c_void, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the tag that this device should load, in info-\>current. If that is the new tag, record that a trial has started. Each thread of each process is a worker, and all workers of a device share one trial. It has failed if a worker ends its process, closes its node or begins again without a result. A read-only device or node falls back too, but tells no peer, and info-\>recorded is 0.
+    pub fn meshsync_rollout_begin(space: *mut meshsync_space, alias: *const c_char, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Report the result of this device's trial. A healthy device can report a failure later. If the device is not trying the current plan's tag, nothing is written and info-\>recorded is 0. A failure counts at once, and success when no other worker is still trying.
+    pub fn meshsync_rollout_report(space: *mut meshsync_space, alias: *const c_char, result: meshsync_trial_state, why: *const c_char, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Do meshsync_rollout_begin() or meshsync_rollout_report() for a worker that is not a thread, such as a script or a coroutine.
+    pub fn meshsync_rollout_step(space: *mut meshsync_space, alias: *const c_char, step: *const meshsync_trial_step, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Find out whether a version has failed in a roll-out of any alias, under this or another name. Call this before you give the version to more devices.
+    pub fn meshsync_rollout_check(space: *mut meshsync_space, tag: *const c_char, warning: *mut meshsync_rollout_warning, error: *mut meshsync_error) -> meshsync_status;
+    /// Name a meshsync_rollout_state, such as "rolled back". Any.
+    pub fn meshsync_rollout_state_name(state: i32) -> *const c_char;
+    /// Name a meshsync_trial_state, such as "healthy". Any.
+    pub fn meshsync_trial_state_name(state: i32) -> *const c_char;
     /// Register the validator of a node, before its first read or write. The struct is copied. Each process that opens a shared node registers its own.
     pub fn meshsync_validator_register(node: *mut meshsync_node, validator: *const meshsync_validator, error: *mut meshsync_error) -> meshsync_status;
     /// Choose whether later reads of a snapshot apply the rules. A program that copies or deletes all data ignores them.
@@ -3932,4 +4030,30 @@ unsafe extern "C" {
     pub fn meshsync_quarantine_open(snapshot: *mut meshsync_snapshot, collection: *const c_char, proposed: *const c_char, scan: *mut *mut meshsync_scan, error: *mut meshsync_error) -> meshsync_status;
     /// Return why the value that a quarantine scan returned last breaks the rules, or "" for any other scan. The zero-terminated string is valid until the scan advances, closes or expires.
     pub fn meshsync_scan_reason(scan: *const meshsync_scan) -> *const c_char;
+    /// Make a node apply the rules of all its spaces. Call this directly after meshsync_node_open().
+    pub fn meshsync_rules_enable(node: *mut meshsync_node, error: *mut meshsync_error) -> meshsync_status;
+    /// Set the rules of a register or map collection, for all nodes. The collection need not exist yet.
+    pub fn meshsync_rules_set(space: *mut meshsync_space, collection: *const c_char, json: *const c_char, force: i32, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the stored rules of a collection as of a snapshot. To set them again, use meshsync_rules_copy().
+    pub fn meshsync_rules_get(snapshot: *mut meshsync_snapshot, collection: *const c_char, json: *mut meshsync_bytes, error: *mut meshsync_error) -> meshsync_status;
+    /// Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it.
+    pub fn meshsync_rules_copy(snapshot: *mut meshsync_snapshot, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Look for likely mistakes in a collection's current rules: an unknown column or device, or a keyword that does not suit its column's type.
+    pub fn meshsync_rules_review(space: *mut meshsync_space, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Find the rules that fit no column, and count the rows in quarantine.
+    pub fn meshsync_rules_get_status(space: *mut meshsync_space, collection: *const c_char, count: i32, result: *mut meshsync_rules_status, error: *mut meshsync_error) -> meshsync_status;
+    /// Replace a range of a list with other values. A key that does not exist is an empty list. The time grows with the distance of the range from the end that its index counts from.
+    pub fn meshsync_txn_list_splice(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, remove: meshsync_list_range, insert: meshsync_list, error: *mut meshsync_error) -> meshsync_status;
+    /// Copy the items of a list that lie in a range. The range may extend beyond either end. Like meshsync_snapshot_release(), this ends the validity of values borrowed from the snapshot.
+    pub fn meshsync_list_read(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, range: meshsync_list_range, list: *mut *mut meshsync_list, error: *mut meshsync_error) -> meshsync_status;
+    /// Free the result of meshsync_list_read(). Accepts NULL. Any.
+    pub fn meshsync_list_free(list: *mut meshsync_list);
+    /// Count the items of a list. Releases borrowed values as meshsync_list_read() does.
+    pub fn meshsync_list_length(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, length: *mut u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Write the words in which differs from the text at Edits that were made since that version are preserved. Writing the current text with its version accepts its conflicts.
+    pub fn meshsync_txn_text_write(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, text: meshsync_bytes, base: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Copy a text. A key that does not exist is an empty text. Releases borrowed values as meshsync_list_read() does.
+    pub fn meshsync_text_read(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, text: *mut *mut meshsync_text, error: *mut meshsync_error) -> meshsync_status;
+    /// Free the result of meshsync_text_read(). Accepts NULL. Any.
+    pub fn meshsync_text_free(text: *mut meshsync_text);
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Raw declarations of libmeshsync. The C headers state each function's contract.
+//! Raw declarations of libmeshsync and libmeshsync-ml. The C headers state the contracts.
 //!
 //! `Default` gives a struct of zeros, with `size` set if it has one. A name that is a keyword ends
 //! in an underscore, as in `type_`.

@@ -159,3 +159,26 @@ fn bad_input_is_refused() -> Outcome {
     assert_eq!(watch.next_timeout(WAIT)?.unwrap().path, Path::new("b"));
     Ok(())
 }
+
+#[test]
+fn rules_and_delete_guards_apply() -> Outcome {
+    let (folder, space) = lab(offline())?;
+    space.node().share()?;
+    (-1..4).try_for_each(|n| put(&space, &n.to_string(), n).map(drop))?;
+    std::fs::write(folder.0.join("rules.json"), r#"{"minimum": 0}"#)?;
+    meshnode(&folder, "rules lab notes rules.json --force")?;
+    assert_eq!((get(&space, "-1")?, get(&space, "1")?), (None, Some(1.into())));
+    fails(put(&space, "a", -4), ErrorKind::Refused, "minimum");
+
+    meshnode(&folder, "collection lab notes --guard 1")?;
+    let clear = |txn: WriteTransaction| {
+        (0..4).try_for_each(|n| txn.open_collection(NOTES)?.remove(n.to_string()))?;
+        txn.commit()
+    };
+    fails(clear(space.begin_write()?), ErrorKind::Refused, "");
+    let mut txn = space.begin_write()?;
+    txn.allow_mass_delete();
+    clear(txn)?;
+    assert!(space.begin_read()?.open_collection(NOTES)?.is_empty()?);
+    Ok(())
+}

@@ -136,3 +136,24 @@ fn an_encrypted_node_reads_more_than_it_can_pin() -> Outcome {
     }
     Ok(())
 }
+
+#[test]
+fn another_process_cannot_change_borrowed_bytes() -> Outcome {
+    let (folder, space) = lab(offline())?;
+    put(&space, "flushed", vec![1; 9000])?;
+    drop(space);
+    let space = offline().open(&folder.0)?.space("lab")?;
+    space.node().share()?;
+    put(&space, "recent", vec![1; 9000])?;
+    let reader = offline().read_only().open(&folder.0)?.space("lab")?;
+    let (snapshots, mut values) = ([space.begin_read()?, reader.begin_read()?], Vec::new());
+    for snapshot in &snapshots {
+        values.extend(snapshot.open_collection(NOTES)?.iter().map(|item| item.unwrap().1));
+    }
+    for line in ["erase lab notes flushed recent", "space leave lab --erase"] {
+        meshnode(&folder, line)?;
+        assert!(values == vec![Value::from(&[1; 9000]); 4], "{line}");
+    }
+    assert!(space.begin_read().is_err());
+    Ok(())
+}

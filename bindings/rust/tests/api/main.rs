@@ -33,9 +33,9 @@ fn folder() -> Folder {
     Folder(std::env::temp_dir().join(format!("meshsync-rust-{process}-{count}")))
 }
 
-/// Valgrind refuses the default map size.
+/// Valgrind refuses the default map size, and can be slower than the default expiry.
 fn offline() -> Builder<'static> {
-    Node::builder().offline().option("store_map_bytes", "256MiB")
+    Node::builder().offline().option("store_map_bytes", "256MiB").option("snapshot_ms_max", "1h")
 }
 
 fn lab(builder: Builder<'_>) -> Result<(Folder, Space)> {
@@ -52,6 +52,15 @@ fn put<'v>(space: &Space, key: &str, value: impl Into<Value<'v>>) -> Result<Vers
 
 fn get(space: &Space, key: &str) -> Result<Option<Value<'static>>> {
     Ok(space.begin_read()?.open_collection(NOTES)?.get(key)?.map(Value::into_owned))
+}
+
+/// Runs a command on a node that shares its folder.
+fn meshnode(folder: &Folder, line: &str) -> Outcome {
+    let mut command =
+        std::process::Command::new(std::env::var("MESHNODE").unwrap_or("meshnode".into()));
+    let done = command.current_dir(&folder.0).args(["-d", "."]).args(line.split(' ')).output()?;
+    assert!(done.status.success(), "{line}: {done:?}");
+    Ok(())
 }
 
 fn keys<K, V>(items: impl Iterator<Item = Result<(K, V)>>) -> Vec<K> {
