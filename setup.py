@@ -32,9 +32,10 @@ class Make(build_ext):
             try:
                 subprocess.run(argv, cwd=ROOT, check=True)
             except (OSError, subprocess.CalledProcessError):
-                sys.exit("pymeshsync: building the C library failed. On Debian, install its "
-                         "dependencies:\n"
-                         f"    apt-get install {NEEDED}")
+                remedy = subprocess.run(["/bin/sh", "mk/packages.sh", *NEEDED.split()], cwd=ROOT,
+                                        capture_output=True, text=True, check=False).stdout
+                sys.exit("pymeshsync: building the C library failed. Install its dependencies:\n"
+                         + remedy)
         target = self.get_ext_fullpath(ext.name)
         folder = os.path.dirname(target)
         os.makedirs(folder, exist_ok=True)

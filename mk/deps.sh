@@ -24,7 +24,7 @@ campaign="$check $servers clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
-packaging="$campaign lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"
+packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"
 case $purpose in
 build) packages=$build ;;
 bench) packages=$bench ;;
@@ -41,8 +41,8 @@ python) packages=$python ;;
 esac
 
 if ! command -v dpkg-query >/dev/null 2>&1; then
-    echo "deps: this is not a Debian system, so nothing is installed; needed are the likes of:" >&2
-    echo "     " $packages >&2
+    echo "deps: this is not a Debian system, so nothing is installed, but these are needed:" >&2
+    sh "${0%/*}/packages.sh" $packages >&2
     exit 0
 fi
 

@@ -10,8 +10,8 @@ CLIENT_mqtt := libmosquitto libmosquitto-dev
 CLIENT_decode := avro-c libcurl libavro-dev libcurl4-openssl-dev
 client = $(filter-out %-dev,$(CLIENT_$(1)))
 client_flags = $(foreach library,$(call client,$(2)),$(CLIENT_$(1)_$(library)))
-client_missing = pkg-config does not find $(call client,$(1)); \
-    on Debian and Ubuntu, install $(filter %-dev,$(CLIENT_$(1)))
+client_missing = pkg-config does not find $(call client,$(1))
+client_remedy = sh mk/packages.sh $(filter %-dev,$(CLIENT_$(1)))
 
 DRIVERS_IN_C := $(sort $(patsubst examples/drivers/%/main.c,%, \
     $(wildcard examples/drivers/*/main.c)))
@@ -27,7 +27,8 @@ DRIVER_OBJECTS := $(call driver_objects,common $(DRIVERS_BUILT))
 .PHONY: drivers driver-list
 drivers: $(DRIVERS)
 	@$(foreach name,$(DRIVERS_SKIPPED), \
-	    echo 'meshsync: skipped meshnode-$(name): $(call client_missing,$(name))';) :
+	    echo 'meshsync: skipped meshnode-$(name): $(call client_missing,$(name))'; \
+	    $(call client_remedy,$(name));) :
 driver-list:
 	@printf '%s\n' $(DRIVERS)
 
@@ -48,7 +49,8 @@ endef
 $(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
 
 $(DRIVERS_SKIPPED:%=$(O)/meshnode-%): $(O)/meshnode-%: FORCE
-	@echo 'meshsync: cannot build meshnode-$*: $(call client_missing,$*)' >&2; exit 1
+	@echo 'meshsync: cannot build meshnode-$*: $(call client_missing,$*)' >&2; \
+	    $(call client_remedy,$*) >&2; exit 1
 
 # The installed program is one file, so the module's text replaces its import.
 $(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.py

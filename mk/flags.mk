@@ -6,7 +6,10 @@ WARNINGS := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wsign-conversion \
     -Wwrite-strings -Wformat=2 -Wnull-dereference -Wswitch-enum -Wimplicit-fallthrough \
     -Wunused-macros -Wdate-time
 WARNINGS_gcc := -Wlogical-op -Wduplicated-cond -Wduplicated-branches
-WARNINGS_clang := -Wcomma -Wunreachable-code -Wassign-enum -Wshorten-64-to-32
+WARNINGS_clang := -Wcomma -Wunreachable-code -Wassign-enum -Wshorten-64-to-32 \
+    -Wno-enum-float-conversion
+# A fused multiply-add would round differently on Arm nodes. For gcc, -std=c11 implies this flag.
+FLOATS_clang := -ffp-contract=off
 # Frames are bounded where the library may run on a small stack of the application's.
 STACK_gcc := -Wstack-usage=4096
 STACK_clang :=
@@ -42,7 +45,8 @@ endif
 
 # The sections let the linker drop what only tests and the simulator use.
 MSY_CFLAGS = -pipe -std=c11 -D_GNU_SOURCE -fPIC -fvisibility=hidden -pthread -ffunction-sections \
-    -fdata-sections $(CC_TUNING) $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLAVOUR_CFLAGS_$(FLAVOUR))
+    -fdata-sections $(CC_TUNING) $(WARNINGS) $(WARNINGS_$(CC_KIND)) $(FLOATS_$(CC_KIND)) \
+    $(FLAVOUR_CFLAGS_$(FLAVOUR))
 # Instrumentation causes false warnings, so they are errors only in the plain build.
 ifeq ($(FLAVOUR),plain)
 ERRORS := $(if $(filter 1,$(WERROR)),-Werror)

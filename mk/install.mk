@@ -12,7 +12,8 @@ FILL = sed -e 's|@PREFIX@|$(abspath $(PREFIX))|' -e 's|@LIBDIR@|$(abspath $(libd
     -e 's|@INCLUDEDIR@|$(abspath $(includedir))|' -e 's|@VERSION@|$(VERSION)|' \
     -e 's|@SOVERSION@|$(SOVERSION)|' -e 's|@MSGPACK_PC@|$(MSGPACK_PC)|' \
     -e 's|@UV_PRIVATE_PC@|$(UV_PRIVATE_PC)|' -e 's|@DEP_LIBS@|$(DEP_LIBS)|' \
-    -e 's|@ML_LIBS@|$(ML_LIBS)|'
+    -e 's|@ML_LIBS@|$(ML_LIBS)|' -e 's|@LMDB_PC@|$(LMDB_PC)|' \
+    -e 's|@LMDB_LIBS@|$(if $(LMDB_PC),, -llmdb)|'
 PC_FILES := meshsync.pc $(if $(SIM_SOURCES),meshsync-sim.pc)
 CMAKE_FILES := meshsync-config.cmake meshsync-config-version.cmake
 CMAKE_DIR := cmake/meshsync

@@ -14,6 +14,9 @@ packages=""
 exists() {
     $pkg_config --exists "$1" 2>/dev/null
 }
+has_header() {
+    echo "#include <$1>" | $cc -E -x c - >/dev/null 2>&1
+}
 lacks() {
     missing="$missing $1"
     packages="$packages $2"
@@ -21,8 +24,8 @@ lacks() {
 
 if ! command -v "${cc%% *}" >/dev/null 2>&1; then
     lacks "${cc%% *}" "gcc libc6-dev"
-elif ! echo '#include <stdio.h>' | $cc -E -x c - >/dev/null 2>&1; then
-    lacks "the C library's headers" libc6-dev
+elif ! has_header stdio.h || ! has_header linux/futex.h; then
+    lacks "the C library's or the kernel's headers" libc6-dev
 fi
 if ! command -v "${pkg_config%% *}" >/dev/null 2>&1; then
     lacks "${pkg_config%% *}, and perhaps what it would find:" pkg-config
@@ -36,7 +39,15 @@ for name in msgpack-c msgpack; do
     fi
 done
 [ -n "$msgpack" ] || lacks msgpack-c libmsgpack-dev
-for name in libuv lmdb libsodium libzstd "$@"; do
+# LMDB comes without a .pc file, and conda adds none. It is then used from beside libuv.
+lmdb=lmdb
+lmdb_libs=""
+if ! exists lmdb && exists libuv &&
+    [ -e "$($pkg_config --variable=includedir libuv)/lmdb.h" ]; then
+    lmdb=""
+    lmdb_libs=" -llmdb"
+fi
+for name in libuv $lmdb libsodium libzstd "$@"; do
     case $name in
     libuv) package=libuv1-dev ;;
     lmdb) package=liblmdb-dev ;;
@@ -50,7 +61,8 @@ for name in libuv lmdb libsodium libzstd "$@"; do
 done
 if [ -n "$missing" ]; then
     echo "meshsync: missing:$missing" >&2
-    echo "    On Debian and Ubuntu: sudo apt-get install$packages" >&2
+    # shellcheck disable=SC2086
+    /bin/sh "${0%/*}/packages.sh" $packages >&2
     case " $missing " in
     *" jansson "* | *" libpcre2-8 "*)
         echo "    The core library needs neither Jansson nor PCRE2: 'make install-lib'." >&2 ;;
@@ -87,9 +99,6 @@ soname_of() {
     path=$($cc -print-file-name="$1.so" 2>/dev/null)
     [ -e "$path" ] && objdump -p "$path" 2>/dev/null | sed -n 's/^ *SONAME  *//p'
 }
-has_header() {
-    echo "#include <$1>" | $cc -E -x c - >/dev/null 2>&1
-}
 gateways=""
 natpmp=$(soname_of libnatpmp)
 if [ -n "$natpmp" ] && has_header natpmp.h; then
@@ -115,7 +124,7 @@ $cc $fast_linker -Wl,--version >/dev/null 2>&1 || fast_linker=
 tuning=-mstringop-strategy=libcall
 $cc $tuning -Werror -E -x c /dev/null >/dev/null 2>&1 || tuning=
 
-core="libuv lmdb $msgpack libsodium libzstd"
+core="libuv $lmdb $msgpack libsodium libzstd"
 # shellcheck disable=SC2086
 cat <<END
 CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
@@ -124,9 +133,10 @@ CC_TUNING := $tuning
 CCACHE ?= \$(wildcard $ccache)
 LD_TESTS := $fast_linker
 MSGPACK_PC := $msgpack
+LMDB_PC := $lmdb
 UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
-DEP_LIBS := $(libs_of $core) -ldl
+DEP_LIBS := $(libs_of $core)$lmdb_libs -ldl
 END
 for name in jansson libpcre2-8 inih cmocka libmicrohttpd; do
     upper=$(echo "$name" | tr '[:lower:]-' '[:upper:]_')

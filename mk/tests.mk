@@ -11,6 +11,7 @@ TESTS := \
     tests/conform/test_store_journaled.c \
     tests/conform/test_store_lmdb.c \
     tests/conform/test_store_lmdb_readers.c \
+    tests/conform/test_store_maps.c \
     tests/conform/test_store_memory.c \
     tests/conform/test_store_random.c \
     tests/conform/test_store_repack.c \

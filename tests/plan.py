@@ -372,6 +372,14 @@ def packaging():
             *(with_release("rolling_upgrade", release) for release in RELEASES)]
 
 
+def portability():
+    """Other compilers, C libraries and releases of the dependencies, and a large hub."""
+    return [*(Job(f"toolchain {name}", ["sh", "tests/portability/toolchain.sh", name], 3600)
+              for name in ("gcc", "clang", "musl")),
+            *scripts("portability", ["test_systems"], label="more", arguments=["many_spaces"],
+                     timeout_s=3600, MESHSYNC_SPACES=1000)]
+
+
 # Earlier releases.
 
 def compat(name, *arguments, **more):
@@ -657,6 +665,7 @@ def campaign(make):
     return [*functional(slow=True), *python_campaign(make), *compatibility(make), *consumers(make),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")),
+            *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
             *connectors_sample(), *swarm(4, 900),

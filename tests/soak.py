@@ -79,6 +79,7 @@ def soak(scheduler, make, args):
 
     report = scheduler.report
     run(plan.packaging())
+    run(plan.portability())
     begin = time.monotonic()
     end = begin + (args.hours * 3600 or math.inf)
     if args.hours == 0 or args.hours >= PROOFS_HOURS_MIN:

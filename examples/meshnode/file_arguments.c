@@ -13,6 +13,7 @@
 
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "fs/kernel.h"
 #include "home_paths.h"
 #include "ml/federated.h"
 #include "ml/rules.h"
@@ -203,7 +204,7 @@ static int files_describe_input(struct cli_context *ctx, struct files *files, st
     }
     (void)snprintf(text, sizeof text, "%ju:%ju:%ju:%s", (uintmax_t)about.st_size,
                    (uintmax_t)about.st_dev, (uintmax_t)about.st_ino,
-                   realpath(home_path(use->text, &expanded), path) != NULL ? path : "");
+                   msy_fs_realpath(home_path(use->text, &expanded), path) != NULL ? path : "");
     return files_rename(ctx, files, true, text, &use->text);
 }
 

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/kernel.h"
+
 static const char *home_expand(const char *prefix, const char *text, struct home_buffer *buffer)
 {
     const size_t at = strlen(prefix);
@@ -37,4 +39,10 @@ const char *path_file_name(const char *path)
 {
     const char *slash = strrchr(path, '/');
     return slash != NULL ? slash + 1 : path;
+}
+
+char *path_resolve(const char *path)
+{
+    char resolved[PATH_MAX];
+    return msy_fs_realpath(path, resolved) != NULL ? strdup(resolved) : NULL;
 }

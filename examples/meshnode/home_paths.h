@@ -15,5 +15,7 @@ const char *home_path(const char *path, struct home_buffer *buffer);
 const char *home_address(const char *address, struct home_buffer *buffer);
 /* Returns the part after the last slash. Only glibc has a basename() that does this. */
 const char *path_file_name(const char *path);
+/* Like realpath(path, NULL). */
+char *path_resolve(const char *path);
 
 #endif

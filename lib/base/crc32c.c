@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Computes CRC32C checksums, with SSE4.2 instructions or with a portable table lookup. */
+/* Computes CRC32C checksums, with the instructions of x86-64 or Arm, or with a table. */
 #include "base/buf.h"
 
 #include <string.h>
@@ -7,6 +7,8 @@
 #if defined(__x86_64__)
 #include <nmmintrin.h>
 #include <wmmintrin.h>
+#elif defined(__aarch64__)
+#include <sys/auxv.h>
 #endif
 
 /*
@@ -157,6 +159,44 @@ crc32c_striped(uint32_t crc, const uint8_t *at, size_t n)
     }
     return crc32c_sse42(~(uint32_t)sum, at, n);
 }
+#elif defined(__aarch64__)
+/* Older versions of clang declare the intrinsics only if the whole file may use them. */
+#if defined(__clang__)
+#define CRC_ARM_TARGET "crc"
+#define CRC_ARM_WORD __builtin_arm_crc32cd
+#define CRC_ARM_BYTE __builtin_arm_crc32cb
+#else
+#define CRC_ARM_TARGET "+crc"
+#define CRC_ARM_WORD __builtin_aarch64_crc32cx
+#define CRC_ARM_BYTE __builtin_aarch64_crc32cb
+#endif
+
+__attribute__((target(CRC_ARM_TARGET))) static uint32_t crc32c_arm(uint32_t crc, const uint8_t *at,
+                                                                   size_t n)
+{
+    uint32_t sum = ~crc;
+    for (; n >= 8; n -= 8, at += 8) {
+        uint64_t block;
+        memcpy(&block, at, sizeof block);
+        sum = CRC_ARM_WORD(sum, block);
+    }
+    for (; n > 0; n--, at++) {
+        sum = CRC_ARM_BYTE(sum, *at);
+    }
+    return ~sum;
+}
+
+/* The instructions are optional in ARMv8.0. Asking takes longer than the checksum of a key. */
+static bool crc32c_arm_is_supported(void)
+{
+    static unsigned long crc32c_features;
+    unsigned long features = __atomic_load_n(&crc32c_features, __ATOMIC_RELAXED);
+    if (features == 0) {
+        features = getauxval(AT_HWCAP);
+        __atomic_store_n(&crc32c_features, features, __ATOMIC_RELAXED);
+    }
+    return (features & HWCAP_CRC32) != 0;
+}
 #endif
 
 uint32_t msy_crc32c(uint32_t crc, const void *data, size_t n)
@@ -166,6 +206,10 @@ uint32_t msy_crc32c(uint32_t crc, const void *data, size_t n)
         return n >= CRC_BLOCK_BYTES && __builtin_cpu_supports("pclmul")
                    ? crc32c_striped(crc, data, n)
                    : crc32c_sse42(crc, data, n);
+    }
+#elif defined(__aarch64__)
+    if (crc32c_arm_is_supported()) {
+        return crc32c_arm(crc, data, n);
     }
 #endif
     return msy_crc32c_portable(crc, data, n);

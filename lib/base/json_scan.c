@@ -288,7 +288,7 @@ static const char *json_skip(const char *begin, const char *end)
         return json_brackets(begin, end, false);
     }
     const char *at = begin;
-    while (at != end && *at > ' ' && *at != ',' && *at != '}' && *at != ']') {
+    while (at != end && (signed char)*at > ' ' && *at != ',' && *at != '}' && *at != ']') {
         at++;
     }
     return at > begin ? at : NULL;

@@ -13,6 +13,7 @@
 #include "fs/identity.h"
 #include "fs/kernel.h"
 #include "secure/crypto.h"
+#include "store/lmdb_map_size.h"
 #include "store/memtable.h"
 #include "store/store.h"
 #include "system/clock.h"
@@ -30,8 +31,6 @@ enum {
     INDEX_CHECK_MS = 10,            /* Operations are too short for a check of the files in each. */
     INDEX_NUMBERS_MAX = 24
 };
-/* Address space of the index, beyond twice its size at opening: room for five million files. */
-#define INDEX_MAP_BYTES (UINT64_C(8) << 30)
 enum {
     INDEX_PINNED_BYTES_MAX = 64 << 20, /* If encrypted, each space caches a quarter of this. */
     INDEX_READERS_MAX = 16, /* The writer has one snapshot, and other processes need no slot. */
@@ -63,7 +62,10 @@ meshsync_status msy_cs_explain(const struct msy_cstore *store, meshsync_status s
         return msy_health_explain(store->health, "the content store", error);
     }
     const char *text = meshsync_strerror(status);
-    if (status == MESHSYNC_E_STORE_FULL) {
+    if (status == MESHSYNC_E_STORE_FULL && store->lacks_addresses) {
+        text = "no space left; raise the address space limit (ulimit -v), or check the disk and "
+               "content_bytes_max";
+    } else if (status == MESHSYNC_E_STORE_FULL) {
         text = "no space left; free some disk space or raise the option content_bytes_max";
     } else if (status == MESHSYNC_E_STORE_CORRUPT) {
         text = "its index is damaged; restart the node to rebuild it";
@@ -163,7 +165,7 @@ meshsync_status msy_cs_open_index(struct msy_cstore *store, meshsync_error *erro
     const struct msy_store_options options = {
         .alloc = store->options.alloc,
         .path = (const char *)path.data,
-        .map_bytes = INDEX_MAP_BYTES + ((uint64_t)data.st_size >> 20 << 21),
+        .map_bytes = msy_store_growing_map_bytes((uint64_t)data.st_size),
         .readers_max = INDEX_READERS_MAX,
         .direct_count = INDEX_DIRECT_COUNT,
         .read_only = store->options.read_only,
@@ -555,6 +557,7 @@ static void index_commit(struct msy_cstore *store)
     struct msy_store_txn *txn = NULL;
     struct msy_memtable *empty = msy_memtable_new(store->options.alloc);
     msy_cs_end_reading(store);
+    store->lacks_addresses = !msy_store_grow_map(store->index, msy_memtable_bytes(store->batch));
     if (!msy_cs_check(store, empty != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY) ||
         !msy_cs_check(store, msy_store_begin(store->index, MSY_TXN_WRITE, &txn)) ||
         !msy_cs_check(store, index_write_batch(store, txn))) {

@@ -98,6 +98,7 @@ struct msy_cstore {
     uint64_t splits;
     uint64_t spared_recency;         /* Whole replaced contents before it are last versions. */
     _Atomic(enum msy_health) health; /* Readable without the lock. */
+    _Atomic bool lacks_addresses;    /* The map of the index could not grow. */
     uint64_t check_at_ms;
     bool has_flusher, is_flushing; /* The thread has yet to be joined, and yet to finish. */
     pthread_t flusher;

@@ -16,6 +16,7 @@
 #include "files/settings.h"
 #include "files/spaces.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/files_hooks.h"
 
 static meshsync_status backup_report(struct msy_files_archive *archive, meshsync_backup_info *info)
@@ -217,7 +218,7 @@ static meshsync_status restore_prepare(void *user)
                         "%.160s exists: name a new directory for the files", call->content_path);
     }
     call->made_content_path = mkdir(call->content_path, 0700) == 0;
-    if (!call->made_content_path || realpath(call->content_path, call->path) == NULL ||
+    if (!call->made_content_path || msy_fs_realpath(call->content_path, call->path) == NULL ||
         (access(call->directory, F_OK) != 0 && symlink(call->path, call->directory) != 0)) {
         return msy_files_fail_errno(error, "create", call->content_path);
     }

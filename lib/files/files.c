@@ -55,14 +55,14 @@ static meshsync_status files_link_directory(const char *link, const char *target
     struct stat found;
     const bool exists = lstat(link, &found) == 0;
     if ((!exists && mkdir(target, 0700) != 0 && errno != EEXIST) ||
-        realpath(target, wanted) == NULL || stat(wanted, &found) != 0) {
+        msy_fs_realpath(target, wanted) == NULL || stat(wanted, &found) != 0) {
         return msy_files_fail_errno(error, "use the content_path", target);
     }
     if (!S_ISDIR(found.st_mode)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the content_path %.160s is not a directory",
                         target);
     }
-    if (realpath(link, present) != NULL) {
+    if (msy_fs_realpath(link, present) != NULL) {
         return strcmp(present, wanted) == 0 ? MESHSYNC_OK
                                             : msy_fail(error, MESHSYNC_E_STATE,
                                                        "this node's files are in %.140s: move that "

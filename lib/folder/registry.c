@@ -385,7 +385,7 @@ static const char *registry_resolve(struct msy_folder *folder, const char *path,
     char *resolved = msy_rows_take(rows, MESHSYNC_FILE_PATH_BYTES_MAX);
     const char *rest = "";
     path = msy_rows_join(rows, path[0] == '/' ? "/." : ".", path);
-    while (msy_rows_ok(rows) && realpath(path, resolved) == NULL) {
+    while (msy_rows_ok(rows) && msy_fs_realpath(path, resolved) == NULL) {
         const int result = errno;
         const char *name = msy_file_name(path);
         if (result != ENOENT || name == path || strcmp(name, "..") == 0) {

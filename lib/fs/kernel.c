@@ -4,7 +4,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <sched.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -15,6 +18,28 @@ int msy_fs_access(int dir_fd, const char *path, int mode)
     return result != 0 && errno == EPERM ? (int)syscall(SYS_faccessat, dir_fd, path, mode) : result;
 }
 
+char *msy_fs_realpath(const char *path, char *resolved)
+{
+    char link[32];
+    if (realpath(path, resolved) != NULL) {
+        return resolved;
+    }
+    /* glibc also uses faccessat2 for ".." and a final slash. */
+    const int fd = errno == EPERM ? open(path, O_PATH | O_CLOEXEC) : -1;
+    if (fd < 0) {
+        return NULL;
+    }
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    const ssize_t len = readlink(link, resolved, PATH_MAX);
+    (void)close(fd);
+    if (len <= 0 || len == PATH_MAX) {
+        errno = EPERM;
+        return NULL;
+    }
+    resolved[len] = 0;
+    return resolved;
+}
+
 int msy_fs_rename_exclusive(int dir_fd, const char *from, const char *to)
 {
 #ifdef __GLIBC__
@@ -22,4 +47,33 @@ int msy_fs_rename_exclusive(int dir_fd, const char *from, const char *to)
 #else
     return (int)syscall(SYS_renameat2, dir_fd, from, dir_fd, to, MSY_FS_RENAME_NOREPLACE);
 #endif
+}
+
+long msy_fs_clone(int (*run)(void *), void *stack_end, int flags, void *user, int *cleared)
+{
+    long result = clone(run, stack_end, flags, user, NULL, NULL, cleared);
+    if (result >= 0 || errno != EINVAL) {
+        return result;
+    }
+    /* Since 1.2.5, musl's clone() refuses to create a thread. syscall() cannot replace it, because
+     * the new thread has no frame to return to. That thread calls `run` and exits. */
+#if defined(__x86_64__)
+    result = SYS_clone;
+    __asm__ volatile("mov %[cleared], %%r10; syscall; test %%rax, %%rax; jnz 1f;"
+                     "mov %[user], %%rdi; call *%[run]; xor %%edi, %%edi; mov %[end], %%eax;"
+                     "syscall; 1:"
+                     : "+&a"(result)
+                     : "D"((long)flags), "S"(stack_end), [cleared] "r"(cleared), [run] "r"(run),
+                       [user] "r"(user), [end] "i"(SYS_exit)
+                     : "rcx", "r10", "r11", "cc", "memory");
+#elif defined(__aarch64__)
+    __asm__ volatile("mov x0, %[flags]; mov x1, %[stack]; mov x4, %[cleared]; mov x8, %[begin];"
+                     "svc 0; cbnz x0, 1f; mov x0, %[user]; blr %[run]; mov x8, %[end]; svc 0;"
+                     "1: mov %0, x0"
+                     : "=r"(result)
+                     : [flags] "r"((long)flags), [stack] "r"(stack_end), [cleared] "r"(cleared),
+                       [run] "r"(run), [user] "r"(user), [begin] "i"(SYS_clone), [end] "i"(SYS_exit)
+                     : "x0", "x1", "x4", "x8", "memory");
+#endif
+    return result;
 }

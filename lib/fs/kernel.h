@@ -16,7 +16,11 @@ enum { MSY_FS_STAT_BLOCK_BYTES = 512 }; /* The unit of st_blocks. */
 
 /* Like faccessat() with AT_EACCESS. */
 int msy_fs_access(int dir_fd, const char *path, int mode);
+/* Like realpath(). `resolved` has PATH_MAX bytes. */
+char *msy_fs_realpath(const char *path, char *resolved);
 /* Like renameat2() with RENAME_NOREPLACE. */
 int msy_fs_rename_exclusive(int dir_fd, const char *from, const char *to);
+/* Like clone() with CLONE_CHILD_CLEARTID. Returns a negative number on failure. */
+long msy_fs_clone(int (*run)(void *), void *stack_end, int flags, void *user, int *cleared);
 
 #endif

@@ -188,7 +188,7 @@ static void table_serve_cloned(struct table_thread *own)
                        MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0);
     own->is_cloned = true;
     if (stack == MAP_FAILED ||
-        clone(table_serve, stack + TABLE_STACK_BYTES, flags, own, NULL, NULL, &runs) < 0) {
+        msy_fs_clone(table_serve, stack + TABLE_STACK_BYTES, flags, own, &runs) < 0) {
         own->result = -1;
         runs = 0;
         table_post(&own->reply);

@@ -12,10 +12,10 @@ enum {
     PART_BYTES = MSY_DEAD_PART_BYTES,
     PARTS_MAX = MSY_CHANGE_OPS_MAX / PART_OPS, /* At most 64, so that a uint64_t has one bit for
                                                   each bitmap of a change. */
-    PART_COUNT = UINT32_MAX,                   /* Special part number for the row that counts a
-                                                  change's superseded ops. */
     COUNT_BYTES = 4
 };
+/* Special part number for the row that counts a change's superseded ops. */
+#define PART_COUNT UINT32_MAX
 
 static meshsync_bytes watermark_dead_key(uint8_t key[MSY_DEAD_KEY_BYTES], uint32_t space,
                                          uint64_t lsn, uint32_t part)

@@ -14,6 +14,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "net/address.h"
 #include "secure/aead.h"
 #include "secure/crypto.h"
@@ -253,7 +254,7 @@ struct msy_addrfile *msy_addrfile_new(struct msy_alloc *alloc, const char *folde
     saved->alloc = alloc;
     saved->key = key;
     saved->log = log;
-    if (realpath(folder, saved->folder) == NULL) {
+    if (msy_fs_realpath(folder, saved->folder) == NULL) {
         saved->folder[0] = '\0'; /* Opening the empty path will fail later, which reports the
                                     error. */
     }

@@ -158,7 +158,7 @@ void msy_folder_mark(const char *folder)
  * its parent. */
 static bool folder_resolve(struct folder_scratch *scratch, const char *folder)
 {
-    if (realpath(folder, scratch->path) != NULL) {
+    if (msy_fs_realpath(folder, scratch->path) != NULL) {
         return true;
     }
     size_t len = strlen(folder);
@@ -172,7 +172,7 @@ static bool folder_resolve(struct folder_scratch *scratch, const char *folder)
                     ? snprintf(scratch->above, sizeof scratch->above, ".")
                     : snprintf(scratch->above, sizeof scratch->above, "%.*s", (int)len, folder);
     return wrote > 0 && (size_t)wrote < sizeof scratch->above &&
-           realpath(scratch->above, scratch->path) != NULL;
+           msy_fs_realpath(scratch->above, scratch->path) != NULL;
 }
 
 static meshsync_status folder_check(struct folder_scratch *scratch, const char *folder,

@@ -111,7 +111,7 @@ void *msy_handle_new(enum msy_handle_kind kind, void *object)
 static inline struct handle_slot *handle_find(uintptr_t value)
 {
     uint32_t at = (uint32_t)(value >> 1) & ((1u << HANDLE_SLOT_BITS) - 1);
-    return (value & 1) != 0 && at < atomic_load_explicit(&handle_slots, memory_order_relaxed)
+    return (value & 1) != 0 && at < atomic_load_explicit(&handle_slots, memory_order_acquire)
                ? handle_slot(at)
                : NULL;
 }

@@ -313,7 +313,7 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
 {
     uint64_t age_ms_max = snapshot->space->node->options.snapshot_ms_max;
     if (snapshot->open &&
-        (atomic_load_explicit(&snapshot->holds, memory_order_relaxed) > 0 ||
+        (atomic_load_explicit(&snapshot->holds, memory_order_acquire) > 0 ||
          (snapshot->of_txn && snapshot->scans != NULL) || /* It could not be resumed. */
          snapshot_is_younger(snapshot, age_ms_max))) {
         return MESHSYNC_OK;

@@ -137,9 +137,9 @@ static unsigned infer_number(struct column *column, const char *text, size_t len
         return 0;
     }
     for (unsigned i = 0; i < 2; i++) {
-        if ((column->readings & (READ_POINT << i)) != 0 &&
+        if ((column->readings & ((unsigned)READ_POINT << i)) != 0 &&
             number_to_json(text, len, ".,"[i], numbers[i])) {
-            allowed |= READ_POINT << i;
+            allowed |= (unsigned)READ_POINT << i;
             column->traits[i] |= column->declared ? 0 : infer_traits(text, len, numbers[i]);
         }
     }

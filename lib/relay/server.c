@@ -15,6 +15,7 @@
 #include "base/close_on_fork.h"
 #include "base/dynamic_array.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/relay_hooks.h"
 #include "relay/page_delta.h"
 #include "relay/rebuild.h"
@@ -676,7 +677,7 @@ static int server_init(struct msy_relay *relay, meshsync_node *node, const char 
     msy_buf_init(&relay->data, &node->alloc, MSY_MAILBOX_MESSAGE_BYTES_MAX);
     relay->event_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     msy_inherit_register(relay->event_fd);
-    if (relay->event_fd < 0 || realpath(folder, relay->path) == NULL) {
+    if (relay->event_fd < 0 || msy_fs_realpath(folder, relay->path) == NULL) {
         return errno;
     }
     const size_t len = strlen(relay->path);

@@ -23,7 +23,7 @@ enum {
     ENVELOPE_AGREEMENTS = MSY_ENVELOPE_RECIPIENTS_MAX + 32
 };
 
-static const uint8_t envelope_magic[ENVELOPE_AT_COUNT] = "meshsync bundle\0\0\0\0\3";
+static const uint8_t envelope_magic[ENVELOPE_AT_COUNT + 1] = "meshsync bundle\0\0\0\0\3";
 static const char envelope_label[ENVELOPE_LABEL_BYTES] = "meshsync envelope 1";
 static const char preface_label[ENVELOPE_LABEL_BYTES] = "meshsync preface 1";
 
@@ -208,7 +208,7 @@ meshsync_status msy_envelope_begin(struct msy_envelope *envelope, meshsync_bytes
     envelope->io = io;
     envelope->header_len = ENVELOPE_AT_ENTRIES + count * MSY_ENVELOPE_ENTRY_BYTES;
     memset(header, 0, envelope->header_len);
-    memcpy(header, envelope_magic, sizeof envelope_magic);
+    memcpy(header, envelope_magic, ENVELOPE_AT_COUNT);
     msy_put_be32(header + ENVELOPE_AT_COUNT, (uint32_t)count);
     memcpy(header + ENVELOPE_AT_SENDER, msy_identity_public(envelope->identity), 32);
     envelope_choose_key(envelope, recipients, entropy);
@@ -331,7 +331,7 @@ meshsync_status msy_envelope_open(struct msy_envelope *envelope, struct msy_enve
     meshsync_status status = io.read(io.user, 0, header, ENVELOPE_AT_ENTRIES);
     const uint32_t count = msy_get_be32(header + ENVELOPE_AT_COUNT);
     const size_t len = (size_t)count * MSY_ENVELOPE_ENTRY_BYTES;
-    if (status != MESHSYNC_OK || memcmp(header, envelope_magic, sizeof envelope_magic) != 0 ||
+    if (status != MESHSYNC_OK || memcmp(header, envelope_magic, ENVELOPE_AT_COUNT) != 0 ||
         count == 0 || count > MSY_ENVELOPE_RECIPIENTS_MAX ||
         io.size < ENVELOPE_AT_ENTRIES + len + ENVELOPE_FINAL_BYTES) {
         return status;

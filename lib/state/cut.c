@@ -128,7 +128,7 @@ void msy_cut_apply(const struct msy_cut *cut, struct msy_rewind *rewind)
 
 static uint8_t *cut_bit(const struct msy_cut *cut, meshsync_bytes key, uint8_t *bit)
 {
-    static const uint8_t seed[16] = "paths beside cut";
+    static const uint8_t seed[] = "paths beside cut";
     const uint64_t hash = msy_hash_short(seed, key);
     *bit = (uint8_t)(1u << (hash & 7));
     return &cut->touched.data[(hash >> 3) % CUT_TOUCHED_BYTES];

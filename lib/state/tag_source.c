@@ -184,7 +184,8 @@ meshsync_status msy_source_change(struct msy_tag_source *source, uint64_t lsn, b
         if (status != MESHSYNC_OK) {
             return status;
         }
-        *change = (struct msy_source_change){.lsn = lsn, .tip = {header->actor, header->seq}};
+        *change = (struct msy_source_change){.lsn = lsn,
+                                             .tip = {.actor = header->actor, .seq = header->seq}};
         memcpy(change->tip.hash, record.hash, sizeof change->tip.hash);
     }
     if (decide && !change->known) {

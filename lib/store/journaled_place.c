@@ -8,12 +8,14 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/kernel.h"
 #include "store/lmdb_store.h"
 
 void msy_journaled_watch(struct journaled_store *store, const char *path)
 {
     struct journaled_watch *watch = &store->watch;
-    if (realpath(path, watch->path) == NULL || msy_fs_identify(AT_FDCWD, "/", &watch->root) != 0) {
+    if (msy_fs_realpath(path, watch->path) == NULL ||
+        msy_fs_identify(AT_FDCWD, "/", &watch->root) != 0) {
         watch->path[0] = '\0';
     }
 }

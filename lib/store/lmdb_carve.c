@@ -16,6 +16,8 @@
 #include "store/lmdb_page_check.h"
 
 enum {
+    CARVE_PAGE_BYTES_MIN = 4096,
+    CARVE_PAGE_SIZES = 4,
     CARVE_PAGE_BYTES_MAX = 32768,      /* LMDB uses the system's page size, up to this limit. */
     CARVE_VALUE_BYTES_MAX = 128 << 10, /* Twice what a relay stores in a row. */
     CARVE_PLACES_BYTES_MAX = 1 << 30,  /* Enough for 170 GiB of encrypted pages. */
@@ -198,14 +200,35 @@ static void carve_roots(struct carve *carve, meshsync_bytes key, uint64_t offset
     }
 }
 
+/* The file may come from another system. Without the first meta page, the right size is that at
+ * which most leaves lie where their numbers say. */
+static size_t carve_page_bytes(const struct carve *carve, uint64_t file_bytes)
+{
+    uint8_t head[MSY_PAGE_ROOT_BYTES];
+    uint64_t votes[CARVE_PAGE_SIZES] = {0};
+    struct msy_page_root root;
+    unsigned best = 0;
+    if (carve_read(carve, 0, head, sizeof head) && msy_page_root_read(head, 0, &root) == NULL &&
+        root.page_bytes <= CARVE_PAGE_BYTES_MAX) {
+        return (size_t)root.page_bytes;
+    }
+    for (uint64_t block = 0; block < file_bytes / CARVE_PAGE_BYTES_MIN; block++) {
+        const bool is_read = carve_read(carve, block * CARVE_PAGE_BYTES_MIN, head, sizeof head);
+        for (unsigned i = 0; is_read && i < CARVE_PAGE_SIZES && block % (1u << i) == 0; i++) {
+            votes[i] += msy_page_is(head, block >> i, true);
+            best = votes[i] > votes[best] ? i : best;
+        }
+    }
+    return (size_t)CARVE_PAGE_BYTES_MIN << best;
+}
+
 static meshsync_status carve_file(struct carve *carve)
 {
-    const size_t system_bytes = (size_t)sysconf(_SC_PAGESIZE);
     struct stat file;
     if (fstat(carve->fd, &file) != 0) {
         return msy_fs_status(errno);
     }
-    carve->page_bytes = system_bytes < CARVE_PAGE_BYTES_MAX ? system_bytes : CARVE_PAGE_BYTES_MAX;
+    carve->page_bytes = carve_page_bytes(carve, (uint64_t)file.st_size);
     carve->pages = (uint64_t)file.st_size / carve->page_bytes;
     const size_t start = msy_buf_begin(&carve->places);
     carve_scan(carve, carve->key != NULL ? carve_locate : carve_plain);

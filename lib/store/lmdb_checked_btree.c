@@ -12,7 +12,6 @@
 #include "store/lmdb_store.h"
 
 enum tree_side { TREE_FIRST, TREE_LAST, TREE_KEY };
-enum { TREE_MAP_TRIES = 16 };
 enum { TREE_LINE_BYTES = 64, TREE_USUAL_PAGE_BYTES = 4096 };
 /* Fewer pages than this mostly stay in the processor's cache, so prefetching would gain nothing. */
 enum { TREE_COLD_PAGES_MIN = 256 };
@@ -565,45 +564,6 @@ int msy_tree_begin(struct msy_lmdb_txn *txn)
 {
     return txn->store->map == NULL || tree_read_root(txn, mdb_txn_id(txn->txn)) ? MDB_SUCCESS
                                                                                 : MDB_CORRUPTED;
-}
-
-/* Finds the address of LMDB's memory map, which LMDB does not expose. The address is computed from
- * the address of a key that LMDB returns. The result is valid only if no commit overwrites that
- * key's page during the call. */
-static const uint8_t *tree_find_map(const struct msy_lmdb_store *store, MDB_txn *txn)
-{
-    MDB_cursor *cursor = NULL;
-    MDB_envinfo info;
-    MDB_val key;
-    MDB_val value;
-    const uint8_t *map = NULL;
-    if (msy_lmdb_cursor_open(txn, MSY_LMDB_MAIN, &cursor) != MDB_SUCCESS) {
-        return NULL;
-    }
-    if (msy_lmdb_cursor_get(cursor, &key, &value, MDB_FIRST) == MDB_SUCCESS) {
-        const uint8_t *found = key.mv_data;
-        const uint8_t *page = found - ((uintptr_t)found & (store->page_bytes - 1));
-        uint64_t number = msy_page_u64(page);
-        if (number >= 2 && msy_page_is(page, number, true) &&
-            mdb_env_info(store->env, &info) == MDB_SUCCESS &&
-            info.me_last_txnid <= mdb_txn_id(txn) + 1) {
-            map = page - number * store->page_bytes;
-        }
-    }
-    mdb_cursor_close(cursor);
-    return map;
-}
-
-void msy_tree_map(struct msy_lmdb_store *store)
-{
-    store->map = NULL;
-    for (unsigned i = 0; i < TREE_MAP_TRIES && store->map == NULL && store->aligned; i++) {
-        MDB_txn *txn = NULL;
-        if (mdb_txn_begin(store->env, NULL, MDB_RDONLY, &txn) == MDB_SUCCESS) {
-            store->map = tree_find_map(store, txn);
-            mdb_txn_abort(txn);
-        }
-    }
 }
 
 /* ---- Page validation for the writer, which reads through LMDB ---- */

@@ -605,9 +605,6 @@ static meshsync_status open_data(struct opening *opening)
         return open_fail_lmdb(opening, result, "read its statistics");
     }
     store->page_bytes = stat.ms_psize;
-    /* The memory map is aligned only to the system page size, so larger LMDB pages may be
-     * unaligned. */
-    store->aligned = sysconf(_SC_PAGESIZE) >= (long)stat.ms_psize;
     if (!read_only) {
         store->covered = (uint8_t *)msy_new(store->alloc, (size_t)store->page_bytes / 2);
         result = store->covered != NULL ? open_fill_file(store) : ENOMEM;

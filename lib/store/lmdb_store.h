@@ -118,7 +118,6 @@ struct msy_lmdb_store {
                                         2). */
     uint64_t bytes_max;
     uint64_t page_bytes;
-    bool aligned;       /* True if mapped pages are aligned to LMDB's page size. */
     int lock_fd;        /* Holds the writer lock; -1 in a read-only store. */
     const uint8_t *map; /* Address of LMDB's map, or NULL if all reads go through LMDB. */
     /* The data file. Normally this is LMDB's descriptor. If the `shows` flag is set, it is a
@@ -189,6 +188,13 @@ static inline bool msy_lmdb_is_row(const struct msy_lmdb_store *store, enum msy_
 static inline bool msy_lmdb_walks(const struct msy_lmdb_txn *txn)
 {
     return txn->head.mode == MSY_TXN_READ && txn->store->map != NULL;
+}
+
+/* LMDB 0.9 accesses its meta pages and reader table without barriers, so Arm may reorder those
+ * accesses. gcc's thread sanitizer rejects atomic_thread_fence(). */
+static inline void msy_lmdb_fence(void)
+{
+    __sync_synchronize();
 }
 
 /* Converts an LMDB result or errno value to a status. Success becomes MESHSYNC_OK. */
@@ -283,7 +289,7 @@ const struct msy_page_tree *msy_tree_of(struct msy_lmdb_txn *txn, unsigned table
  */
 int msy_tree_begin_write(struct msy_lmdb_txn *txn);
 int msy_tree_validate(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, bool beside);
-/* Finds the address of LMDB's map. Call it whenever the map has changed. */
+/* lmdb_map_address.c. Finds the address of LMDB's map. Call it whenever the map has changed. */
 void msy_tree_map(struct msy_lmdb_store *store);
 /* Reads the root page of a snapshot that just began. */
 int msy_tree_begin(struct msy_lmdb_txn *txn);

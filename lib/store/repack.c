@@ -28,6 +28,7 @@ struct repack_run {
     struct msy_store_txn *txn;
     enum msy_table table;
     size_t page_bytes;
+    uintptr_t map; /* Its address need not be a multiple of page_bytes. */
     uint8_t from[MSY_STORE_KEY_BYTES_MAX];
     size_t from_len;
     uint32_t rows;
@@ -45,7 +46,7 @@ static uintptr_t repack_page(const struct repack_run *run, const struct msy_stor
 {
     return msy_store_decrypts(row->txn)
                ? ((const struct msy_encrypted_iter *)row->iter)->path.pages[0]->id.number
-               : (uintptr_t)row->key.data / run->page_bytes;
+               : ((uintptr_t)row->key.data - run->map) / run->page_bytes;
 }
 
 /* Reads the next run from the B-tree, and moves the pass beyond it. Returns true if it is sparse.
@@ -167,6 +168,7 @@ meshsync_status msy_store_repack(struct msy_store_txn *txn, struct msy_alloc *al
                              .table = MSY_TABLE_STATE,
                              .page_bytes = msy_store_decrypts(txn) ? MSY_BNODE_BYTES
                                                                    : tree->store->page_bytes,
+                             .map = (uintptr_t)tree->store->map,
                              .rows = 1};
     if (pass->tables_left == 0) {
         if (msy_lmdb_used_bytes(tree, &used) != MESHSYNC_OK ||

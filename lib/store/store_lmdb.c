@@ -162,14 +162,27 @@ static int lmdb_renew(struct msy_lmdb_txn *txn)
  * commit. It then copies the table roots from that commit's meta page, which commit n + 2
  * overwrites. A reader that is delayed between the two steps may therefore copy newer roots. Its
  * next snapshot could then appear to go back in time. The snapshot is valid only if commit n + 2
- * still does not exist after the roots are copied.
+ * still does not exist after the roots are copied. The number of a commit may also become visible
+ * before or after the rest of its meta page, so the roots must be the same when read again.
  */
 static bool lmdb_is_consistent(struct msy_lmdb_txn *txn)
 {
+    struct msy_lmdb_store *store = txn->store;
+    uint8_t first[sizeof txn->root]; /* Its padding is zeroed. */
     MDB_envinfo info;
-    return txn->store->shows ? msy_lmdb_announce(txn)
-                             : mdb_env_info(txn->store->env, &info) == MDB_SUCCESS &&
-                                   info.me_last_txnid <= mdb_txn_id(txn->txn) + 1;
+    memcpy(first, &txn->root, sizeof first);
+    msy_lmdb_fence(); /* Also publishes the reader's slot before the check. */
+    if (store->shows ? !msy_lmdb_announce(txn)
+                     : mdb_env_info(store->env, &info) != MDB_SUCCESS ||
+                           info.me_last_txnid > mdb_txn_id(txn->txn) + 1) {
+        return false;
+    }
+    (void)msy_tree_begin(txn); /* The caller has the result for the same roots. */
+    const bool is_same = memcmp(first, (const uint8_t *)&txn->root, sizeof first) == 0;
+    if (!is_same && store->shows) {
+        msy_lmdb_withdraw(txn);
+    }
+    return is_same;
 }
 
 static int lmdb_renew_consistent(struct msy_lmdb_txn *txn)
@@ -356,6 +369,7 @@ static void lmdb_end_read(struct msy_lmdb_txn *txn)
     if (txn->store->shows) {
         msy_lmdb_withdraw(txn);
     }
+    msy_lmdb_fence(); /* All reads end before the writer may reuse their pages. */
     mdb_txn_reset(txn->txn);
     /* If a cursor is still open, leak the transaction, because the cursor refers to it. */
     MSY_ASSERT(txn->iters_open == 0);

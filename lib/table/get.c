@@ -244,7 +244,8 @@ meshsync_status meshsync_table_get(meshsync_table *table, meshsync_snapshot *sna
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = get_deliver(row, &full, msy_table_get(table, snapshot, key, &full, error));
+    status = msy_table_get(table, snapshot, key, &full, error);
+    status = get_deliver(row, &full, status);
     return msy_table_release(table, msy_read_release(snapshot, status));
 }
 
@@ -275,7 +276,8 @@ static meshsync_status get_next(meshsync_table *table, meshsync_scan *scan, mesh
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "open the scan on table \"%s\", without `below` or `deep`", table->name);
     }
-    return get_deliver(row, &full, msy_table_next(table, scan, &full, error));
+    const meshsync_status found = msy_table_next(table, scan, &full, error);
+    return get_deliver(row, &full, found);
 }
 
 meshsync_status meshsync_table_next(meshsync_table *table, meshsync_scan *scan,

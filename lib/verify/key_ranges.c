@@ -31,7 +31,7 @@ static uint32_t key_ranges_stride(const struct msy_key_ranges *ranges)
 
 meshsync_status msy_key_ranges_sample(struct msy_key_ranges *ranges, meshsync_bytes key)
 {
-    static const uint8_t seed[16] = "replay-sampling!";
+    static const uint8_t seed[] = "replay-sampling!";
     uint8_t number[4];
     void *copy = msy_arena_take(&ranges->arena, key.len);
     if (copy == NULL || !msy_array_grow(ranges->arena.alloc, &ranges->keys, &ranges->cap,

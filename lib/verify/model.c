@@ -11,7 +11,7 @@
 
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
 {
-    static const uint8_t seed[16] = "replay-partition";
+    static const uint8_t seed[] = "replay-partition";
     return at->ranges != NULL ? msy_key_ranges_has(at->ranges, at->pass, key)
                               : msy_hash_short(seed, key) % at->passes == at->pass;
 }
@@ -233,7 +233,7 @@ static meshsync_status model_entry(struct msy_model *at, meshsync_bytes state,
 static meshsync_bytes model_excluded_key(uint8_t key[20], meshsync_bytes state, uint64_t lsn,
                                          uint32_t index)
 {
-    static const uint8_t seed[16] = "loose-increments";
+    static const uint8_t seed[] = "loose-increments";
     msy_put_be64(key, msy_hash_short(seed, state));
     msy_put_be64(key + 8, lsn);
     msy_put_be32(key + 16, index);
@@ -357,7 +357,7 @@ static meshsync_status model_delta(struct msy_model *at, meshsync_bytes payload)
 
 static meshsync_bytes model_undone_key(uint8_t key[20], meshsync_bytes state)
 {
-    static const uint8_t seed[16] = "undone-counters!";
+    static const uint8_t seed[] = "undone-counters!";
     msy_put_be64(key, msy_hash_short(seed, state));
     return msy_bytes(key, 8);
 }

@@ -8,7 +8,7 @@ enum { FOLDED_KEY_BYTES = 8 + MESHSYNC_ACTOR_ID_BYTES };
 static meshsync_bytes folded_source_key(uint8_t key[FOLDED_KEY_BYTES], meshsync_bytes state,
                                         const struct msy_actor *actor)
 {
-    static const uint8_t seed[16] = "folded-counters!";
+    static const uint8_t seed[] = "folded-counters!";
     msy_put_be64(key, msy_hash_short(seed, state));
     memcpy(key + 8, actor->id, sizeof actor->id);
     return msy_bytes(key, FOLDED_KEY_BYTES);

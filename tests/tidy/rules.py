@@ -60,7 +60,8 @@ MAY_INCLUDE = {
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,
     "content_store": (*TOOLS, "store/store.h", "store/memtable.h", "store/resident.h",
-                      "store/health.h", "content/content.h", "system", "fs"),
+                      "store/health.h", "store/lmdb_map_size.h", "content/content.h",
+                      "system", "fs"),
     "transfer": (*TOOLS, "content/content.h", "content_store/content_store.h"),
     "archive": (*STATE, "fs", "node"),
     "files": (*STATE, "system", "net/net.h", "node", "api", "content/content.h",
@@ -163,6 +164,7 @@ BANNED_IN_LIB = {
     "gmtime": "is not safe among threads",
     "strerror_r": "differs among C libraries: use msy_errno_text",
     "faccessat": "fails in older containers: use msy_fs_access",
+    "realpath": "fails in older containers: use msy_fs_realpath",
     "statx": "fails in older containers: use fs/identity.h",
     "msgpack_unpack_next": "trusts unchecked lengths",
 }
@@ -176,7 +178,7 @@ BANNED_IN_CORE = {
 # Files that exist to make a banned call.
 MAY_CALL = {
     "lib/base/errno_text.h": ("strerror_r",),
-    "lib/fs/kernel.c": ("faccessat",),
+    "lib/fs/kernel.c": ("faccessat", "realpath"),
     "lib/fs/private_table.c": ("clock_gettime",),
     "lib/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
@@ -204,6 +206,7 @@ MAY_KEEP = {
     # POSIX locks belong to the process, not to a node.
     "lib/fs/private_table.c": ("table_threads", "table_users"),
     "lib/fs/user_file.c": ("user_has_no_locks",),
+    "lib/base/crc32c.c": ("crc32c_features",),
     "lib/base/error.c": ("assert_failures",),
     # Set by the application for its own threads, and never polled by a state machine.
     "lib/base/interrupt.c": ("interrupt",),
@@ -219,4 +222,4 @@ RESERVED_OK = (r"__(atomic|builtin|sync)_\w+", r"__attribute__", r"__FILE__", r"
                r"_Noreturn", r"_Thread_local", r"_Generic", r"_GNU_SOURCE", r"_FORTIFY_SOURCE",
                r"RD_KAFKA_RESP_ERR__\w+", r"_private",  # Declared by librdkafka.
                r"_mm\d*_\w+", r"__m\d+i?", r"_exit", r"_SC_\w+", r"_IO\w*", r"__SIZEOF_\w+__",
-               r"__typeof__", r"__thread", r"__asm__", r"__GLIBC__", r"__crc32c[bhwd]")
+               r"__typeof__", r"__thread", r"__asm__", r"__GLIBC__")

@@ -133,10 +133,12 @@ static PyObject *node_new(PyTypeObject *type, PyObject *args, PyObject *keywords
 static void node_end(struct core_node *self)
 {
     self->closed = true;
-    PyThreadState *state = PyEval_SaveThread();
-    while (__atomic_load_n(&self->active, __ATOMIC_RELAXED) > 0) {
+    while (self->active > 0) { /* The GIL orders the other calls' last accesses before the close. */
+        PyThreadState *waiting = PyEval_SaveThread();
         nanosleep(&(struct timespec){.tv_nsec = 500000}, NULL);
+        PyEval_RestoreThread(waiting);
     }
+    PyThreadState *state = PyEval_SaveThread();
     (void)meshsync_node_close(self->handle);
     PyEval_RestoreThread(state);
 }

@@ -29,6 +29,9 @@ int access(const char *, int);
     return ((type (*)(long, ...))dlsym(RTLD_NEXT, #name))(a, b, c, d, e, f, 0L); }
 SHIM(long, syscall, a == 436, ENOSYS)
 SHIM(int, unshare, 1, EPERM)
+int clone(long a, long b, long c, long d, long e, long f, long g) { /* As in musl 1.2.5. */
+    if ((c & 0x10000) && access("clone", 0) == 0) { errno = EINVAL; return -1; }
+    return ((int (*)(long, ...))dlsym(RTLD_NEXT, "clone"))(a, b, c, d, e, f, g); }
 SHIM(int, inotify_init1, 1, EMFILE)
 SHIM(int, inotify_add_watch, 1, ENOSPC)
 """
@@ -85,7 +88,8 @@ def locks():
         assert not is_locked(file), "an ordinary close does release the lock"
 
 
-@pytest.mark.parametrize("refused", [(), ("syscall",), ("syscall", "unshare")])
+@pytest.mark.parametrize("refused", [(), ("syscall",), ("syscall", "unshare"),
+                                     ("syscall", "unshare", "clone")])
 def test_locks_are_kept(tmp_path, shim, refused):
     for name in refused:
         (tmp_path / name).touch()

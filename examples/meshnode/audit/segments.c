@@ -73,7 +73,7 @@ static meshsync_status segment_step(struct segments_reader *at, meshsync_directi
     const meshsync_scan_options options = {
         .size = sizeof options,
         .from = {at->key, at->stored_ms != 0 ? sizeof at->key : 0},
-        .direction = direction};
+        .direction = (int32_t)direction};
     meshsync_snapshot *snapshot = NULL;
     meshsync_scan *scan = NULL;
     meshsync_entry entry = {.kind = 0};

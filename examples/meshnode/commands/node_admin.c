@@ -19,7 +19,7 @@ static int node_print_json(struct cli_context *ctx, const uint8_t *id, const cha
 {
     json_t *line = json_object();
     bool good = json_put(line, "id", json_of_hex(id, MESHSYNC_NODE_ID_BYTES));
-    char *path = realpath(ctx->dir, NULL);
+    char *path = path_resolve(ctx->dir);
     good =
         json_put(line, "path", json_of_bytes(meshsync_bytes_of(path != NULL ? path : ctx->dir))) &&
         good;

@@ -113,7 +113,7 @@ static int child_fork(struct child *child, char *path, const char *directory, co
 {
     int ends[CHILD_FDS] = {-1, -1, -1, -1};
     char node[sizeof CHILD_NODE + PATH_MAX] = CHILD_NODE;
-    if (node_dir != NULL && realpath(node_dir, node + strlen(CHILD_NODE)) == NULL) {
+    if (node_dir != NULL && msy_fs_realpath(node_dir, node + strlen(CHILD_NODE)) == NULL) {
         return errno;
     }
     char **environment = child_environment(node_dir != NULL ? node : NULL);

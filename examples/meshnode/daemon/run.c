@@ -485,7 +485,8 @@ static int run_node(struct cli_context *ctx, struct settings *first, const struc
     if (!output_queue_start() || !liveness_prepare()) {
         return cli_fail(
             ctx, MESHSYNC_E_RESOURCE,
-            "cannot start a thread: check the process and memory limits (ulimit -u, -v)");
+            "cannot start a thread: check the process and memory limits (ulimit -u, -v), "
+            "and that no system call filter refuses clone3");
     }
     int code = run_open(ctx, signals);
     struct run_addresses saved = run_addresses_read(ctx->dir); /* Opening may have encrypted it. */

@@ -8,11 +8,13 @@
 #include <string.h>
 #include <time.h>
 
+#include "fs/kernel.h"
+
 void subject_init(struct subject *subject, meshsync_node *node, const char *dir, bool running)
 {
     *subject = (struct subject){.node = node, .running = running};
     (void)meshsync_node_id(node, subject->id); /* Fails only without a node. */
-    if (realpath(dir, subject->dir) == NULL) {
+    if (msy_fs_realpath(dir, subject->dir) == NULL) {
         (void)snprintf(subject->dir, sizeof subject->dir, "%s", dir);
     }
 }

@@ -16,6 +16,7 @@
 #include "files/copies.h"
 #include "files/links.h"
 #include "files/progress.h"
+#include "fs/kernel.h"
 #include "lookup.h"
 #include "values/values.h"
 
@@ -171,7 +172,7 @@ static int folder_default_collection(struct cli_context *ctx, const char *direct
     while (end > 0 && directory[end - 1] == '/') {
         end--;
     }
-    if (end > 0 && directory[end - 1] == '.' && realpath(directory, resolved) != NULL) {
+    if (end > 0 && directory[end - 1] == '.' && msy_fs_realpath(directory, resolved) != NULL) {
         directory = resolved;
         end = strlen(resolved);
     }

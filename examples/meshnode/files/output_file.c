@@ -15,6 +15,7 @@
 
 #include "cli.h"
 #include "fs/fs.h"
+#include "home_paths.h"
 
 /* The named temporary file that a signal must delete, or NULL. */
 static const char *volatile output_unfinished;
@@ -65,7 +66,7 @@ int output_file_begin(struct output_file *file, const char *path)
     if (exists ? access(path, W_OK) != 0 : errno != ENOENT || path[strlen(path) - 1] == '/') {
         return -1;
     }
-    file->path = exists ? realpath(path, NULL) : strdup(path);
+    file->path = exists ? path_resolve(path) : strdup(path);
     char *copy = file->path != NULL ? strdup(file->path) : NULL;
     const int fd = copy != NULL ? output_create(file, dirname(copy), exists ? 0600 : 0666) : -1;
     free(copy);

@@ -62,8 +62,7 @@ static enum MHD_Result listener_step(void *user, struct MHD_Connection *connecti
                                      const char *data, size_t *len, void **state)
 {
     const struct http_listener *listener = user;
-    /* Both point into the request line. The path itself is of no use: it was decoded as a whole,
-     * which loses %2F and ends at %00. */
+    /* Both point into the request line. listener_begin() has received the whole target. */
     const size_t between = (uintptr_t)version - (uintptr_t)path - 1;
     const struct http_call call = {.connection = connection,
                                    .method = method,
@@ -188,6 +187,14 @@ static unsigned listener_surplus(const struct http_listener *listener)
                                                  : HTTP_SURPLUS_MAX;
 }
 
+/* The handlers decode the target. libmicrohttpd 1.0 would refuse %00, which a key may contain. */
+static size_t listener_keep_escapes(void *user, struct MHD_Connection *connection, char *text)
+{
+    (void)user;
+    (void)connection;
+    return strlen(text);
+}
+
 static struct MHD_Daemon *listener_start(struct http_listener *listener)
 {
     const struct http_handler *handler = &listener->handler;
@@ -203,6 +210,7 @@ static struct MHD_Daemon *listener_start(struct http_listener *listener)
         MHD_OPTION_CONNECTION_TIMEOUT, (unsigned)HTTP_IDLE_S_MAX,
         MHD_OPTION_CONNECTION_MEMORY_LIMIT, (size_t)LISTENER_BUFFER_BYTES,
         MHD_OPTION_URI_LOG_CALLBACK, listener_begin, listener,
+        MHD_OPTION_UNESCAPE_CALLBACK, listener_keep_escapes, NULL,
         MHD_OPTION_NOTIFY_COMPLETED, listener_end, listener,
         MHD_OPTION_NOTIFY_CONNECTION, listener_count, listener,
         tls ? MHD_OPTION_HTTPS_MEM_CERT : MHD_OPTION_END, handler->cert,

@@ -7,6 +7,7 @@
 
 #include <meshsync/dependents.h>
 
+#include "home_paths.h"
 #include "values/values.h"
 
 static int32_t dependents_add(void *user, const meshsync_dependent *one)
@@ -30,7 +31,7 @@ void dependents_find(struct cli_context *ctx, const char *collection,
                      const meshsync_erasure *erasure, struct dependents *found)
 {
     /* A running node may have another working directory than its client. */
-    char *folder = realpath(ctx->dir, NULL);
+    char *folder = path_resolve(ctx->dir);
     const meshsync_dependents_options options = {.size = sizeof options,
                                                  .folder = folder != NULL ? folder : ctx->dir,
                                                  .found = dependents_add,

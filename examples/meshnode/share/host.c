@@ -12,6 +12,7 @@
 #include "commands.h"
 #include "daemon/daemon.h"
 #include "daemon/guest.h"
+#include "fs/kernel.h"
 #include "home_paths.h"
 #include "share/sharing.h"
 
@@ -42,7 +43,7 @@ static bool host_resolve(const char *path, char out[PATH_MAX])
         return false;
     }
     memcpy(known, whole, strlen(whole) + 1);
-    while (realpath(known, out) == NULL) {
+    while (msy_fs_realpath(known, out) == NULL) {
         char *slash = strrchr(known, '/');
         if (errno != ENOENT || slash == NULL || strcmp(slash, "/..") == 0) {
             return false;

@@ -16,7 +16,9 @@
 #include <unistd.h>
 
 #include "base/entropy.h"
+#include "content_store/index.h"
 #include "content_store/region.h"
+#include "store/lmdb_map_size.h"
 #include "tries.h"
 
 #define ABSENT(call) assert_int_equal(call, MESHSYNC_E_NOT_FOUND)
@@ -845,6 +847,26 @@ static void conversion_keeps_every_kind_of_row(void **state)
     check_kept_store();
 }
 
+static void the_map_grows_with_the_index(void **state)
+{
+    struct msy_cstore_options options = store_options("s", 0);
+    struct msy_cstore *store = store_open("s", 0), *reader;
+    struct msy_store_stats stats;
+    (void)state;
+    options.read_only = true;
+    OK(msy_cstore_open(&options, &reader, NULL));
+    for (uint8_t i = 0; i < 2; i++) {
+        const uint8_t key[] = {'z', i};
+        OK(msy_cstore_row_put(store, msy_bytes(key, 2), store_sample(0, 4 << 20)));
+        OK(msy_cstore_sync(store, NULL));
+        OK(msy_cstore_row_get(reader, msy_bytes(key, 2), NULL));
+    }
+    OK(msy_store_get_usage(store->index, &stats));
+    assert_in_range(stats.bytes_max, msy_store_growing_map_bytes(0) + 1, 256 << 20);
+    msy_cstore_close(reader);
+    msy_cstore_close(store);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -861,6 +883,7 @@ int main(void)
         STORE_TEST(uses_bases_and_the_queue),
         STORE_TEST(clustered_contents_match_a_model),
         STORE_TESTS(a_limited_index_does_not_stay_resident),
+        STORE_TEST(the_map_grows_with_the_index),
         STORE_TEST(rows_match_a_model_across_syncs),
         STORE_TESTS(a_cache_of_half_the_data_hits_in_a_scan),
         STORE_TESTS(eviction_takes_cache_then_replaced_and_nothing_else),
