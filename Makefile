@@ -43,11 +43,14 @@ JOBS ?= $(shell nproc 2>/dev/null || echo 2)
 .PHONY: all
 all:
 
+include mk/cross.mk
+
 # Dependencies are probed into $(O)/config.mk, once and again after packages are installed. The
 # goals below skip the probe, because they must work before any dependency is installed.
 PYTHON_GOALS := python-check python-campaign python-released python-tables-released
 BARE_GOALS := help deps% check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint \
-    tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) $(O)/venv-%
+    tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) \
+    $(O)/venv-% aarch64 aarch64-guest wheels images
 # The core library needs no Jansson, PCRE2 or inih, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 ML_GOALS := $(LIB_GOALS) ml install-ml
@@ -74,6 +77,7 @@ include mk/compile.mk
 include mk/tests.mk
 include mk/build.mk
 include mk/drivers.mk
+include mk/qemu.mk
 include mk/install.mk
 include mk/deploy.mk
 include mk/python.mk
@@ -100,6 +104,9 @@ help:
 	@echo '  install-ml   the same, and libmeshsync-ml'
 	@echo '  deb          build Debian packages in $(O)/deb'
 	@echo '  image        build the OCI image $(O)/image/meshnode.tar'
+	@echo '  aarch64      cross-compile into build/aarch64; CROSS=aarch64 does so for one goal'
+	@echo '  images       build the OCI image for this machine and for aarch64'
+	@echo '  wheels       build manylinux_2_28 wheels for x86-64 and aarch64 in build/wheels'
 	@echo '  packaging    test the packages, the image and the Helm chart; needs root'
 	@echo '  dist         create the reproducible archive $(O)/meshsync-$(VERSION).tar.gz'
 	@echo '  deps         install missing Debian packages with apt-get'

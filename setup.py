@@ -12,6 +12,7 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 ROOT = os.path.dirname(os.path.abspath(__file__))
+STRIP = os.environ.get("STRIP", "strip")
 NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
           "libzstd-dev libjansson-dev libpcre2-dev libinih-dev libmicrohttpd-dev")
 
@@ -41,12 +42,12 @@ class Make(build_ext):
         os.makedirs(folder, exist_ok=True)
         shutil.copy(os.path.join(out, "python", "meshsync", "_core.abi3.so"), target)
         shutil.copy(os.path.join(out, "linked", "meshnode"), folder)
-        subprocess.run(["strip", target, os.path.join(folder, "meshnode")], check=False)
+        subprocess.run([STRIP, target, os.path.join(folder, "meshnode")], check=False)
         for name in drivers:
             for driver in glob.glob(f"meshnode-{name}", root_dir=out):
                 copy = shutil.copy(os.path.join(out, driver), folder)
                 if driver != "meshnode-pulsar":  # A script.
-                    subprocess.run(["strip", copy], check=False)
+                    subprocess.run([STRIP, copy], check=False)
 
 
 with open(os.path.join(ROOT, "include", "meshsync", "export.h"), encoding="utf-8") as header:

@@ -7,5 +7,6 @@ deb: lib ml meshnode drivers
 	@sh deploy/debian/build.sh $(O) $(O)/deb
 
 IMAGE_DRIVERS ?= $(DRIVERS_BUILT)
-image: $(O)/linked/meshnode drivers $(IMAGE_DRIVERS:%=$(O)/meshnode-%)
-	@CC='$(CC)' sh deploy/image/build.sh $(O) $(O)/image $(IMAGE_DRIVERS)
+image: $(O)/linked/meshnode drivers $(IMAGE_DRIVERS:%=$(O)/meshnode-%) $(EMULATOR)
+	@CC='$(CC)' STRIP='$(STRIP)' SYSROOT='$(abspath $(SYSROOT))' EMULATOR='$(EMULATOR)' \
+	    sh deploy/image/build.sh $(O) $(O)/image $(IMAGE_DRIVERS)

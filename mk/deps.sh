@@ -2,9 +2,10 @@
 # SPDX-License-Identifier: Apache-2.0
 # Installs the Debian packages that a purpose needs and that are missing; asks the network nothing
 # when all of them are there.
-# usage: mk/deps.sh build|bench|peers|demo|check|campaign|packaging|python
+# usage: mk/deps.sh build|bench|peers|demo|check|campaign|packaging|python|sysroot|manylinux
+# 'mk/deps.sh libraries PURPOSE' only prints the libraries, for a build for another platform.
 set -u
-purpose=${1:-build}
+purpose=${2:-${1:-build}}
 
 build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev
@@ -18,13 +19,16 @@ demo="$build iso-codes"
 check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev jq strace
     python3-dev python3-pytest python3-numpy python3-hypothesis libfaketime ccache clang-format
     python3-venv"
-campaign="$check $servers clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
+sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
+manylinux="$sysroot gcc libc6-dev dpkg-dev jq tcl python3-venv"
+campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin
     zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
-packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2"
+packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2
+    $manylinux qemu-system-arm cpio"
 case $purpose in
 build) packages=$build ;;
 bench) packages=$bench ;;
@@ -34,11 +38,18 @@ check) packages=$check ;;
 campaign) packages=$campaign ;;
 packaging) packages=$packaging ;;
 python) packages=$python ;;
+sysroot) packages=$sysroot ;;
+manylinux) packages=$manylinux ;;
 *)
     echo "deps: unknown purpose '$purpose'" >&2
     exit 2
     ;;
 esac
+if [ "${1:-}" = libraries ]; then
+    # shellcheck disable=SC2086
+    printf '%s\n' $packages | grep -x 'lib.*-dev'
+    exit
+fi
 
 if ! command -v dpkg-query >/dev/null 2>&1; then
     echo "deps: this is not a Debian system, so nothing is installed, but these are needed:" >&2

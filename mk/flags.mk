@@ -11,7 +11,8 @@ WARNINGS_clang := -Wcomma -Wunreachable-code -Wassign-enum -Wshorten-64-to-32 \
 # A fused multiply-add would round differently on Arm nodes. For gcc, -std=c11 implies this flag.
 FLOATS_clang := -ffp-contract=off
 # Frames are bounded where the library may run on a small stack of the application's.
-STACK_gcc := -Wstack-usage=4096
+# On aarch64, they hold up to 13 more saved registers.
+STACK_gcc := -Wstack-usage=$(if $(filter aarch64-%,$(CC_MACHINE)),4208,4096)
 STACK_clang :=
 
 # Each flavour is a build of its own, in a folder of its own. In all but the plain one, which is

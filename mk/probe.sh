@@ -129,6 +129,7 @@ core="libuv $lmdb $msgpack libsodium libzstd"
 cat <<END
 CONFIG_KEY := $(echo "$cc $pkg_config" | tr ' ' '_')
 CC_KIND := $kind
+CC_MACHINE := $($cc -dumpmachine)
 CC_TUNING := $tuning
 CCACHE ?= \$(wildcard $ccache)
 LD_TESTS := $fast_linker

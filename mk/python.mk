@@ -7,6 +7,11 @@ PYTHON_FILES := $(sort $(wildcard bindings/python/meshsync/*.*))
 PYTHON_FOLDER := $(O)/python/meshsync
 PYTHON_CORE := $(PYTHON_FOLDER)/_core.abi3.so
 PYTHON_INCLUDE = $(shell $(PYTHON) -c 'import sysconfig; print(sysconfig.get_path("include"))')
+ifneq ($(CROSS),)
+PYTHON_INCLUDE = $(SYSROOT)/usr/include/python3.11
+WHEEL_HOST := _PYTHON_HOST_PLATFORM=linux-$(MACHINE)
+wheel: export AUDITWHEEL_LD_LIBRARY_PATH := $(abspath $(SYSROOT))/usr/lib/$(TRIPLET)
+endif
 # Python's type slots cast between function and data pointers.
 PYTHON_WARNINGS := -Wno-pedantic -Wno-cast-function-type -Wno-cast-align -Wno-cast-qual
 
@@ -36,7 +41,7 @@ PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKA
     jsonschema pydantic scipy scikit-learn networkx dp-accounting
 PACKAGES_feast := pytest feast
 PACKAGES_lint := ruff
-PACKAGES_tools := 'setuptools>=77' build wheel auditwheel patchelf
+PACKAGES_tools := 'setuptools>=77' build wheel 'auditwheel>=6.5' patchelf
 PACKAGES_bench := -r bench/ml/requirements.txt
 PYTHON_TOOLS := $(O)/venv-tools
 
@@ -55,12 +60,14 @@ $(O)/venv-bench/packages: bench/ml/requirements.txt
 .PHONY: wheel
 wheel: python meshnode drivers $(O)/linked/meshnode $(PYTHON_TOOLS)/packages
 	@rm -rf $(O)/wheel build/lib.*
-	@MESHSYNC_BUILD="$(abspath $(O))" $(PYTHON_TOOLS)/bin/pip wheel -q --no-build-isolation \
-	    --no-deps -w $(O)/wheel/plain .
+	@MESHSYNC_BUILD="$(abspath $(O))" STRIP=$(STRIP) $(WHEEL_HOST) $(PYTHON_TOOLS)/bin/pip wheel \
+	    -q --no-build-isolation --no-deps -w $(O)/wheel/plain .
 	@PATH="$(abspath $(PYTHON_TOOLS)/bin):$$PATH" auditwheel repair -w $(O)/wheel/bundled \
 	    $(O)/wheel/plain/*.whl 2>$(O)/wheel.log || { cat $(O)/wheel.log; exit 1; }
-	@$(PYTHON_TOOLS)/bin/python mk/wheel_licenses.py $(O)/wheel/bundled/*.whl $(O)/wheel \
-	    $(PYTHON_CORE) $(O)/linked/meshnode
+	@ls $(O)/wheel/bundled | grep -q '$(CROSS)' || { cat $(O)/wheel.log; \
+	    echo 'a library needs a newer glibc than $(CROSS): rebuild it in mk/manylinux.sh'; exit 1; }
+	@MESHSYNC_SYSROOT=$(SYSROOT) $(PYTHON_TOOLS)/bin/python mk/wheel_licenses.py \
+	    $(O)/wheel/bundled/*.whl $(O)/wheel $(PYTHON_CORE) $(O)/linked/meshnode
 	@rm -rf $(O)/wheel/plain $(O)/wheel/bundled && ls $(O)/wheel/*.whl
 
 # Checks that the source distribution builds. It is not optimized, which saves a minute.

@@ -4,16 +4,23 @@
 usage: wheel_licenses.py WHEEL OUTPUT_FOLDER BINARY...
 
 The binaries are the wheel's programs before auditwheel changed them. They show which system
-libraries were copied, and the Debian packages of those libraries have the licences."""
+libraries were copied, and the Debian packages of those libraries have the licences.
+MESHSYNC_SYSROOT is a folder of mk/manylinux.sh, if the libraries came from there."""
 
+import json
+import os
 import re
 import subprocess
 import sys
 import tempfile
 import zipfile
 from pathlib import Path
+from urllib.parse import quote
 
 COMMON = Path("/usr/share/common-licenses")
+SYSTEM = Path(os.environ.get("MESHSYNC_SYSROOT") or "/").resolve()
+IS_CROSS = SYSTEM != Path("/")
+DPKG = ("dpkg-query", f"--admindir={SYSTEM}/var/lib/dpkg")
 
 
 def output(*argv):
@@ -23,16 +30,44 @@ def output(*argv):
 
 def linked_libraries(binaries):
     """The system's libraries that the binaries load, by the name of their real file."""
+    if IS_CROSS:
+        return {path.name: path for path in SYSTEM.glob("usr/lib/*/*.so*")}
     paths = (Path(path).resolve() for path in re.findall(r"=> (/\S+)", output("ldd", *binaries)))
     return {path.name: path for path in paths}
 
 
+def debian_package(library):
+    path = f"/{library.relative_to(SYSTEM)}"
+    # The package may list the file under /lib, which is a link to /usr/lib.
+    return output(*DPKG, "--search", path, path.removeprefix("/usr")).partition(":")[0]
+
+
+def conda_package(library):
+    """The record of the package that has replaced Debian's library, or None."""
+    paths = SYSTEM.parent.glob("conda/conda-meta/*.json") if IS_CROSS else ()
+    records = (json.loads(path.read_bytes()) for path in paths)
+    return next((one for one in records if f"lib/{library.name}" in one["files"]), None)
+
+
+def component(library):
+    """The library's entry in a CycloneDX bill of materials."""
+    if record := conda_package(library):
+        kind, name, version = "conda", record["name"], record["version"]
+    else:
+        kind, name = "deb/debian", debian_package(library)
+        version = output(*DPKG, "--show", "--showformat=${Version}", name)
+    return {"type": "library", "name": name, "version": version,
+            "purl": f"pkg:{kind}/{name}@{quote(version)}"}
+
+
 def license_text(library):
     """The library's copyright file, followed by the standard licences that it only refers to."""
-    # The package may list the file under /lib, which is a link to /usr/lib.
-    owners = output("dpkg-query", "--search", str(library), str(library).removeprefix("/usr"))
-    notice = Path("/usr/share/doc", owners.partition(":")[0], "copyright")
-    if not owners or not notice.is_file():
+    if conda_package(library):
+        notice = SYSTEM / "usr/share/licenses" / library.name.partition(".so")[0]
+        return notice.read_text(encoding="utf-8")
+    package = debian_package(library)
+    notice = SYSTEM / "usr/share/doc" / package / "copyright"
+    if not package or not notice.is_file():
         sys.exit(f"cannot find the licence of {library}: build the wheel with the library of a "
                  "Debian package that has its file in /usr/share/doc")
     text = notice.read_text(encoding="utf-8")
@@ -45,7 +80,7 @@ def add_licenses(tree, binaries):
     info, = tree.glob("*.dist-info")
     libraries = linked_libraries(binaries)
     (info / "licenses" / "bundled").mkdir(parents=True)
-    fields = ""
+    fields, used = "", []
     for bundled in sorted(tree.glob("*.libs/*")):
         name = re.sub(r"-[0-9a-f]{8}(?=\.)", "", bundled.name)  # auditwheel adds a hash.
         if name not in libraries:
@@ -53,6 +88,12 @@ def add_licenses(tree, binaries):
         file = f"bundled/{name.partition('.so')[0]}.txt"
         (info / "licenses" / file).write_text(license_text(libraries[name]), encoding="utf-8")
         fields += f"License-File: {file}\n"
+        used.append(libraries[name])
+    if IS_CROSS:  # auditwheel lists only the libraries of this machine's packages.
+        (info / "sboms").mkdir(exist_ok=True)
+        (info / "sboms" / "bundled.cdx.json").write_text(json.dumps(
+            {"bomFormat": "CycloneDX", "specVersion": "1.4", "version": 1,
+             "components": [*map(component, used)]}))
     metadata = (info / "METADATA").read_text(encoding="utf-8")
     own = "License-File: LICENSE\n"
     if own not in metadata:

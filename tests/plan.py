@@ -114,6 +114,11 @@ ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted
 # Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
 E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
 E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
+# The tests of formats and cryptography, which also run on an emulated Arm processor.
+ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "unit/secure/",
+                "unit/wire/", "unit/store/test_journal", "unit/table/test_cells",
+                "unit/table/test_old_rows", "unit/api/test_vectors", "laws/test_image_vectors")
+ARM_NODE = f"{BUILD}/aarch64/qemu/meshnode"
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
@@ -197,7 +202,7 @@ def stale_names():
              *("python/" + name for name in python_files("*"))]
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SLOW,
              *SCRIPT_TARGETS, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
-             *ENCRYPTED, *ENCRYPTED_SAMPLE, *ENCRYPTED_EXCLUDED,
+             *ENCRYPTED, *ENCRYPTED_SAMPLE, *ENCRYPTED_EXCLUDED, *ARM_PROGRAMS,
              *("e2e/" + name for name in E2E_ENCRYPTED + TSAN_E2E),
              *("connect/" + name for name in CONNECT_ASAN + CONNECT_ASAN_DRIVERS))
     return sorted({name for name in names if name not in known and not (
@@ -365,10 +370,33 @@ def connectors_sample():
             *connectors(["test_kills"], "tsan", arguments=CONNECT_TSAN)]
 
 
-def packaging():
-    """The packages, the image and the chart with the real tools, and rolling upgrades."""
+def arm():
+    """Test programs and a node under qemu, with the optimized library."""
+    return [*tests("aarch64", programs(*ARM_PROGRAMS), wrapper=[f"{BUILD}/aarch64/qemu/run"],
+                   **LESS),
+            script("aarch64 platforms/test_arm_node", "tests/platforms/test_arm_node.py",
+                   targets=(*plain("meshnode"), *targets("aarch64", ARM_NODE)))]
+
+
+def in_arm_machine(name, *arguments, goals=(), **more):
+    """A test that boots the Arm kernel with pages of 16 KiB."""
+    return script(f"aarch64 {name}", f"tests/{name}.py", *arguments, timeout_s=3600, **more,
+                  targets=(*plain("meshnode"), *targets("aarch64", "aarch64-guest", *goals)))
+
+
+def packaging(make):
+    """The packages, images, wheels and the chart with the real tools, and moves between releases
+    and page sizes."""
+    wheels = Job("manylinux wheels", make.argv("wheels") if shutil.which("micromamba") else [
+        "sh", "-c", "echo micromamba is missing; exit 77"], 7200)
+    native = without(stems("tests/packaging/test_*.py"), ("test_arm_image", "test_wheels"))
     return [*(dataclasses.replace(job, targets=plain("deb", "image"))
-              for job in scripts("packaging", stems("tests/packaging/test_*.py"), timeout_s=1800)),
+              for job in scripts("packaging", native, timeout_s=1800)),
+            script("x86_64 packaging/test_wheels", "tests/packaging/test_wheels.py", "x86_64",
+                   needs=[wheels], targets=plain("meshnode")),
+            in_arm_machine("packaging/test_wheels", "aarch64", needs=[wheels]),
+            in_arm_machine("packaging/test_arm_image", goals=["image"]),
+            in_arm_machine("platforms/test_page_sizes", goals=["meshnode"]),
             *(with_release("rolling_upgrade", release) for release in RELEASES)]
 
 
@@ -668,7 +696,7 @@ def campaign(make):
             *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
-            *connectors_sample(), *swarm(4, 900),
+            *connectors_sample(), *swarm(4, 900), *arm(),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
             # Seeds that the check has not reached.
@@ -682,7 +710,7 @@ def campaign(make):
 PLANS = {
     "check": Plan(30, check),
     "campaign": Plan(75, campaign),
-    "packaging": Plan(60, lambda _: packaging()),
+    "packaging": Plan(150, packaging),
     "connectors": Plan(60, lambda _: connectors_sample()),
     "tests": Plan(30, lambda _: tests("plain", programs())),
     "asan": Plan(60, lambda _: asan_tests(programs(), 0.3)),

@@ -78,7 +78,7 @@ def soak(scheduler, make, args):
         scheduler.run(complete(chosen, make), deadline)
 
     report = scheduler.report
-    run(plan.packaging())
+    run(plan.packaging(make))
     run(plan.portability())
     begin = time.monotonic()
     end = begin + (args.hours * 3600 or math.inf)

@@ -16,7 +16,8 @@ DOWNLOADS = BUILD / "packaging"
 DRIVERS = ("decode", "exec", "kafka", "mqtt", "nats", "postgres", "schedule", "webhook")  # In C.
 SECONDS = 90  # The bound on each wait for a condition.
 
-sys.path.insert(0, str(ROOT / "tests" / "e2e"))
+sys.path[:0] = [str(ROOT / "tests" / name) for name in ("e2e", "platforms")]
+import arm  # noqa: E402, F401
 import network_namespaces  # noqa: E402
 import support  # noqa: E402, F401
 
@@ -74,10 +75,13 @@ def serve_names(address, names):
 
 
 def load_image(place):
-    """Builds the image and imports its archive. Returns the buildah command for a private storage,
-    which holds the container "node"."""
-    archive = run("sh", ROOT / "deploy/image/build.sh", BUILD, place.path("image"),
-                  *DRIVERS).strip()
+    """Builds the image and imports it."""
+    return import_image(place, run("sh", ROOT / "deploy/image/build.sh", BUILD, place.path("image"),
+                                   *DRIVERS).strip())
+
+
+def import_image(place, archive):
+    """Returns the buildah command for a private storage, which holds the container "node"."""
     buildah = ("buildah", "--storage-driver", "vfs", "--root", place.path("storage"),
                "--runroot", place.path("run"))
     run(*buildah, "from", "--name", "node", f"oci-archive:{archive}")

@@ -11,7 +11,7 @@ BUILD_TIMEOUT_S = 35 * 60
 
 
 class Target(NamedTuple):
-    """A goal or file of the Makefile, in one of the flavours of mk/flags.mk."""
+    """A goal or file of the Makefile, in one of the flavours of mk/flags.mk or for aarch64."""
 
     flavour: str
     name: str
@@ -50,6 +50,8 @@ class Make:
 
     def argv(self, *goals: str, flavour: str = "plain") -> list[str]:
         own = [] if flavour == "plain" else [f"O={folder_of(flavour)}", f"FLAVOUR={flavour}"]
+        if flavour == "aarch64":
+            own = [f"CROSS={flavour}"]
         compiler = ["CC=clang"] if flavour == "fuzz" else []
         return [*shlex.split(self.command), f"-j{self.processors}", "WERROR=1", *self.variables,
                 *own, *compiler, *goals]
