@@ -147,6 +147,10 @@ for name in jansson libpcre2-8 inih cmocka libmicrohttpd; do
         echo "${upper}_LIBS := $(libs_of "$name")"
     fi
 done
+# cmocka 2 deprecates macros whose replacements version 1 lacks.
+if exists 'cmocka >= 2'; then
+    echo "CMOCKA_CFLAGS += -Wno-deprecated-declarations"
+fi
 # The drivers' client libraries are optional: see mk/drivers.mk.
 echo "SODIUM_LIBS := $(libs_of libsodium)"
 for name in libcurl libpq rdkafka libnats libmosquitto avro-c; do

@@ -430,7 +430,7 @@ void watchers_start(struct watchers *all, uint32_t at)
     }
 }
 
-static void stop(struct watchers *all, uint32_t at, enum packet_kind kind)
+static void halt(struct watchers *all, uint32_t at, enum packet_kind kind)
 {
     struct watcher *node = &all->nodes[at];
     for (uint32_t i = 0; i < WATCHER_SLOTS; i++) {
@@ -449,12 +449,12 @@ void watchers_leave(struct watchers *all, uint32_t at)
 {
     struct msy_swim_event event = {.type = MSY_SWIM_LEAVE};
     step(all, at, &event);
-    stop(all, at, PACKET_BYE);
+    halt(all, at, PACKET_BYE);
 }
 
 void watchers_crash(struct watchers *all, uint32_t at, bool seen)
 {
-    stop(all, at, seen ? PACKET_BROKEN : PACKET_MESSAGES);
+    halt(all, at, seen ? PACKET_BROKEN : PACKET_MESSAGES);
 }
 
 void watchers_starve(struct watchers *all, uint32_t percent, const struct spells_model *model)

@@ -51,7 +51,7 @@ static void restart(uint32_t node)
     }
 }
 
-static void stop(uint32_t node)
+static void halt(uint32_t node)
 {
     const meshsync_sim_crash_kind kind = draw(2) == 0 ? MESHSYNC_SIM_KILL : MESHSYNC_SIM_POWER;
     if (meshsync_sim_node_is_up(world.sim, node) != 0) {
@@ -64,7 +64,7 @@ static void install(uint32_t node, uint64_t lacks)
 {
     const meshsync_sim_protocol protocol = {.size = sizeof protocol, .lacks = lacks};
     world_must(&world, meshsync_sim_protocol_set(world.sim, node, &protocol), "a program");
-    stop(node);
+    halt(node);
     restart(node);
 }
 
@@ -115,7 +115,7 @@ static void step(uint32_t absent)
     } else if (what < 85) {
         world_must(&world, world_forget(&world, node), "forgetting");
     } else if (what < 88 && node != absent) {
-        stop(node);
+        halt(node);
         restart(node);
     } else if (what < 90) {
         world_run(&world, draw(AWAY_MS_MAX));
@@ -169,7 +169,7 @@ static void play(uint64_t seed)
     }
     for (uint32_t i = 0; i < STEPS; i++) {
         if (i == gone_at) {
-            stop(absent);
+            halt(absent);
         } else if (i == back_at) {
             restart(absent);
         }
