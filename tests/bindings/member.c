@@ -98,8 +98,9 @@ int main(int argc, char **argv)
     check(meshsync_node_open(&options, &node, &error));
     check(meshsync_node_start(node, &error));
     while (fgets(line, sizeof line, stdin) != NULL) {
-        const char *request = strtok(line, " \n");
-        const char *argument = strtok(NULL, "\n");
+        char *rest = NULL;
+        const char *request = strtok_r(line, " \n", &rest);
+        const char *argument = strtok_r(NULL, "\n", &rest);
         if (strcmp(request, "join") == 0) {
             check(meshsync_space_join(node, argument, NULL, &space, &error));
             check(meshsync_space_wait_synced(space, WAIT_MS, &error));

@@ -50,7 +50,7 @@ def repository(folder: Path, *paths: str) -> str:
 
 def c_program(name: str) -> Path:
     source = {"member": "tests/bindings/member.c", "rates": "bench/bindings/rates.c"}[name]
-    run("cc", "-std=c11", "-O2", "-Wall", "-Wextra", "-Werror", source, "-o", OUT / name,
+    run("cc", "-std=gnu11", "-O2", "-Wall", "-Wextra", "-Werror", source, "-o", OUT / name,
         *run("pkg-config", "--cflags", "--libs", "meshsync-ml").split())
     return OUT / name
 

@@ -129,11 +129,10 @@ impl Cell {
             (_, Self::Str(text) | Self::Temporal { text, .. }) => to.visit_str(text),
             (_, Self::Bytes(data) | Self::Json(data)) => to.visit_bytes(data),
             (_, Self::List(items)) => SeqDeserializer::new(items.iter()).deserialize_any(to),
-            (wanted, Self::Map(cells)) => {
+            (_, Self::Map(cells)) => {
                 let mut column = None;
-                // A struct is not given its missing cells, so that #[serde(default)] applies.
-                let cells = (cells.iter().map(|(name, cell)| (name, cell)))
-                    .filter(|(_, cell)| wanted != "struct" || !matches!(cell, Self::Null));
+                let cells = cells.iter().map(|(name, cell)| (name, cell));
+                // The final None keeps a "missing field" from being blamed on the last column.
                 let cells = cells.map(Some).chain([None]).map_while(|next| {
                     column = next.map(|(name, _)| name);
                     next

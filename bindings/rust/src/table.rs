@@ -65,6 +65,8 @@ struct Handle {
     raw: *mut sys::meshsync_table,
     key: Vec<sys::meshsync_type>,
     columns: HashMap<String, sys::meshsync_type>,
+    /// Without declared columns, the library would clear those that the row's type lacks.
+    insert_mode: sys::meshsync_row_mode,
     /// Without this, the node could close before the destructor runs.
     _space: Space,
 }
@@ -119,7 +121,13 @@ impl Handle {
         // SAFETY: the arena owns the names, and the info is copied before the next call.
         unsafe {
             let raw = handle!(meshsync_table_open(space.as_raw(), name, &options))?;
-            let mut table = Self { raw, key: vec![], columns: [].into(), _space: space.clone() };
+            let insert_mode = if columns.is_empty() {
+                sys::MESHSYNC_ROW_UPDATE
+            } else {
+                sys::MESHSYNC_ROW_REPLACE
+            };
+            let mut table =
+                Self { raw, insert_mode, key: vec![], columns: [].into(), _space: space.clone() };
             let current = writes.then(|| space.begin_read()).transpose()?;
             let snapshot = current.as_ref().map_or(source, Source::Read).snapshot()?;
             let info = output!(meshsync_table_get_info(raw, snapshot))?;
@@ -346,7 +354,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
         unsafe { call!(meshsync_table_put(table.raw, self.values.transaction.raw, &write)) }
     }
 
-    /// Replaces the declared columns of a row, or all columns if the definition declares none.
+    /// Replaces the columns that the definition declares or the row names, and keeps all others.
     pub fn insert<Q: Serialize + ?Sized>(&mut self, key: &Q, row: &R) -> Result<()>
     where
         K: Borrow<Q>,
@@ -364,7 +372,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     where
         K: Borrow<Q>,
     {
-        self.put(&self.key(key)?, Cell::of(row)?, sys::MESHSYNC_ROW_REPLACE, condition)
+        self.put(&self.key(key)?, Cell::of(row)?, self.handle.insert_mode, condition)
     }
 
     /// Writes the columns that a struct or map names, and keeps all others.

@@ -51,6 +51,7 @@ fn every_type_keeps_its_values() -> Outcome {
     same(&space, "list[bytes]", vec![vec![0u8, 255], vec![]]);
     same(&space, "str", Some(Shape::Dot));
     same(&space, "json", Some(Shape::Circle { radius: 0.3 }));
+    same(&space, "json", Json::Null);
     same(&space, "json", None::<Shape>);
     same(&space, "time_ns", SystemTime::now());
     same(&space, "time", Timestamp(UNIX_EPOCH - Duration::from_micros(1_500_001)));
@@ -73,7 +74,7 @@ fn a_value_that_does_not_fit_names_its_key_and_column() -> Outcome {
         fails(result.clone(), ErrorKind::Type, "\"x\"");
         fails(result, ErrorKind::Type, "\"k\"");
     }
-    fails(through::<f32>(&space, "f4", json!(null)), ErrorKind::Type, "missing field `x`");
+    fails(through::<f32>(&space, "f4", json!(null)), ErrorKind::Type, "use an Option");
     Ok(())
 }
 
@@ -92,6 +93,9 @@ fn typed_keys_ranges_and_updates() -> Outcome {
         }
         table.update(&key(9), &json!({"x": 5}))?;
         table.insert(&key(10), &json!({"x": 5}))?;
+        txn.open_table(TableDefinition::<(String, i64), _>::new("t"))?
+            .insert(&key(-1), &One { x: None::<i64> })?;
+        assert_eq!(table.get(&key(-1))?, Some(json!({"x": null, "y": 2})));
         table.remove(&key(11))?;
         fails(table.insert(&key(0), &json!({"typo": 1})), ErrorKind::Invalid, "typo");
         txn.commit()?;
