@@ -25,6 +25,14 @@ campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgri
     e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin
     zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
+# A toolchain from elsewhere, such as rustup, is used if it is complete and recent enough.
+toolchains=""
+rust_minor=$({ cargo fmt --version && cargo clippy --version; } 2>/dev/null |
+    sed -n 's/^clippy 0\.1\.\([0-9]*\).*/\1/p')
+[ "${rust_minor:-0}" -ge 85 ] ||
+    toolchains="ca-certificates rustc-web cargo-web rust-web-clippy rustfmt-web"
+bench="$bench $toolchains"
+campaign="$campaign $toolchains"
 # Torch is large, and wanted by the tests of the Python package alone.
 python="$campaign python3-torch"
 packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2

@@ -397,6 +397,8 @@ def packaging(make):
             in_arm_machine("packaging/test_wheels", "aarch64", needs=[wheels]),
             in_arm_machine("packaging/test_arm_image", goals=["image"]),
             in_arm_machine("platforms/test_page_sizes", goals=["meshnode"]),
+            script("bindings/test_rust from source", "tests/bindings/test_rust.py", "--from-source",
+                   timeout_s=1800, targets=plain("lib")),
             *(with_release("rolling_upgrade", release) for release in RELEASES)]
 
 
@@ -541,6 +543,18 @@ def python_campaign(make):
             # Like the wheel, this writes metadata into the source tree, so they cannot overlap.
             Job("python sdist", make.argv("python-sdist"), 1800, needs=[wheel(make)]),
             Job("python from git", from_git, 900, targets=wheel(make).targets)]
+
+
+# The other language bindings.
+
+def bindings():
+    def job(name, **more):
+        return script(f"bindings/{name}", f"tests/bindings/{name}.py", timeout_s=1800, **more)
+
+    own = [job(name, targets=plain("lib", "ml", "meshnode"))
+           for name in without(stems("tests/bindings/test_*.py"), ["test_languages"])]
+    return [*own, job("test_languages", python=tested_python(), needs=own,
+                      targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
 
 
 # Rules and contracts.
@@ -696,7 +710,7 @@ def campaign(make):
             *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
-            *connectors_sample(), *swarm(4, 900), *arm(),
+            *bindings(), *connectors_sample(), *swarm(4, 900), *arm(),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
             # Seeds that the check has not reached.
