@@ -13,7 +13,7 @@ from setuptools.command.build_ext import build_ext
 
 ROOT = os.path.dirname(os.path.abspath(__file__))
 NEEDED = ("gcc make pkg-config python3-dev libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev "
-          "libzstd-dev libjansson-dev libpcre2-dev libinih-dev libmicrohttpd-dev")
+          "libzstd-dev libjansson-dev libpcre2-dev libinih-dev libmicrohttpd-dev libsqlite3-dev")
 
 # A portable wheel has only the drivers that link no client library. meshnode finds others in PATH.
 PORTABLE_DRIVERS = ("exec", "schedule", "pulsar")

@@ -58,7 +58,7 @@ $(O)/obj/lib/%.o: private OWN_FLAGS = $(LIB_STACK)
 $(O)/obj/lib/ml/%.o $(O)/obj/lib/reader/%.o: private OWN_FLAGS = $(LIBPCRE2_8_CFLAGS)
 $(O)/obj/lib/base/callback_wrappers.o: private OWN_FLAGS = $(LIB_STACK) $(CALL_CFLAGS)
 $(O)/obj/examples/%.o: private OWN_FLAGS = -Iexamples -Iexamples/meshnode $(INIH_CFLAGS) \
-    $(LIBMICROHTTPD_CFLAGS)
+    $(LIBMICROHTTPD_CFLAGS) $(SQLITE3_CFLAGS)
 $(O)/obj/bench/%.o: private OWN_FLAGS = -Ibench
 $(O)/obj/tests/%.o: private OWN_FLAGS = -Itests -Iexamples -Iexamples/meshnode $(CMOCKA_CFLAGS) \
     $(TEST_LEVEL)

@@ -4,6 +4,7 @@
 # and the flags of the libraries. Fails, naming all that is missing, when there is too little to
 # build the library, or one of the libraries that are named is not there.
 # usage: mk/probe.sh COMPILER PKG_CONFIG [jansson] [libpcre2-8] [inih] [cmocka] [libmicrohttpd]
+#                    [sqlite3]
 set -u
 cc=$1
 pkg_config=$2
@@ -43,6 +44,7 @@ for name in libuv lmdb libsodium libzstd "$@"; do
     jansson) package=libjansson-dev ;;
     libpcre2-8) package=libpcre2-dev ;;
     inih) package=libinih-dev ;;
+    sqlite3) package=libsqlite3-dev ;;
     cmocka) package=libcmocka-dev ;;
     *) package=$name-dev ;;
     esac
@@ -128,7 +130,7 @@ UV_PRIVATE_PC := $uv_private
 DEP_CFLAGS := $(cflags_of $core)$gateways
 DEP_LIBS := $(libs_of $core) -ldl
 END
-for name in jansson libpcre2-8 inih cmocka libmicrohttpd; do
+for name in jansson libpcre2-8 inih cmocka libmicrohttpd sqlite3; do
     upper=$(echo "$name" | tr '[:lower:]-' '[:upper:]_')
     if exists "$name"; then
         echo "FOUND += $name"
