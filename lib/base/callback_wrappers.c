@@ -60,6 +60,12 @@ meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row 
     return fn(user, row);
 }
 
+meshsync_status msy_call_cache_key(meshsync_cache_key_fn fn, void *user, meshsync_bytes key,
+                                   uint64_t due_ms)
+{
+    return fn(user, key, due_ms);
+}
+
 void msy_call_close(meshsync_close_fn fn, void *user)
 {
     fn(user);

@@ -9,6 +9,7 @@
 #define MSY_BASE_CALLBACK_WRAPPERS_H
 
 #include <meshsync/arrow.h>
+#include <meshsync/cache.h>
 #include <meshsync/content.h>
 #include <meshsync/folder.h>
 #include <meshsync/merge.h>
@@ -34,6 +35,8 @@ int32_t msy_call_folder_item(meshsync_folder_item_fn fn, void *user,
                              const meshsync_folder_item *item);
 int32_t msy_call_rows(meshsync_rows_fn fn, void *user, uint64_t rows);
 meshsync_status msy_call_row(meshsync_row_fn fn, void *user, meshsync_table_row *row);
+meshsync_status msy_call_cache_key(meshsync_cache_key_fn fn, void *user, meshsync_bytes key,
+                                   uint64_t due_ms);
 meshsync_status msy_call_secret(const meshsync_options *options, int32_t purpose, uint8_t *secret,
                                 size_t *len, meshsync_error *error);
 void msy_call_close(meshsync_close_fn fn, void *user);

@@ -372,6 +372,9 @@ bool core_table_merges(const struct core_table *table, uint32_t siblings_count);
 /* Looks up a key, and returns the result of the merge function. */
 PyObject *core_table_merged(struct core_table *table, struct core_snapshot *snapshot,
                             meshsync_bytes key);
+/* Implements a meshsync_row_fn with the merge function. `arena` is reset, and owns the cells. */
+meshsync_status core_row_merge(struct core_table *table, struct core_snapshot *snapshot,
+                               struct core_cells *arena, meshsync_table_row *row);
 /* Returns (key, value) for an event, an op or a difference in a _core.Table. */
 PyObject *core_change(PyObject *table, meshsync_bytes encoded, const meshsync_sibling *written,
                       bool is_put);

@@ -7,6 +7,7 @@
 
 #include "base/byte_size.h"
 #include "profile.h"
+#include "query.h"
 #include "reader/remedies.h"
 #include "secret.h"
 
@@ -191,7 +192,7 @@ PyMODINIT_FUNC PyInit__core(void)
         core_add_branch(module) != 0 || core_add_tags(module) != 0 || core_add_diff(module) != 0 ||
         core_add_undo(module) != 0 || core_add_load(module) != 0 || core_add_compact(module) != 0 ||
         core_add_rules(module) != 0 || core_add_profile(module) != 0 ||
-        core_add_erase(module) != 0 || core_add_text(module) != 0 ||
+        core_add_erase(module) != 0 || core_add_text(module) != 0 || core_add_query(module) != 0 ||
         core_add_space_relay(module) != 0 || core_add_catch_up(module) != 0 ||
         core_add_content(module) != 0 || core_add_secret(module) != 0 ||
         core_add_folder(module) != 0 || core_add_mailbox(module) != 0) {

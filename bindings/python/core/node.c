@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "query.h"
 #include "secret.h"
 #include "signals.h"
 
@@ -137,6 +138,9 @@ static void node_end(struct core_node *self)
     while (__atomic_load_n(&self->active, __ATOMIC_RELAXED) > 0) {
         nanosleep(&(struct timespec){.tv_nsec = 500000}, NULL);
     }
+    PyEval_RestoreThread(state);
+    core_query_end(self);
+    state = PyEval_SaveThread();
     (void)meshsync_node_close(self->handle);
     PyEval_RestoreThread(state);
 }

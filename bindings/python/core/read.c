@@ -105,6 +105,21 @@ PyObject *core_table_merged(struct core_table *table, struct core_snapshot *snap
     return merged;
 }
 
+meshsync_status core_row_merge(struct core_table *table, struct core_snapshot *snapshot,
+                               struct core_cells *arena, meshsync_table_row *row)
+{
+    meshsync_table_write cells = {.mode = MESHSYNC_ROW_UPDATE};
+    core_cells_release(arena);
+    PyObject *key = core_path_unpack(table, &(meshsync_path){&row->key, 1});
+    PyObject *merged = key == NULL ? NULL : core_table_merged(table, snapshot, row->key);
+    const int failed = merged == NULL ? -1 : core_row_from(table, key, merged, arena, &cells);
+    Py_XDECREF(merged);
+    Py_XDECREF(key);
+    row->cells = cells.cells;
+    row->cells_count = cells.cells_count;
+    return failed != 0 ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+}
+
 /* Looks up a row. Sets *certain if the table's columns cannot have changed. */
 static PyObject *read_row(struct core_table *table, struct core_snapshot *snapshot,
                           meshsync_bytes key, bool value_wanted, bool *certain)

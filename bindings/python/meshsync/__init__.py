@@ -63,6 +63,7 @@ from ._outlook import Outlook, SyncReport, Trend, Unusual
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
+from ._query import Neighbor, Range
 from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
 from ._rules import Quarantined
@@ -92,9 +93,11 @@ __all__ = [
     "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
     "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked",
     "Frozen", "Invalid", "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists",
-    "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Merged", "Node",
+    "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Merged",
+    "Neighbor", "Node",
     "NotFound", "Op", "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection",
-    "Quarantined", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
+    "Quarantined", "Range",
+    "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
     "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag", "Task",
     "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial",
     "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType",

@@ -100,9 +100,9 @@ def describe(given: _Columns, stored: _Columns, key: _Columns,
 # Errors.
 
 def blame(error: BaseException, table: str, key: Any, column: str | None) -> BaseException:
-    """Return the error of a conversion, with the place of the value in its message."""
+    """Return the error of a conversion, with the place of the value. A query's key is `...`."""
     place = f"table {table}, " + (f"key {key!r}" if column is None else f"column {column}")
-    message = f"{place}: {error}" + ("" if column is None else f" (key {key!r})")
+    message = f"{place}: {error}" + ("" if column is None or key is ... else f" (key {key!r})")
     if isinstance(error, OverflowError):
         return OutOfRange(message)
     if type(error) in (TypeError, ValueError):

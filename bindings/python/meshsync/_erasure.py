@@ -125,6 +125,7 @@ class ErasureMixin(_core.Space):
         found, notes = dependents(self, table, *keys) if table else ((), [])
         _core.sweep()  # An open snapshot would keep the erased pages.
         values, version, held_by, device, name = _core.erase(self, table, keys, why)
+        _core.purge_views()
         if table is None:
             found, notes = dependents(self, None)
         related = _core.branches(self, table) if table else []

@@ -3,7 +3,8 @@
 
 The extension queues the messages, and a Python thread fetches them. A library thread must not wait
 for the GIL, because the thread that holds the GIL may be waiting for the library.
-The same thread regularly releases the snapshots that are idle or have expired.
+The same thread regularly releases the snapshots that are idle or have expired, and removes erased
+values from query views.
 """
 
 from __future__ import annotations
@@ -31,6 +32,7 @@ def _run() -> None:
         line = _core.Node._log(_SWEEP_MS)
         if time.monotonic() - swept > _SWEEP_MS / 2000:
             _core.sweep()
+            _core.purge_views()
             swept = time.monotonic()
         if line is not None:
             _forward(line)

@@ -51,9 +51,10 @@ from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
 from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
+from ._query import QueryMixin
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
-from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase, TableBase
+from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
 from ._text import Lists, Texts
 from ._txn import TxnMixin
 from ._undo import UndoMixin
@@ -253,6 +254,15 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
         self.close()
 
 
+@functools.lru_cache  # Tables share a query view only if they have the same function.
+def _missing_merge(name: str, merge: str, wanted: int) -> Merge:
+    def missing(values: list[Any]) -> Any:
+        raise MergeMissing(f"table {name} has {len(values)} concurrent values at one key, but "
+                           f"its merge function {merge!r}, version {wanted}, is not "
+                           "registered: register it with @node.merge before you open the table")
+    return missing
+
+
 class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, ErasureMixin,
             BundlesMixin, FoldersMixin, BranchMixin, RulesMixin, ProfileMixin, RolloutMixin,
             FederatedMixin, LineageMixin, _access.AccessMixin):
@@ -315,12 +325,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         version, function = self.node._merges.get(merge, (0, None))
         if function is not None and version == wanted:
             return function
-
-        def missing(values: list[Any]) -> Any:
-            raise MergeMissing(f"table {name} has {len(values)} concurrent values at one key, but "
-                               f"its merge function {merge!r}, version {wanted}, is not "
-                               "registered: register it with @node.merge before you open the table")
-        return missing
+        return _missing_merge(name, merge, wanted)
 
     def table(self, name: str, schema: Mapping[str, Any] | None = None, *,
               key: Mapping[str, Any] | None = None, merge: str | None = None,
@@ -578,7 +583,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                 + table(("peer", "state", "changes it lacks"), peers))
 
 
-class Table(TableBase):
+class Table(QueryMixin):
     """A mutable mapping from keys to values, or to rows if the table has a schema.
 
     Get one from Space.table() to use the latest data, or from `snapshot[name]` to read a snapshot.

@@ -45,6 +45,7 @@ class NodeBase(_core.Node):
         self._network = False
         self._lan_enabled = False
         self._merges: dict[str, tuple[int, Merge]] = {}
+        self._view_limits: dict[tuple[str, str], int] = {}  # By space id and table.
         self._addresses: dict[str, str] = {}
         self._shared = False
         # A client="auto" node applies these when it takes over: listen, peers and lan.

@@ -1,0 +1,180 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Lookups by column and vector search, through the library's query views."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal, NamedTuple
+
+from . import _arguments, _core
+from ._errors import Invalid, Limit
+from ._history import converter, stored_prefix
+from ._table import Key, TableBase
+
+# The positions match the library's enums.
+_METRICS = ("cosine", "dot", "l2")
+_EQUALS = 0
+_Filter = tuple[str, int, tuple[Any, ...]]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Range:
+    """A condition of Table.find() with one or two bounds, such as Range(ge=10, lt=20)."""
+
+    gt: Any = None
+    """The value must be greater than this."""
+    ge: Any = None
+    """The value must be greater than or equal to this."""
+    lt: Any = None
+    """The value must be less than this."""
+    le: Any = None
+    """The value must be less than or equal to this."""
+
+
+class Neighbor(NamedTuple):
+    """A row that Table.nearest() found. A smaller distance is nearer."""
+
+    key: Any
+    distance: float
+
+
+def _filters(where: Mapping[str, Any] | None) -> tuple[_Filter, ...]:
+    if where is None:
+        return ()
+    if not isinstance(where, (dict, Mapping)):
+        raise TypeError(f"where must be a dict from column names to conditions, not {where!r}")
+    found: list[_Filter] = []
+    for name, wanted in where.items():
+        if not isinstance(name, str):
+            raise TypeError(f"a column name must be a str, not {name!r}")
+        if isinstance(wanted, Range):
+            bounds = [(name, how, (bound,)) for how, bound in enumerate(
+                (wanted.lt, wanted.le, wanted.gt, wanted.ge), 1) if bound is not None]
+            if not bounds:
+                raise Invalid(f"the Range for column {name!r} has no bound: give gt, ge, lt or le")
+            found += bounds
+        elif isinstance(wanted, (tuple, slice, range)):
+            raise TypeError(f"the condition {wanted!r} for column {name!r} is ambiguous: pass "
+                            "meshsync.Range(ge=..., lt=...), or a list of the values to accept")
+        else:
+            several = isinstance(wanted, (set, frozenset, list))
+            found.append((name, _EQUALS, tuple(wanted) if several else (wanted,)))
+    return tuple(found)
+
+
+def _elements(vector: Any) -> array[float]:
+    try:
+        if isinstance(vector, (str, bytes, bytearray, Mapping, set, frozenset)):
+            raise TypeError
+        return array("d", vector.reshape(-1).tolist() if getattr(vector, "ndim", 1) > 1
+                     else vector.tolist() if hasattr(vector, "tolist") else vector)
+    except TypeError:
+        raise TypeError(f"vector must be an array or a flat list of numbers, not {vector!r:.80}"
+                        ) from None
+
+
+class QueryMixin(TableBase):
+    """Adds find(), index() and nearest() to tables."""
+
+    _compared: object = None
+    """The description of the columns from which `_own_types` was derived."""
+    _own_types: object = None
+    """The declared types and key, if they differ from those that the table has anyway."""
+
+    def _views(self) -> dict[object, Any]:
+        """Return the views of this table. An earlier version has its own."""
+        past = self._snapshot is not None and self._snapshot.tag is not None
+        tables = vars(self._snapshot if past else self.space.node).setdefault("_query_views", {})
+        views: dict[object, Any] = tables.setdefault((self.space.id, self.name), {})
+        return views
+
+    def _view(self) -> _core.QueryView:
+        """Return the view that all objects share which read the table in the same way."""
+        described = self._describe()[0]
+        if described is not self._compared:
+            plain = converter(self.space, self.name, self._snapshot)._describe()[0]
+            differs = described.key != plain.key or any(
+                pair not in plain.kinds or pair[0] in plain.clashes for pair in self._given)
+            self._own_types = (self._given, described.key) if differs else None
+            self._compared = described
+        views, reading = self._views(), (self._own_types, id(self._merge))
+        if (found := views.get(reading)) is None:
+            limit = self.space.node._view_limits.get((self.space.id, self.name), 0)
+            # Keeping the function keeps its id unique.
+            found = views.setdefault(
+                reading, (_core.QueryView(limit, self._own_types is not None), self._merge))
+        view: _core.QueryView = found[0]
+        return view
+
+    def find(self, where: Mapping[str, Any] | None = None, /, **columns: Any) -> dict[Any, Any]:
+        """Return the rows that meet all conditions, as a dict in key order.
+
+        A condition is a value, None for a missing value, a list or set of values to accept, or a
+        Range. The first query on a column reads the table, and keeps that column in memory.
+
+        Args:
+            where: Conditions by column name, for names that cannot be keywords.
+            **columns: Conditions on columns of the table or of its key.
+
+        Raises:
+            Invalid: A column does not exist.
+            WrongType: A value cannot be compared with its column.
+        """
+        return self._view().find(self, _filters(where) + _filters(columns))
+
+    def index(self, column: str) -> None:
+        """Keep a column sorted in memory, so that conditions on it need not examine every row.
+
+        The index follows all writes. It belongs to this process, and lasts until the node closes.
+
+        Raises:
+            Limit: The index does not fit in the memory that limit_view() allows.
+        """
+        try:
+            self._view().index(self, _arguments.text("column", column))
+        except Limit as error:
+            if error.args[0].endswith("raise the limit"):
+                error.args = (f"{error.args[0]} with table.limit_view()",)
+            raise
+
+    def nearest(self, column: str, vector: Iterable[Any], k: int = 10, *,
+                metric: Literal["cosine", "dot", "l2"] = "cosine",
+                where: Mapping[str, Any] | None = None, prefix: Key = None) -> list[Neighbor]:
+        """Return the keys and distances of the rows nearest to a vector, nearest first.
+
+        The search is exact, and ties are in key order. It skips vectors that have no distance:
+        missing ones, those with NaN or an infinity, and zero vectors for "cosine".
+
+        Args:
+            column: A column of vectors, or of lists of numbers.
+            vector: An array, tensor or list of the same length.
+            k: The maximum number of rows.
+            metric: "cosine" for 1 minus the cosine, "dot" for the negated dot product, or "l2" for
+                the Euclidean distance.
+            where: Search only the rows that meet these conditions. See find().
+            prefix: Search only the keys with this prefix. See keys().
+
+        Raises:
+            Invalid: A column does not exist, or the vector has another length.
+        """
+        if metric not in _METRICS:
+            raise Invalid(f"metric={metric!r} is unknown: use 'cosine', 'dot' or 'l2'")
+        found = self._view().nearest(
+            self, _filters(where), stored_prefix(self, prefix), _arguments.text("column", column),
+            _elements(vector), min(_arguments.integer("k", k, 0), _arguments.U64_MAX),
+            _METRICS.index(metric))
+        return list(map(Neighbor._make, found.items()))
+
+    def limit_view(self, size: int | str) -> None:
+        """Discard the columns and indexes that this process keeps for the table, and set a limit.
+
+        A query whose columns do not fit in the limit scans the table.
+
+        Args:
+            size: Bytes, or a string such as "4GiB". The limit is 1 GiB until it is set.
+        """
+        limit = _arguments.size("size", size, 0, _arguments.U64_MAX)
+        self.space.node._view_limits[self.space.id, self.name] = max(limit, 1)
+        self._views().clear()

@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/**
+ * @file cache.h
+ * @brief The facts that a cache of a collection needs in addition to the change feed.
+ *
+ * Two snapshots of the same generation show the same data at a key, unless the feed has an event
+ * for the key between them, one of its values expired between them, or it has an uncommitted write.
+ * query.h uses these functions. meshsync.h does not include this header.
+ *
+ * Threads: see read.h.
+ */
+#ifndef MESHSYNC_CACHE_H
+#define MESHSYNC_CACHE_H
+
+#include <meshsync/read.h>
+
+MESHSYNC_BEGIN_DECLS
+
+/** How a snapshot reads a collection. It is comparable only within one open node. */
+typedef struct meshsync_cache_state {
+    size_t size;     /**< Set this to the sizeof of the struct. */
+    uint64_t lsn;    /**< Position of the last change in the log that the snapshot reads. */
+    uint64_t now_ms; /**< The Unix time up to which expired values are hidden, or 0 if none are. */
+    /** Changes with the collection's definition and rules, an erasure, and anything else that can
+     * affect keys without an event. Each snapshot of an earlier version has its own generation. */
+    uint8_t generation[MESHSYNC_DIGEST_BYTES];
+    /** The digest of the collection's committed ops, or zeros for an earlier version. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];
+    uint64_t has_rules; /**< 1 if rules apply. They may rank siblings by their authors, so a
+                             control record, such as a key rotation, can select another sibling. */
+} meshsync_cache_state;
+
+/**
+ * Get the state of a collection, which need not exist, in a snapshot.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_EXPIRED
+ * @threads One at a time per snapshot. Reads the store, in a time that does not grow with the
+ *     amount of data.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_cache_get_state(meshsync_snapshot *snapshot, const char *collection,
+                         meshsync_cache_state *state, meshsync_error *error);
+
+/**
+ * Receives a key, possibly several times, and an expiry time in Unix milliseconds or 0. It must not
+ * use the snapshot. An error ends the call, which returns it.
+ */
+typedef meshsync_status (*meshsync_cache_key_fn)(void *user, meshsync_bytes key, uint64_t due_ms);
+
+/**
+ * List the expiry times of all committed values, including siblings, map fields and hidden values.
+ * A snapshot of an earlier version lists none.
+ *
+ * @param[in] key  The only key to examine, or NULL for the whole collection.
+ *
+ * @threads One at a time per snapshot. Reads the keys if the node has ever stored a value with a
+ *     time to live.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cache_expiries(
+    meshsync_snapshot *snapshot, const char *collection, const meshsync_bytes *key,
+    meshsync_cache_key_fn callback, void *user, meshsync_error *error);
+
+/**
+ * List the keys that the snapshot's transaction has written or deleted. Other snapshots list none.
+ *
+ * @threads One at a time per snapshot. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_cache_uncommitted(meshsync_snapshot *snapshot, const char *collection,
+                           meshsync_cache_key_fn callback, void *user, meshsync_error *error);
+
+MESHSYNC_END_DECLS
+
+#endif
