@@ -42,6 +42,8 @@ typedef struct meshsync_query_options {
                                     depend only on the siblings. */
     meshsync_rows_fn progress; /**< Called every few thousand rows that are read, or NULL. */
     void *user;                /**< Passed to `merge` and `progress`. */
+    uint64_t decode; /**< 1 to call `merge` for every key, even one with a plain value, so that it
+        can derive cells from the value. They replace the table's columns. */
 } meshsync_query_options;
 
 /**

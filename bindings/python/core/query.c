@@ -20,6 +20,7 @@ struct core_query {
     /* The call that holds the lock. */
     struct core_table *table;
     struct core_snapshot *source;
+    PyObject *decode; /* Borrowed, or NULL. All calls on one view pass an equivalent function. */
     struct core_cells arguments, merged;
     PyThreadState *state;
     int64_t checked; /* The time slice in which it last checked for Ctrl-C. */
@@ -77,11 +78,58 @@ static int32_t query_progress(void *user, uint64_t rows)
     return interrupted;
 }
 
+static PyObject *query_row(struct core_query *self, meshsync_table *handle, meshsync_bytes key)
+{
+    struct core_table *table = self->table;
+    meshsync_table_row row = {.size = sizeof row};
+    meshsync_error error;
+    if (table->space->node->encrypted) {
+        meshsync_snapshot_release(self->source->handle);
+    }
+    const meshsync_status status =
+        meshsync_table_get(handle, self->source->handle, key, &row, &error);
+    return status != MESHSYNC_OK ? core_raise(status, &error)
+           : core_table_merges(table, row.siblings_count)
+               ? core_table_merged(table, self->source, key)
+           : table->has_columns ? core_row_to(table, handle, &row)
+                                : core_value_to(&row.other);
+}
+
+/* Replaces a row by one cell, "vector", with the doubles that self->decode returns as bytes. */
+static meshsync_status query_decode(struct core_query *self, meshsync_table_row *row)
+{
+    meshsync_table *handle = core_table_borrow(self->table);
+    if (handle == NULL) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    PyObject *value = query_row(self, handle, row->key);
+    core_table_return(self->table, handle);
+    core_cells_release(&self->merged);
+    PyObject *bytes =
+        value == NULL ? NULL : PyObject_CallFunctionObjArgs(self->decode, value, NULL);
+    const char *data = bytes == NULL ? NULL : PyBytes_AsString(bytes);
+    meshsync_cell *cell = data == NULL || core_cells_keep(&self->merged, bytes) != 0
+                              ? NULL
+                              : core_cells_new(&self->merged, 1);
+    if (cell != NULL) {
+        const uint32_t length = (uint32_t)((size_t)PyBytes_Size(bytes) / sizeof(double));
+        *cell = length == 0 ? meshsync_cell_null("vector")
+                            : meshsync_cell_vector("vector", MESHSYNC_KIND_F8, data, length);
+        row->cells = cell;
+        row->cells_count = 1;
+    }
+    Py_XDECREF(bytes);
+    Py_XDECREF(value);
+    return cell == NULL ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+}
+
 static meshsync_status query_merge(void *user, meshsync_table_row *row)
 {
     struct core_query *self = user;
     PyEval_RestoreThread(self->state);
-    const meshsync_status status = core_row_merge(self->table, self->source, &self->merged, row);
+    const meshsync_status status =
+        self->decode != NULL ? query_decode(self, row)
+                             : core_row_merge(self->table, self->source, &self->merged, row);
     self->state = PyEval_SaveThread();
     return status;
 }
@@ -90,12 +138,14 @@ static int query_open(struct core_query *self)
 {
     const struct core_table *table = self->table;
     const meshsync_table_options plain = {.size = sizeof plain, .missing_ok = 1};
-    const meshsync_query_options options = {.size = sizeof options,
-                                            .table = self->declares ? &table->options : &plain,
-                                            .bytes_max = self->bytes_max,
-                                            .merge = table->merge == NULL ? NULL : query_merge,
-                                            .progress = query_progress,
-                                            .user = self};
+    const meshsync_query_options options = {
+        .size = sizeof options,
+        .table = self->declares ? &table->options : &plain,
+        .bytes_max = self->bytes_max,
+        .merge = table->merge == NULL && self->decode == NULL ? NULL : query_merge,
+        .progress = query_progress,
+        .user = self,
+        .decode = self->decode != NULL};
     meshsync_error error;
     if (self->handle != NULL && self->space == table->space->handle) {
         return 0;
@@ -144,23 +194,6 @@ static int query_filter(struct core_query *self, PyObject *given, meshsync_filte
     return cells == NULL ? -1 : 0;
 }
 
-static PyObject *query_row(struct core_query *self, meshsync_table *handle, meshsync_bytes key)
-{
-    struct core_table *table = self->table;
-    meshsync_table_row row = {.size = sizeof row};
-    meshsync_error error;
-    if (table->space->node->encrypted) {
-        meshsync_snapshot_release(self->source->handle);
-    }
-    const meshsync_status status =
-        meshsync_table_get(handle, self->source->handle, key, &row, &error);
-    return status != MESHSYNC_OK ? core_raise(status, &error)
-           : core_table_merges(table, row.siblings_count)
-               ? core_table_merged(table, self->source, key)
-           : table->has_columns ? core_row_to(table, handle, &row)
-                                : core_value_to(&row.other);
-}
-
 /* Returns a dict from the keys of the matches to their distances or rows. */
 static PyObject *query_result(struct core_query *self, bool distances)
 {
@@ -187,7 +220,7 @@ static PyObject *query_result(struct core_query *self, bool distances)
 struct query_request {
     struct core_table *table;
     PyObject *filters; /* NULL to index search.column. */
-    PyObject *prefix;
+    PyObject *prefix, *decode;
     meshsync_search search;
 };
 
@@ -235,6 +268,7 @@ static PyObject *query_run(struct core_query *self, const struct query_request *
         return NULL;
     }
     self->table = request->table;
+    self->decode = request->decode;
     self->source = core_table_source(self->table, true);
     if (self->source != NULL && core_snapshot_lock_long(self->source) == 0) {
         result = query_locked(self, request);
@@ -266,15 +300,15 @@ static PyObject *query_index(struct core_query *self, PyObject *args)
                : NULL;
 }
 
-/* nearest(table, filters, prefix, column, array of doubles, k, metric) */
+/* nearest(table, filters, prefix, column, array of doubles, k, metric[, decode]) */
 static PyObject *query_nearest(struct core_query *self, PyObject *args)
 {
     struct query_request request = {.search.size = sizeof request.search};
     unsigned long long k = 0;
     Py_buffer vector;
-    if (!PyArg_ParseTuple(args, "O!O!Osy*Ki", core.table, &request.table, &PyTuple_Type,
+    if (!PyArg_ParseTuple(args, "O!O!Osy*Ki|O", core.table, &request.table, &PyTuple_Type,
                           &request.filters, &request.prefix, &request.search.column, &vector, &k,
-                          &request.search.metric)) {
+                          &request.search.metric, &request.decode)) {
         return NULL;
     }
     request.search.vector = vector.buf;

@@ -3,8 +3,9 @@
 
 from __future__ import annotations
 
+import struct
 from array import array
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Literal, NamedTuple
 
@@ -75,6 +76,13 @@ def _elements(vector: Any) -> array[float]:
                         ) from None
 
 
+def _search(vector: Any, k: int, metric: str) -> tuple[array[float], int, int]:
+    if metric not in _METRICS:
+        raise Invalid(f"metric={metric!r} is unknown: use 'cosine', 'dot' or 'l2'")
+    return (_elements(vector), min(_arguments.integer("k", k, 0), _arguments.U64_MAX),
+            _METRICS.index(metric))
+
+
 class QueryMixin(TableBase):
     """Adds find(), index() and nearest() to tables."""
 
@@ -90,7 +98,7 @@ class QueryMixin(TableBase):
         views: dict[object, Any] = tables.setdefault((self.space.id, self.name), {})
         return views
 
-    def _view(self) -> _core.QueryView:
+    def _view(self, decode: object = None) -> _core.QueryView:
         """Return the view that all objects share which read the table in the same way."""
         described = self._describe()[0]
         if described is not self._compared:
@@ -99,7 +107,7 @@ class QueryMixin(TableBase):
                 pair not in plain.kinds or pair[0] in plain.clashes for pair in self._given)
             self._own_types = (self._given, described.key) if differs else None
             self._compared = described
-        views, reading = self._views(), (self._own_types, id(self._merge))
+        views, reading = self._views(), (self._own_types, id(self._merge), decode)
         if (found := views.get(reading)) is None:
             limit = self.space.node._view_limits.get((self.space.id, self.name), 0)
             # Keeping the function keeps its id unique.
@@ -159,12 +167,19 @@ class QueryMixin(TableBase):
         Raises:
             Invalid: A column does not exist, or the vector has another length.
         """
-        if metric not in _METRICS:
-            raise Invalid(f"metric={metric!r} is unknown: use 'cosine', 'dot' or 'l2'")
-        found = self._view().nearest(
-            self, _filters(where), stored_prefix(self, prefix), _arguments.text("column", column),
-            _elements(vector), min(_arguments.integer("k", k, 0), _arguments.U64_MAX),
-            _METRICS.index(metric))
+        found = self._view().nearest(self, _filters(where), stored_prefix(self, prefix),
+                                     _arguments.text("column", column), *_search(vector, k, metric))
+        return list(map(Neighbor._make, found.items()))
+
+    def _nearest_decoded(self, decode: Callable[[Any], Any], vector: Iterable[Any], k: int,
+                         metric: str) -> list[Neighbor]:
+        """Search the vectors, or None, that a pure function derives from the table's values."""
+        def packed(value: Any) -> bytes:
+            elements = decode(value)
+            return b"" if elements is None else struct.pack(f"<{len(elements)}d", *elements)
+
+        found = self._view(decode).nearest(self, (), None, "vector", *_search(vector, k, metric),
+                                           packed)
         return list(map(Neighbor._make, found.items()))
 
     def limit_view(self, size: int | str) -> None:

@@ -44,6 +44,10 @@ static meshsync_status query_init(meshsync_query_view *view, const char *table,
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (view->options.decode > (view->options.merge != NULL ? 1u : 0u)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "options: decode must be 0, or 1 with a merge callback");
+    }
     memcpy(view->name, table, strlen(table) + 1);
     if (view->options.bytes_max == 0) {
         view->options.bytes_max = MESHSYNC_QUERY_BYTES_DEFAULT;
@@ -347,6 +351,9 @@ static meshsync_status query_begin(struct msy_query_call *call, meshsync_query_v
         meshsync_cache_get_state(snapshot, view->name, &call->state, call->error);
     if (status == MESHSYNC_OK) {
         status = meshsync_table_get_info(view->table, snapshot, &call->info, call->error);
+    }
+    if (view->options.decode != 0) {
+        call->info.columns_count = view->declared.columns_count = 0;
     }
     if (view->declared.key_count > 0) {
         call->info.key = view->declared.key;

@@ -208,6 +208,7 @@ static meshsync_status rows_merge(struct msy_query_call *call, meshsync_table_ro
                             "the merge callback returned a cell without a name or data");
         }
     }
+    row->is_row = 1;
     row->cells = merged.cells;
     row->cells_count = merged.cells_count;
     return MESHSYNC_OK;
@@ -232,6 +233,9 @@ meshsync_status msy_rows_read(struct msy_query_call *call, meshsync_scan *scan,
                                                                                 : status;
     }
     call->rows_read += 1;
+    if (view->options.decode != 0) {
+        return rows_merge(call, row);
+    }
     if (row->is_row == 0) {
         return msy_fail(
             call->error, MESHSYNC_E_TYPE,
