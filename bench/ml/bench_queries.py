@@ -5,6 +5,7 @@ The table is `flights` of nycflights13 (CC0), which Hadley Wickham compiled from
 Bureau of Transportation Statistics. Name some of PARTS to run only those, and store nothing.
 """
 
+import ctypes
 import importlib.util
 import sys
 import tempfile
@@ -41,7 +42,60 @@ def whole_table(space, flights, frame):
                            at_most=1.2)]
 
 
-PARTS = [whole_table]
+def few_rows(space, flights, frame):
+    lazy = flights.lazy()
+    with connect() as db:
+        def ask(query, count, table):  # DuckDB finds the table among the local variables.
+            assert db.sql(query.format('"table"')).to_arrow_table().num_rows == count
+
+        def after_write():
+            flights[7] = flights[7]
+            ask(limit, 5, flights)
+
+        limit, by_key = "select * from {} limit 5", "select * from {} where id = 200000"
+        cases = {
+            "`LIMIT 5` from DuckDB": lambda: ask(limit, 5, flights),
+            "A write, then `LIMIT 5`": after_write,
+            "`LIMIT 5`, first query of a table object": lambda: ask(limit, 5, space.table("flights")),
+            "`LIMIT 5` through `lazy()`": lambda: ask(limit, 5, lazy),
+            "One key from DuckDB, through `lazy()`": lambda: ask(by_key, 1, lazy)}
+        full, column, *times = milliseconds(
+            flights.columns, lambda: flights.columns(names=["dep_delay"]), *cases.values())
+    return [*(harness.result(title, "ms", own, "one full read", full, at_most=0.05)
+              for title, own in zip(cases, times, strict=True)),
+            harness.result("Reading one column", "ms", column, "one full read", full)]
+
+
+class Mallinfo(ctypes.Structure):
+    _fields_ = [(name, ctypes.c_size_t) for name in (
+        "arena", "ordblks", "smblks", "hblks", "hblkhd", "usmblks", "fsmblks", "uordblks",
+        "fordblks", "keepcost")]
+
+
+def heap_mb():
+    mallinfo2 = ctypes.CDLL(None).mallinfo2
+    mallinfo2.restype = Mallinfo
+    info = mallinfo2()
+    return (info.uordblks + info.hblkhd) / 1e6
+
+
+def heap(space, flights, frame):
+    with tempfile.TemporaryDirectory() as folder:
+        with ms.open(f"{folder}/node", network=False) as node:
+            for name, copies in (("tenfold", 10), ("once", 1)):
+                table = node.space("lab").table(name, key={"id": "i8"})
+                for copy in range(copies):
+                    table.load(frame.assign(id=frame["id"] + copy * len(frame)))
+        peaks = []
+        with ms.open(f"{folder}/node", read_only=True) as node:  # It does no background work.
+            for name in ("tenfold", "once"):
+                before = heap_mb()
+                peaks.append(max(heap_mb() for _ in node.space("lab").table(name).batches()) - before)
+    return [harness.result("Heap while streaming ten times the rows", "MB", round(peaks[0], 1),
+                           "the table itself", round(peaks[1], 1), at_most=1)]
+
+
+PARTS = [whole_table, few_rows, heap]
 
 
 def measure(folder, names):

@@ -124,6 +124,53 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_to_arrow(
     meshsync_table *table, meshsync_snapshot *snapshot, const meshsync_arrow_options *options,
     struct ArrowSchema *schema, struct ArrowArray *array, meshsync_error *error);
 
+/**
+ * Open a stream of the rows that meshsync_table_to_arrow() would return, with the same schema. Its
+ * memory does not grow with the number of rows.
+ *
+ * The call reads the first batch. The stream reads the others through its own snapshot of the same
+ * state, so @p table, @p snapshot and @p options need not outlive the call. It resumes that
+ * snapshot when it has expired, and omits the values that were erased before their batch is read.
+ * It fails if the state was compacted or the node was closed. A transaction's snapshot cannot be
+ * shared, so the call then reads all batches.
+ *
+ * Undeclared members and keys that are not UTF-8 make the schema depend on the rows. The first
+ * stream of a table handle scans for them, and later ones check only the changes since. If there
+ * are any, the call reads all rows to find the types. Selecting declared columns of a table with a
+ * typed key avoids both. The callbacks in @p options run only during the call, and the stream keeps
+ * the merged rows in memory.
+ *
+ * @param[in]  options     The options, or NULL. `keys` and descending ranges are not supported.
+ * @param[in]  batch_rows  The number of rows in each batch but the last. With 0, batches grow from
+ *                         256 rows to 65,536 rows or about 4 MiB. No batch is empty.
+ * @param[out] stream      Receives the stream. Call its release callback, even after the node is
+ *     closed. Any thread may use it, one at a time, but not while the node is being closed.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_TYPE       As for meshsync_table_to_arrow(). A later batch can also fail.
+ * @retval MESHSYNC_E_INVALID    A selected column is repeated or does not exist.
+ * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
+ * @threads One at a time per table and snapshot. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_stream(
+    meshsync_table *table, meshsync_snapshot *snapshot, const meshsync_arrow_options *options,
+    uint32_t batch_rows, struct ArrowArrayStream *stream, meshsync_error *error);
+
+/**
+ * Get the status with which a stream from meshsync_table_stream() has failed, for which the Arrow
+ * interface has only an errno value. The call also releases the pages of the stream's snapshot if
+ * it has expired or precedes an erasure, so call it periodically for a stream that may stay idle.
+ *
+ * @retval MESHSYNC_OK           No read has failed.
+ * @retval MESHSYNC_E_FORGOTTEN  Compaction has discarded the state.
+ * @retval MESHSYNC_E_INVALID    The stream was released, or has another origin.
+ * @threads One at a time per stream. Reads the store.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_table_stream_check(struct ArrowArrayStream *stream, meshsync_error *error);
+
 /** What a load does if several input rows have the same key. */
 typedef enum meshsync_duplicates {
     MESHSYNC_DUPLICATES_REFUSE = 0, /**< Fail. */
@@ -166,6 +213,9 @@ typedef struct meshsync_load_options {
                                           key comes again. A load of the same input then skips
                                           them, so that they never replace a stored row. */
     size_t superseded_len;           /**< Its size in bytes. Rows beyond it are not marked. */
+    uint64_t generate_keys;          /**< 1 to give each row a new text key, which is unique across
+                                          nodes and sorts by the time of the load and then by the
+                                          row's position. Not with `key` or a typed key. Since 0.4. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */

@@ -309,6 +309,17 @@ static bool snapshot_is_younger(const meshsync_snapshot *snapshot, uint64_t age_
            msy_node_mono_ms(node) - snapshot->opened_ms <= age_ms;
 }
 
+void msy_snapshot_expire(meshsync_snapshot *snapshot)
+{
+    if (snapshot->open && !snapshot->past) {
+        snapshot->shown_ms = snapshot->view.now_ms;
+        if (msy_history_last_lsn(snapshot->txn, &snapshot->shown_lsn) != MESHSYNC_OK) {
+            snapshot->shown_lsn = 0;
+        }
+    }
+    msy_snapshot_unpin(snapshot);
+}
+
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error)
 {
     uint64_t age_ms_max = snapshot->space->node->options.snapshot_ms_max;
@@ -318,13 +329,7 @@ meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *
          snapshot_is_younger(snapshot, age_ms_max))) {
         return MESHSYNC_OK;
     }
-    if (snapshot->open && !snapshot->past) {
-        snapshot->shown_ms = snapshot->view.now_ms;
-        if (msy_history_last_lsn(snapshot->txn, &snapshot->shown_lsn) != MESHSYNC_OK) {
-            snapshot->shown_lsn = 0;
-        }
-    }
-    msy_snapshot_unpin(snapshot);
+    msy_snapshot_expire(snapshot);
     return msy_fail(error, MESHSYNC_E_EXPIRED,
                     "the snapshot expired after %llu ms: open a new one, or raise snapshot_ms_max",
                     (unsigned long long)age_ms_max);

@@ -67,6 +67,8 @@ meshsync_status msy_snapshot_rewind(meshsync_snapshot *snapshot, const struct ms
 void msy_snapshot_free(meshsync_snapshot *snapshot);
 /* If the snapshot is too old, releases its store transaction and returns E_EXPIRED. */
 meshsync_status msy_snapshot_check(meshsync_snapshot *snapshot, meshsync_error *error);
+/* Releases the pages of a snapshot, whatever its age. It can then be resumed. */
+void msy_snapshot_expire(meshsync_snapshot *snapshot);
 /* Moves a snapshot to the current state. Returns E_STATE if a newer state exists and
  * snapshot->holds is above 0. */
 meshsync_status msy_snapshot_renew(meshsync_snapshot *snapshot, meshsync_error *error);

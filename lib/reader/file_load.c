@@ -580,9 +580,9 @@ static bool load_choose_key(struct load *load, const meshsync_load_options *opti
     struct file_load *file = load->file;
     const meshsync_table_info *table = &file->table;
     const size_t usual = table->key_count > 0 ? table->key_count : 1;
-    const size_t count = file->key_fn != NULL     ? 0
-                         : options->key_count > 0 ? options->key_count
-                                                  : usual;
+    const size_t count = file->key_fn != NULL || options->generate_keys != 0 ? 0
+                         : options->key_count > 0                            ? options->key_count
+                                                                             : usual;
     if (count > MESHSYNC_KEY_COLUMNS_MAX) {
         (void)snprintf(file->message, FILE_MESSAGE_BYTES,
                        "the key of a file has at most %d columns", MESHSYNC_KEY_COLUMNS_MAX);

@@ -12,7 +12,7 @@ enum { BUILDER_ALIGN_BYTES = 64, BUILDER_FORMAT_BYTES = 16, BUILDER_METADATA_BYT
 
 /* ---- Buffers ---- */
 
-static bool builder_grow(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer, size_t more)
+bool msy_arrow_grow(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer, size_t more)
 {
     if (more > SIZE_MAX / 4 || buffer->len > SIZE_MAX / 4) {
         return false;
@@ -32,18 +32,6 @@ static bool builder_grow(struct msy_alloc *alloc, struct msy_arrow_buffer *buffe
     }
     *buffer = (struct msy_arrow_buffer){block, block + shift, buffer->len, cap};
     return true;
-}
-
-/* Appends n uninitialized bytes and returns them, or NULL if memory runs out. At least 8 more bytes
- * may be written behind them. */
-static inline uint8_t *builder_extend(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer,
-                                      size_t n)
-{
-    if (n + 8 > buffer->cap - buffer->len && !builder_grow(alloc, buffer, n + 8)) {
-        return NULL;
-    }
-    buffer->len += n;
-    return buffer->data + buffer->len - n;
 }
 
 static void builder_drop(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer)
@@ -70,18 +58,6 @@ static size_t builder_width(const meshsync_type *type)
     }
 }
 
-static inline meshsync_status builder_add_offset(struct msy_arrow_builder *builder)
-{
-    const int64_t end =
-        builder->items != NULL ? builder->items->length : (int64_t)builder->data.len;
-    uint8_t *out = builder_extend(builder->alloc, &builder->offsets, sizeof end);
-    if (out == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    memcpy(out, &end, sizeof end);
-    return MESHSYNC_OK;
-}
-
 struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const meshsync_type *type)
 {
     struct msy_arrow_builder *builder = (struct msy_arrow_builder *)msy_new(alloc, sizeof *builder);
@@ -90,14 +66,14 @@ struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const m
     }
     *builder =
         (struct msy_arrow_builder){.alloc = alloc, .type = *type, .width = builder_width(type)};
-    bool good = builder->width > 0 || builder_add_offset(builder) == MESHSYNC_OK;
+    bool good = builder->width > 0 || msy_arrow_add_offset(builder) == MESHSYNC_OK;
     if (good && type->lists > 0) {
         meshsync_type item = *type;
         item.lists -= 1;
         builder->items = msy_arrow_builder_new(alloc, &item);
         good = builder->items != NULL;
     } else if (good) {
-        good = builder_grow(alloc, &builder->data, 0); /* Some consumers refuse a NULL buffer. */
+        good = msy_arrow_grow(alloc, &builder->data, 0); /* Some consumers refuse a NULL buffer. */
     }
     if (!good) {
         msy_arrow_builder_free(builder);
@@ -116,6 +92,18 @@ void msy_arrow_builder_free(struct msy_arrow_builder *builder)
     }
 }
 
+size_t msy_arrow_builder_bytes(const struct msy_arrow_builder *builder, int64_t length)
+{
+    if (builder != NULL && builder->width > 0) {
+        return builder->width * (size_t)length;
+    }
+    return (size_t)length * sizeof(int64_t) +
+           (builder == NULL ? 0
+            : builder->items != NULL
+                ? msy_arrow_builder_bytes(builder->items, builder->items->length)
+                : builder->data.len);
+}
+
 static meshsync_status builder_add_items(struct msy_arrow_builder *items, const meshsync_cell *list)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -132,10 +120,10 @@ meshsync_status msy_arrow_builder_add(struct msy_arrow_builder *builder, const m
     builder->length += 1;
     if (builder->items != NULL) {
         const meshsync_status status = builder_add_items(builder->items, cell);
-        return status == MESHSYNC_OK ? builder_add_offset(builder) : status;
+        return status == MESHSYNC_OK ? msy_arrow_add_offset(builder) : status;
     }
     const size_t len = builder->width > 0 ? builder->width : cell->bytes.len;
-    uint8_t *out = builder_extend(builder->alloc, &builder->data, len);
+    uint8_t *out = msy_arrow_extend(builder->alloc, &builder->data, len);
     if (out == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
@@ -143,7 +131,7 @@ meshsync_status msy_arrow_builder_add(struct msy_arrow_builder *builder, const m
         if (len > 0) {
             memcpy(out, cell->bytes.data, len);
         }
-        return builder->width == 0 ? builder_add_offset(builder) : MESHSYNC_OK;
+        return builder->width == 0 ? msy_arrow_add_offset(builder) : MESHSYNC_OK;
     }
     if (kind == MESHSYNC_KIND_F8) {
         memcpy(out, &cell->real, sizeof cell->real);
@@ -159,7 +147,7 @@ meshsync_status msy_arrow_builder_add(struct msy_arrow_builder *builder, const m
 static bool builder_cover(struct msy_arrow_builder *builder, int64_t length)
 {
     const size_t more = (size_t)(length + 7) / 8 - builder->validity.len;
-    uint8_t *out = builder_extend(builder->alloc, &builder->validity, more);
+    uint8_t *out = msy_arrow_extend(builder->alloc, &builder->validity, more);
     if (out != NULL) {
         memset(out, 0xff, more);
     }
@@ -169,9 +157,9 @@ static bool builder_cover(struct msy_arrow_builder *builder, int64_t length)
 static meshsync_status builder_add_null(struct msy_arrow_builder *builder)
 {
     if (builder->width == 0) {
-        return builder_add_offset(builder);
+        return msy_arrow_add_offset(builder);
     }
-    uint8_t *out = builder_extend(builder->alloc, &builder->data, builder->width);
+    uint8_t *out = msy_arrow_extend(builder->alloc, &builder->data, builder->width);
     if (out == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }

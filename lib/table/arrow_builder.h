@@ -29,10 +29,39 @@ struct msy_arrow_builder {
     struct msy_arrow_builder *items; /* Owned. The items of a list. */
 };
 
+bool msy_arrow_grow(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer, size_t more);
+
+/* Appends n uninitialized bytes and returns them, or NULL if memory runs out. At least 8 more bytes
+ * may be written behind them. */
+static inline uint8_t *msy_arrow_extend(struct msy_alloc *alloc, struct msy_arrow_buffer *buffer,
+                                        size_t n)
+{
+    if (n + 8 > buffer->cap - buffer->len && !msy_arrow_grow(alloc, buffer, n + 8)) {
+        return NULL;
+    }
+    buffer->len += n;
+    return buffer->data + buffer->len - n;
+}
+
+/* Ends a value in a column that has offsets. */
+static inline meshsync_status msy_arrow_add_offset(struct msy_arrow_builder *builder)
+{
+    const int64_t end =
+        builder->items != NULL ? builder->items->length : (int64_t)builder->data.len;
+    uint8_t *out = msy_arrow_extend(builder->alloc, &builder->offsets, sizeof end);
+    if (out == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(out, &end, sizeof end);
+    return MESHSYNC_OK;
+}
+
 /* Returns an empty builder for a valid type, or NULL if memory runs out. */
 struct msy_arrow_builder *msy_arrow_builder_new(struct msy_alloc *alloc, const meshsync_type *type);
 /* builder may be NULL. */
 void msy_arrow_builder_free(struct msy_arrow_builder *builder);
+/* Estimates the size of the column once it is padded to `length` values. builder may be NULL. */
+size_t msy_arrow_builder_bytes(const struct msy_arrow_builder *builder, int64_t length);
 /* Appends a valid cell that has exactly the builder's type. */
 meshsync_status msy_arrow_builder_add(struct msy_arrow_builder *builder, const meshsync_cell *cell);
 /* Appends missing values until the column has this length. */

@@ -109,3 +109,22 @@ bool msy_items_next(struct msy_items *items, meshsync_cell *item)
     }
     return true;
 }
+
+/* The recursion is limited by MESHSYNC_LISTS_MAX. */
+meshsync_cell *msy_cells_copy(struct msy_arena *arena, size_t *bytes, const meshsync_cell *cells,
+                              size_t count)
+{
+    meshsync_cell *copy = msy_arena_take(arena, count * sizeof *copy);
+    for (size_t i = 0; copy != NULL && i < count; i++) {
+        const size_t items = cells[i].items_count;
+        *bytes += sizeof *copy + cells[i].bytes.len;
+        copy[i] = cells[i];
+        copy[i].items = items > 0 ? msy_cells_copy(arena, bytes, cells[i].items, items) : NULL;
+        if ((items > 0 && copy[i].items == NULL) ||
+            (cells[i].bytes.data != NULL && (copy[i].bytes.data = (const uint8_t *)msy_arena_text(
+                                                 arena, cells[i].bytes)) == NULL)) {
+            return NULL;
+        }
+    }
+    return copy;
+}

@@ -5,11 +5,17 @@
 #define MSY_TABLE_CELL_ITEMS_H
 
 #include "base/json_scan.h"
+#include "table/arena.h"
 #include "table/cell_type.h"
 
 /* Returns NULL, or the reason why a cell is malformed. The items of a list are not checked. Unlike
  * a column's type, a cell's type may have an empty dimension, and a list may have any kind. */
 const char *msy_cell_check(const meshsync_cell *cell);
+
+/* Copies valid cells with their bytes and items, but not their names, and adds the size to *bytes.
+ * Returns NULL if memory runs out. */
+meshsync_cell *msy_cells_copy(struct msy_arena *arena, size_t *bytes, const meshsync_cell *cells,
+                              size_t count);
 
 struct msy_items {
     const meshsync_cell *cell;

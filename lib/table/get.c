@@ -187,32 +187,52 @@ meshsync_status msy_table_get(meshsync_table *table, meshsync_snapshot *snapshot
     return status == MESHSYNC_OK ? get_entry(table, at, &entry, true, row, error) : status;
 }
 
-meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshsync_table_row *row,
-                               meshsync_error *error)
+meshsync_status msy_table_step(meshsync_table *table, meshsync_scan *scan,
+                               struct msy_table_step *step, meshsync_error *error)
 {
-    const struct msy_table_view at = get_view(scan->snapshot);
-    meshsync_entry entry;
-    *row = (meshsync_table_row){.size = sizeof *row};
-    meshsync_status status = msy_catalog_refresh(&table->catalog, at, error);
-    const bool entered = status == MESHSYNC_OK && msy_scanner_enter(&scan->walk, &entry);
-    if (status == MESHSYNC_OK && !entered) {
-        status = msy_scanner_next(&scan->walk, &entry, error);
+    meshsync_status status = msy_catalog_refresh(&table->catalog, get_view(scan->snapshot), error);
+    step->key = msy_bytes(NULL, 0);
+    step->entered = status == MESHSYNC_OK && table->catalog.type != MESHSYNC_REGISTER &&
+                    msy_scanner_enter(&scan->walk, &step->entry);
+    if (status == MESHSYNC_OK && !step->entered) {
+        status = msy_scanner_next(&scan->walk, &step->entry, error);
     }
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_END ? msy_fail(error, status, "there are no more rows")
                                         : status;
     }
-    meshsync_bytes path = entry.key;
-    (void)msy_path_next(&path, table->key, &row->key); /* The scan has validated the path. */
+    meshsync_bytes path = step->entry.key;
+    (void)msy_path_next(&path, table->key, &step->key); /* The scan has validated the path. */
     if (path.len > 0) {
-        table->reader.key = row->key;
+        table->reader.key = step->key;
         return msy_row_fail(&table->reader, NULL, MESHSYNC_E_TYPE,
                             "the key holds the data of another type of collection", error);
     }
-    table->reader.entered = entered ? &scan->walk : NULL;
-    status = get_entry(table, at, &entry, false, row, error);
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_table_read_step(meshsync_table *table, meshsync_scan *scan,
+                                    struct msy_table_step *step, meshsync_table_row *row,
+                                    meshsync_error *error)
+{
+    *row = (meshsync_table_row){.size = sizeof *row, .key = step->key};
+    table->reader.entered = step->entered ? &scan->walk : NULL;
+    const meshsync_status status =
+        get_entry(table, get_view(scan->snapshot), &step->entry, false, row, error);
     table->reader.entered = NULL;
     return status;
+}
+
+meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshsync_table_row *row,
+                               meshsync_error *error)
+{
+    struct msy_table_step step;
+    const meshsync_status status = msy_table_step(table, scan, &step, error);
+    if (status != MESHSYNC_OK) {
+        *row = (meshsync_table_row){.size = sizeof *row, .key = step.key};
+        return status;
+    }
+    return msy_table_read_step(table, scan, &step, row, error);
 }
 
 /* Copies a row to the application's struct. Some members are set even after a failure. */

@@ -426,6 +426,26 @@ meshsync_status meshsync_table_open(meshsync_space *space, const char *name,
     return status;
 }
 
+meshsync_table *msy_table_open_reader(const meshsync_table *table)
+{
+    meshsync_table *made = msy_table_new(table->space, msy_key_name(table->name));
+    if (made == NULL) {
+        return NULL;
+    }
+    made->handle = msy_handle_new(MSY_HANDLE_TABLE, made);
+    if (made->handle == NULL ||
+        (table->declared != NULL && msy_layout_parse(made->catalog.alloc, table->declared->encoding,
+                                                     &made->declared) != MESHSYNC_OK)) {
+        msy_table_free(made);
+        return NULL;
+    }
+    made->catalog.widens = table->catalog.widens;
+    msy_catalog_declare(&made->catalog, made->declared);
+    made->owned.release = table_release_owned;
+    msy_node_own(table->space->node, &made->owned);
+    return (meshsync_table *)made->handle;
+}
+
 void meshsync_table_close(meshsync_table *table)
 {
     if (table != NULL && msy_table_acquire(table, &table, NULL) == MESHSYNC_OK) {

@@ -4,6 +4,7 @@
 #define MSY_TABLE_HANDLE_H
 
 #include "table/row_read.h"
+#include "table/survey.h"
 #include "table/table.h"
 #include "table/txn_rows.h"
 
@@ -45,7 +46,24 @@ struct meshsync_table {
 
     struct msy_arena key_arenas[2]; /* For packing and for reading keys. */
     struct msy_buf packed_key;
+
+    struct msy_survey survey;
 };
+
+/* The two halves of msy_table_next(): finding the next row, and reading its cells. */
+struct msy_table_step {
+    meshsync_entry entry;
+    meshsync_bytes key;
+    bool entered; /* See msy_scanner_enter(). */
+};
+meshsync_status msy_table_step(meshsync_table *table, meshsync_scan *scan,
+                               struct msy_table_step *step, meshsync_error *error);
+meshsync_status msy_table_read_step(meshsync_table *table, meshsync_scan *scan,
+                                    struct msy_table_step *step, meshsync_table_row *row,
+                                    meshsync_error *error);
+
+/* Opens a handle that reads as `table` does, and must not write. Returns NULL without memory. */
+meshsync_table *msy_table_open_reader(const meshsync_table *table);
 
 /* Allocates a table object without a handle, or returns NULL. It knows no columns yet. */
 meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name);

@@ -206,6 +206,9 @@ static meshsync_status load_key(struct msy_load *load, struct msy_load_place at)
     bool separated = false;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_reset(&load->key);
+    if (load->options.generate_keys != 0) {
+        return msy_load_generate_key(load, at.batch->position + (uint64_t)at.index);
+    }
     for (uint32_t i = 0; i < load->key_count; i++) {
         meshsync_cell *cell = &cells[typed ? i : 0];
         status = load_read(load, at, load->key_inputs[i], cell);
@@ -639,7 +642,7 @@ static meshsync_status load_options(const meshsync_load_options *given,
     if ((uint32_t)options->mode > MESHSYNC_ROW_UPDATE ||
         (uint32_t)options->duplicates > MESHSYNC_DUPLICATES_LAST ||
         (uint32_t)(options->skip_missing_keys | options->add_columns | options->check_only) > 1 ||
-        (options->mass | options->rewrite | options->keep_nan) > 1 ||
+        (options->mass | options->rewrite | options->keep_nan | options->generate_keys) > 1 ||
         options->ack < MESHSYNC_ACK_QUEUED) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: mode, duplicates, ack or a flag is outside its range");

@@ -13,6 +13,8 @@
 #include "table/layout.h"
 #include "table/load_commit.h"
 
+enum { MSY_LOAD_STEM_BYTES = 24 };
+
 /* A column that the load stores. */
 struct msy_load_column {
     uint32_t input; /* Its position in the input. */
@@ -78,6 +80,7 @@ struct msy_load {
     uint32_t key_count;
     meshsync_column
         typed_key[MESHSYNC_KEY_COLUMNS_MAX]; /* The first has no name if keys are text. */
+    char key_stem[MSY_LOAD_STEM_BYTES];      /* How generated keys begin. */
     uint32_t line_input;                     /* MSY_NAME_ABSENT if there is none. */
     bool by_column;
     bool guards; /* True if stored rows must be checked for values that the load would remove. */
@@ -109,6 +112,10 @@ struct msy_load_place {
 
 /* Makes the plan from load->schema. The caller has acquired the table (load_plan.c). */
 meshsync_status msy_load_plan(struct msy_load *load, meshsync_table *table);
+/* Chooses load->key_stem while load->snapshot is open, and appends a row's generated key to
+ * load->key (load_keys.c). */
+meshsync_status msy_load_choose_stem(struct msy_load *load, const char *table);
+meshsync_status msy_load_generate_key(struct msy_load *load, uint64_t position);
 /* Sorts at least one row, and sets `order` (load_sort.c). */
 void msy_load_sort(struct msy_load_row *rows, uint32_t count);
 /* Sorts the group, resolves repeated keys, and writes it (load_write.c). */

@@ -44,6 +44,20 @@ static meshsync_status plan_find(struct msy_load *load, const char *name, uint32
                     shown, list[0] != '\0' ? list : "none");
 }
 
+static meshsync_status plan_generated_key(struct msy_load *load, const meshsync_table_info *info,
+                                          const char *table)
+{
+    const char *problem =
+        info->key_count > 0           ? "the table has a typed key: use a table without one"
+        : load->options.key_count > 0 ? "key columns were given too: leave them out"
+        : msy_name_index_find(&load->input_names, msy_key_name("key")) != MSY_NAME_ABSENT
+            ? "the input has a column \"key\": rename or drop it"
+            : NULL;
+    return problem != NULL ? msy_fail(&load->error, MESHSYNC_E_INVALID,
+                                      "cannot generate keys, because %s", problem)
+                           : msy_load_choose_stem(load, table);
+}
+
 static meshsync_status plan_key(struct msy_load *load, const meshsync_table_info *info,
                                 struct plan_input *inputs)
 {
@@ -223,7 +237,9 @@ static meshsync_status plan_columns(struct msy_load *load, meshsync_table *table
         info->key = declared->key;
         info->key_count = declared->key_count;
     }
-    meshsync_status status = plan_key(load, info, inputs);
+    meshsync_status status = load->options.generate_keys != 0
+                                 ? plan_generated_key(load, info, msy_table_name(table))
+                                 : plan_key(load, info, inputs);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -3,6 +3,7 @@
  * transactions. */
 #include "api/check_arguments.h"
 #include "base/dynamic_array.h"
+#include "table/cell_items.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/load.h"
@@ -100,23 +101,6 @@ static bool write_copy_bytes(struct msy_load_copies *copies, meshsync_bytes *byt
            (bytes->data = (const uint8_t *)msy_arena_text(&copies->arena, *bytes)) != NULL;
 }
 
-/* Returns NULL if memory runs out. The recursion is limited by MESHSYNC_LISTS_MAX. */
-static const meshsync_cell *write_copy_cells(struct msy_load_copies *copies,
-                                             const meshsync_cell *cells, size_t count)
-{
-    meshsync_cell *copy = msy_arena_take(&copies->arena, count * sizeof *copy);
-    copies->bytes += count * sizeof *copy;
-    for (size_t i = 0; copy != NULL && i < count; i++) {
-        copy[i] = cells[i];
-        const size_t items = cells[i].items_count;
-        copy[i].items = items > 0 ? write_copy_cells(copies, cells[i].items, items) : NULL;
-        if ((items > 0 && copy[i].items == NULL) || !write_copy_bytes(copies, &copy[i].bytes)) {
-            return NULL;
-        }
-    }
-    return copy;
-}
-
 static meshsync_status write_read_cells(struct msy_load *load, struct msy_load_place at)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -136,7 +120,7 @@ static meshsync_status write_defer(struct msy_load *load, struct msy_load_row *r
     if (status != MESHSYNC_OK) {
         return status;
     }
-    copy.cells = write_copy_cells(copies, load->cells, load->columns_count);
+    copy.cells = msy_cells_copy(&copies->arena, &copies->bytes, load->cells, load->columns_count);
     if (copy.cells == NULL || !write_copy_bytes(copies, &copy.key) ||
         !msy_array_grow(load->alloc, &copies->items, &copies->cap, copies->count + 1,
                         sizeof copy)) {

@@ -22,16 +22,6 @@ struct row_writer {
     size_t items;
 };
 
-static bool kind_has_length(int32_t kind)
-{
-    return kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_JSON;
-}
-
-static bool kind_is_unsigned(int32_t kind)
-{
-    return kind == MESHSYNC_KIND_BOOL || (kind >= MESHSYNC_KIND_U1 && kind <= MESHSYNC_KIND_U8);
-}
-
 static void row_write_cells(struct row_writer *writer, const meshsync_cell *cells, size_t count);
 
 static void row_write_cell(struct row_writer *writer, const meshsync_cell *cell)
@@ -49,7 +39,7 @@ static void row_write_cell(struct row_writer *writer, const meshsync_cell *cell)
         row_write_cells(writer, cell->items, cell->items_count);
     } else if (cell->type.dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL) {
         (void)msy_buf_append(out, cell->bytes.data, cell->bytes.len);
-    } else if (kind_has_length(kind)) {
+    } else if (msy_kind_has_length(kind)) {
         out->len += msy_put_varint(at, cell->bytes.len);
         (void)msy_buf_append(out, cell->bytes.data, cell->bytes.len);
     } else if (msy_kind_is_float(kind)) {
@@ -60,7 +50,7 @@ static void row_write_cell(struct row_writer *writer, const meshsync_cell *cell)
     } else {
         uint64_t bits = (uint64_t)cell->integer;
         out->len +=
-            msy_put_varint(at, kind_is_unsigned(kind) ? bits : bits << 1 ^ (0 - (bits >> 63)));
+            msy_put_varint(at, msy_kind_is_unsigned(kind) ? bits : bits << 1 ^ (0 - (bits >> 63)));
     }
 }
 
@@ -239,8 +229,8 @@ static void row_read_cell(struct row_reader *reader, const meshsync_type *type, 
     cell->type = *type;
     if (type->lists > 0) {
         row_read_list(reader, cell);
-    } else if (type->dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL || kind_has_length(kind)) {
-        if (kind_has_length(kind)) {
+    } else if (type->dims_count > 0 || kind == MESHSYNC_KIND_DECIMAL || msy_kind_has_length(kind)) {
+        if (msy_kind_has_length(kind)) {
             (void)msy_cursor_varint(cursor, &number);
         } else {
             number = type->dims_count > 0 ? msy_type_elements(type) * msy_kind_bytes(kind)
@@ -255,8 +245,7 @@ static void row_read_cell(struct row_reader *reader, const meshsync_type *type, 
             msy_element_read(kind, at, cell);
         }
     } else if (msy_cursor_varint(cursor, &number)) {
-        cell->integer =
-            (int64_t)(kind_is_unsigned(kind) ? number : number >> 1 ^ (0 - (number & 1)));
+        cell->integer = msy_row_integer(kind, number);
         cursor->failed = !msy_integer_fits(kind, cell->integer);
     }
 }

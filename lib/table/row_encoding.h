@@ -16,6 +16,22 @@ enum {
     MSY_ROW_ITEMS_MAX = 1 << 20
 };
 
+static inline bool msy_kind_has_length(int32_t kind)
+{
+    return kind >= MESHSYNC_KIND_STR && kind <= MESHSYNC_KIND_JSON;
+}
+
+static inline bool msy_kind_is_unsigned(int32_t kind)
+{
+    return kind == MESHSYNC_KIND_BOOL || (kind >= MESHSYNC_KIND_U1 && kind <= MESHSYNC_KIND_U8);
+}
+
+/* Returns the integer that a stored varint stands for. */
+static inline int64_t msy_row_integer(int32_t kind, uint64_t stored)
+{
+    return (int64_t)(msy_kind_is_unsigned(kind) ? stored : stored >> 1 ^ (0 - (stored & 1)));
+}
+
 /* Encodes one cell for each column of the layout, in order. Each is missing or has exactly its
  * column's type. Replaces the content of `out`, into which *value then points. Returns E_LIMIT or
  * E_NO_MEMORY, with a message that has no key. Give `out` twice the size limit of a value. */

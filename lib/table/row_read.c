@@ -200,7 +200,7 @@ static meshsync_status read_untyped(struct msy_row_reader *reader, uint32_t plac
 
 /* ---- Stored rows ---- */
 
-static void read_map_layout(const struct msy_catalog *catalog, struct msy_cached_layout *cached)
+void msy_row_map_layout(const struct msy_catalog *catalog, struct msy_cached_layout *cached)
 {
     const struct msy_layout *layout = cached->layout;
     cached->extras = 0;
@@ -254,7 +254,7 @@ static meshsync_status read_stored(struct msy_row_reader *reader, struct msy_tab
         reader->last = cached;
     }
     if (cached->mapped != reader->catalog->builds) {
-        read_map_layout(reader->catalog, cached);
+        msy_row_map_layout(reader->catalog, cached);
     }
     status =
         !read_reserve(reader, reader->count + cached->extras) ? MESHSYNC_E_NO_MEMORY

@@ -43,6 +43,8 @@ meshsync_status msy_row_begin(struct msy_row_reader *reader, meshsync_bytes key,
  * otherwise the position MSY_NAME_ABSENT. */
 meshsync_status msy_row_place(struct msy_row_reader *reader, meshsync_bytes name, bool add,
                               uint32_t *place);
+/* Matches the columns of a layout with the catalog's. */
+void msy_row_map_layout(const struct msy_catalog *catalog, struct msy_cached_layout *cached);
 
 /* These functions fill a row that was just begun. If there is no row, they clear reader->is_row. */
 

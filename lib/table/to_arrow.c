@@ -2,7 +2,7 @@
 /* Copies the rows of a table to Arrow arrays. The types of undeclared columns are inferred on the
  * way. If one has to widen, the rows are read a second time, so that every value is converted from
  * its stored form. */
-#include <meshsync/arrow.h>
+#include "table/to_arrow.h"
 
 #include <stdio.h>
 
@@ -10,56 +10,32 @@
 #include "api/read.h"
 #include "base/callback_wrappers.h"
 #include "base/dynamic_array.h"
-#include "table/arrow_builder.h"
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
+#include "table/handle.h"
 #include "table/key_encoding.h"
-#include "table/table.h"
 #include "table/value_cells.h"
 
 enum {
     EXPORT_PROGRESS_ROWS = 16384,
+    EXPORT_MEASURE_ROWS = 16, /* How often the size of a batch is compared with its limit. */
     /* Each row takes memory in every column, so sparse rows must not add columns without end. */
     EXPORT_COLUMNS_MAX = 4 * MESHSYNC_FIELDS_MAX
 };
 
-struct export_column {
-    const char *name;
-    meshsync_type type;
-    struct msy_arrow_builder *builder; /* NULL until the type is known. */
-    uint32_t shadows; /* For a member that is named like key column i, i + 1. Otherwise 0. */
-    bool declared;    /* True if the type is not inferred. */
-    bool clashes;
-    bool seen;    /* True if a row has this column. */
-    bool differs; /* True if a member that shadows a key column has another value. */
-};
-
-struct exporter {
-    meshsync_table *table;
-    meshsync_snapshot *snapshot;
-    meshsync_arrow_options options;
-    struct msy_alloc *alloc;
-    struct msy_alloc result_alloc; /* The result outlives the node and the node's allocator. */
-    struct msy_arena names, scratch;
-    struct msy_buf text;
-    struct export_column *columns; /* The key's columns come first. */
-    uint32_t count, cap, key_count;
-    bool typed_key, has_layout;
-    struct msy_name_index index; /* Positions in `columns`, by the names that rows use. */
-    uint32_t *places;            /* The position of each cell of a row with this `revision`. */
-    uint32_t places_count, places_cap;
-    uint64_t revision;
-    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX];
-    int64_t rows;
-    bool found;     /* True if any row exists. */
-    bool inferring; /* True once a type has widened. The rest of the pass only infers types. */
-    meshsync_error error;
-};
-
 /* ---- Columns ---- */
 
-static meshsync_status export_add_column(struct exporter *at, const char *name, uint32_t *place)
+static meshsync_status export_outgrown(struct msy_exporter *at)
 {
+    return msy_fail(&at->error, MESHSYNC_E_TYPE,
+                    "a row does not fit the schema of the stream: open the table again");
+}
+
+static meshsync_status export_add_column(struct msy_exporter *at, const char *name, uint32_t *place)
+{
+    if (at->fixed) {
+        return export_outgrown(at);
+    }
     if (at->count == EXPORT_COLUMNS_MAX) {
         return msy_fail(&at->error, MESHSYNC_E_LIMIT,
                         "the rows have more than %d columns: select some", EXPORT_COLUMNS_MAX);
@@ -70,12 +46,12 @@ static meshsync_status export_add_column(struct exporter *at, const char *name, 
         return MESHSYNC_E_NO_MEMORY;
     }
     *place = at->count++;
-    at->columns[*place] = (struct export_column){.name = name};
+    at->columns[*place] = (struct msy_export_column){.name = name};
     return msy_name_index_add(&at->index, at->alloc, msy_key_name(name), *place);
 }
 
 /* Finds or adds the column for a name. *place is MSY_NAME_ABSENT if it is not selected. */
-static meshsync_status export_find(struct exporter *at, const char *name, uint32_t *place)
+static meshsync_status export_find(struct msy_exporter *at, const char *name, uint32_t *place)
 {
     *place = msy_name_index_find(&at->index, msy_key_name(name));
     if (*place < at->key_count) {
@@ -99,7 +75,7 @@ static meshsync_status export_find(struct exporter *at, const char *name, uint32
                : export_add_column(at, name, place);
 }
 
-static meshsync_status export_declare(struct exporter *at, const meshsync_column *columns,
+static meshsync_status export_declare(struct msy_exporter *at, const meshsync_column *columns,
                                       size_t count, bool overrides)
 {
     for (size_t i = 0; i < count; i++) {
@@ -109,7 +85,7 @@ static meshsync_status export_declare(struct exporter *at, const meshsync_column
             return status;
         }
         if (place != MSY_NAME_ABSENT) {
-            struct export_column *column = &at->columns[place];
+            struct msy_export_column *column = &at->columns[place];
             meshsync_type type = columns[i].type;
             /* Sites often infer different types, such as i8 and f8, of which one holds both. */
             column->clashes = column->declared && !overrides &&
@@ -123,7 +99,7 @@ static meshsync_status export_declare(struct exporter *at, const meshsync_column
     return MESHSYNC_OK;
 }
 
-static meshsync_status export_select(struct exporter *at)
+static meshsync_status export_select(struct msy_exporter *at)
 {
     for (size_t i = 0; at->options.columns != NULL && i < at->options.columns_count; i++) {
         const char *name = at->options.columns[i];
@@ -146,7 +122,7 @@ static meshsync_status export_select(struct exporter *at)
     return MESHSYNC_OK;
 }
 
-static meshsync_status export_plan(struct exporter *at)
+meshsync_status msy_export_plan(struct msy_exporter *at)
 {
     static const meshsync_column plain_key = {"key", {.kind = MESHSYNC_KIND_STR}};
     const struct msy_layout *declared = msy_table_declared(at->table);
@@ -195,8 +171,8 @@ static meshsync_status export_plan(struct exporter *at)
 /* ---- Rows ---- */
 
 /* Prefixes the message of a failure with the key and the column. */
-static meshsync_status export_fail(struct exporter *at, meshsync_status status, meshsync_bytes key,
-                                   const char *column)
+static meshsync_status export_fail(struct msy_exporter *at, meshsync_status status,
+                                   meshsync_bytes key, const char *column)
 {
     char key_text[MSY_KEY_DESCRIPTION_BYTES];
     char name[40];
@@ -209,7 +185,15 @@ static meshsync_status export_fail(struct exporter *at, meshsync_status status, 
                     msy_key_describe(key, key_text), name, cause.message);
 }
 
-static meshsync_status export_append(struct exporter *at, struct export_column *column,
+static bool export_has_builder(struct msy_exporter *at, struct msy_export_column *column)
+{
+    if (column->builder == NULL) {
+        column->builder = msy_arrow_builder_new(&at->result_alloc, &column->type);
+    }
+    return column->builder != NULL;
+}
+
+static meshsync_status export_append(struct msy_exporter *at, struct msy_export_column *column,
                                      const meshsync_cell *cell, bool validate)
 {
     meshsync_cell converted;
@@ -227,11 +211,8 @@ static meshsync_status export_append(struct exporter *at, struct export_column *
         }
         cell = &converted;
     }
-    if (column->builder == NULL) {
-        column->builder = msy_arrow_builder_new(&at->result_alloc, &column->type);
-        if (column->builder == NULL) {
-            return MESHSYNC_E_NO_MEMORY;
-        }
+    if (!export_has_builder(at, column)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
     if (column->builder->length > at->rows) {
         return msy_fail(&at->error, MESHSYNC_E_TYPE, "the row has two cells for it: rename one");
@@ -243,7 +224,7 @@ static meshsync_status export_append(struct exporter *at, struct export_column *
     return msy_arrow_builder_add(column->builder, cell);
 }
 
-static bool export_equals_key(struct exporter *at, const meshsync_cell *cell, uint32_t key)
+static bool export_equals_key(struct msy_exporter *at, const meshsync_cell *cell, uint32_t key)
 {
     msy_buf_reset(&at->text);
     if (msy_cell_text(cell, &at->text) != MESHSYNC_OK) {
@@ -254,10 +235,13 @@ static bool export_equals_key(struct exporter *at, const meshsync_cell *cell, ui
            (len == 0 || memcmp(at->text.data, at->text.data + len, len) == 0);
 }
 
-static meshsync_status export_infer(struct exporter *at, struct export_column *column,
+static meshsync_status export_infer(struct msy_exporter *at, struct msy_export_column *column,
                                     const meshsync_cell *cell)
 {
     meshsync_type type = column->type;
+    if (at->fixed) {
+        return MESHSYNC_OK; /* The cell is converted exactly, or refused. */
+    }
     if (column->shadows > 0 && !column->differs) {
         column->differs = strcmp(cell->name, column->name) == 0 ||
                           !export_equals_key(at, cell, column->shadows - 1);
@@ -276,12 +260,16 @@ static meshsync_status export_infer(struct exporter *at, struct export_column *c
     return MESHSYNC_OK;
 }
 
-static meshsync_status export_key(struct exporter *at, meshsync_bytes key)
+static meshsync_status export_key(struct msy_exporter *at, meshsync_bytes key)
 {
-    struct export_column *column = at->columns;
+    struct msy_export_column *column = at->columns;
     size_t count = 0;
+    msy_arena_reset(&at->scratch);
     if (!at->typed_key) {
         if (column->type.kind == MESHSYNC_KIND_STR && !msy_utf8_valid(key)) {
+            if (at->fixed) {
+                return export_outgrown(at);
+            }
             column->type.kind = MESHSYNC_KIND_BYTES; /* The two types have the same buffers. */
             if (column->builder != NULL) {
                 column->builder->type = column->type;
@@ -304,7 +292,7 @@ static meshsync_status export_key(struct exporter *at, meshsync_bytes key)
     return status == MESHSYNC_OK ? status : export_fail(at, status, key, column->name);
 }
 
-static meshsync_status export_map_cells(struct exporter *at, const meshsync_table_row *row)
+static meshsync_status export_map_cells(struct msy_exporter *at, const meshsync_table_row *row)
 {
     at->places_count = 0;
     if (row->cells_count > UINT32_MAX ||
@@ -329,7 +317,8 @@ static meshsync_status export_map_cells(struct exporter *at, const meshsync_tabl
     return MESHSYNC_OK;
 }
 
-static meshsync_status export_cells(struct exporter *at, const meshsync_table_row *row, bool merged)
+static meshsync_status export_cells(struct msy_exporter *at, const meshsync_table_row *row,
+                                    bool merged)
 {
     if (merged || row->revision != at->revision || row->cells_count != at->places_count) {
         const meshsync_status status = export_map_cells(at, row);
@@ -343,7 +332,7 @@ static meshsync_status export_cells(struct exporter *at, const meshsync_table_ro
         if (at->places[i] == MSY_NAME_ABSENT || msy_cell_is_null(cell)) {
             continue;
         }
-        struct export_column *column = &at->columns[at->places[i]];
+        struct msy_export_column *column = &at->columns[at->places[i]];
         meshsync_status status = column->declared ? MESHSYNC_OK : export_infer(at, column, cell);
         if (status == MESHSYNC_OK && !at->inferring) {
             status = export_append(at, column, cell, merged);
@@ -356,7 +345,7 @@ static meshsync_status export_cells(struct exporter *at, const meshsync_table_ro
 }
 
 /* Lets the application merge a row. It may read from the snapshot meanwhile. */
-static meshsync_status export_merge(struct exporter *at, meshsync_table_row *row)
+static meshsync_status export_merge(struct msy_exporter *at, meshsync_table_row *row)
 {
     const meshsync_bytes key = row->key;
     msy_exclusive_release(at->snapshot->user);
@@ -367,10 +356,18 @@ static meshsync_status export_merge(struct exporter *at, meshsync_table_row *row
                                  : msy_fail(&at->error, status, "the merge callback failed");
 }
 
-static meshsync_status export_row(struct exporter *at, meshsync_table_row *row, bool exists)
+static meshsync_status export_count_row(struct msy_exporter *at)
+{
+    at->rows += 1;
+    return at->rows % EXPORT_PROGRESS_ROWS == 0 && at->options.progress != NULL &&
+                   msy_call_rows(at->options.progress, at->options.user, (uint64_t)at->rows) != 0
+               ? msy_fail(&at->error, MESHSYNC_E_CANCELLED, "the read was cancelled")
+               : MESHSYNC_OK;
+}
+
+static meshsync_status export_row(struct msy_exporter *at, meshsync_table_row *row, bool exists)
 {
     const bool merged = exists && at->options.merge != NULL && row->siblings_count > 1;
-    msy_arena_reset(&at->scratch);
     meshsync_status status = export_key(at, row->key);
     if (status == MESHSYNC_OK && exists && row->is_row == 0) {
         char key[MSY_KEY_DESCRIPTION_BYTES];
@@ -386,16 +383,10 @@ static meshsync_status export_row(struct exporter *at, meshsync_table_row *row, 
         at->found = true;
         status = export_cells(at, row, merged);
     }
-    at->rows += 1;
-    if (status == MESHSYNC_OK && at->rows % EXPORT_PROGRESS_ROWS == 0 &&
-        at->options.progress != NULL &&
-        msy_call_rows(at->options.progress, at->options.user, (uint64_t)at->rows) != 0) {
-        return msy_fail(&at->error, MESHSYNC_E_CANCELLED, "the read was cancelled");
-    }
-    return status;
+    return status == MESHSYNC_OK ? export_count_row(at) : status;
 }
 
-static meshsync_status export_gather(struct exporter *at)
+static meshsync_status export_gather(struct msy_exporter *at)
 {
     meshsync_status status = MESHSYNC_OK;
     const uint32_t mark = msy_store_mark(at->snapshot->txn);
@@ -415,10 +406,80 @@ static meshsync_status export_gather(struct exporter *at)
     return status;
 }
 
-static meshsync_status export_scan(struct exporter *at)
+/* Prepares to copy further rows directly if they have the layout of the row that was just read. */
+static meshsync_status export_plan_direct(struct msy_exporter *at)
+{
+    const struct msy_row_reader *reader = &at->table->reader;
+    const struct msy_layout *layout = reader->layout;
+    if (layout == NULL || layout == at->direct.layout || reader->last->converts || at->inferring ||
+        at->places_count == 0) {
+        return MESHSYNC_OK;
+    }
+    if (!msy_direct_begin(&at->direct, at->alloc, layout)) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    for (uint32_t i = 0; i < layout->columns_count; i++) {
+        const uint32_t place = at->places[reader->last->places[i]];
+        if (place == MSY_NAME_ABSENT) {
+            continue;
+        }
+        struct msy_export_column *column = &at->columns[place];
+        if (!column->declared || !msy_type_equal(&column->type, &layout->columns[i].type)) {
+            return MESHSYNC_OK;
+        }
+        if (!export_has_builder(at, column)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        at->direct.steps[i].builder = column->builder;
+    }
+    msy_direct_end(&at->direct);
+    return MESHSYNC_OK;
+}
+
+static bool export_is_full(const struct msy_exporter *at)
+{
+    if (at->bytes_max > 0 && at->rows > 0 && at->rows % EXPORT_MEASURE_ROWS == 0) {
+        size_t bytes = 0;
+        for (uint32_t i = 0; i < at->count; i++) {
+            bytes += msy_arrow_builder_bytes(at->columns[i].builder, at->rows);
+        }
+        if (bytes >= at->bytes_max) {
+            return true;
+        }
+    }
+    return at->rows == at->rows_max && at->rows > 0;
+}
+
+/* Copies the next row of a scan. Returns E_END after the last one, or if the batch is full. */
+static meshsync_status export_step(struct msy_exporter *at, meshsync_scan *scan)
+{
+    struct msy_table_step step;
+    meshsync_status status = msy_table_step(at->table, scan, &step, &at->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (export_is_full(at)) { /* Only the first key can be empty. */
+        at->next_len = step.key.len;
+        memcpy(at->next, step.key.data, step.key.len);
+        return MESHSYNC_E_END;
+    }
+    if (at->direct.ready && !at->inferring && step.entry.siblings_count == 1 &&
+        at->snapshot->view.schema.type == MESHSYNC_REGISTER) {
+        status = msy_direct_copy(&at->direct, &step.entry.value, at->rows);
+        if (status != MESHSYNC_E_TYPE) { /* The general reader handles or explains such a row. */
+            status = status == MESHSYNC_OK ? export_key(at, step.key) : status;
+            return status == MESHSYNC_OK ? export_count_row(at) : status;
+        }
+    }
+    meshsync_table_row row;
+    status = msy_table_read_step(at->table, scan, &step, &row, &at->error);
+    status = status == MESHSYNC_OK ? export_row(at, &row, true) : status;
+    return status == MESHSYNC_OK ? export_plan_direct(at) : status;
+}
+
+static meshsync_status export_scan(struct msy_exporter *at)
 {
     meshsync_scan *handle = NULL;
-    meshsync_table_row row = {.size = sizeof row};
     msy_exclusive_release(at->snapshot->user); /* The public call acquires the snapshot itself. */
     meshsync_status status =
         meshsync_scan_open((meshsync_snapshot *)at->snapshot->handle, msy_table_name(at->table),
@@ -429,43 +490,52 @@ static meshsync_status export_scan(struct exporter *at)
     }
     meshsync_scan *scan = (meshsync_scan *)msy_handle_get(handle, MSY_HANDLE_SCAN, &status, NULL);
     const uint32_t mark = msy_store_mark(at->snapshot->txn);
+    at->snapshot->view.brief = at->options.merge == NULL; /* Only the callback sees contexts. */
     while (status == MESHSYNC_OK) {
         msy_store_release(at->snapshot->txn, mark);
-        status = msy_table_next(at->table, scan, &row, &at->error);
-        if (status == MESHSYNC_E_END) {
-            status = MESHSYNC_OK;
-            break;
-        }
-        status = status == MESHSYNC_OK ? export_row(at, &row, true) : status;
+        status = export_step(at, scan);
     }
+    at->snapshot->view.brief = false;
+    status =
+        status == MESHSYNC_E_END && (scan->walk.done || at->next_len > 0) ? MESHSYNC_OK : status;
     msy_scan_free(scan);
     return status;
 }
 
-/* Gives the columns that had no value a type, and discards the rows if they must be read again. */
-static void export_settle_types(struct exporter *at)
+static void export_discard_rows(struct msy_exporter *at)
 {
     for (uint32_t i = 0; i < at->count; i++) {
-        struct export_column *column = &at->columns[i];
-        if (column->type.kind == MESHSYNC_KIND_NULL) {
-            column->type.kind = MESHSYNC_KIND_STR;
-        }
-        if (at->inferring) {
-            msy_arrow_builder_free(column->builder);
-            column->builder = NULL;
-        }
+        msy_arrow_builder_free(at->columns[i].builder);
+        at->columns[i].builder = NULL;
     }
+    at->rows = 0;
 }
 
-static meshsync_status export_read(struct exporter *at)
+meshsync_status msy_export_pass(struct msy_exporter *at, bool types_only)
+{
+    at->inferring = types_only;
+    at->next_len = at->places_count = 0;
+    at->direct.layout = NULL;
+    at->direct.ready = false;
+    msy_table_select(at->table, at->options.columns != NULL ? &at->index : NULL);
+    const meshsync_status status = at->options.keys != NULL ? export_gather(at) : export_scan(at);
+    msy_table_select(at->table, NULL);
+    at->error.status = status == MESHSYNC_OK ? status : at->error.status;
+    for (uint32_t i = 0; i < at->count; i++) {
+        if (at->columns[i].type.kind == MESHSYNC_KIND_NULL) { /* The column had no value. */
+            at->columns[i].type.kind = MESHSYNC_KIND_STR;
+        }
+    }
+    if (at->inferring || status != MESHSYNC_OK) {
+        export_discard_rows(at);
+    }
+    return status;
+}
+
+static meshsync_status export_read(struct msy_exporter *at)
 {
     for (int pass = 0;; pass++) {
-        at->rows = 0;
-        at->inferring = false;
-        const meshsync_status status =
-            at->options.keys != NULL ? export_gather(at) : export_scan(at);
-        at->error.status = status == MESHSYNC_OK ? status : at->error.status;
-        export_settle_types(at);
+        const meshsync_status status = msy_export_pass(at, false);
         if (status != MESHSYNC_OK || !at->inferring) {
             return status;
         }
@@ -478,17 +548,17 @@ static meshsync_status export_read(struct exporter *at)
 
 /* ---- The result ---- */
 
-static bool export_keeps(const struct export_column *column)
+static bool export_keeps(const struct msy_export_column *column)
 {
     return column->shadows == 0 || column->differs;
 }
 
-static meshsync_status export_result(struct exporter *at, struct ArrowSchema *schema,
-                                     struct ArrowArray *array)
+meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *schema,
+                                  struct ArrowArray *array)
 {
     size_t count = 0;
     for (uint32_t i = 0; i < at->count; i++) {
-        const struct export_column *column = &at->columns[i];
+        const struct msy_export_column *column = &at->columns[i];
         if (!column->declared && !column->seen &&
             (at->found || at->has_layout || !msy_utf8_valid(msy_key_name(column->name)))) {
             char shown[64];
@@ -501,15 +571,12 @@ static meshsync_status export_result(struct exporter *at, struct ArrowSchema *sc
     meshsync_status status =
         msy_arrow_export_struct(&at->result_alloc, at->rows, count, schema, array);
     for (uint32_t i = 0, child = 0; i < at->count && status == MESHSYNC_OK; i++) {
-        struct export_column *column = &at->columns[i];
+        struct msy_export_column *column = &at->columns[i];
         if (!export_keeps(column)) {
             continue;
         }
-        if (column->builder == NULL) {
-            column->builder = msy_arrow_builder_new(&at->result_alloc, &column->type);
-        }
-        status = column->builder != NULL ? msy_arrow_builder_pad(column->builder, at->rows)
-                                         : MESHSYNC_E_NO_MEMORY;
+        status = export_has_builder(at, column) ? msy_arrow_builder_pad(column->builder, at->rows)
+                                                : MESHSYNC_E_NO_MEMORY;
         if (status == MESHSYNC_OK) {
             status = msy_arrow_export_column(column->builder, column->name, schema->children[child],
                                              array->children[child]);
@@ -519,47 +586,76 @@ static meshsync_status export_result(struct exporter *at, struct ArrowSchema *sc
     if (status != MESHSYNC_OK) {
         msy_arrow_release(schema, array);
     }
+    export_discard_rows(at);
     return status;
 }
 
-static meshsync_status export_run(struct exporter *at, struct ArrowSchema *schema,
-                                  struct ArrowArray *array)
+void msy_export_init(struct msy_exporter *at, struct msy_alloc *alloc)
 {
-    at->alloc = &msy_table_space(at->table)->node->alloc;
+    at->alloc = alloc;
     msy_alloc_init(&at->result_alloc, NULL, NULL, 0);
     msy_arena_init(&at->names, at->alloc);
     msy_arena_init(&at->scratch, at->alloc);
     msy_buf_init(&at->text, at->alloc, 2 * MESHSYNC_PATH_BYTES_MAX);
-    msy_snapshot_hold(at->snapshot);
-    meshsync_status status = export_plan(at);
-    if (status == MESHSYNC_OK) {
-        msy_table_select(at->table, at->options.columns != NULL ? &at->index : NULL);
-        status = export_read(at);
-        msy_table_select(at->table, NULL);
-    }
-    status = status == MESHSYNC_OK ? export_result(at, schema, array) : status;
-    msy_snapshot_unhold(at->snapshot);
-    for (uint32_t i = 0; i < at->count; i++) {
-        msy_arrow_builder_free(at->columns[i].builder);
-    }
+}
+
+void msy_export_fini(struct msy_exporter *at)
+{
+    export_discard_rows(at);
+    msy_direct_fini(&at->direct, at->alloc);
     msy_free(at->alloc, at->columns, at->cap * sizeof *at->columns);
     msy_free(at->alloc, at->places, at->places_cap * sizeof *at->places);
     msy_name_index_fini(&at->index, at->alloc);
     msy_buf_fini(&at->text);
     msy_arena_fini(&at->scratch);
     msy_arena_fini(&at->names);
-    return status;
 }
 
-static meshsync_status export_options(const meshsync_arrow_options *given,
-                                      meshsync_arrow_options *options, meshsync_error *error)
+meshsync_status msy_export_enter(struct msy_exporter *at, meshsync_table *table,
+                                 meshsync_snapshot *snapshot)
 {
-    meshsync_scan_options range = {.size = sizeof range};
+    meshsync_status status = msy_table_acquire(table, &at->table, &at->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_read_acquire(snapshot, &at->snapshot, &at->error);
+    if (status != MESHSYNC_OK) {
+        return msy_table_release(at->table, status);
+    }
+    status = msy_table_check_space(at->table, at->snapshot->space, &at->error);
+    status = status == MESHSYNC_OK ? msy_snapshot_check(at->snapshot, &at->error) : status;
+    if (status != MESHSYNC_OK) {
+        return msy_table_release(at->table, msy_read_release(at->snapshot, status));
+    }
+    msy_snapshot_hold(at->snapshot);
+    return MESHSYNC_OK;
+}
+
+void msy_export_leave(struct msy_exporter *at)
+{
+    msy_snapshot_unhold(at->snapshot);
+    (void)msy_table_release(at->table, msy_read_release(at->snapshot, MESHSYNC_OK));
+}
+
+meshsync_status msy_export_report(struct msy_exporter *at, meshsync_status status,
+                                  meshsync_error *error)
+{
+    return status == MESHSYNC_E_NO_MEMORY
+               ? msy_fail(error, status, "out of memory")
+               : msy_check_forward(status, &at->error, "reading columns", error);
+}
+
+meshsync_status msy_export_options(const meshsync_arrow_options *given,
+                                   meshsync_arrow_options *options, meshsync_scan_options *range,
+                                   meshsync_error *error)
+{
+    *options = (meshsync_arrow_options){.size = sizeof *options};
+    *range = (meshsync_scan_options){.size = sizeof *range};
     meshsync_status status =
         given != NULL ? msy_check_read_sized(given, options, sizeof *options, "options", error)
                       : MESHSYNC_OK;
     if (status == MESHSYNC_OK && options->range != NULL) {
-        status = msy_check_read_sized(options->range, &range, sizeof range, "range", error);
+        status = msy_check_read_sized(options->range, range, sizeof *range, "range", error);
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -569,7 +665,7 @@ static meshsync_status export_options(const meshsync_arrow_options *given,
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: a count is set, but its array is NULL");
     }
-    return range.deep != 0 || range.below.parts_count > 0 ||
+    return range->deep != 0 || range->below.parts_count > 0 ||
                    (options->range != NULL && options->keys != NULL)
                ? msy_fail(error, MESHSYNC_E_INVALID,
                           "options: range cannot be combined with keys, deep or below")
@@ -581,25 +677,22 @@ meshsync_status meshsync_table_to_arrow(meshsync_table *table, meshsync_snapshot
                                         struct ArrowSchema *schema, struct ArrowArray *array,
                                         meshsync_error *error)
 {
-    struct exporter at = {.options = {.size = sizeof at.options}};
+    struct msy_exporter at = {.count = 0};
+    meshsync_scan_options range;
     if (schema == NULL || array == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "schema or array is NULL");
     }
     schema->release = NULL;
     array->release = NULL;
-    meshsync_status status = export_options(options, &at.options, error);
-    status = status == MESHSYNC_OK ? msy_table_acquire(table, &at.table, error) : status;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    status = msy_read_acquire(snapshot, &at.snapshot, error);
+    meshsync_status status = msy_export_options(options, &at.options, &range, &at.error);
+    status = status == MESHSYNC_OK ? msy_export_enter(&at, table, snapshot) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_snapshot_check(at.snapshot, &at.error);
-        status = status == MESHSYNC_OK ? export_run(&at, schema, array) : status;
-        status = status == MESHSYNC_E_NO_MEMORY
-                     ? msy_fail(error, status, "out of memory")
-                     : msy_check_forward(status, &at.error, "reading columns", error);
-        msy_exclusive_release(at.snapshot->user);
+        msy_export_init(&at, &at.table->space->node->alloc);
+        status = msy_export_plan(&at);
+        status = status == MESHSYNC_OK ? export_read(&at) : status;
+        status = status == MESHSYNC_OK ? msy_export_result(&at, schema, array) : status;
+        msy_export_fini(&at);
+        msy_export_leave(&at);
     }
-    return msy_table_release(at.table, status);
+    return msy_export_report(&at, status, error);
 }

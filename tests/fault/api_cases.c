@@ -936,7 +936,9 @@ const struct api_case api_cases[] = {
      "meshsync_cell_int meshsync_cell_float meshsync_cell_string meshsync_cell_vector "
      "meshsync_cell_json meshsync_cell_text meshsync_cell_parse",
      api_case_cells},
-    {"meshsync_table_load meshsync_table_to_arrow", api_case_arrow},
+    {"meshsync_table_load meshsync_table_to_arrow meshsync_table_stream "
+     "meshsync_table_stream_check",
+     api_case_arrow},
     {"meshsync_txn_set_load", api_case_own_load},
     {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased meshsync_erasable_next "
      "meshsync_erasure_survivors",

@@ -246,6 +246,27 @@ static void input_release(struct ArrowArrayStream *stream)
     fail_msg("the load released its stream");
 }
 
+static meshsync_status arrow_stream(struct api_world *world, meshsync_table *table,
+                                    meshsync_snapshot *snapshot)
+{
+    struct ArrowArrayStream stream;
+    struct ArrowArray array;
+    int64_t rows = 0;
+    meshsync_status status =
+        meshsync_table_stream(table, snapshot, NULL, 1, &stream, &world->error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    while (stream.get_next(&stream, &array) == 0 && array.release != NULL) {
+        rows += array.length;
+        array.release(&array);
+    }
+    status = meshsync_table_stream_check(&stream, &world->error);
+    stream.release(&stream);
+    assert_true(status != MESHSYNC_OK || rows == INPUT_ROWS);
+    return status;
+}
+
 static meshsync_status arrow_read(struct api_world *world, meshsync_table *table,
                                   const struct input *input)
 {
@@ -259,7 +280,10 @@ static meshsync_status arrow_read(struct api_world *world, meshsync_table *table
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, &world->error);
+    status = arrow_stream(world, table, snapshot);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_table_to_arrow(table, snapshot, &options, &schema, &array, &world->error);
+    }
     meshsync_snapshot_close(snapshot);
     if (status == MESHSYNC_OK) {
         const int64_t sorted[INPUT_ROWS] = {input->numbers[1], input->numbers[0]};

@@ -3,13 +3,16 @@
  * Fuzzes the decoders of layouts, rows, typed keys, JSON, msgpack and text. The first byte selects
  * the decoder. Every cell that one returns must be valid, and must survive JSON and storage.
  */
+#include <math.h>
 #include <stdlib.h>
 
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
 #include "table/key_encoding.h"
+#include "table/row_direct.h"
 #include "table/row_encoding.h"
 #include "table/value_cells.h"
+#include "wire/msgpack_check.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -54,6 +57,40 @@ static void take_cell(struct run *run, const meshsync_cell *cell)
                                                : msy_cell_equal(cell, &back));
 }
 
+/* The direct decoder must accept the same rows. `cells` is NULL if the row is malformed. */
+static void take_direct(struct run *run, const struct msy_layout *layout, meshsync_bytes body,
+                        const meshsync_cell *cells)
+{
+    uint8_t head[24] = {0x92, 0xcf};
+    struct msy_direct direct = {.count = 0};
+    memcpy(head + 2, layout->id, 8);
+    const size_t len = 10 + msy_mp_ext_head(head + 10, MSY_EXT_CELLS, body.len + 8) + 8;
+    memcpy(head + len - 8, layout->id + 8, 8);
+    uint8_t *bytes = malloc(len + body.len); /* The exact size exposes a read past the end. */
+    must(bytes != NULL && msy_direct_begin(&direct, &run->alloc, layout));
+    memcpy(bytes, head, len);
+    memcpy(bytes + len, body.data, body.len);
+    const meshsync_value value = {{bytes, len + body.len}, .type = MESHSYNC_VALUE_MSGPACK};
+    for (uint32_t i = 0; i < layout->columns_count; i++) {
+        direct.steps[i].builder = msy_arrow_builder_new(&run->alloc, &layout->columns[i].type);
+    }
+    msy_direct_end(&direct);
+    must(!direct.ready || (msy_direct_copy(&direct, &value, 0) == MESHSYNC_OK) == (cells != NULL));
+    for (uint32_t i = 0; i < layout->columns_count; i++) {
+        struct msy_arrow_builder *builder = direct.steps[i].builder;
+        const size_t size = builder->data.len;
+        if (direct.ready && cells != NULL && !msy_cell_is_null(&cells[i]) &&
+            !isnan(cells[i].real)) {
+            must(msy_arrow_builder_add(builder, &cells[i]) == MESHSYNC_OK &&
+                 builder->data.len == 2 * size &&
+                 memcmp(builder->data.data, builder->data.data + size, size) == 0);
+        }
+        msy_arrow_builder_free(builder);
+    }
+    msy_direct_fini(&direct, &run->alloc);
+    free(bytes);
+}
+
 /* The input is the length of a layout, the layout and the body of a row. */
 static void take_row(struct run *run, struct msy_cursor *input)
 {
@@ -66,7 +103,9 @@ static void take_row(struct run *run, struct msy_cursor *input)
     }
     meshsync_cell *cells = msy_arena_take(&run->arena, layout->columns_count * sizeof *cells);
     const meshsync_bytes body = msy_bytes(input->at, msy_cursor_left(input));
-    if (msy_row_decode(layout, body, NULL, &run->arena, cells) == MESHSYNC_OK) {
+    const bool valid = msy_row_decode(layout, body, NULL, &run->arena, cells) == MESHSYNC_OK;
+    take_direct(run, layout, body, valid ? cells : NULL);
+    if (valid) {
         for (uint32_t i = 0; i < layout->columns_count; i++) {
             take_cell(run, &cells[i]);
         }

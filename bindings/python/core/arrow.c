@@ -86,7 +86,7 @@ static int stream_next(struct ArrowArrayStream *stream, struct ArrowArray *out)
     struct arrow_stream *own = stream->private_data;
     *out = (struct ArrowArray){.release = NULL}; /* A released array marks the end of the stream. */
     int failed = 0;
-    if (!own->taken) {
+    if (!own->taken && own->batch->array.release != NULL) {
         array_share(own->batch, &own->batch->array, out, &failed);
     }
     own->taken = failed == 0;
@@ -115,25 +115,28 @@ static void stream_drop(PyObject *capsule)
     free(stream);
 }
 
+PyObject *core_stream_capsule(struct ArrowArrayStream stream)
+{
+    struct ArrowArrayStream *moved = malloc(sizeof *moved);
+    PyObject *capsule = moved == NULL ? PyErr_NoMemory() : NULL;
+    if (moved != NULL) {
+        *moved = stream;
+        capsule = PyCapsule_New(moved, "arrow_array_stream", stream_drop);
+    }
+    if (capsule == NULL) {
+        stream.release(&stream);
+        free(moved);
+    }
+    return capsule;
+}
+
 PyObject *core_batch_stream(struct core_batch *batch)
 {
-    struct ArrowArrayStream *stream = calloc(1, sizeof *stream);
     struct arrow_stream *own = calloc(1, sizeof *own);
-    if (stream == NULL || own == NULL) {
-        free(stream);
-        free(own);
+    if (own == NULL) {
         return PyErr_NoMemory();
     }
     own->batch = batch_retain(batch);
-    *stream = (struct ArrowArrayStream){.get_schema = stream_schema,
-                                        .get_next = stream_next,
-                                        .get_last_error = stream_error,
-                                        .release = stream_release,
-                                        .private_data = own};
-    PyObject *capsule = PyCapsule_New(stream, "arrow_array_stream", stream_drop);
-    if (capsule == NULL) {
-        stream->release(stream);
-        free(stream);
-    }
-    return capsule;
+    return core_stream_capsule(
+        (struct ArrowArrayStream){stream_schema, stream_next, stream_error, stream_release, own});
 }

@@ -1,14 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reads a table, a key range or a list of keys into an Arrow batch, which Python sees as the
- * Columns type. */
+ * Columns type, or opens a stream of such batches. */
 #include "core.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
+#include "stream.h"
+
 /* A gather of fewer keys keeps the GIL, because getting it back can take longer than the read. */
 enum { COLUMNS_BRIEF_KEYS = 4096 };
+/* Equal texts of up to this size share an object, if a cache of this many still has it. */
+enum { COLUMNS_SHARED_BYTES = 32, COLUMNS_SHARED_TEXTS = 8192 };
 
 struct core_columns {
     PyObject_HEAD struct core_batch *batch;
@@ -25,6 +30,7 @@ struct columns_read {
     struct core_snapshot *source;
     meshsync_arrow_options options;
     struct core_range range;
+    long long batch_rows;  /* As for meshsync_table_stream(), or -1 to read a single batch. */
     PyObject *keys, *kept; /* Own the bytes of the keys. */
     struct core_cells merged;
     PyThreadState *state; /* NULL if the thread keeps the GIL. */
@@ -115,41 +121,51 @@ static int columns_names(struct columns_read *read, PyObject *given)
     return 0;
 }
 
-/* Moves the columns that the table object knows to the front, in its order, after the key. */
-static int columns_arrange(const struct core_table *table, struct core_batch *batch)
+/* Moves the columns that the table object knows to the front, in its order, after the key, unless
+ * columns were selected. Returns the swaps for core_arrange(), which the caller frees. */
+static int64_t *columns_order(const struct columns_read *read, const struct ArrowSchema *schema)
 {
+    const struct core_table *table = read->table;
     PyObject *names = PyTuple_GetItem(table->described, CORE_DESCRIBED_NAMES);
-    const int64_t count = batch->schema.n_children;
-    int64_t next = table->key_count > 0 ? (int64_t)table->key_count : 1;
+    const int64_t known = read->options.columns == NULL ? PyTuple_Size(names) : 0;
+    const int64_t count = schema->n_children;
+    const int64_t keys = table->key_count > 0 ? (int64_t)table->key_count : 1;
     PyObject *places = PyDict_New();
-    struct ArrowSchema **schemas = PyMem_Calloc((size_t)count + 1, sizeof *schemas);
-    struct ArrowArray **arrays = PyMem_Calloc((size_t)count + 1, sizeof *arrays);
-    int failed = places == NULL || schemas == NULL || arrays == NULL ? -1 : 0;
-    for (int64_t i = next; failed == 0 && i < count; i++) {
+    int64_t *swaps = calloc((size_t)count + 1, sizeof *swaps);
+    bool *taken = calloc((size_t)count + 1, sizeof *taken);
+    int failed = places == NULL || swaps == NULL || taken == NULL ? -1 : 0;
+    for (int64_t i = 0; failed == 0 && i < count; i++) {
         PyObject *place = PyLong_FromLongLong(i);
-        schemas[i] = batch->schema.children[i];
-        arrays[i] = batch->array.children[i];
-        failed = place == NULL ? -1 : PyDict_SetItemString(places, schemas[i]->name, place);
+        swaps[i] = i;
+        taken[i] = i < keys;
+        failed =
+            place == NULL ? -1 : PyDict_SetItemString(places, schema->children[i]->name, place);
         Py_XDECREF(place);
     }
-    for (int64_t i = -PyTuple_Size(names); failed == 0 && i < count; i++) {
-        PyObject *place =
-            i < 0 ? PyDict_GetItem(places, PyTuple_GetItem(names, PyTuple_Size(names) + i)) : NULL;
-        const int64_t from = i >= 0 ? i : place == NULL ? 0 : PyLong_AsLongLong(place);
-        if (schemas[from] != NULL) {
-            batch->schema.children[next] = schemas[from];
-            batch->array.children[next++] = arrays[from];
-            schemas[from] = NULL;
+    for (int64_t i = -known, next = keys; failed == 0 && i < count; i++) {
+        PyObject *place = i < 0 ? PyDict_GetItem(places, PyTuple_GetItem(names, known + i)) : NULL;
+        int64_t from = i >= 0 ? i : place == NULL ? 0 : PyLong_AsLongLong(place);
+        if (!taken[from]) {
+            taken[from] = true;
+            while (from < next) { /* An earlier swap has moved the column. */
+                from = swaps[from];
+            }
+            swaps[next++] = from;
         }
     }
-    PyMem_Free(schemas);
-    PyMem_Free(arrays);
+    free(taken);
     Py_XDECREF(places);
-    return failed != 0 && !PyErr_Occurred() && PyErr_NoMemory() == NULL ? -1 : failed;
+    if (failed != 0) {
+        free(swaps);
+        (void)(PyErr_Occurred() ? NULL : PyErr_NoMemory());
+        return NULL;
+    }
+    return swaps;
 }
 
-/* Fills the batch. The snapshot is locked. */
-static int columns_fill(struct columns_read *read, PyObject *wanted, struct core_batch *batch)
+/* Fills the batch, or opens the stream and fills only the schema. The snapshot is locked. */
+static int columns_fill(struct columns_read *read, PyObject *wanted, struct core_batch *batch,
+                        struct ArrowArrayStream *stream)
 {
     struct core_table *table = read->table;
     meshsync_error error = {.status = 0};
@@ -167,8 +183,14 @@ static int columns_fill(struct columns_read *read, PyObject *wanted, struct core
     if (!gather || read->options.keys_count >= COLUMNS_BRIEF_KEYS) {
         read->state = PyEval_SaveThread();
     }
-    const meshsync_status status = meshsync_table_to_arrow(
-        handle, read->source->handle, &read->options, &batch->schema, &batch->array, &error);
+    meshsync_status status =
+        read->batch_rows < 0 ? meshsync_table_to_arrow(handle, read->source->handle, &read->options,
+                                                       &batch->schema, &batch->array, &error)
+                             : meshsync_table_stream(handle, read->source->handle, &read->options,
+                                                     (uint32_t)read->batch_rows, stream, &error);
+    if (stream->release != NULL && stream->get_schema(stream, &batch->schema) != 0) {
+        status = MESHSYNC_E_NO_MEMORY;
+    }
     if (read->state != NULL) {
         PyEval_RestoreThread(read->state);
     }
@@ -176,35 +198,60 @@ static int columns_fill(struct columns_read *read, PyObject *wanted, struct core
     if (status != MESHSYNC_OK && !PyErr_Occurred()) {
         (void)core_raise(status, &error);
     }
-    return PyErr_Occurred()                ? -1
-           : read->options.columns == NULL ? columns_arrange(table, batch)
-                                           : 0;
+    return PyErr_Occurred() ? -1 : 0;
 }
 
-/* columns(table, part, names): `part` is a range tuple or a list of keys, and `names` is a tuple or
- * None. */
-static PyObject *columns_read(PyObject *module, PyObject *args)
+static struct core_columns *columns_new(void)
 {
-    struct columns_read read = {
-        .options = {.size = sizeof read.options, .progress = columns_progress, .user = &read}};
-    PyObject *wanted = NULL, *names = NULL;
-    (void)module;
-    if (!PyArg_ParseTuple(args, "O!OO", core.table, &read.table, &wanted, &names)) {
-        return NULL;
-    }
     allocfunc allocate = (allocfunc)PyType_GetSlot(core.columns, Py_tp_alloc);
     struct core_columns *self = (struct core_columns *)allocate(core.columns, 0);
-    int failed = -1;
     if (self != NULL && (self->batch = calloc(1, sizeof *self->batch)) == NULL) {
+        Py_CLEAR(self);
         (void)PyErr_NoMemory();
     } else if (self != NULL) {
         self->batch->refs = 1;
-        failed = names == Py_None ? 0 : columns_names(&read, names);
     }
-    read.source = failed != 0 ? NULL : core_table_source(read.table, false);
-    failed = read.source == NULL ? -1 : core_snapshot_lock_long(read.source);
-    if (failed == 0) {
-        failed = columns_fill(&read, wanted, self->batch);
+    return self;
+}
+
+/* Returns a Columns object or the capsule of a stream. The snapshot is locked. */
+static PyObject *columns_result(struct columns_read *read, PyObject *wanted)
+{
+    struct ArrowArrayStream stream = {.release = NULL};
+    struct core_columns *self = columns_new();
+    int64_t *swaps = self == NULL || columns_fill(read, wanted, self->batch, &stream) != 0
+                         ? NULL
+                         : columns_order(read, &self->batch->schema);
+    if (swaps != NULL && stream.release == NULL) {
+        core_arrange(swaps, &self->batch->schema, &self->batch->array);
+        free(swaps);
+        return (PyObject *)self;
+    }
+    Py_XDECREF((PyObject *)self);
+    if (swaps == NULL && stream.release != NULL) {
+        stream.release(&stream);
+    }
+    return swaps == NULL ? NULL : core_stream_new(read->table->space->node, &stream, swaps);
+}
+
+/* columns(table, part, names) and stream(table, part, names, batch_rows): `part` is a range tuple
+ * or a list of keys, and `names` is a tuple or None. */
+static PyObject *columns_read(PyObject *module, PyObject *args)
+{
+    struct columns_read read = {
+        .options = {.size = sizeof read.options, .progress = columns_progress, .user = &read},
+        .batch_rows = -1};
+    PyObject *wanted = NULL, *names = NULL, *result = NULL;
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!OO|L", core.table, &read.table, &wanted, &names,
+                          &read.batch_rows)) {
+        return NULL;
+    }
+    if (names == Py_None || columns_names(&read, names) == 0) {
+        read.source = core_table_source(read.table, false);
+    }
+    if (read.source != NULL && core_snapshot_lock_long(read.source) == 0) {
+        result = columns_result(&read, wanted);
         core_snapshot_unlock(read.source);
     }
     Py_XDECREF((PyObject *)read.source);
@@ -214,7 +261,19 @@ static PyObject *columns_read(PyObject *module, PyObject *args)
     core_cells_release(&read.merged);
     PyMem_Free((void *)read.options.keys);
     PyMem_Free((void *)read.options.columns);
-    if (failed != 0) {
+    return result;
+}
+
+/* stream_read(capsule, next): returns the next batch. At the end, or if `next` is false, the result
+ * has only a schema: its length is 0, and its stream is empty. */
+static PyObject *columns_of_stream(PyObject *module, PyObject *args)
+{
+    PyObject *capsule = NULL;
+    int next = 0;
+    (void)module;
+    struct core_columns *self =
+        PyArg_ParseTuple(args, "Op", &capsule, &next) ? columns_new() : NULL;
+    if (self != NULL && core_stream_read(capsule, next != 0, self->batch) != 0) {
         Py_CLEAR(self);
     }
     return (PyObject *)self;
@@ -294,6 +353,48 @@ static PyObject *columns_buffer(struct core_columns *self, PyObject *args)
     return (PyObject *)memory;
 }
 
+/* texts(column): returns the values of a "str" or "bytes" column as a list of str and None. */
+static PyObject *columns_texts(struct core_columns *self, PyObject *args)
+{
+    int column = 0;
+    const struct ArrowArray *array =
+        PyArg_ParseTuple(args, "i", &column) ? columns_array(self, column, 0) : NULL;
+    if (array == NULL || array->n_buffers != 3) {
+        return array == NULL ? NULL
+                             : PyErr_Format(PyExc_TypeError, "column %d is not text", column);
+    }
+    const uint8_t *present = array->buffers[0], *data = array->buffers[2];
+    const int64_t *offsets = array->buffers[1];
+    struct {
+        meshsync_bytes bytes;
+        PyObject *text; /* Borrowed from the list. */
+    } *cache = PyMem_Calloc(COLUMNS_SHARED_TEXTS, sizeof *cache);
+    PyObject *all = cache == NULL ? PyErr_NoMemory() : PyList_New((Py_ssize_t)array->length);
+    for (Py_ssize_t row = 0; all != NULL && row < array->length; row++) {
+        const meshsync_bytes bytes = {data + offsets[row],
+                                      (size_t)(offsets[row + 1] - offsets[row])};
+        size_t at = 0;
+        PyObject *text = NULL;
+        for (size_t i = 0; i < bytes.len && bytes.len <= COLUMNS_SHARED_BYTES; i++) {
+            at = (at * 131 + bytes.data[i]) % COLUMNS_SHARED_TEXTS;
+        }
+        if (array->null_count > 0 && (present[row / 8] >> row % 8 & 1) == 0) {
+            text = Py_NewRef(Py_None);
+        } else if (cache[at].text != NULL && cache[at].bytes.len == bytes.len &&
+                   memcmp(cache[at].bytes.data, bytes.data, bytes.len) == 0) {
+            text = Py_NewRef(cache[at].text);
+        } else {
+            cache[at].bytes = bytes;
+            cache[at].text = text = core_text(bytes);
+        }
+        if (text == NULL || PyList_SetItem(all, row, text) != 0) {
+            Py_CLEAR(all);
+        }
+    }
+    PyMem_Free(cache);
+    return all;
+}
+
 /* Returns the value of "meshsync.type" in Arrow metadata, or None. */
 static PyObject *columns_type(const char *metadata)
 {
@@ -347,6 +448,7 @@ static PyObject *columns_stream(struct core_columns *self, PyObject *args)
 static PyMethodDef columns_methods[] = {
     {"node", (PyCFunction)columns_node, METH_VARARGS, NULL},
     {"buffer", (PyCFunction)columns_buffer, METH_VARARGS, NULL},
+    {"texts", (PyCFunction)columns_texts, METH_VARARGS, NULL},
     {"stream", (PyCFunction)columns_stream, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
@@ -380,11 +482,17 @@ static PyType_Spec memory_spec = {
 };
 static PyMethodDef columns_functions[] = {
     {"columns", columns_read, METH_VARARGS, NULL},
+    {"stream", columns_read, METH_VARARGS, NULL},
+    {"stream_read", columns_of_stream, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 
 int core_add_columns(PyObject *module)
 {
+    if (pthread_atfork(NULL, NULL, core_streams_after_fork) != 0) {
+        (void)PyErr_NoMemory();
+        return -1;
+    }
     return core_add_type(module, &memory_spec, &core.memory) != 0 ||
                    core_add_type(module, &columns_spec, &core.columns) != 0
                ? -1

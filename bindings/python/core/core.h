@@ -414,6 +414,8 @@ struct core_batch {
     struct ArrowArray array;
 };
 void core_batch_release(struct core_batch *batch);
+/* Moves a stream into a capsule, or releases it on failure. */
+PyObject *core_stream_capsule(struct ArrowArrayStream stream);
 /* Returns an "arrow_array_stream" capsule that yields the batch. Each call shares its buffers. */
 PyObject *core_batch_stream(struct core_batch *batch);
 

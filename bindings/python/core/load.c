@@ -371,6 +371,7 @@ static PyObject *load_run(PyObject *module, PyObject *args)
     options->ttl_ms = ttl_ms;
     options->key = load_texts(&call, key, &options->key_count);
     options->key = options->key_count > 0 ? options->key : NULL;
+    options->generate_keys = options->key_count == 0;
     call.lineage.inputs = load_texts(&call, inputs, &call.lineage.inputs_count);
     /* Names alternate with texts, which matches the layout of meshsync_note. */
     call.lineage.notes = (const void *)load_texts(&call, notes, &call.lineage.notes_count);

@@ -10,6 +10,7 @@
 #include "query.h"
 #include "secret.h"
 #include "signals.h"
+#include "stream.h"
 
 static int node_options(PyObject *given, meshsync_options *options)
 {
@@ -141,7 +142,9 @@ static void node_end(struct core_node *self)
     PyEval_RestoreThread(state);
     core_query_end(self);
     state = PyEval_SaveThread();
+    core_streams_pause(self, true);
     (void)meshsync_node_close(self->handle);
+    core_streams_pause(self, false);
     PyEval_RestoreThread(state);
 }
 

@@ -2,6 +2,8 @@
 /* Implements _core.Snapshot: opening, locking and closing a snapshot, and point lookups in it. */
 #include "core.h"
 
+#include "stream.h"
+
 /* A snapshot with a very short maximum age can expire again before it is held. */
 enum { SNAPSHOT_RESUMES_MAX = 100 };
 
@@ -187,6 +189,7 @@ static PyObject *snapshot_sweep(PyObject *module, PyObject *args)
 {
     (void)module;
     (void)args;
+    core_streams_sweep();
     for (struct core_snapshot *at = snapshots; at != NULL; at = at->next) {
         uint64_t due_ms = 0;
         if (at == at->space->latest) {

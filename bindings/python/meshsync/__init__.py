@@ -13,6 +13,7 @@ from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._archives import BackupReport, BundleReport
 from ._arguments import ArgumentWarning
+from ._batches import Batches
 from ._branch import Branch, Merged
 from ._columns import Columns
 from ._compaction import Compacted
@@ -84,7 +85,8 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 __version__ = _core.version
 
 __all__ = [
-    "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
+    "Access", "ArgumentWarning", "Availability", "BackupReport", "Batches", "Branch", "Budget",
+    "BundleReport",
     "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed",
     "ColumnDrift", "ColumnProfile", "Columns",
     "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",

@@ -93,10 +93,10 @@ class Columns:
         return buffers_of(self._core, self._at[name][0], kind)
 
     def _objects(self, name: str) -> np.ndarray[Any, Any]:
-        column = self._buffers(name)
-        if name == "key" and not self._typed_key:  # As in keys(), even if they are not UTF-8.
-            column = column._replace(kind="str")
-        return _object_array(column.objects())
+        # Keys are text as in keys(), even if they are not UTF-8.
+        if self.kind(name) == "str" or (name == "key" and not self._typed_key):
+            return _object_array(self._core.texts(self._at[name][0]))
+        return _object_array(self._buffers(name).objects())
 
     def __getitem__(self, name: str) -> np.ndarray[Any, Any]:
         """Return a column. Vectors give an array of shape (rows, *shape).
@@ -171,11 +171,30 @@ class Columns:
 
         return polars.DataFrame(self)
 
+    def _arrow_texts(self, name: str) -> Any:
+        """Return a str column without making objects, or None unless pandas keeps it in Arrow."""
+        import numpy as np
+        import pandas
+
+        dtype = pandas.Series([""]).dtype
+        column: Any = self._buffers(name)
+        if getattr(dtype, "storage", "") != "pyarrow" or column.missing == self.rows:
+            return None
+        import pyarrow
+
+        # The copies let the other columns be freed.
+        buffers = (np.packbits(column.present, bitorder="little"), column.offsets.copy(),
+                   column.values.copy())
+        return pandas.array(pyarrow.Array.from_buffers(
+            pyarrow.large_string(), self.rows, list(map(pyarrow.py_buffer, buffers))), dtype)
+
     def _series(self, name: str) -> Any:
         import numpy as np
         import pandas
 
         base, shape = split_kind(self.kind(name))
+        if base == "str" and (texts := self._arrow_texts(name)) is not None:
+            return pandas.Series(texts, copy=False)
         if shape or base not in DTYPES or base in ("date", "time_of_day"):
             objects = self._objects(name)
             with contextlib.suppress(UnicodeEncodeError):  # pandas 3 keeps text in UTF-8.
@@ -188,9 +207,9 @@ class Columns:
             series = pandas.Series(np.where(present, values, np.array("NaT", values.dtype)))
             return series.dt.tz_localize("UTC") if values.dtype.kind == "M" else series
         if not missing or base[0] == "f":
-            return pandas.Series(values)
+            return pandas.Series(values, copy=False)
         nullable = pandas.arrays.BooleanArray if base == "bool" else pandas.arrays.IntegerArray
-        return pandas.Series(nullable(values, ~present))
+        return pandas.Series(nullable(values, ~present), copy=False)
 
     def to_pandas(self) -> pandas.DataFrame:
         """Convert to a pandas DataFrame, indexed by key.
@@ -199,8 +218,11 @@ class Columns:
         """
         import pandas
 
-        frame = pandas.DataFrame({name: self._series(name) for name in self})
-        return frame.set_index(list(self.key_names))
+        frame = pandas.DataFrame({name: self._series(name) for name in self
+                                  if name not in self.key_names}, pandas.RangeIndex(self.rows))
+        index = pandas.DataFrame({name: self._series(name) for name in self.key_names})
+        frame.index = index.set_index(list(self.key_names)).index
+        return frame
 
     def __repr__(self) -> str:
         return f"<meshsync columns {escaped(', '.join(self))}, {counted(self.rows, 'row')}>"

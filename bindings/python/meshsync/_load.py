@@ -61,7 +61,7 @@ class Target:
 
     def check_names(self, names: Iterable[str]) -> None:
         """Refuse an input that would give the table no columns at all."""
-        if not (self.columns or self.key_kinds) and set(names) == set(self.key):
+        if self.key and not (self.columns or self.key_kinds) and set(names) == set(self.key):
             raise Invalid("the input needs at least one column besides the key")
 
     def note_scale(self, name: str, scale: int) -> None:

@@ -168,7 +168,7 @@ def _workbook(file: IO[bytes], sheet: str | int | None, target: Target) -> IO[by
     names = zipfile.ZipFile(file).namelist() if _head(file, 4) == _ZIP else []
     text = target.spool()
     file.seek(0)
-    write_csv(file, "xl/workbook.xml" in names, sheet, target.key[0], text)
+    write_csv(file, "xl/workbook.xml" in names, sheet, (*target.key, "key")[0], text)
     text.flush()
     return text
 

@@ -6,16 +6,20 @@ from __future__ import annotations
 import math
 from collections.abc import (Callable, ItemsView, Iterable, Iterator, KeysView, Mapping,
                              MappingView, MutableMapping, ValuesView)
+from contextlib import contextmanager
 from datetime import datetime
+from functools import partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any, NamedTuple, Self, cast
 
 from . import _arguments, _core
 from ._arguments import flag, warn
+from ._batches import Batches
 from ._buffers import split_kind
 from ._columns import Columns
 from ._errors import Conflict, Error, Invalid, Limit, NotFound, Unsupported, WrongType
 from ._history import HistoryMixin, converter, stored_prefix
+from ._lazy import LazySource
 from ._policy import Span
 from ._schema import Schema
 from ._space_base import SnapshotBase
@@ -35,6 +39,7 @@ _KEYS, _VALUES, _ITEMS = 0, 1, 2
 _DELETE, _ADD, _SET_ADD, _SET_REMOVE, _TOUCH = 1, 2, 3, 4, 5
 _IF_ANY, _IF_ABSENT, _IF_SEEN, _REPLACING_SEEN = 0, 1, 2, 3
 _UPDATE = 1
+_BATCH_ROWS_MAX = 2**32 - 1
 _LAST_MS = 253402300799999  # The end of the year 9999, the limit of datetime.
 _WRITE_OPTIONS = {"inputs", "job", "mass", "notes", "peers", "run", "ttl", "why"}
 _Range = tuple[Any, Any, Any, Any, bool, int]
@@ -95,6 +100,10 @@ def _range(table: _core.Table, prefix: Key, start: Key, stop: Key, reverse: bool
         warn(f"limit={count} is treated as None, no limit")
     return (None, stored_prefix(table, prefix), start, stop, flag("reverse", reverse),
             min(max(count, 0), _arguments.U64_MAX))
+
+
+def _names(argument: str, names: Iterable[str] | None) -> tuple[str, ...] | None:
+    return None if names is None else _arguments.texts(argument, names)
 
 
 def _quarantined(table: _core.Table) -> list[Any]:
@@ -363,15 +372,23 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     # Columnar access.
 
-    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None) -> Columns:
-        wanted = None if names is None else _arguments.texts("names", names)
+    @contextmanager
+    def _noting_schema(self) -> Iterator[None]:
         try:
-            found = _core.columns(self, part, wanted)
+            yield
         except WrongType as error:
             if self.columns_kinds is None:
                 error.args = (f"{error.args[0]} (the table has no schema)",)
             raise
+
+    def _columns(self, part: _Range | list[Key], names: Iterable[str] | None) -> Columns:
+        with self._noting_schema():
+            found = _core.columns(self, part, _names("names", names))
         return Columns(found, self.name, self._describe()[0].key)
+
+    def _stream(self, part: _Range, names: Iterable[str] | None, rows: int) -> object:
+        with self._noting_schema():
+            return _core.stream(self, part, _names("names", names), rows)
 
     def columns(self, *, names: Iterable[str] | None = None, prefix: Key = None, start: Key = None,
                 stop: Key = None, limit: int | None = None) -> Columns:
@@ -404,22 +421,50 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         found = self._columns(_arguments.items("keys", keys), names)
         return found if out is None else found._copy_into(out)
 
-    def to_polars(self) -> polars.DataFrame:
-        """Return all rows as a polars DataFrame."""
-        return self.columns().to_polars()
+    def batches(self, rows: int | None = None, *, names: Iterable[str] | None = None,
+                prefix: Key = None, start: Key = None, stop: Key = None,
+                limit: int | None = None) -> Batches:
+        """Read what columns() would return in batches, so that a table need not fit in memory.
 
-    def to_pandas(self) -> pandas.DataFrame:
-        """Return all rows as a pandas DataFrame, indexed by key."""
-        return self.columns().to_pandas()
+        All batches have the same columns, and show the table as it is at this call. `rows` is the
+        size of each batch but the last. By default, batches start small and grow to about 4 MiB.
+        Inside a transaction, the call reads all batches at once.
+        """
+        size = 0 if rows is None else _arguments.integer("rows", rows, 1, _BATCH_ROWS_MAX)
+        return Batches(self, partial(self._stream, _range(self, prefix, start, stop, False, limit),
+                                     _names("names", names), size))
 
-    def to_arrow(self) -> Any:
-        """Return all rows as a pyarrow Table."""
+    def lazy(self, *, prefix: Key = None, start: Key = None, stop: Key = None) -> polars.LazyFrame:
+        """Return a polars LazyFrame that reads only the columns and keys that a query needs.
+
+        DuckDB can query the frame too. It has the columns that the table has now, and each scan
+        reads the latest committed rows. Inside a transaction, it holds a copy of the rows that the
+        transaction sees. See keys() for the arguments.
+        """
+        from polars.io.plugins import register_io_source
+
+        part = _range(self, prefix, start, stop, False, None)
+        if self._snapshot is None and self.space._in_txn():
+            return self._columns(part, None).to_polars().lazy()
+        source = LazySource(self, part)
+        return register_io_source(source, schema=source.schema)
+
+    def to_polars(self, columns: Iterable[str] | None = None) -> polars.DataFrame:
+        """Return all rows as a polars DataFrame, with the key and all or the given columns."""
+        return self.columns(names=_names("columns", columns)).to_polars()
+
+    def to_pandas(self, columns: Iterable[str] | None = None) -> pandas.DataFrame:
+        """Return all rows as a pandas DataFrame, indexed by key, with all or the given columns."""
+        return self.columns(names=_names("columns", columns)).to_pandas()
+
+    def to_arrow(self, columns: Iterable[str] | None = None) -> Any:
+        """Return all rows as a pyarrow Table, with the key and all or the given columns."""
         import pyarrow
 
-        return pyarrow.table(self)
+        return pyarrow.table(self.columns(names=_names("columns", columns)))
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self.columns().__arrow_c_stream__()
+        return self._stream(_EVERYTHING, None, 0)
 
     def clear(self) -> None:
         """Delete all keys that currently exist, including those in quarantine."""

@@ -119,6 +119,8 @@ def _explain(error: Error, frame: Any) -> None:
     """Name the file in a library error, and make a number that is too large an OverflowError."""
     if _is_file(frame) and name_of(frame) and error.args:
         error.args = (f"{name_of(frame)}: {error.args[0]}",)
+    if 'no column "key"' in str(error):
+        error.add_note("name the key column with key=..., or pass generate_keys=True")
     if "NaN is not finite" in str(error) and _hides_nan(frame):
         error.add_note('to load a column\'s NaN as empty cells, convert it with astype("Float64")')
     if type(error) in (WrongType, Invalid) and "out of range" in str(error):
@@ -131,12 +133,17 @@ class LoadMixin(_core.Table):
     space: TxnMixin
     _snapshot: SnapshotBase | None
 
-    def _target(self, key: str | Sequence[str] | KeyFunction | None, cleanup: ExitStack) -> Target:
+    def _target(self, key: str | Sequence[str] | KeyFunction | None, generate: bool,
+                cleanup: ExitStack) -> Target:
         table = cast(Any, self)
         typed: Schema = table.key_kinds or ()
         if isinstance(key, (set, frozenset)) and len(key) > 1:
             raise TypeError("key is a set, whose order differs from run to run: pass a list")
-        if callable(key):
+        names: tuple[str, ...] = ()  # Without key columns, the library generates keys.
+        if generate:
+            if key is not None:
+                raise Invalid("generate_keys=True contradicts key: pass only one")
+        elif callable(key):
             names = tuple(f"key (part {at + 1})" for at in range(len(typed) or 1))
         elif key is None:
             names = tuple(name for name, _ in typed) or ("key",)
@@ -146,15 +153,15 @@ class LoadMixin(_core.Table):
         columns = {name: kind for name, kind in described.kinds if name not in described.untyped}
         return Target(columns, tuple(kind for _, kind in typed), names,
                       key if callable(key) else None, cleanup,
-                      key is None or names == tuple(name for name, _ in typed), [],
-                      table.space.node.path, table.space._forbids_nan(self.name))
+                      not generate and (key is None or names == tuple(name for name, _ in typed)),
+                      [], table.space.node.path, table.space._forbids_nan(self.name))
 
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
              mode: Literal["update", "replace"] = "update",
              duplicates: Literal["error", "first", "last"] = "error",
              missing_keys: Literal["error", "skip"] = "error", add_columns: bool = False,
              progress: Progress = False, ttl: Span | None = None, rewrite: bool = False,
-             **options: Unpack[LoadArgs]) -> LoadResult:
+             generate_keys: bool = False, **options: Unpack[LoadArgs]) -> LoadResult:
         """Store many rows exactly, and return their number.
 
         A row that equals this node's stored row is not written, unless it has a TTL or a conflict.
@@ -180,6 +187,8 @@ class LoadMixin(_core.Table):
                 and the total.
             ttl: How long until the rows expire.
             rewrite: Also write the rows that equal the stored ones.
+            generate_keys: Append the rows under new keys, for input without a key column. The keys
+                are strings that keep the order of the rows, and that no other node generates.
             **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
                 Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
                 `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
@@ -206,7 +215,7 @@ class LoadMixin(_core.Table):
         reports: list[tuple[int, int, str, str, int]] = []
         try:
             with ExitStack() as cleanup:
-                target = self._target(key, cleanup)
+                target = self._target(key, flag("generate_keys", generate_keys), cleanup)
                 source = _source(frame, of_file, target)
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():

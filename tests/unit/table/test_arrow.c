@@ -584,6 +584,57 @@ static void test_the_builder_survives_every_failed_allocation(void **state)
     }
 }
 
+/* ---- Streams ---- */
+
+static meshsync_status open_stream(meshsync_scan_options range, struct ArrowArrayStream *stream)
+{
+    const meshsync_arrow_options options = {.size = sizeof options, .range = &range};
+    meshsync_snapshot *snapshot = NULL;
+    range.size = sizeof range;
+    API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+    const meshsync_status status =
+        meshsync_table_stream(table, snapshot, &options, 1, stream, &error);
+    meshsync_snapshot_close(snapshot);
+    return status;
+}
+
+static void test_a_stream_outlives_its_arguments_and_the_node(void **state)
+{
+    struct ArrowArrayStream stream, unread;
+    char until[] = "d";
+    put_json("a", "{\"x\":1}");
+    put_json("b", "{\"x\":2}");
+    put_json("c", "{\"x\":2.5}");
+    put_json("d", "{\"y\":0}");
+    assert_int_equal(
+        open_stream((meshsync_scan_options){.direction = MESHSYNC_DESCENDING}, &stream),
+        MESHSYNC_E_INVALID);
+    assert_int_equal(meshsync_table_stream_check(&stream, &error), MESHSYNC_E_INVALID);
+    API_OK(open_stream((meshsync_scan_options){.until = meshsync_bytes_of(until)}, &stream));
+    API_OK(open_stream((meshsync_scan_options){.limit = 2}, &unread));
+    until[0] = 'a';
+    reopen("other", NULL, 0, 0);
+    put_json("b", "{\"x\":9}");
+    for (int i = 1; i <= 2; i++) {
+        assert_int_equal(stream.get_next(&stream, &array), 0);
+        assert_true(array.length == 1 && array.n_children == 2);
+        assert_memory_equal(array.children[1]->buffers[1], &(double){i}, sizeof(double));
+        array.release(&array);
+    }
+    API_OK(meshsync_table_stream_check(&stream, &error));
+    assert_int_equal(teardown(state), 0);
+    for (int i = 0; i < 2; i++) { /* A failure never turns into the end of the stream. */
+        assert_int_equal(stream.get_next(&stream, &array), EIO);
+    }
+    assert_non_null(strstr(stream.get_last_error(&stream), "closed"));
+    assert_int_equal(meshsync_table_stream_check(&stream, &error), MESHSYNC_E_CANCELLED);
+    assert_int_equal(stream.get_schema(&stream, &schema), 0);
+    stream.release(&stream);
+    unread.release(&unread);
+    assert_string_equal(schema.children[1]->format, "g");
+    schema.release(&schema);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -598,6 +649,7 @@ int main(void)
         TEST(test_a_cancelled_load_reports_what_it_wrote),
         TEST(test_keeps_a_concurrent_write_to_another_column),
         cmocka_unit_test_setup(test_children_outlive_their_parent_and_the_node, setup),
+        cmocka_unit_test_setup(test_a_stream_outlives_its_arguments_and_the_node, setup),
         TEST(test_discovers_and_widens_columns),
         TEST(test_survives_every_failed_allocation),
         cmocka_unit_test(test_the_builder_survives_every_failed_allocation),
