@@ -62,23 +62,14 @@ static int32_t columns_progress(void *user, uint64_t rows)
 static meshsync_status columns_merge(void *user, meshsync_table_row *row)
 {
     struct columns_read *read = user;
-    meshsync_table_write cells = {.mode = MESHSYNC_ROW_UPDATE};
     if (read->state != NULL) {
         PyEval_RestoreThread(read->state);
     }
-    core_cells_release(&read->merged);
-    PyObject *key = core_path_unpack(read->table, &(meshsync_path){&row->key, 1});
-    PyObject *merged = key == NULL ? NULL : core_table_merged(read->table, read->source, row->key);
-    const int failed =
-        merged == NULL ? -1 : core_row_from(read->table, key, merged, &read->merged, &cells);
-    Py_XDECREF(merged);
-    Py_XDECREF(key);
+    const meshsync_status status = core_row_merge(read->table, read->source, &read->merged, row);
     if (read->state != NULL) {
         read->state = PyEval_SaveThread();
     }
-    row->cells = cells.cells;
-    row->cells_count = cells.cells_count;
-    return failed != 0 ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+    return status;
 }
 
 static int columns_keys(struct columns_read *read, PyObject *given)

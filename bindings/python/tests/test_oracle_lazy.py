@@ -91,7 +91,8 @@ def test_duckdb_reads_only_what_it_needs(space, db, reads):
         assert not any("y" in dict(batch.kinds) for batch in reads)
     assert db.sql("select count(*) from stream a join stream b on a.id = b.x + 1 join lazy c on "
                   "c.id = a.id").fetchall() == [(2999,)]
-    assert pl.DataFrame(table).equals(table.to_polars()) and pa.table(table) == table.to_arrow()
+    assert pl.DataFrame(table.batches()).equals(table.to_polars())
+    assert pa.table(table) == table.to_arrow()
 
 
 def test_sources_and_changes(space):

@@ -120,6 +120,7 @@ def test_rules_hide_rows_and_their_members(space):
 def test_merges_and_generated_keys_of_offline_sites(space, tmp_path, exchange):
     threads = set()
 
+    @space.node.merge("sum")
     def merge(rows):
         threads.add(threading.current_thread())
         return {"n": sum(row["n"] for row in rows), "s": "merged"}
@@ -127,7 +128,7 @@ def test_merges_and_generated_keys_of_offline_sites(space, tmp_path, exchange):
     with ms.open(tmp_path / "other", network=False) as node:
         other = node.join(space.invite())
         exchange(space, other)
-        table = numbers(space, merge=merge)
+        table = numbers(space, merge="sum")
         check(table)
         other.table("t", {"n": int, "s": str}).update({"020": (1, ""), "039": (1, "")})
         for site in (space, other):
