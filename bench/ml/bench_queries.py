@@ -7,13 +7,16 @@ Bureau of Transportation Statistics. Name some of PARTS to run only those, and s
 
 import ctypes
 import importlib.util
+import sqlite3
 import sys
 import tempfile
 from pathlib import Path
 
 import duckdb
 import harness
+import numpy
 import pandas
+import threadpoolctl
 
 import meshsync as ms
 
@@ -95,7 +98,66 @@ def heap(space, flights, frame):
                            "the table itself", round(peaks[1], 1), at_most=1)]
 
 
-PARTS = [whole_table, few_rows, heap]
+def lookups(space, flights, frame):
+    """Both sides return whole rows as Python objects."""
+    def compare(title, peer, column, value, at_most=None, first=False):
+        def find():
+            if first:
+                flights.limit_view("1GiB")
+            return flights.find({column: value})
+
+        def select():
+            return db.execute(f"select * from flights where {column} = ?", (value,)).fetchall()
+
+        keys = sorted(row[0] for row in select())
+        assert list(find()) == keys
+        own, theirs = milliseconds(find, select, rounds=3 if first else 15)
+        return harness.result(f"{title}, {len(keys):,} found", "ms", own, peer, theirs,
+                              at_most=at_most)
+
+    db = sqlite3.connect(":memory:")
+    frame.to_sql("flights", db, index=False)
+    plane = "tailnum", "N725MQ"
+    results = [compare("First filter, which reads the table", "SQLite", *plane, first=True),
+               compare("Filter without an index", "SQLite", *plane, 1.0),
+               compare("Filter without an index", "SQLite", "dest", "ORD", 1.0)]
+    db.execute("create index planes on flights (tailnum)")
+    flights.index("tailnum")
+    indexed = "Lookup by an indexed column", "SQLite with an index"
+    results += [compare(*indexed, *plane, 1.5), compare(*indexed, "tailnum", "N136DL", 1.5)]
+    db.close()
+    return results
+
+
+def nearest(space, flights, frame):
+    """The vectors are random. NumPy gets them normalized, and the write itself is not timed."""
+    matrix = numpy.random.default_rng(1).standard_normal((300_000, 128), "f4")
+    matrix /= numpy.linalg.norm(matrix, axis=1, keepdims=True)
+    table = space.table("vectors", {"v": "f4[128]"}, key={"id": "i8"})
+    table.load({"id": numpy.arange(len(matrix)), "v": matrix})
+
+    def write():
+        matrix[1000] = numpy.roll(matrix[1000], 1)
+        table[1000] = {"v": matrix[1000]}
+
+    def search():
+        return [key for key, _ in table.nearest("v", matrix[1000], 10)]
+
+    def multiply():
+        scores = matrix @ -matrix[1000]
+        best = numpy.argpartition(scores, 10)[:10]
+        return best[numpy.argsort(scores[best])].tolist()
+
+    [first] = milliseconds(search, rounds=1)
+    with threadpoolctl.threadpool_limits(1):  # Idle BLAS threads would use CPU time.
+        _, own, theirs = milliseconds(write, search, multiply, rounds=15)
+        assert search() == multiply()
+    peer = "NumPy on a ready matrix"
+    return [harness.result("First search, which reads the table", "ms", first, peer, theirs),
+            harness.result("Ten nearest, just after a write", "ms", own, peer, theirs, at_most=1.2)]
+
+
+PARTS = [whole_table, few_rows, heap, lookups, nearest]
 
 
 def measure(folder, names):

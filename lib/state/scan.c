@@ -109,8 +109,11 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
             low_len = found.len;
             low[low_len++] = 0;
             status = msy_view_leaf(view, found, value, &leaf);
-            status = status == MESHSYNC_OK ? msy_filter_leaf(view, msy_bytes(low, found.len), &leaf)
-                                           : status;
+            /* Quarantined values keep a whole collection alive. Applying rules needs the table's
+             * columns, which depend on this answer. */
+            if (status == MESHSYNC_OK && key.len > MSY_STATE_PREFIX_BYTES) {
+                status = msy_filter_leaf(view, msy_bytes(low, found.len), &leaf);
+            }
             *lives = status == MESHSYNC_OK && scan_leaf_is_live(&leaf);
         }
     }

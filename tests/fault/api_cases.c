@@ -941,7 +941,8 @@ const struct api_case api_cases[] = {
      api_case_arrow},
     {"meshsync_txn_set_load", api_case_own_load},
     {"meshsync_space_compact meshsync_erase meshsync_snapshot_erased meshsync_erasable_next "
-     "meshsync_erasure_survivors",
+     "meshsync_erasure_survivors meshsync_cache_get_state meshsync_cache_expiries "
+     "meshsync_cache_uncommitted",
      api_case_compact},
     {"meshsync_watch_start meshsync_watch_stop", case_watch},
     {"meshsync_queue_open meshsync_queue_fd meshsync_queue_next meshsync_queue_wake "

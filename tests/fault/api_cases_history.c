@@ -4,6 +4,8 @@
 
 #include <stdio.h>
 
+#include <meshsync/cache.h>
+
 static meshsync_status history_of_space(struct api_world *world, const char *version)
 {
     meshsync_history *history = NULL;
@@ -247,6 +249,26 @@ static int32_t refuse_survivor(void *user, const char *collection, meshsync_byte
     return 1;
 }
 
+static meshsync_status accept_key(void *user, meshsync_bytes key, uint64_t due_ms)
+{
+    (void)user;
+    (void)key;
+    (void)due_ms;
+    return MESHSYNC_OK;
+}
+
+static meshsync_status past_cache(meshsync_snapshot *snapshot, meshsync_error *error)
+{
+    meshsync_cache_state state = {.size = sizeof state};
+    meshsync_status status = meshsync_cache_get_state(snapshot, "r", &state, error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_cache_expiries(snapshot, "r", NULL, accept_key, NULL, error);
+    }
+    return status == MESHSYNC_OK
+               ? meshsync_cache_uncommitted(snapshot, "r", accept_key, NULL, error)
+               : status;
+}
+
 static meshsync_status past_erase(struct api_world *world, meshsync_space *space)
 {
     const meshsync_bytes key = meshsync_bytes_of("k");
@@ -270,6 +292,7 @@ static meshsync_status past_erase(struct api_world *world, meshsync_space *space
     if (status == MESHSYNC_OK) {
         status = meshsync_snapshot_erased(snapshot, &version, &world->error);
     }
+    status = status == MESHSYNC_OK ? past_cache(snapshot, &world->error) : status;
     meshsync_snapshot_close(snapshot);
     return status;
 }

@@ -266,3 +266,38 @@ def test_a_sibling_returns_when_the_winner_expires(tmp_path):
                 time.sleep(0.02)
             assert list(table.find(x=1)) == ["k"]
             check_find(before["t"], rows, {"x": 2})
+
+
+def test_a_revocation_changes_which_sibling_the_rules_prefer(tmp_path):
+    with Sites(tmp_path, 2) as sites:
+        table = sites[0].table("t", {"x": "i8"})
+        sites[0].set_rules("t", {"x-prefer": {"devices": [sites.ids[1]]}})
+        sites.sync()
+        sites.nodes[1].close()
+        ms.rotate_key(tmp_path / "b")
+        sites.nodes[1] = ms.open(tmp_path / "b", network=False)
+        sites.sync()
+        sites[1].table("t")["k"] = {"x": 1}
+        time.sleep(0.003)
+        table["k"] = {"x": 0}
+        sites.sync()
+        assert table.find(x=1)
+        with sites[0].txn(why="other control records cost nothing"):
+            sites[0].table("other")["k"] = 1
+        assert table.find(x=1) and rows_read(table) == 0
+        sites[0].revoke(sites.nodes[1].id)
+        assert table["k"] == {"x": 0} and table.find(x=0)
+
+
+def test_a_past_version_of_a_dropped_table_with_rules(tmp_path):
+    with Sites(tmp_path, 2) as sites:
+        sites[0].table("t", {"x": "i8"})
+        sites[0].set_rules("t", {"properties": {"x": {"minimum": 0}}})
+        sites.sync()
+        sites[0].drop("t")
+        sites[1].table("t")["k"] = {"x": 1}
+        sites.sync()
+        sites[0].tag("survived")
+        sites[0].table("t")["k"] = {"x": 2}
+        with sites[0].at("survived") as past:
+            assert dict(past["t"].items()) == past["t"].find(x=1) == {"k": {"x": 1}}

@@ -31,6 +31,17 @@ static meshsync_status follow_mark(void *user, meshsync_bytes key, uint64_t due_
     return MESHSYNC_OK;
 }
 
+/* Returns true for the kinds of control records that decide whose rank a device inherits. */
+static bool follow_concerns_devices(meshsync_bytes kind)
+{
+    static const char *const kinds[] = {"access", "invite", "member", "upgrade"};
+    bool found = false;
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        found = found || msy_bytes_equal(kind, meshsync_bytes_of(kinds[i]));
+    }
+    return found;
+}
+
 /* Marks the keys that were written after the earlier of the two states. Returns false if that does
  * not explain their difference. The feed is read to its end, where it reports any gap. */
 static bool follow_mark_written(const struct msy_query_call *call, const meshsync_cursor *cursor)
@@ -52,11 +63,16 @@ static bool follow_mark_written(const struct msy_query_call *call, const meshsyn
     meshsync_event event;
     size_t events = 0, len = 0;
     meshsync_status status = meshsync_feed_open(view->space, &options, &feed, NULL);
-    while (status == MESHSYNC_OK &&
+    while (status == MESHSYNC_OK && events < FOLLOW_EVENTS_MIN + view->slots / 2 &&
            (status = meshsync_feed_next(feed, 0, &event, NULL)) == MESHSYNC_OK &&
-           event.type < MESHSYNC_EVENT_OTHER && events++ < FOLLOW_EVENTS_MIN + view->slots / 2) {
-        status = meshsync_entry_part(event.key, 0, key, &len);
-        status = status == MESHSYNC_OK ? follow_mark(view, msy_bytes(key, len), 0) : status;
+           (status = meshsync_entry_part(event.key, 0, key, &len)) == MESHSYNC_OK) {
+        if (event.type < MESHSYNC_EVENT_OTHER) {
+            status = follow_mark(view, msy_bytes(key, len), 0);
+            events += 1;
+        } else if (event.type != MESHSYNC_EVENT_CONTROL ||
+                   follow_concerns_devices(msy_bytes(key, len))) {
+            break;
+        }
     }
     meshsync_feed_close(feed);
     return status == MESHSYNC_E_TIMEOUT && (events > 0 || !differs);
