@@ -232,6 +232,8 @@ enum cli_option {
     CLI_OPT_FOLLOW,
     CLI_OPT_RELAY_TICKET,
     CLI_OPT_OVERWRITE,
+    CLI_OPT_PARAMS,
+    CLI_OPT_MEMORY,
     CLI_OPT_SECRET_FILE,
     CLI_OPT_SECRET_COMMAND,
     CLI_OPT_COUNT
@@ -316,6 +318,7 @@ struct cli_context {
     bool json;
     meshsync_status status; /* The last error that the command reported. */
     meshsync_token version; /* The version of the command's last commit, if known. */
+    char queried[256];      /* The collections that 'sql' has read, for the audit log. */
     /* Sees each line of JSON output first, and returns false to omit it. May be NULL. */
     bool (*filter)(struct cli_context *ctx, struct json_t *line);
 };

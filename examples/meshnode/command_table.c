@@ -383,6 +383,12 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_FORMAT_OUT, CLI_OPT_SPREADSHEET, CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL,
                  CLI_OPT_AT),
      CLI_LONG_RUNNING | CLI_PRINTS, 2, 2, cmd_export},
+    {"sql", "SPACE QUERY", "Run a read-only SQL query on this node's data",
+     "QUERY is one SELECT in SQLite's dialect, or - for standard input. Each collection is a\n"
+     "table. Example: meshnode sql lab 'SELECT site, avg(temp) FROM readings GROUP BY site'",
+     CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_PARAMS, CLI_OPT_FORMAT_OUT, CLI_OPT_SPREADSHEET,
+                 CLI_OPT_SEPARATOR, CLI_OPT_DECIMAL, CLI_OPT_TIMEOUT, CLI_OPT_MEMORY),
+     CLI_LONG_RUNNING | CLI_PRINTS | CLI_STDIN, 2, 2, cmd_sql},
     {"folder add", "SPACE DIRECTORY", "Keep a directory the same on several nodes",
      folder_add_details,
      CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_IGNORE, CLI_OPT_LINKS, CLI_OPT_MODES,

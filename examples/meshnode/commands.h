@@ -161,6 +161,7 @@ int cmd_relay_delete(struct cli_context *ctx, int argc, char **argv);
 int cmd_txn(struct cli_context *ctx, int argc, char **argv);
 int cmd_import(struct cli_context *ctx, int argc, char **argv);
 int cmd_export(struct cli_context *ctx, int argc, char **argv);
+int cmd_sql(struct cli_context *ctx, int argc, char **argv);
 int cmd_watch(struct cli_context *ctx, int argc, char **argv);
 int cmd_diff(struct cli_context *ctx, int argc, char **argv);
 int cmd_history(struct cli_context *ctx, int argc, char **argv);

@@ -181,7 +181,7 @@ static const char *files_text_input(const struct cli_context *ctx)
     if (handler == cmd_clone) {
         return strcmp(ctx->args.argv[0], "-") == 0 ? "-" : NULL;
     }
-    if (handler == cmd_space_join || handler == cmd_relay_add) {
+    if (handler == cmd_space_join || handler == cmd_relay_add || handler == cmd_sql) {
         return strcmp(ctx->args.argv[ctx->args.argc - 1], "-") == 0 ? "-" : NULL;
     }
     return cli_text(&ctx->args, CLI_OPT_FILE);

@@ -12,8 +12,8 @@ static const struct {
     const char *names[14];
 } help_groups[] = {
     {"Everyday commands",
-     {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "tag",
-      "undo"}},
+     {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "sql",
+      "tag", "undo"}},
     {"Spaces and access", {"space*", "access*"}},
     {"Keys, rows and collections",
      {"collection*", "del", "incr", "add", "remove", "members", "mset", "mget", "mdel", "list",

@@ -38,6 +38,7 @@ static const struct {
     {CLI_OPT_KEY, ",share,", "FIELD", "share a file as a table with this key, e.g. id or site,day"},
     {CLI_OPT_TIMEOUT, ",clone,", "S",
      "seconds, or a duration (default: 8 s to connect, 30 s without progress)"},
+    {CLI_OPT_FORMAT_OUT, ",sql,", "FORMAT", "table (default), csv, json or jsonl"},
     {CLI_OPT_DELETE, ",branch,", NULL, "delete the branch with its data"},
     {CLI_OPT_DRY_RUN, ",merge,", NULL,
      "count the changes and list the conflicts, but write nothing"},

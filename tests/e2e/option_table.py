@@ -307,6 +307,13 @@ COMMANDS = {
     "export": Command("export s r --format csv", {
         "format": Option("csv", "jsonl", "xml", base="export s r"), "spreadsheet": FLAG, "at": AT,
         "separator": Option(";", "tab", "::"), "decimal": Option(",", ".", "!")}),
+    "sql": Command("sql s 'SELECT *, 1.5 FROM r' --format csv", {
+        "format": Option("csv", "jsonl", "xml", base="sql s 'SELECT *, 1.5 FROM r'"), "at": AT,
+        "params": Option("[1]", "[2]", "[", base="sql s 'SELECT *, 1.5, ? FROM r' --format csv"),
+        "spreadsheet": FLAG, "separator": Option(";", "tab", "::"),
+        "decimal": Option(",", ".", "!"),
+        "timeout": Option("50", "60", "soon", shown_by="tests/e2e/test_sql.py timeout="),
+        "memory": Option("20MB", "30MB", "much", shown_by="tests/e2e/test_sql.py")}),
     "watch": Command("watch s --from start --limit 1", {
         "from": Option("start", "AA", "!", base="watch s --limit 1 --timeout 0"),
         "limit": replace(LIMIT, base="watch s --from start --timeout 0"),

@@ -12,6 +12,7 @@ import tarfile
 from pathlib import Path
 
 from http_support import Api, C
+from console_guide import run_guide
 from support import COMMAND_SECONDS, MESHNODE, ROOT, Place, Shapes, converged, main, until
 
 SHAPES = Shapes()
@@ -32,16 +33,7 @@ def stored(node):
 
 
 def guide(checks, place):
-    text = Path(ROOT, "docs/guides/audit.md").read_text(encoding="utf-8")
-    blocks = "".join(re.findall(r"```console\n(.*?)```", text, re.DOTALL))
-    steps = [step.partition("\n")[::2] for step in re.split(r"(?m)^\$ ", blocks)[1:]]
-    script = 'meshnode() { "$0" "$@"; }\n' + "".join(f"{line}\necho ==\n" for line, _ in steps)
-    done = subprocess.run(["bash", "-eo", "pipefail", "-c", script, MESHNODE], cwd=place.folder,
-                          capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False)
-    checks.that(done.returncode == 0, "the guide runs", done.stderr)
-    for (line, wanted), got in zip(steps, done.stdout.split("==\n"), strict=False):
-        if wanted:
-            checks.equal(got, wanted, line)
+    run_guide(checks, place, "audit.md")
 
 
 def commands(checks, node):

@@ -334,7 +334,8 @@ def tokens(checks, api):
             if role != "read":
                 api.expect(403, method, path, token=given["read" if role == "write" else "write"])
             elif path.startswith("/v1/spaces"):
-                reply = api.expect(200, method, path, token=given["read"])
+                body = "SELECT * FROM t" if path.endswith("/sql") else None
+                reply = api.expect(200, method, path, body, token=given["read"])
                 checks.that(b"hidden" not in reply.body, f"{path} names no other space", reply)
             else:
                 api.get(path)

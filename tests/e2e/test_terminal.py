@@ -87,6 +87,8 @@ def cases(world):
         "text": [Case(SPACE, MAPS, "text", raw=True), Case(SPACE, MAPS, EVIL)],
         "export": [Case(SPACE, VALUES), Case(SPACE, VALUES, "--format", "csv", raw=True),
                    Case(SPACE, MAPS, "--format", "csv", "--spreadsheet", raw=True)],
+        "sql": [Case(SPACE, 'SELECT * FROM "' + name.replace('"', '""') + '"')
+                for name in (VALUES, ROWS, SETS, MAPS, EVIL + "?")],
         "watch": [Case(SPACE, "--from", "start", "--limit", "20", "--timeout", "0.05")],
         "conflicts": [Case(SPACE)],
         "rules": [quiet(SPACE, MAPS, "-", "--force", data=json.dumps(

@@ -532,6 +532,35 @@ def drift(scene):
     scene.shows("could not be loaded", "no tag")
 
 
+def sql(scene):
+    def run(text):
+        scene.page.get_by_label("Query").fill(text)
+        scene.polls(1)
+        scene.page.get_by_label("Query").press("Control+Enter")
+    do(scene.amber, "space", "create", "shop")
+    do(scene.amber, "import", "shop", "items", "-", "--format", "csv", "--key", "id",
+       "--infer-types", data=f"id,name,price\n1,tea,3.5\n{BIG},{HTML},\n")
+    do(scene.amber, "tag", "shop", "v1")
+    scene.go("sql?space=shop")
+    scene.shows("Tables: items")
+    scene.press("Run", "button")
+    scene.lists("tbody td", ["1", "tea", "3.5", str(BIG), HTML, "null"])
+    scene.inspect("sql")
+    run('SELECT "prize" FROM items')
+    scene.shows("No such column")
+    scene.lists("tbody td", [])
+    do(scene.amber, "del", "shop", "items", "1")
+    scene.page.get_by_label("Version").select_option("v1")
+    run("SELECT name FROM items WHERE name > 5")
+    scene.shows("tea", "use CAST")
+    endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
+    run(endless + "SELECT max(i) FROM n")
+    scene.press("Cancel", "button")
+    scene.shows("cancelled")
+    run(endless + "SELECT i FROM n LIMIT 201")
+    scene.shows("The first 200 of 201 rows")
+
+
 def link_with_tls(scene):
     node, cert, key = scene.place.node("tls"), scene.place.path("cert"), scene.place.path("key")
     subprocess.run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
@@ -544,7 +573,7 @@ def link_with_tls(scene):
 
 STEPS = (empty_states, healthy_mesh, only_a_click_writes, lag_has_a_direction, cut_off, values,
          message_pack, collection_kinds, paging, updates_keep_the_place, partition_and_healing,
-         file_transfer, keyboard_and_theme, drift,
+         file_transfer, keyboard_and_theme, drift, sql,
          connectors, outlook, revoked, node_down, tokens,
          link_with_tls)
 
@@ -559,7 +588,8 @@ def test(checks):
             checks.equal(scene.errors, [], f"{step.__name__} causes no error in the page")
         checks.equal([url for _, url in scene.requests if not url.startswith(scene.origin + "/")],
                      [], "no request goes to another server")
-        checks.equal([method for method, _ in scene.requests if method != "GET"], ["POST"],
+        checks.equal([method for method, url in scene.requests
+                      if method != "GET" and "/sql" not in url], ["POST"],
                      "only the one survey is not a read")
         mesh.end()
 

@@ -121,7 +121,7 @@ void audit_command(const struct cli_context *ctx, int code, const struct audit_a
     if (ctx->version.len == 0 && !audit_wants(access.kind)) {
         return;
     }
-    detail[0] = '\0';
+    (void)snprintf(detail, sizeof detail, "%s", ctx->queried);
     if (access.status == MESHSYNC_OK && code != CLI_EXIT_DONE) {
         access.status = ctx->status;
     }

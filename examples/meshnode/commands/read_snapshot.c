@@ -16,14 +16,20 @@ int reading_open(struct reading *reading, struct cli_context *ctx, const char *s
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const char *at = cli_text(&ctx->args, CLI_OPT_AT);
+    const meshsync_status status = reading_snapshot(reading);
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : reading_fail(reading, status);
+}
+
+meshsync_status reading_snapshot(struct reading *reading)
+{
+    const char *at = cli_text(&reading->ctx->args, CLI_OPT_AT);
     meshsync_status status =
         at == NULL
             ? meshsync_snapshot_open(reading->space, &reading->snapshot, &reading->error)
             : meshsync_snapshot_open_at(reading->space, at, &reading->snapshot, &reading->error);
     reading->tables.space = reading->space;
     reading->tables.snapshot = reading->snapshot;
-    return status == MESHSYNC_OK ? CLI_EXIT_DONE : reading_fail(reading, status);
+    return status;
 }
 
 void reading_close(struct reading *reading)

@@ -22,6 +22,8 @@ struct reading {
 /* Looks up the space and opens a snapshot of its current state, or of the version given by --at.
  * Call reading_close() even after a failure. */
 int reading_open(struct reading *reading, struct cli_context *ctx, const char *space);
+/* The second step of reading_open(). It leaves a failure to the caller. */
+meshsync_status reading_snapshot(struct reading *reading);
 void reading_close(struct reading *reading);
 /* Reports a failed library call and returns the exit code. */
 int reading_fail(struct reading *reading, meshsync_status status);

@@ -345,6 +345,10 @@ bool request_complete_arguments(struct request *request)
         return request_check(request,
                              find_space(&request->ctx, request->target.segments[2].data, &space));
     }
+    if (handler == cmd_sql) {
+        static char from_input[] = "-";
+        add_argument(request, from_input);
+    }
     if (handler == cmd_put || handler == cmd_mset) {
         return arguments_of_value(request);
     }

@@ -311,6 +311,14 @@ static json_t *openapi_input(const struct http_route *route)
     if ((route->flags & ROUTE_FILE) != 0) {
         return content_binary();
     }
+    if ((route->flags & ROUTE_QUERY) != 0) {
+        return content_of("application/json",
+                          json_pack("{s:s,s:{s:o,s:{s:[{s:s,s:{}},{s:s,s:b}]}},s:[s],s:b}", "type",
+                                    "object", "properties", "query", of_type("string"), "params",
+                                    "anyOf", "type", "array", "items", "type", "object",
+                                    "additionalProperties", 1, "required", "query",
+                                    "additionalProperties", 0));
+    }
     if (!http_route_has_key(route)) {
         json_t *line = schema_named("operation");
         json_t *list = with(of_type("array"), "items", json_incref(line));

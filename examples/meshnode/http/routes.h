@@ -23,7 +23,8 @@ enum route_flag {
     ROUTE_SCOPED = 1024,   /* The command gets {space} as ctx->space, not as an argument. */
     ROUTE_SOURCE = 2048,   /* Takes ?source: rows or published profiles within the space. */
     ROUTE_SOURCES = 4096,  /* Takes two such sources, as ?from and ?to. */
-    ROUTE_MAY_LIST = 8192  /* The response is a list if the key holds a set. */
+    ROUTE_MAY_LIST = 8192, /* The response is a list if the key holds a set. */
+    ROUTE_QUERY = 16384    /* The body is an SQL query. */
 };
 
 struct http_route {

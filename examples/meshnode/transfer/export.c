@@ -296,6 +296,17 @@ static int export_all(struct export_run *run, bool csv)
                                  : export_values(run, csv);
 }
 
+int export_read_style(struct cli_context *ctx, bool csv, struct export_run *run)
+{
+    run->style.separator = ',';
+    run->sheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET);
+    if (!csv && (run->sheet || cli_given(&ctx->args, CLI_OPT_SEPARATOR) ||
+                 cli_given(&ctx->args, CLI_OPT_DECIMAL))) {
+        return cli_usage(ctx, "--spreadsheet, --separator and --decimal require --format csv");
+    }
+    return csv_style_read(ctx, &run->style);
+}
+
 int cmd_export(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -304,14 +315,8 @@ int cmd_export(struct cli_context *ctx, int argc, char **argv)
     if (format != NULL && !csv && strcmp(format, "jsonl") != 0) {
         return cli_usage(ctx, "--format takes jsonl or csv, not '%s'", format);
     }
-    struct export_run run = {.collection = argv[1],
-                             .style = {.separator = ','},
-                             .sheet = cli_given(&ctx->args, CLI_OPT_SPREADSHEET)};
-    if (!csv && (run.sheet || cli_given(&ctx->args, CLI_OPT_SEPARATOR) ||
-                 cli_given(&ctx->args, CLI_OPT_DECIMAL))) {
-        return cli_usage(ctx, "--spreadsheet, --separator and --decimal require --format csv");
-    }
-    int code = csv_style_read(ctx, &run.style);
+    struct export_run run = {.collection = argv[1]};
+    int code = export_read_style(ctx, csv, &run);
     if (code != CLI_EXIT_DONE) {
         return code;
     }

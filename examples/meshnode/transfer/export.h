@@ -26,6 +26,8 @@ struct export_run {
                          represent. */
 };
 
+/* Parses the options of CSV, or refuses them unless `csv` is true. Returns an exit code. */
+int export_read_style(struct cli_context *ctx, bool csv, struct export_run *run);
 /* Like json_set_value(), but writes a reference in the form that 'import' accepts. */
 bool export_set_value(struct export_run *run, json_t *line, const meshsync_value *value);
 void export_start_line(struct export_run *run);

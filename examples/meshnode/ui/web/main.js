@@ -9,6 +9,7 @@ import { files } from "./files.js";
 import { encode, label, query, span, time, unencode } from "./format.js";
 import { lag } from "./lag.js";
 import { overview } from "./overview.js";
+import { sql } from "./sql.js";
 import { topology } from "./topology.js";
 import { badge, command, empty, icon, loaded, notice, select, sentence } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
@@ -30,6 +31,7 @@ const VIEWS = [
     about: "Keys that were written concurrently. To resolve one, write it again." },
   { name: "files", title: "Files", show: files, about: "File transfers and synced folders." },
   { name: "data", title: "Data", show: data, about: "This node's copy of the data, with history." },
+  { name: "sql", title: "SQL", show: sql, about: "Read-only queries on this node's copy." },
   { name: "drift", title: "Drift", show: drift,
     about: "The distributions of two versions or two sites, side by side." },
 ];

@@ -1,0 +1,256 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Stores the result of a query, and prints it once it is complete. */
+#include <locale.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <wchar.h>
+
+#include "escape.h"
+#include "sql/sql.h"
+#include "transfer/export.h"
+
+enum { OUTPUT_PAD_MAX = 60 /* A longer value is printed whole, but does not widen its column. */ };
+
+/* A stored value is its type and length in 32 bits, and then its text. */
+bool sql_result_add(struct sql_query *query, const struct sql_value *value)
+{
+    char room[REAL_TEXT_BYTES];
+    const meshsync_bytes text = sql_text(value, room);
+    const uint32_t head = (uint32_t)text.len << 3 | (uint32_t)value->type;
+    return sql_append(&query->result, &head, sizeof head) &&
+           sql_append(&query->result, text.data, text.len);
+}
+
+struct output_cell {
+    int type;
+    bool number; /* It is a finite number. */
+    meshsync_bytes bytes;
+    const char *text;
+};
+
+static struct output_cell output_next(const char **at)
+{
+    uint32_t head = 0;
+    memcpy(&head, *at, sizeof head);
+    struct output_cell cell = {.type = (int)(head & 7), .text = *at + sizeof head};
+    cell.bytes = (meshsync_bytes){(const uint8_t *)cell.text, head >> 3};
+    *at = cell.text + cell.bytes.len;
+    if (cell.type == SQLITE_TEXT && !utf8_valid(cell.text, cell.bytes.len)) {
+        cell.type = SQLITE_BLOB;
+    }
+    cell.number = (cell.type <= SQLITE_FLOAT || cell.type == SQL_NUMERAL) && (*at)[-1] <= '9';
+    return cell;
+}
+
+static bool output_json_cell(struct io *io, struct output_cell cell)
+{
+    if (cell.number || cell.type == SQLITE_NULL) {
+        io_textn(io, cell.number ? cell.text : "null", cell.number ? cell.bytes.len : 4);
+        return true;
+    }
+    json_t *json = (cell.type == SQLITE_BLOB ? json_b64_object : json_of_bytes)(cell.bytes);
+    if (json == NULL) {
+        return false;
+    }
+    json_print(io, json);
+    json_decref(json);
+    return true;
+}
+
+static bool output_json(const struct sql_query *query, struct io *io)
+{
+    const char *at = query->result.data;
+    bool good = true;
+    for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
+        io_text(io, row == 0 ? "{\"columns\":[" : row == 1 ? "[" : ",[");
+        for (int i = 0; i < query->width && good; i++) {
+            io_text(io, i > 0 ? "," : "");
+            good = output_json_cell(io, output_next(&at));
+        }
+        io_text(io, row == 0 ? "],\"rows\":[" : "]");
+    }
+    io_text(io, good ? "]}\n" : "");
+    return good;
+}
+
+static bool output_jsonl(struct sql_query *query, struct io *io)
+{
+    const char *at = query->result.data;
+    json_t *seen = json_object();
+    bool good = true;
+    for (int i = 0; i < query->width && good; i++) {
+        const struct output_cell cell = output_next(&at);
+        char *name = strndup(cell.text, cell.bytes.len);
+        good = name != NULL &&
+               (json_object_get(seen, name) == NULL ||
+                sql_fail(query, MESHSYNC_E_INVALID,
+                         "two columns are named \"%.100s\"; rename one with AS", name)) &&
+               json_put(seen, name, json_null());
+        free(name);
+    }
+    json_decref(seen);
+    for (uint64_t row = 0; row < query->rows && good && !io->broken; row++) {
+        const char *names = query->result.data;
+        for (int i = 0; i < query->width && good; i++) {
+            io_text(io, i > 0 ? "," : "{");
+            good = output_json_cell(io, output_next(&names));
+            io_text(io, ":");
+            good = good && output_json_cell(io, output_next(&at));
+        }
+        io_text(io, good ? "}\n" : "");
+    }
+    return good;
+}
+
+static bool output_csv_cell(struct export_run *run, struct output_cell cell)
+{
+    if (cell.type == SQLITE_NULL) {
+        export_separate(run);
+    } else if (cell.type == SQLITE_BLOB) {
+        return export_base64(run, cell.bytes);
+    } else if (!cell.number ||
+               (run->sheet && cell.type != SQLITE_FLOAT && cell.bytes.len > EXPORT_DIGITS_MAX)) {
+        return export_text(run, cell.text, cell.bytes.len) && run->encoded == 0;
+    } else {
+        char text[REAL_TEXT_BYTES];
+        (void)snprintf(text, sizeof text, "%.*s", (int)cell.bytes.len, cell.text);
+        char *point = run->style.decimal != '\0' ? strchr(text, '.') : NULL;
+        if (point != NULL) {
+            *point = run->style.decimal;
+        }
+        export_field(run, text, strlen(text));
+    }
+    return true;
+}
+
+static bool output_csv(struct sql_query *query, struct io *io, struct export_run *run)
+{
+    const char *at = query->result.data;
+    bool good = true;
+    io_text(io, run->sheet ? "\ufeff" : "");
+    for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
+        export_start_line(run);
+        for (int i = 0; i < query->width && good; i++) {
+            good = output_csv_cell(run, output_next(&at));
+        }
+        io_text(io, good ? "\r\n" : "");
+    }
+    if (run->long_text || run->encoded > 0) {
+        return sql_fail(query, MESHSYNC_E_LIMIT,
+                        "a value is too long for --spreadsheet (about 8,000 characters); shorten "
+                        "it with substr()");
+    }
+    if (run->runs > 0) {
+        cli_warn(query->reading.ctx, "a spreadsheet would run some texts as formulas; use "
+                                     "--spreadsheet to keep them as text");
+    }
+    return good;
+}
+
+static size_t output_width(const char *text, size_t len)
+{
+    size_t width = 0;
+    for (size_t at = 0; at < len;) {
+        mbstate_t state = {0};
+        wchar_t wide = L' ';
+        const size_t used =
+            (uint8_t)text[at] < 0x80 ? 1 : mbrtowc(&wide, text + at, len - at, &state);
+        width += used <= len ? (size_t)abs(wcwidth(wide)) : (text[at] & 0xc0) != 0x80;
+        at += used <= len ? used : 1;
+    }
+    return width;
+}
+
+/* Prints text unless `io` is NULL, and returns its width on a terminal. */
+static size_t output_put(struct io *io, const char *text, size_t len)
+{
+    if (io != NULL) {
+        io_textn(io, text, len);
+    }
+    return output_width(text, len);
+}
+
+/* Like output_put(), for a cell. */
+static size_t output_show(struct io *io, struct output_cell cell)
+{
+    const bool blob = cell.type == SQLITE_BLOB;
+    const char *front = blob ? "x'" : cell.type == SQLITE_NULL ? "NULL" : "";
+    size_t width = output_put(io, front, strlen(front));
+    for (size_t at = 0; at < cell.bytes.len;) {
+        char escape[ESCAPE_BYTES] = "";
+        const size_t plain = blob ? 0 : escape_span(cell.text + at, cell.bytes.len - at);
+        width += output_put(io, cell.text + at, plain);
+        at += plain;
+        if (blob) {
+            (void)snprintf(escape, sizeof escape, "%02x", cell.bytes.data[at++]);
+        } else if (at < cell.bytes.len) {
+            at += escape_one(cell.text + at, cell.bytes.len - at, escape);
+        }
+        width += output_put(io, escape, strlen(escape));
+    }
+    return width + output_put(io, "'", blob);
+}
+
+static void output_repeat(struct io *io, char character, size_t count)
+{
+    char run[OUTPUT_PAD_MAX];
+    memset(run, character, sizeof run);
+    io_textn(io, run, count);
+}
+
+static void output_table(const struct sql_query *query, struct io *io)
+{
+    uint8_t widths[SQL_COLUMNS_MAX] = {0};
+    bool right[SQL_COLUMNS_MAX] = {false};
+    const char *at = query->result.data;
+    char count[32];
+    for (uint64_t row = 0; row <= query->rows; row++) {
+        for (int i = 0; i < query->width; i++) {
+            const struct output_cell cell = output_next(&at);
+            const size_t width = output_show(NULL, cell);
+            if (width > widths[i]) {
+                widths[i] = (uint8_t)(width < OUTPUT_PAD_MAX ? width : OUTPUT_PAD_MAX);
+            }
+            right[i] |= cell.number;
+        }
+    }
+    at = query->result.data;
+    for (uint64_t row = 0; row <= query->rows && !io->broken; row++) {
+        for (int i = 0; i < query->width; i++) {
+            const struct output_cell cell = output_next(&at);
+            const size_t width = output_show(NULL, cell);
+            const size_t pad = width < widths[i] ? widths[i] - width : 0;
+            const bool last = i + 1 == query->width;
+            output_repeat(io, ' ', right[i] ? pad : 0);
+            (void)output_show(io, cell);
+            output_repeat(io, ' ', right[i] || last ? 0 : pad);
+            io_text(io, last ? "\n" : "  ");
+        }
+        for (int i = 0; i < query->width && row == 0; i++) {
+            output_repeat(io, '-', widths[i]);
+            io_text(io, i + 1 == query->width ? "\n" : "  ");
+        }
+    }
+    io_printf(io, "(%s row%s)\n", group_digits(query->rows, count), plural_s(query->rows));
+}
+
+bool sql_print(struct sql_query *query, enum sql_format format, struct export_run *csv)
+{
+    struct io *io = &query->reading.ctx->io;
+    if (format != SQL_AS_TABLE) {
+        return (format == SQL_AS_CSV    ? output_csv(query, io, csv)
+                : format == SQL_AS_JSON ? output_json(query, io)
+                                        : output_jsonl(query, io)) ||
+               sql_no_memory(query);
+    }
+    /* Without this locale, every character counts as one column. */
+    locale_t utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", NULL);
+    locale_t before = uselocale(utf8);
+    output_table(query, io);
+    (void)uselocale(before);
+    if (utf8 != NULL) {
+        freelocale(utf8);
+    }
+    return true;
+}

@@ -1,0 +1,221 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Runs one SQL query over a snapshot, through SQLite's virtual tables. A function that returns bool
+ * returns false if the attempt must end: query->status or query->again then says why. All memory
+ * that grows with the data comes from SQLite's allocator, which enforces the query's limit. */
+#ifndef MESHNODE_SQL_SQL_H
+#define MESHNODE_SQL_SQL_H
+
+#include <sqlite3.h>
+
+#include "commands/read_snapshot.h"
+
+#if SQLITE_VERSION_NUMBER < 3038000
+#error "meshnode needs SQLite 3.38 or later"
+#endif
+
+enum {
+    SQL_TEXT_BYTES_MAX = 64 << 10,  /* Bounds the recursion of SQLite's compiler. */
+    SQL_VALUE_BYTES_MAX = 16 << 20, /* Holds the largest vector as JSON. */
+    SQL_COLUMNS_MAX = 2000,         /* SQLite's own limit. */
+    SQL_TABLES_MAX = 64,            /* As many as SQLite can join. */
+    SQL_TERMS_MAX = 16              /* Conditions that narrow one scan. SQLite checks all. */
+};
+
+struct sql_buffer {
+    char *data; /* Zero-terminated once anything was appended. Free it with sqlite3_free(). */
+    size_t len, capacity;
+};
+
+/* A number that SQLite cannot hold, as text. It extends SQLITE_INTEGER to SQLITE_NULL. */
+enum { SQL_NUMERAL = 6 };
+
+struct sql_value {
+    int type;
+    int64_t integer;
+    double real;
+    meshsync_bytes bytes; /* Borrowed. */
+};
+
+/* How the values of a column compare. */
+enum sql_class { SQL_ANY, SQL_INT, SQL_REAL, SQL_BLOB, SQL_TEXT, SQL_TIME, SQL_CLOCK, SQL_DIGITS };
+struct sql_class_info {
+    const char *affinity, *collation;
+};
+extern const struct sql_class_info sql_classes[SQL_DIGITS + 1];
+
+struct sql_column {
+    char *name;  /* As it is stored. */
+    char *label; /* As SQL knows it. */
+    meshsync_type type;
+    enum sql_class class;
+    int source;      /* The column itself, or the one whose exact text it is. */
+    int uses;        /* References in the statement, other than as a plain result column. */
+    unsigned rivals; /* A bit for each type of value that a condition would compare wrongly. */
+};
+
+struct sql_table {
+    struct sql_query *query;
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    meshsync_table *handle; /* NULL for a counter, a set, or a map without columns. */
+    /* The key, the cells, the whole value, and then the exact texts. */
+    struct sql_column columns[SQL_COLUMNS_MAX];
+    int key_count, count;
+    int value_column; /* -1 if there is none. */
+    json_t *places;   /* The column of each cell's name. */
+    /* For rows of `revision`, the cell of each column, or -1. */
+    int cell_of[SQL_COLUMNS_MAX];
+    uint64_t revision;
+    bool mapped, typed_key, has_columns, has_values;
+    bool mixed_keys; /* Keys of several types, whose stored order is not that of SQL. */
+    bool declared;   /* SQLite knows the columns, so changing them takes another attempt. */
+    double rows;     /* An estimate. */
+};
+
+struct sql_path {
+    size_t len;
+    uint8_t data[MESHSYNC_PATH_BYTES_MAX + 1];
+};
+
+/* The row that was read last. Any other read of the snapshot ends its lifetime. */
+struct sql_row {
+    const void *reader;   /* The cursor that is at this row, or NULL. */
+    struct sql_path path; /* Identifies the row: its key, or an entry's encoded path. */
+    meshsync_table_row stored;
+    meshsync_cell key[MESHSYNC_KEY_COLUMNS_MAX], field;
+    struct owned_bytes field_text;
+    bool has_typed_key;
+    uint8_t parts[2][MESHSYNC_PATH_BYTES_MAX];
+};
+
+/* A condition on a column. */
+struct sql_term {
+    int column;
+    int op;                   /* SQLITE_INDEX_CONSTRAINT_EQ and so on. */
+    enum sql_class collation; /* SQL_TEXT for BINARY, and SQL_ANY for NOCASE. */
+    bool constant;            /* The other side is a literal. */
+    bool list;                /* The condition is an IN. */
+    bool single;              /* The plan fails if the comparison converts text to a number. */
+};
+
+/* One way to read a table, with the hash index that it builds if it is used repeatedly. */
+struct sql_plan {
+    struct sql_term terms[SQL_TERMS_MAX];
+    int terms_count;
+    bool descending, indexed;
+    uint64_t scans, scanned_rows;
+    struct sql_buffer slots, paths;
+};
+
+struct sql_query {
+    struct reading reading;
+    const char *text;
+    json_t *params; /* An array, an object or NULL. */
+    uint64_t timeout_ms, deadline_ms, polled_ms, steps;
+    uint64_t bytes, bytes_max;
+    meshsync_status status;
+    char message[640], warning[384];
+
+    /* An attempt assumes that the data is regular. Where it is not, one of the next flags is
+     * set, and the query starts again. */
+    bool again;
+    bool thorough; /* Find the columns in all rows, not only in the first and the last. */
+    bool cautious; /* Text is compared with numbers, so '7' and '07' both match 7. */
+    bool numerals; /* Columns that are only shown pass their numerals to SQLite, as text. */
+
+    sqlite3 *db;
+    sqlite3 *plain; /* Has the built-in functions that `db` replaces. */
+    sqlite3_stmt *to_number;
+    struct sql_table *tables[SQL_TABLES_MAX];
+    int tables_count, selects;
+    bool row_in;    /* The text may have the form (a, b) IN (...). */
+    bool declaring; /* SQLite is compiling the definition of a table, not the query. */
+    struct sql_buffer plans;
+    struct sql_row row;
+
+    struct sql_buffer result; /* The names of the columns, and then the rows. */
+    int width;
+    uint64_t rows;
+};
+
+/* ---- limits.c ---- */
+/* Records the first failure, and returns false. */
+bool sql_fail(struct sql_query *query, meshsync_status status, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Checks a library call that was given query->reading.error. */
+bool sql_check(struct sql_query *query, meshsync_status status);
+bool sql_no_memory(struct sql_query *query);
+/* Records a warning, unless there is one. */
+void sql_warn(struct sql_query *query, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+bool sql_alive(struct sql_query *query);
+/* Waits for the query's turn, and applies its limits to this thread until sql_leave(). */
+bool sql_enter(struct sql_query *query);
+void sql_leave(void);
+/* Limits query->db, and keeps it from files. Returns SQLite's result. */
+int sql_confine(struct sql_query *query);
+bool sql_append(struct sql_buffer *buffer, const void *data, size_t len);
+
+/* ---- types.c ---- */
+enum sql_class sql_class_of(const meshsync_type *type);
+/* Returns true if the type has values that SQLite cannot hold. */
+bool sql_may_misfit(const meshsync_type *type);
+/* These two copy the value's bytes to `room`. Decimals and durations give numerals. */
+bool sql_of_cell(struct sql_query *query, const meshsync_cell *cell, struct sql_buffer *room,
+                 struct sql_value *out);
+bool sql_of_value(struct sql_query *query, const meshsync_value *value, struct sql_buffer *room,
+                  struct sql_value *out);
+struct sql_value sql_of_sqlite(sqlite3_value *value);
+/* Turns a numeral into a number, if that keeps all its digits. */
+void sql_narrow(struct sql_value *value, enum sql_class class);
+/* Returns the bytes of a value, or a number as text. */
+meshsync_bytes sql_text(const struct sql_value *value, char room[REAL_TEXT_BYTES]);
+int sql_add_collations(struct sql_query *query);
+/* Values that SQLite may find equal have the same hash. Text must be zero-terminated. */
+uint64_t sql_hash(struct sql_query *query, struct sql_value value, enum sql_class collation);
+
+/* ---- schema.c ---- */
+/* Adds a collection to query->tables. */
+bool sql_table_add(struct sql_query *query, const char *name);
+void sql_table_free(struct sql_table *table);
+/* Adapts the table's columns to query->row. */
+bool sql_table_learn(struct sql_table *table);
+int sql_table_declare(struct sql_table *table);
+
+/* ---- rows.c ---- */
+/* The next two read query->row. They also return false if there is no such row. */
+bool sql_row_next(struct sql_table *table, meshsync_scan *scan);
+bool sql_row_get(struct sql_table *table, const struct sql_path *path);
+bool sql_row_value(struct sql_table *table, int column, struct sql_buffer *room,
+                   struct sql_value *out);
+/* Opens a scan. `from` and `until` may be NULL or empty. */
+bool sql_scan(struct sql_table *table, bool descending, const struct sql_path *from,
+              const struct sql_path *until, meshsync_scan **scan);
+
+/* ---- plan.c ---- */
+/* Includes all keys that can match. An empty bound is no bound. */
+struct sql_range {
+    struct sql_path low, high;
+    int equalities; /* The number of leading key columns that it fixes. */
+};
+bool sql_is_equality(int op);
+bool sql_may_have_row_in(const char *text);
+int sql_plan(struct sql_table *table, sqlite3_index_info *info);
+void sql_plan_range(struct sql_table *table, const struct sql_plan *plan, sqlite3_value **values,
+                    struct sql_range *range);
+struct sql_plan *sql_plan_at(const struct sql_query *query, size_t index);
+void sql_plans_free(struct sql_query *query);
+
+/* ---- cursor.c ---- */
+extern const sqlite3_module sql_module;
+
+/* ---- statement.c ---- */
+/* Fills query->result. */
+bool sql_run(struct sql_query *query);
+
+/* ---- output.c ---- */
+enum sql_format { SQL_AS_TABLE, SQL_AS_CSV, SQL_AS_JSON, SQL_AS_JSONL };
+struct export_run;
+bool sql_result_add(struct sql_query *query, const struct sql_value *value);
+bool sql_print(struct sql_query *query, enum sql_format format, struct export_run *csv);
+
+#endif

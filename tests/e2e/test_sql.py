@@ -1,0 +1,256 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""'meshnode sql' and its route read every kind of collection and type exactly, show what other
+reads show, touch no file, and end with an error at their limits."""
+
+import json
+import os
+import shlex
+from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
+
+from console_guide import run_guide
+from http_support import Api, C, S
+from support import Place, converged, main, until
+
+COUNT = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
+
+
+class Sql(Api):
+    def do(self, line, data=None):
+        answer = self.node.run(*shlex.split(line), data=data)
+        assert answer.code == 0, (line, answer)
+        return answer.out
+
+    def table(self, name, options, rows):
+        self.do(f"collection s {name} {options}")
+        self.do(f"import s {name} - --format jsonl", "".join(json.dumps(r) + "\n" for r in rows))
+
+    def post(self, query, options="", **more):
+        return self.ask("POST", S + "/sql" + options, query.encode(), **more)
+
+    def gives(self, query, *rows, options=""):
+        reply = self.post(query, options)
+        got = json.loads(reply.body, parse_float=Decimal)
+        self.checks.equal(got.get("rows", got), list(rows), query[:200])
+        return reply
+
+    def fails(self, query, words, status=400, options=""):
+        reply = self.post(query, options)
+        self.checks.that(reply.status == status and words in reply.json()["error"]["message"],
+                         query[:200], reply)
+
+
+def collections(sql):
+    sql.fill()
+    sql.gives("SELECT * FROM c", ["k", 5])
+    sql.gives("SELECT * FROM E", ["k", "x"])
+    sql.gives("SELECT * FROM m", ["k", "a.b", 1])
+    sql.gives("SELECT key, value ->> 'size' FROM r", ["k", 256])
+    sql.checks.equal(sql.gives("SELECT * FROM t").json()["columns"],
+                     ["site", "day", "x", "label"], "an empty table has columns")
+    for name in ("docs", "Twin", "twin", "a.b"):
+        sql.put(f"{C}/{name}?type=register")
+    sql.txn(200, *({"op": "put", "collection": name, "key": key, "value": value}
+                   for name, key, value in (
+        ("docs", "a", {"n": 1}), ("docs", "b", {"n": "2", "rare": {"x": 3}}),
+        ("docs", "c", {"n": 3}), ("Twin", "k", {"a": 1, "A": 2, "key": 3}),
+        ("twin", {"b64": "_w"}, "binary"), ("a.b", "k", 1))))
+    sql.gives("SELECT * FROM docs", ["a", 1, None], ["b", "2", '{"x":3}'], ["c", 3, None])
+    sql.gives("SELECT rare ->> 'x', value ->> 'n' FROM docs WHERE key = 'b'", [3, "2"])
+    reply = sql.gives("SELECT key FROM docs WHERE n > 5", ["b"])
+    sql.checks.that("CAST" in reply.headers["Meshsync-Warning"], "text against a number warns")
+    sql.gives('SELECT key, "a:2", "A:3", "key:4" FROM Twin', ["k", 1, 2, 3])
+    sql.gives("SELECT * FROM twin WHERE key > 'z'", [{"b64": "_w"}, "binary"])
+    sql.gives('SELECT value FROM "a.b"', [1])
+    sql.fails("SELECT * FROM a.b", "quotes")
+    sql.fails("SELECT a FROM Twin", "no such column: a")
+    sql.fails("SELECT * FROM twin, Twin", "cannot tell")
+    sql.fails("SELECT * FROM nothing_here", "nothing_here", 404)
+    for query in ("SELECT lable FROM t", 'SELECT "lable" FROM t', 'SELECT 1 FROM t WHERE "lable"'):
+        sql.fails(query, "lable")
+
+
+def types(sql):
+    """Each list ascends."""
+    big = "12345678901234567890.12"
+    for number, (kind, stored, shown) in enumerate((
+            ("bool", [False, True], [0, 1]),
+            ("u8", [9, 2 ** 63, 2 ** 64 - 2, 2 ** 64 - 1], None),
+            ("f4", ["-Infinity", 0.1, "Infinity", "NaN"],
+             ["-Infinity", Decimal("0.1"), "Infinity", "NaN"]),
+            ("decimal(38,2)", ["-10", "-9", "9.5", big], [-10, -9, 9.5, Decimal(big)]),
+            ("time_ns", ["1969-12-31T23:59:59.5Z", "2024-01-02", "2024-01-02T00:00:00.000000001Z"],
+             ["1969-12-31 23:59:59.500", "2024-01-02 00:00:00", "2024-01-02 00:00:00.000000001"]),
+            ("date", ["0001-01-01", "2024-01-02", "+10000-01-01"], None),
+            ("time_of_day", ["09:30:00", "12:00:00.250"], None),
+            ("duration", ["-PT1.5S", "PT9S", "PT1M"], [-1.5, 9, 60]),
+            ("f4[2]", [[0.1, 2]], ["[0.1,2.0]"]), ("list[str]", [["a", None]], ['["a",null]']),
+            ("json", [{"a": [1]}], ['{"a":[1]}']), ("str", ["", "a\0b"], None),
+            ("bytes", ["_w"], [{"b64": "_w"}]))):
+        sql.table(f"v{number}", f"--key id:i8 --columns v:{kind}",
+                  [{"id": -i, "v": value} for i, value in enumerate(stored)])
+        sql.gives(f"SELECT v FROM v{number} ORDER BY 1", *([value] for value in shown or stored))
+    for table in ("v1", "v2", "v3"):
+        for query in ("SELECT avg(v) FROM {}", "SELECT v FROM {} WHERE v > 0",
+                      "SELECT v AS w FROM {} WHERE w > 0", "SELECT v + 1, v FROM (SELECT v FROM {})",
+                      "WITH w AS (SELECT v FROM {}) SELECT v FROM w WHERE v > 0"):
+            sql.fails(query.format(table), '"v:text"')
+    sql.gives(f"SELECT id FROM v1 WHERE \"v:text\" > '{2 ** 64 - 2}'", [-3])
+    sql.gives("SELECT id FROM v2 WHERE \"v:text\" <> 'NaN' AND v = 0.1", [-1])
+    sql.gives('SELECT sum(v), min(v) / 4 FROM v3 WHERE "v:text" < 10', [-9.5, -2.5])
+    for time in ("2024-01-02", "2024-01-02T00:00:00Z", "2024-01-02 01:00+01:00"):
+        sql.gives(f"SELECT id, strftime('%Y', v) FROM v4 WHERE v = '{time}'", [-1, "2024"])
+    sql.fails("SELECT * FROM v5 WHERE v > 2024-01-01", "cannot compare '2022'")
+    sql.gives("SELECT id FROM v6 WHERE v <= '09:30'", [0])
+    sql.gives("SELECT sum(v) FROM v7 WHERE v > 0", [69])
+    sql.gives("SELECT sum(value) FROM v8, json_each(v)", [Decimal("2.1")])
+    days = [f"2024-01-{day:02}" for day in range(1, 31)]
+    sql.table("days", "--key day:date --columns at:time", [{"day": d, "at": d} for d in days])
+    sql.gives("SELECT day FROM days WHERE day < '2024-01-02 12:00' ORDER BY day DESC",
+              [days[1]], [days[0]])
+    for other in ("days", "(SELECT DISTINCT * FROM days)"):
+        for on in ("a.day = b.at", "a.at = b.day"):
+            sql.gives(f"SELECT count(b.at) FROM days a LEFT JOIN {other} b ON {on}", [30])
+
+
+def formats(sql):
+    query = "SELECT '東京' AS a, 1.5 AS n, NULL AS z UNION ALL SELECT '=1' || char(10), 10, x'ff'"
+    for options, wanted in (
+            ("", "a       n  z\n----  ---  -----\n東京  1.5  NULL\n=1\\n   10  x'ff'\n(2 rows)\n"),
+            ("--format csv", 'a,n,z\r\n東京,1.5,\r\n"=1\n",10,b64:_w\r\n'),
+            ("--format jsonl", '{"a":"東京","n":1.5,"z":null}\n'
+                               '{"a":"=1\\n","n":10,"z":{"b64":"_w"}}\n')):
+        sql.checks.equal(sql.do(f"sql s - {options}", query), wanted, options)
+    sql.checks.that("AS" in sql.node.run("sql", "s", "SELECT 1, 1", "--format", "jsonl").err,
+                    "an object cannot repeat a name")
+    sql.gives(json.dumps({"query": "SELECT $2, $1, $3, $4 ->> 1",
+                          "params": ["'; --", 2 ** 63 - 1, {"b64": ""}, [1, 2]]}),
+              [2 ** 63 - 1, "'; --", {"b64": ""}, 2])
+    sql.fails("SELECT :site", ":site")
+    sql.fails('{"query": "SELECT 1", "params": [1]}', "takes 0")
+    sql.fails('{"query": "SELECT 1", "at": "k"}', "send {")
+    sql.fails('{"query": "SELECT 1\\u0000 WHERE 0"}', "zero byte")
+
+
+def read_only(sql):
+    file = sql.place.path("copy.db")
+    for query in (f"ATTACH '{file}' AS x", f"VACUUM INTO '{file}'", "PRAGMA temp_store = FILE",
+                  "SELECT * FROM pragma_database_list", "DELETE FROM c", "CREATE TABLE x(a)", "",
+                  "UPDATE c SET value = 1", "BEGIN", "SELECT 1; SELECT 2", "SELECT 1; DROP TABLE c"):
+        sql.fails(query, "one SELECT")
+    sql.fails(f"SELECT load_extension('{file}')", "no such function")
+    sql.fails("SELECT fts3_tokenizer('simple')", "no such function")
+    sql.fails("SELECT * FROM sqlite_stmt", "no such table", 404)
+    sql.fails("SELECT name FROM sqlite_master", "collection list")
+    sql.gives("SELECT 1; -- a comment", [1])
+    sql.checks.that(not os.path.exists(file), "no file is written")
+
+
+def limits(sql):
+    sql.fails(COUNT + "SELECT max(i) FROM n", "time limit", 504, "?timeout=50ms")
+    sql.fails("SELECT 1", "at most", options="?timeout=1h")
+    sql.fails("SELECT 1" + " " * 70000, "64 KiB", 413)
+    sql.fails("SELECT zeroblob(1e8)", "16 MiB", 413)
+    sql.fails(COUNT + "SELECT hex(zeroblob(5e5)) FROM n LIMIT 17", "result exceeds", 413)
+    sql.fails("SELECT instr(hex(zeroblob(1e6)), hex(zeroblob(1e5)) || 1)", "too long")
+    sql.gives("SELECT instr('abc', 'c'), replace('aa', 'a', 'b'), trim('xax', 'x'), trim(' a')",
+              [3, "bb", "a", "a"])
+    # A sort that spilled to a file would reach the time limit instead.
+    for rest in ("", "ORDER BY -i"):
+        answer = sql.node.run("sql", "s", f"{COUNT} SELECT hex(zeroblob(999)) FROM n {rest}",
+                              "--memory", "20MB", "--format", "csv")
+        sql.checks.that(answer.code == 2 and not answer.out and "memory limit" in answer.err,
+                        "the memory limit", answer)
+    query = "SELECT count(*) FROM days a JOIN days b USING (at), docs WHERE rare NOTNULL"
+    outcomes = set()
+    for size in range(1, 900, 30):
+        answer = sql.node.run("sql", "s", query, "--memory", f"{size}kB", "--format", "csv")
+        outcomes.add("limit" if "memory limit" in answer.err else answer.out + answer.err)
+    sql.checks.equal(outcomes, {"limit", "count(*)\r\n30\r\n"}, "memory may run out anywhere")
+
+
+def large(sql):
+    """Quadratic plans would read 400 million rows each, and exceed the time limit."""
+    count = 20000
+    sql.table("big", "--key id:i8 --columns n:i8", [{"id": i, "n": -i} for i in range(count)])
+    for rest in ("JOIN big b ON a.n = b.n", "WHERE EXISTS (SELECT 1 FROM big WHERE n = a.n)",
+                 "WHERE n = (SELECT n FROM big WHERE id <= a.id ORDER BY id DESC LIMIT 1)"):
+        sql.gives(f"SELECT count(*) FROM big a {rest}", [count])
+    sql.put(C + "/c2?type=counter")
+    both = [{"op": "incr", "collection": name, "key": "n", "delta": 1} for name in ("c", "c2")]
+    sql.txn(200, *both)
+    with ThreadPoolExecutor(6) as pool:
+        replies = [pool.submit(sql.post, "SELECT (SELECT value FROM c WHERE key = 'n') + (SELECT "
+                               "max(n) FROM big) - (SELECT value FROM c2)") for _ in range(6)]
+        while not all(reply.done() for reply in replies):
+            sql.txn(200, *both)
+    sql.checks.equal([r.result().json().get("rows") for r in replies], [[[0]]] * 6, "one snapshot")
+
+
+def tokens(sql):
+    sql.do("space create other")
+    sql.do("collection other hidden --columns salary:i8")
+    token = sql.token("reader", "read", "--space", "s")
+    sql.reload("audit_reads = yes")
+    sql.checks.equal(sql.post("SELECT 'private' FROM c, e", token=token).status, 200, "a reader")
+    sql.expect(403, "POST", "/v1/spaces/other/sql", "SELECT * FROM hidden", token=token)
+    sql.checks.equal(sql.post("SELECT * FROM hidden", token=token).body,
+                     sql.post("SELECT * FROM absent").body.replace(b"absent", b"hidden"),
+                     "another space's table looks like a missing one")
+    log = sql.do("audit log --kind read --json")
+    sql.checks.that('"detail":"c e"' in log and "private" not in log, "tables are audited", log)
+    with ThreadPoolExecutor() as pool:
+        endless = pool.submit(sql.post, COUNT + "SELECT max(i) FROM n", "?timeout=300", token=token)
+        sql.put(C + "/r/keys/meanwhile", "1")
+        sql.do("token revoke reader")
+        sql.checks.equal(endless.result().status, 401, "a revocation ends a query")
+
+
+def hidden_rows(sql):
+    sql.table("p", "--key id:i8 --columns n:i8", [{"id": i, "n": i} for i in range(5)])
+    sql.do("tag s v1")
+    other = Sql(sql.checks, sql.place, "b", sql.node.json("space", "invite", "s").one()["ticket"],
+                [sql.node.address()])
+    assert converged([sql.node, other.node], "s")
+    other.node.stop()
+    other.do("""put s p 0 '{"n": 10}'""")
+    sql.do("""put s p 0 '{"n": 20}'""")
+    other.do("""put s p 1 '{"n": -1}'""")
+    sql.do("rules s p -", '{"properties": {"n": {"minimum": 0}}}')
+    sql.do("""put s p 2 '{"n": 2}' --ttl 1s""")
+    other.do("collection s clash --key id:i8 --columns n:i8")
+    other.do("""put s clash 7 '{"n": 1}'""")
+    sql.table("clash", "--key id:str --columns n:str", [{"id": "x", "n": "y"}])
+    other.start(peers=[sql.node.address()])
+    sql.do("erase s p 3")
+    assert until(lambda: sql.node.run("get", "s", "p", "2").code == 1, 30)
+    assert converged([sql.node, other.node], "s")
+    winner = sql.get(C + "/p/keys/0").json()
+    assert winner["conflict"]
+    for site in (sql, other):
+        for where in ("", "WHERE id IN (0, 1, 2, 3, 4)"):
+            site.gives(f"SELECT * FROM p {where}", [0, winner["value"]["n"]], [4, 4])
+        site.gives("SELECT * FROM clash WHERE id IN (7, 'x') ORDER BY id", [7, 1], ["x", "y"])
+    other.node.stop()
+    sql.checks.equal(other.node.json("sql", "s", "SELECT * FROM p").one(),
+                     sql.post("SELECT * FROM p").json(), "without a running node")
+    for name in ("p", "e", "m"):
+        sql.do(f"collection s {name} --drop")
+        sql.fails(f"SELECT * FROM {name}", "no such table", 404)
+    sql.gives("SELECT n FROM p", [0], [1], [2], [4], options="?at=v1")
+    sql.gives("SELECT * FROM e JOIN m USING (key)", ["k", "x", "a.b", 1], options="?at=v1")
+    sql.gives("SELECT * FROM clash", *sql.get(C + "/clash/keys?at=v1").lines(), options="?at=v1")
+
+
+def test(checks):
+    with Place("sql") as place:
+        run_guide(checks, place, "sql.md")
+        sql = Sql(checks, place)
+        for step in (collections, types, formats, read_only, limits, tokens, hidden_rows, large):
+            step(sql)
+        checks.equal(sql.node.stop(), 0, "the node stops")
+
+
+if __name__ == "__main__":
+    main(test)
