@@ -6,7 +6,7 @@ import io
 import sys
 
 from meshnode_client import AuthenticatedClient, models
-from meshnode_client.api.default import download, events, get, put, scan, txn, upload
+from meshnode_client.api.default import download, events, get, put, scan, sql, txn, upload
 from meshnode_client.types import UNSET, File
 
 client = AuthenticatedClient(sys.argv[1], sys.argv[2], raise_on_unexpected_status=True)
@@ -30,6 +30,9 @@ assert get.sync("s", "c", "py", client=client).value == 1
 assert get.sync("s", "e", "k", client=client).items[0].element == "x"
 assert get.sync("s", "m", "k", client=client).value == {"a": {"b": 1}}
 assert get.sync("s", "r", "none", client=client).error.name == "MESHSYNC_E_NOT_FOUND"
+
+query = models.SqlBody(query="SELECT value FROM c WHERE key = ?", params=["py"])
+assert sql.sync("s", client=client, body=query).rows == [[1]]
 
 upload.sync("s", "r", "py.bin", client=client, body=File(io.BytesIO(b"\0\xff")))
 assert download.sync("s", "r", "py.bin", client=client).payload.read() == b"\0\xff"

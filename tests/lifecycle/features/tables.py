@@ -36,4 +36,7 @@ class Tables(Keyed):
         return str(device.cli(f"put lab tables {key} '{row}'")["version"])
 
     def read(self, device: Device, at: str = "") -> dict[str, str]:
+        if len(self.model.facts) % 2:  # SQL must agree with the model, as a scan must.
+            reply = device.http("sql" + (f"?at={at}" if at else ""), "POST", "SELECT * FROM tables")
+            return {row[0]: row[1] for row in reply["rows"]}
         return {key: row["word"] for key, row in device.scan("tables", at).items()}
