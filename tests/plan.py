@@ -112,7 +112,7 @@ ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
 ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
                       "unit/api/test_protection")
 # Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
-E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
+E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_sql", "test_tables")
 E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
@@ -142,7 +142,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "python/test_text_merges",
         "e2e/test_late_rights",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
-        "e2e/test_health", "e2e/test_small_devices",
+        "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",

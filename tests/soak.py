@@ -67,6 +67,7 @@ def round_stages(share):
             [plan.lifecycle(more("lifecycle")),
              *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
              *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100, MESHSYNC_WRITERS=1000),
+             *plan.scripts("e2e", ["test_sql_random"], MESHSYNC_RANDOM=1),
              *plan.e2e_encrypted(plan.E2E_ENCRYPTED),
              *plan.python_tests("encrypted", MESHSYNC_RANDOM=1, MESHSYNC_ENCRYPTED=1)],
             plan.fuzz(more("fuzz_seconds")) if shutil.which("clang") else []]
