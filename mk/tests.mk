@@ -194,6 +194,7 @@ TESTS := \
     tests/unit/ml/test_federated.c \
     tests/unit/ml/test_federated_mechanism.c \
     tests/unit/ml/test_lineage.c \
+    tests/unit/ml/test_query.c \
     tests/unit/ml/test_rules.c \
     tests/unit/ml/test_text.c \
     tests/unit/ml/test_profile.c \

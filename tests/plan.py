@@ -139,7 +139,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_fifty_nodes", "e2e/test_folder_kept", "e2e/test_folder_order",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
-        "python/test_text_merges",
+        "python/test_find_random", "python/test_text_merges",
         "e2e/test_late_rights",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
