@@ -59,7 +59,8 @@ def few_rows(space, flights, frame):
         cases = {
             "`LIMIT 5` from DuckDB": lambda: ask(limit, 5, flights),
             "A write, then `LIMIT 5`": after_write,
-            "`LIMIT 5`, first query of a table object": lambda: ask(limit, 5, space.table("flights")),
+            "`LIMIT 5`, first query of a table object":
+                lambda: ask(limit, 5, space.table("flights")),
             "`LIMIT 5` through `lazy()`": lambda: ask(limit, 5, lazy),
             "One key from DuckDB, through `lazy()`": lambda: ask(by_key, 1, lazy)}
         full, column, *times = milliseconds(
@@ -92,8 +93,8 @@ def heap(space, flights, frame):
         peaks = []
         with ms.open(f"{folder}/node", read_only=True) as node:  # It does no background work.
             for name in ("tenfold", "once"):
-                before = heap_mb()
-                peaks.append(max(heap_mb() for _ in node.space("lab").table(name).batches()) - before)
+                table, before = node.space("lab").table(name), heap_mb()
+                peaks.append(max(heap_mb() for _ in table.batches()) - before)
     return [harness.result("Heap while streaming ten times the rows", "MB", round(peaks[0], 1),
                            "the table itself", round(peaks[1], 1), at_most=1)]
 

@@ -100,7 +100,7 @@ meshsync_status msy_key_encode(const meshsync_column *key, const meshsync_cell *
                           MESHSYNC_PATH_BYTES_MAX);
 }
 
-static bool key_read_integer(struct msy_cursor *cursor, meshsync_cell *cell)
+static inline bool key_read_integer(struct msy_cursor *cursor, meshsync_cell *cell)
 {
     uint8_t head = 0;
     (void)msy_cursor_u8(cursor, &head);
@@ -161,6 +161,17 @@ static bool key_read_cell(struct msy_cursor *cursor, uint8_t **room, meshsync_ce
     cell->bytes = msy_bytes(out, len);
     *room += len;
     return true;
+}
+
+bool msy_key_as_i8(meshsync_bytes key, meshsync_cell *cell)
+{
+    if (key.len < 3 || key.data[0] != MSY_KEY_MARK || key.data[1] != MESHSYNC_KIND_I8) {
+        return false;
+    }
+    struct msy_cursor cursor = {.at = key.data + 2, .end = key.data + key.len};
+    cell->type = msy_type_of(MESHSYNC_KIND_I8);
+    return key_read_integer(&cursor, cell) && !cursor.failed && cursor.at == cursor.end &&
+           cell->type.kind == MESHSYNC_KIND_I8;
 }
 
 bool msy_key_split(meshsync_bytes key, uint8_t *room, meshsync_cell *cells, size_t *count)

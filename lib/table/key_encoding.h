@@ -28,6 +28,9 @@ meshsync_status msy_key_encode(const meshsync_column *key, const meshsync_cell *
  * types. Returns E_TYPE if the bytes are not a typed key, or E_NO_MEMORY. */
 meshsync_status msy_key_decode(meshsync_bytes key, struct msy_arena *arena, meshsync_cell *cells,
                                size_t *count);
+/* A fast path for the commonest key. Returns false unless it is one integer that fits i8. Sets only
+ * the cell's type and integer. */
+bool msy_key_as_i8(meshsync_bytes key, meshsync_cell *cell);
 /* Like msy_key_decode(), with `room` for key.len bytes in place of the arena. */
 bool msy_key_split(meshsync_bytes key, uint8_t *room, meshsync_cell *cells, size_t *count);
 

@@ -5,6 +5,7 @@
 #include "base/callback_wrappers.h"
 #include "base/path_encoding.h"
 #include "table/handle.h"
+#include "table/key_encoding.h"
 #include "table/row_encoding.h"
 
 enum {
@@ -19,7 +20,8 @@ static uint32_t survey_value(const struct msy_catalog *catalog, meshsync_bytes p
     uint8_t id[MSY_LAYOUT_ID_BYTES];
     meshsync_bytes part;
     bool listed = false;
-    const bool text = msy_path_next(&path, scratch, &part) && msy_utf8_valid(part);
+    const bool text = msy_path_next(&path, scratch, &part) &&
+                      (part.len == 0 || (part.data[0] != MSY_KEY_MARK && msy_utf8_valid(part)));
     if (path.len > 0) {
         listed = msy_path_next(&path, scratch, &part) &&
                  msy_name_index_find(&catalog->index, part) != MSY_NAME_ABSENT;

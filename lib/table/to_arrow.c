@@ -263,7 +263,7 @@ static meshsync_status export_infer(struct msy_exporter *at, struct msy_export_c
 static meshsync_status export_key(struct msy_exporter *at, meshsync_bytes key)
 {
     struct msy_export_column *column = at->columns;
-    size_t count = 0;
+    size_t count = 1;
     msy_arena_reset(&at->scratch);
     if (!at->typed_key) {
         if (column->type.kind == MESHSYNC_KIND_STR && !msy_utf8_valid(key)) {
@@ -279,7 +279,9 @@ static meshsync_status export_key(struct msy_exporter *at, meshsync_bytes key)
         at->key->bytes = key;
         return at->inferring ? MESHSYNC_OK : export_append(at, column, at->key, false);
     }
-    meshsync_status status = msy_key_decode(key, &at->scratch, at->key, &count);
+    meshsync_status status = msy_key_as_i8(key, at->key)
+                                 ? MESHSYNC_OK
+                                 : msy_key_decode(key, &at->scratch, at->key, &count);
     if (status == MESHSYNC_E_TYPE || (status == MESHSYNC_OK && count != at->key_count)) {
         status = msy_fail(&at->error, MESHSYNC_E_TYPE,
                           "the row was not written with this typed key: delete it, or move it to a "

@@ -178,12 +178,29 @@ void msy_value_decode(meshsync_bytes payload, meshsync_value *value)
     value->bytes = (meshsync_bytes){NULL, 0};
 }
 
+/* Returns true for a MSGPACK value of under 256 bytes that holds a uint64 and an ext value, as the
+ * rows of tables do. Such a value is canonical, so a scan need not parse it. */
+static bool value_is_short_row(meshsync_bytes payload)
+{
+    enum { EXT8 = 0xc7, HEAD = 3, INNER = 13, FIXEXT_BYTES_MAX = 16 };
+    const uint8_t *at = payload.data;
+    return payload.len > INNER + HEAD + FIXEXT_BYTES_MAX && at[0] == EXT8 &&
+           at[1] == payload.len - HEAD && at[2] == EXT_MSGPACK && at[HEAD] == 0x92 &&
+           at[HEAD + 1] == 0xcf && at[HEAD + 2] != 0 && at[INNER] == EXT8 &&
+           at[INNER + 1] == payload.len - INNER - HEAD;
+}
+
 uint64_t msy_value_decode_timed(meshsync_bytes payload, meshsync_value *value)
 {
     memset(value, 0, sizeof *value);
     if (msy_mp_short_bin(payload, &value->bytes)) { /* Fast path: most values are short byte
                                                        strings. */
         value->type = MESHSYNC_VALUE_BYTES;
+        return 0;
+    }
+    if (value_is_short_row(payload)) {
+        value->type = MESHSYNC_VALUE_MSGPACK;
+        value->bytes = msy_bytes(payload.data + payload.len - payload.data[1], payload.data[1]);
         return 0;
     }
     const uint64_t expiry_ms = msy_timed_open(&payload);

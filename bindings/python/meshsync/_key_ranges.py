@@ -45,12 +45,14 @@ def _operands(column: Any, literal: Any, key: dict[str, Any]) -> tuple[str, list
                            "function": {"TemporalExpr": {"CastTimeUnit": "Microseconds"}}}}:
             column = inner
     match column, literal:
+        case {"Column": str(name)}, {"Literal": {"Scalar": {"Int64": value} | {"String": value}}}:
+            values = polars.Series([value])  # This is much faster than evaluating the literal.
         case {"Column": str(name)}, {"Literal": _} if name in key:
             expression = polars.Expr.deserialize(io.StringIO(json.dumps(literal)), format="json")
             values = polars.select(expression).to_series()
         case _:
             return None
-    if len(values) != 1:
+    if name not in key or len(values) != 1:
         return None
     values = values[0] if values.dtype == polars.List else values
     dtype = key[name]

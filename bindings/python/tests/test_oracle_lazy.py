@@ -69,7 +69,8 @@ def test_random_predicates(space, kind):
         for _ in range(40):
             where = predicate(rng, columns, 2)
             assert lazy.filter(where).collect().equals(copy.filter(where)), str(where)
-        for query in (lambda f, w=where: f.head(3).filter(w), lambda f, w=where: f.filter(w).head(1),
+        for query in (lambda f, w=where: f.head(3).filter(w),
+                      lambda f, w=where: f.filter(w).head(1),
                       lambda f: f.select(pl.len()), lambda f: f.head(0), lambda f: f.tail(2),
                       lambda f: f.select("n", "key")):
             assert_frame_equal(query(lazy).collect(), query(copy))
@@ -82,8 +83,8 @@ def test_duckdb_reads_only_what_it_needs(space, db, reads):
                          "copied": table.to_arrow()}.items():
         db.register(name, source)
     for where, rows in {"site = 'b' and id = 7": 1, "site = 'a' and id between 10 and 20": 6,
-                        "site = 'a' and id in (2, 8, 2000)": 3, "site = 'c'": 0, "site >= 'b'": 1500,
-                        "id = 7 or x = 9": 3000}.items():
+                        "site = 'a' and id in (2, 8, 2000)": 3, "site = 'c'": 0,
+                        "site >= 'b'": 1500, "id = 7 or x = 9": 3000}.items():
         reads.clear()
         answers = {db.sql(f"select sum(x) from {name} where {where}").fetchall()[0]
                    for name in ("lazy", "stream", "batches", "copied")}
@@ -133,7 +134,8 @@ def test_exit_with_unfinished_queries(tmp_path, run):
         import sys, duckdb, meshsync as ms, numpy as np, pyarrow as pa
         table = ms.open(sys.argv[1], network=False).space("lab").table("t", key={"id": int})
         table.load({"id": np.arange(20000), "x": np.arange(20000)})
-        reader, rows, lazy = pa.RecordBatchReader.from_stream(table), table.batches(10), table.lazy()
+        reader = pa.RecordBatchReader.from_stream(table)
+        rows, lazy = table.batches(10), table.lazy()
         for name in ("rows", "lazy"):
             print(duckdb.sql(f'select x from "{name}" limit 1').fetchall())
         """, tmp_path / "node") == "[(0,)]\n" * 2

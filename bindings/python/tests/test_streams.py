@@ -108,8 +108,10 @@ def test_late_rows_decide_the_schema(space, fresh):
     assert kinds()["key"] == check(table, names=["n"]).kind("key") == "bytes"
 
 
-def test_rules_hide_rows_and_their_members(space):
+def test_rules_and_expiry_hide_rows_and_their_members(space):
     table = numbers(space)
+    table.put("brief", (0, ""), ttl=0.001)
+    until(lambda: "brief" not in table)
     put_object(space, "x", {"n": 99, "extra": 1})
     space.set_rules("t", {"properties": {"n": {"maximum": 29}}}, force=True)
     assert check(table).rows == 30
@@ -155,11 +157,21 @@ def test_a_stream_resumes_and_does_not_pin_the_store(tmp_path):
             outlive(table.space)
             until(lambda: ms._core.sweep() or node.stats()["snapshot_oldest_ms"] == 0)
         assert rows_of(*found) == expected
+        batches = table.batches(1)
+        for key in ("020", "021"):
+            del table[key]
+        outlive(table.space)
+        table.space.compact(keep=0)
+        with pytest.raises(ms.Error, match="compacted"):
+            list(batches)
 
 
-def test_an_erasure_reaches_an_open_stream(space):
+@pytest.mark.parametrize("tagged", [False, True])
+def test_an_erasure_reaches_an_open_stream(space, tagged):
     table = numbers(space)
-    batches = table.batches(5)
+    if tagged:
+        space.tag("v1")
+    batches = (space.at("v1")["t"] if tagged else table).batches(5)
     table["031"] = (-1, "")
     space.erase("t", "030")
     assert [n for batch in batches for n in batch["n"]] == [n for n in range(40) if n != 30]
