@@ -4,6 +4,9 @@
 import operator
 import random
 import re
+import subprocess
+import sys
+import textwrap
 from datetime import UTC, date, datetime
 from decimal import Decimal
 
@@ -129,7 +132,13 @@ def test_frames_without_keys(space, tmp_path):
         table.to_pandas(columns=["nope"])
 
 
-def test_exit_with_unfinished_queries(tmp_path, run):
+def run(program, *arguments):
+    """Unlike the fixture, this allows for a slow import of the engines."""
+    return subprocess.check_output([sys.executable, "-c", textwrap.dedent(program), *arguments],
+                                   stderr=subprocess.STDOUT, text=True, timeout=600)
+
+
+def test_exit_with_unfinished_queries(tmp_path):
     assert run("""
         import sys, duckdb, meshsync as ms, numpy as np, pyarrow as pa
         table = ms.open(sys.argv[1], network=False).space("lab").table("t", key={"id": int})
@@ -141,7 +150,7 @@ def test_exit_with_unfinished_queries(tmp_path, run):
         """, tmp_path / "node") == "[(0,)]\n" * 2
 
 
-def test_the_guide(tmp_path, run, monkeypatch):
+def test_the_guide(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
     program = "".join(re.findall(r"```python\n(.*?)```", read_page("guides/queries.md"), re.DOTALL))
     assert run(program).splitlines() == re.findall(r"print\(.*\)  # (.*)", program)
