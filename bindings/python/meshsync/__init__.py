@@ -13,7 +13,7 @@ from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._archives import BackupReport, BundleReport
 from ._arguments import ArgumentWarning
-from ._batches import Batches
+from ._batches import ColumnBatches
 from ._branch import Branch, Merged
 from ._columns import Columns
 from ._compaction import Compacted
@@ -85,21 +85,17 @@ _core.setup(_errors.of_status, _values.encode, _values.decode, _cells)
 __version__ = _core.version
 
 __all__ = [
-    "Access", "ArgumentWarning", "Availability", "BackupReport", "Batches", "Branch", "Budget",
-    "BundleReport",
-    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed",
-    "ColumnDrift", "ColumnProfile", "Columns",
-    "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",
-    "Contested", "Corrupt", "Counters", "Decision", "Dependent",
-    "Difference", "DiskFull", "DriftReport",
-    "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
-    "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked",
-    "Frozen", "Invalid", "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists",
-    "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Merged",
-    "Neighbor", "Node",
-    "NotFound", "Op", "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection",
-    "Quarantined", "Range",
-    "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
+    "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
+    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile",
+    "ColumnBatches", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
+    "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Dependent",
+    "Difference", "DiskFull", "DriftReport", "Elements", "Entry", "Erased", "Error", "Event",
+    "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound", "Files", "Folder",
+    "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit",
+    "LineageStep", "LineageSteps", "List", "Lists", "LoadResult", "Locked", "Mailbox",
+    "MailboxTicket", "Maps", "MergeMissing", "Merged", "Neighbor", "Node", "NotFound", "Op",
+    "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Quarantined",
+    "Range", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
     "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag", "Task",
     "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial",
     "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType",

@@ -11,7 +11,7 @@ from ._columns import Columns
 from ._errors import WrongState
 
 
-class Batches(Iterator[Columns]):
+class ColumnBatches(Iterator[Columns]):
     """The rows of one snapshot, as a sequence of Columns objects. See Table.batches().
 
     Instead of iterating, you can pass the object to DuckDB, polars or pyarrow. Each of their reads

@@ -38,6 +38,12 @@ class LazySource:
             # Inferred types would otherwise depend on the rows that a query selects.
             self._table = self._reopen(table._snapshot, columns)
 
+    def frame(self) -> polars.LazyFrame:
+        """Return a frame that scans this source."""
+        from polars.io.plugins import register_io_source
+
+        return register_io_source(self, schema=self.schema)
+
     def _reopen(self, snapshot: Any, columns: Any) -> Any:
         table = self._table
         return table._make(table.space, table.name, snapshot, table._merge, columns, self._key)

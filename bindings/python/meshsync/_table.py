@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Self, cast
 
 from . import _arguments, _core
 from ._arguments import flag, warn
-from ._batches import Batches
+from ._batches import ColumnBatches
 from ._buffers import split_kind
 from ._columns import Columns
 from ._errors import Conflict, Error, Invalid, Limit, NotFound, Unsupported, WrongType
@@ -423,7 +423,7 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     def batches(self, rows: int | None = None, *, names: Iterable[str] | None = None,
                 prefix: Key = None, start: Key = None, stop: Key = None,
-                limit: int | None = None) -> Batches:
+                limit: int | None = None) -> ColumnBatches:
         """Read what columns() would return in batches, so that a table need not fit in memory.
 
         All batches have the same columns, and show the table as it is at this call. `rows` is the
@@ -431,8 +431,8 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         Inside a transaction, the call reads all batches at once.
         """
         size = 0 if rows is None else _arguments.integer("rows", rows, 1, _BATCH_ROWS_MAX)
-        return Batches(self, partial(self._stream, _range(self, prefix, start, stop, False, limit),
-                                     _names("names", names), size))
+        part = _range(self, prefix, start, stop, False, limit)
+        return ColumnBatches(self, partial(self._stream, part, _names("names", names), size))
 
     def lazy(self, *, prefix: Key = None, start: Key = None, stop: Key = None) -> polars.LazyFrame:
         """Return a polars LazyFrame that reads only the columns and keys that a query needs.
@@ -441,13 +441,10 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         reads the latest committed rows. Inside a transaction, it holds a copy of the rows that the
         transaction sees. See keys() for the arguments.
         """
-        from polars.io.plugins import register_io_source
-
         part = _range(self, prefix, start, stop, False, None)
         if self._snapshot is None and self.space._in_txn():
             return self._columns(part, None).to_polars().lazy()
-        source = LazySource(self, part)
-        return register_io_source(source, schema=source.schema)
+        return LazySource(self, part).frame()
 
     def to_polars(self, columns: Iterable[str] | None = None) -> polars.DataFrame:
         """Return all rows as a polars DataFrame, with the key and all or the given columns."""
@@ -459,9 +456,10 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
     def to_arrow(self, columns: Iterable[str] | None = None) -> Any:
         """Return all rows as a pyarrow Table, with the key and all or the given columns."""
+        names = _names("columns", columns)
         import pyarrow
 
-        return pyarrow.table(self.columns(names=_names("columns", columns)))
+        return pyarrow.table(self.columns(names=names))
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         return self._stream(_EVERYTHING, None, 0)

@@ -4,7 +4,7 @@
 The functions and their parameters are read from the package. A new one fails the tests until CALLS
 has a valid value for it; the invalid values follow from its annotation."""
 
-import importlib
+import importlib.util
 import inspect
 import math
 import os
@@ -301,6 +301,11 @@ CALLS = {
     "Table.values": lambda w: dict(RANGE, reverse=True),
     "Table.items": lambda w: dict(RANGE, reverse=True),
     "Table.columns": lambda w: dict(RANGE, names=["n"]),
+    "Table.batches": lambda w: dict(RANGE, rows=2, names=["n"]),
+    "Table.lazy": lambda w: dict(prefix="", start="a", stop="z"),
+    "Table.to_arrow": lambda w: dict(columns=["n"]),
+    "Table.to_pandas": lambda w: dict(columns=["n"]),
+    "Table.to_polars": lambda w: dict(columns=["n"]),
     "Table.patch": lambda w: dict(key="k", columns={"n": 2}, ttl=HOUR),
     "Table.entry": lambda w: dict(key="k"),
     "Table.due": lambda w: dict(key="k"),
@@ -312,7 +317,8 @@ CALLS = {
     "Table.update": lambda w: dict(other={"a": {"n": 1}}, more={"b": {"n": 2}}),
     "Table.load": lambda w: dict(frame=[{"id": "a", "n": 1}], key="id", progress=False, ttl=HOUR,
                                  mode="update", duplicates="error", missing_keys="error",
-                                 add_columns=False, rewrite=False, options=REASON),
+                                 add_columns=False, rewrite=False, generate_keys=False,
+                                 options=REASON),
     "Table.gather": lambda w: dict(keys=["k"], out=rows(1), names=["n", "s"]),
     "Counters.add": lambda w: dict(key="k", number=2),
     "Sets.get": lambda w: dict(key="k", default=None),
@@ -443,6 +449,9 @@ CALLS = {
 # Calls that raise on the World fixture although their arguments are valid.
 RAISES = {"Space.wait_relay": ms.NotFound, "Task.result": ms.Timeout, "Node.sync": ms.Timeout,
           "Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
+RAISES |= {f"Table.{method}": ImportError for method, package in (
+    ("lazy", "polars"), ("to_arrow", "pyarrow"), ("to_pandas", "pandas"), ("to_polars", "polars"))
+    if importlib.util.find_spec(package) is None}
 
 
 def public():
