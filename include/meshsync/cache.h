@@ -20,12 +20,12 @@ MESHSYNC_BEGIN_DECLS
 typedef struct meshsync_cache_state {
     size_t size;     /**< Set this to the sizeof of the struct. */
     uint64_t lsn;    /**< Position of the last change in the log that the snapshot reads. */
-    uint64_t now_ms; /**< The Unix time up to which expired values are hidden, or 0 if none are. */
-    /** Changes with the collection's definition and rules, an erasure, and anything else that can
-     * affect keys without an event. Each snapshot of an earlier version has its own generation. */
-    uint8_t generation[MESHSYNC_DIGEST_BYTES];
-    /** The digest of the collection's committed ops, or zeros for an earlier version. */
-    uint8_t digest[MESHSYNC_DIGEST_BYTES];
+    uint64_t now_ms; /**< The time, in Unix milliseconds, up to which expired values are hidden,
+                          or 0 if none are. */
+
+    uint8_t generation[MESHSYNC_DIGEST_BYTES]; /**< Changes with the definition, rules, erasures and
+        all else that affects keys without an event. Each past snapshot has its own. */
+    uint8_t digest[MESHSYNC_DIGEST_BYTES];     /**< Of the committed ops. Zeros in the past. */
     uint64_t has_rules; /**< 1 if rules apply. They may rank siblings by their authors, so a
                              control record, such as a key rotation, can select another sibling. */
 } meshsync_cache_state;

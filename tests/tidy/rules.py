@@ -54,7 +54,7 @@ MAY_INCLUDE = {
             "node/protection.h", "node/salvage.h", "net/net.h", "node/node.h", "node/files_hooks.h",
             "node/keep_lineage.h", "net/proxy.h",
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
-            "state/feed_resume.h"),
+            "state/feed_resume.h", "state/cache_facts.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,

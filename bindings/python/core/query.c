@@ -221,6 +221,7 @@ struct query_request {
     struct core_table *table;
     PyObject *filters; /* NULL to index search.column. */
     PyObject *prefix, *decode;
+    PyObject *described; /* NULL, or the columns for which the view was chosen. */
     meshsync_search search;
 };
 
@@ -231,7 +232,13 @@ static PyObject *query_locked(struct core_query *self, const struct query_reques
     const meshsync_search *search = &request->search;
     meshsync_snapshot *snapshot = self->source->handle;
     meshsync_error error;
-    if (core_table_refresh(self->table, self->source) < 0 || query_open(self) != 0 ||
+    if (core_table_refresh(self->table, self->source) < 0) {
+        return NULL;
+    }
+    if (request->described != NULL && request->described != self->table->described) {
+        Py_RETURN_NONE;
+    }
+    if (query_open(self) != 0 ||
         (request->prefix != Py_None &&
          core_bytes_from(request->prefix, &query.prefix, &self->arguments.kept) != 0)) {
         return NULL;
@@ -281,12 +288,12 @@ static PyObject *query_run(struct core_query *self, const struct query_request *
     return result;
 }
 
-/* find(table, filters) */
+/* find(table, filters[, described]): returns None if the columns are no longer those. */
 static PyObject *query_find(struct core_query *self, PyObject *args)
 {
     struct query_request request = {.prefix = Py_None};
-    return PyArg_ParseTuple(args, "O!O!", core.table, &request.table, &PyTuple_Type,
-                            &request.filters)
+    return PyArg_ParseTuple(args, "O!O!|O", core.table, &request.table, &PyTuple_Type,
+                            &request.filters, &request.described)
                ? query_run(self, &request)
                : NULL;
 }

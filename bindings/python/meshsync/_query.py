@@ -86,10 +86,8 @@ def _search(vector: Any, k: int, metric: str) -> tuple[array[float], int, int]:
 class QueryMixin(TableBase):
     """Adds find(), index() and nearest() to tables."""
 
-    _compared: object = None
-    """The description of the columns from which `_own_types` was derived."""
-    _own_types: object = None
-    """The declared types and key, if they differ from those that the table has anyway."""
+    _chosen: tuple[Mapping[object, Any], Any, object] = ({}, None, None)
+    """The table's views, the key of this object's view, and the columns that led to that key."""
 
     def _views(self) -> dict[object, Any]:
         """Return the views of this table. An earlier version has its own."""
@@ -100,19 +98,21 @@ class QueryMixin(TableBase):
 
     def _view(self, decode: object = None) -> _core.QueryView:
         """Return the view that all objects share which read the table in the same way."""
-        described = self._describe()[0]
-        if described is not self._compared:
+        views, described = self._views(), self._describe()[0]
+        _, reading, before = self._chosen
+        if described is not before:
             plain = converter(self.space, self.name, self._snapshot)._describe()[0]
             differs = described.key != plain.key or any(
                 pair not in plain.kinds or pair[0] in plain.clashes for pair in self._given)
-            self._own_types = (self._given, described.key) if differs else None
-            self._compared = described
-        views, reading = self._views(), (self._own_types, id(self._merge), decode)
+            reading = (self._given, described.key) if differs else None, id(self._merge)
+            self._chosen = views, reading, described
+        if decode is not None:
+            reading = *reading, decode
         if (found := views.get(reading)) is None:
             limit = self.space.node._view_limits.get((self.space.id, self.name), 0)
             # Keeping the function keeps its id unique.
             found = views.setdefault(
-                reading, (_core.QueryView(limit, self._own_types is not None), self._merge))
+                reading, (_core.QueryView(limit, reading[0] is not None), self._merge))
         view: _core.QueryView = found[0]
         return view
 
@@ -130,7 +130,12 @@ class QueryMixin(TableBase):
             Invalid: A column does not exist.
             WrongType: A value cannot be compared with its column.
         """
-        return self._view().find(self, _filters(where) + _filters(columns))
+        filters = _filters(where) + _filters(columns or None)
+        # Choosing the view takes longer than a lookup, so try the last one.
+        views, reading, described = self._chosen
+        last = views.get(reading)
+        rows: dict[Any, Any] | None = last and last[0].find(self, filters, described)
+        return self._view().find(self, filters) if rows is None else rows
 
     def index(self, column: str) -> None:
         """Keep a column sorted in memory, so that conditions on it need not examine every row.

@@ -142,11 +142,10 @@ void msy_sketch_make(const meshsync_cell *cell, size_t length, double *scratch,
     }
 }
 
-/* Defines a kernel for registers of `size` bytes. It returns the dot product with the integers, or
+/* The body of a kernel for registers of `size` bytes. It adds to `sum` the dot product with the integers, or
  * else the squared distance to the integers times `step`. */
-#define SKETCH_KERNEL(name, size)                                                                  \
-    static float name(const struct msy_probe *probe, const uint32_t *pairs, float step)            \
-    {                                                                                              \
+#define SKETCH_SUM(size)                                                                           \
+    do {                                                                                           \
         typedef float floats __attribute__((vector_size(size)));                                   \
         typedef int32_t ints __attribute__((vector_size(size)));                                   \
         typedef uint32_t words __attribute__((vector_size(size)));                                 \
@@ -168,18 +167,27 @@ void msy_sketch_make(const meshsync_cell *cell, size_t length, double *scratch,
             second += odd * y;                                                                     \
         }                                                                                          \
         first += second;                                                                           \
-        float sum = 0;                                                                             \
         for (size_t i = 0; i < (size) / sizeof sum; i += 4) {                                      \
             sum += (first[i] + first[i + 1]) + (first[i + 2] + first[i + 3]);                      \
         }                                                                                          \
-        return sum;                                                                                \
-    }
+    } while (0)
 
-SKETCH_KERNEL(sketch_portable, 16) /* SSE2 or NEON. */
+/* Compiles to SSE2 or NEON. */
+static float sketch_portable(const struct msy_probe *probe, const uint32_t *pairs, float step)
+{
+    float sum = 0;
+    SKETCH_SUM(16); /* NOLINT(performance-no-int-to-ptr): it prefetches past the block. */
+    return sum;
+}
+
 #if defined(__x86_64__)
 __attribute__((target("avx2"))) static float sketch_avx2(const struct msy_probe *probe,
-                                                         const uint32_t *pairs, float step);
-SKETCH_KERNEL(sketch_avx2, 32)
+                                                         const uint32_t *pairs, float step)
+{
+    float sum = 0;
+    SKETCH_SUM(32); /* NOLINT(performance-no-int-to-ptr): it prefetches past the block. */
+    return sum;
+}
 #endif
 
 meshsync_status msy_probe_init(struct msy_probe *probe, const meshsync_search *search,
