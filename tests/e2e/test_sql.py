@@ -156,6 +156,9 @@ def limits(sql):
     sql.fails("SELECT instr(hex(zeroblob(1e6)), hex(zeroblob(1e5)) || 1)", "too long")
     sql.gives("SELECT instr('abc', 'c'), replace('aa', 'a', 'b'), trim('xax', 'x'), trim(' a')",
               [3, "bb", "a", "a"])
+    sql.fails("SELECT printf('%d%%%.*c', 1, 2e9, 'x')", "too long")
+    sql.fails("SELECT length(format('%s%s', hex(zeroblob(5e6)), hex(zeroblob(5e6))))", "MiB", 413)
+    sql.gives("SELECT printf('%.*f %d', 1, 2.25e9, 7), printf('%d')", ["2250000000.0 7", "0"])
     # A sort that spilled to a file would reach the time limit instead.
     for rest in ("", "ORDER BY -i"):
         answer = sql.node.run("sql", "s", f"{COUNT} SELECT hex(zeroblob(999)) FROM n {rest}",

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Bounds the time and the memory of a query, and keeps it from files. */
+#include <ctype.h>
 #include <malloc.h>
+#include <math.h>
 #include <poll.h>
 #include <pthread.h>
 #include <semaphore.h>
@@ -12,12 +14,12 @@
 #include "sql/sql.h"
 
 enum {
-    SQL_RUNNING_MAX = 4,           /* Bounds the memory and the processors of all queries. */
-    SQL_POLL_MS = 20,              /* How often a query checks its client, or its turn. */
-    SQL_PROGRESS_STEPS = 200,      /* Makes reading the clock negligible. */
-    SQL_LARGE_BYTES = 64 << 10,    /* Filling this much takes far longer than reading the clock. */
-    SQL_PATTERN_BYTES_MAX = 256,   /* LIKE and GLOB cannot be interrupted. */
-    SQL_SEARCH_STEPS_MAX = 1 << 29 /* About a second in a function that cannot be interrupted. */
+    SQL_RUNNING_MAX = 4,         /* Bounds the memory and the processors of all queries. */
+    SQL_POLL_MS = 20,            /* How often a query checks its client, or its turn. */
+    SQL_PROGRESS_STEPS = 200,    /* Makes reading the clock negligible. */
+    SQL_LARGE_BYTES = 64 << 10,  /* Filling this much takes far longer than reading the clock. */
+    SQL_PATTERN_BYTES_MAX = 256, /* LIKE and GLOB cannot be interrupted. */
+    SQL_CALL_STEPS_MAX = 1 << 29 /* Some seconds in a function that cannot be interrupted. */
 };
 
 static _Thread_local struct sql_query *limits_query;
@@ -203,17 +205,16 @@ bool sql_append(struct sql_buffer *buffer, const void *data, size_t len)
     return true;
 }
 
-/* Calls a built-in function whose time can be the product of the lengths of two arguments. */
-static void limits_search(sqlite3_context *context, int count, sqlite3_value **values)
+/* Calls a built-in function that cannot be interrupted, unless it could take too many steps. */
+static void limits_call(sqlite3_context *context, int count, sqlite3_value **values, double steps)
 {
     sqlite3_stmt *call = sqlite3_user_data(context);
-    int code = SQLITE_OK;
+    int code = sqlite3_clear_bindings(call);
     for (int i = 0; i < count && code == SQLITE_OK; i++) {
         code = sqlite3_bind_value(call, i + 1, values[i]);
     }
-    const int64_t steps = (int64_t)sqlite3_value_bytes(values[0]) * sqlite3_value_bytes(values[1]);
-    if (steps > SQL_SEARCH_STEPS_MAX) {
-        sqlite3_result_error(context, "the texts are too long to search; shorten one", -1);
+    if (steps > SQL_CALL_STEPS_MAX) {
+        sqlite3_result_error(context, "a text is too long to search or to format; shorten it", -1);
     } else if (steps > SQL_LARGE_BYTES && !sql_alive(limits_query)) {
         sqlite3_result_error_code(context, SQLITE_INTERRUPT);
     } else if (code == SQLITE_OK && sqlite3_step(call) == SQLITE_ROW) {
@@ -224,19 +225,63 @@ static void limits_search(sqlite3_context *context, int count, sqlite3_value **v
     (void)sqlite3_reset(call);
 }
 
-static int limits_guard_searches(struct sql_query *query)
+static double limits_length(sqlite3_value *value)
 {
-    static const char *const names[] = {"replace", "instr", "trim", "ltrim", "rtrim", "json_patch"};
+    return sqlite3_value_type(value) <= SQLITE_FLOAT ? 1 : sqlite3_value_bytes(value);
+}
+
+static void limits_search(sqlite3_context *context, int count, sqlite3_value **values)
+{
+    limits_call(context, count, values, limits_length(values[0]) * limits_length(values[1]));
+}
+
+/* The precision of %c repeats the character, even once memory has run out. A width does not, but
+ * one that is too large gives NULL. */
+static void limits_format(sqlite3_context *context, int count, sqlite3_value **values)
+{
+    const char *at = count > 0 ? (const char *)sqlite3_value_text(values[0]) : NULL;
+    double bytes = 0;
+    for (int next = 1; at != NULL && (at = strchr(at, '%')) != NULL; at += *at != '\0') {
+        const char *end = at + 1 + strspn(at + 1, "-+ #!,.*l0123456789");
+        while (++at < end) {
+            if (*at == '*' && next < count) {
+                bytes += fabs(sqlite3_value_double(values[next++]));
+            } else if (isdigit((uint8_t)*at) && !isdigit((uint8_t)at[-1])) {
+                bytes += (double)strtoull(at, NULL, 10);
+            }
+        }
+        next += *at != '%' && *at != 'n';
+    }
+    limits_call(context, count, values, bytes * SQL_CALL_STEPS_MAX / SQL_VALUE_BYTES_MAX);
+}
+
+static int limits_guard_calls(struct sql_query *query)
+{
+    static const struct {
+        const char *name;
+        int count;
+    } calls[] = {{"replace", 3}, {"instr", 2},      {"trim", 2},    {"ltrim", 2},
+                 {"rtrim", 2},   {"json_patch", 2}, {"printf", -1}, {"format", -1}};
+    const int most = sqlite3_limit(query->db, SQLITE_LIMIT_FUNCTION_ARG, -1);
     int code = SQLITE_OK;
-    for (size_t i = 0; i < sizeof names / sizeof names[0] && code == SQLITE_OK; i++) {
-        char text[64];
+    for (size_t i = 0; i < sizeof calls / sizeof calls[0] && code == SQLITE_OK; i++) {
+        if (strcasestr(query->text, calls[i].name) == NULL) {
+            continue;
+        }
         sqlite3_stmt *call = NULL;
-        (void)snprintf(text, sizeof text, "SELECT %s(?, ?%s)", names[i], i == 0 ? ", ?" : "");
-        code = sqlite3_prepare_v2(query->plain, text, -1, &call, NULL);
+        sqlite3_str *text = sqlite3_str_new(NULL);
+        sqlite3_str_appendf(text, "SELECT %s(", calls[i].name);
+        for (int left = calls[i].count > 0 ? calls[i].count : most; left > 0; left--) {
+            sqlite3_str_appendall(text, left > 1 ? "?," : "?)");
+        }
+        char *whole = sqlite3_str_finish(text);
+        code =
+            whole != NULL ? sqlite3_prepare_v2(query->plain, whole, -1, &call, NULL) : SQLITE_NOMEM;
+        sqlite3_free(whole);
         if (code == SQLITE_OK) {
-            code = sqlite3_create_function(query->db, names[i], sqlite3_bind_parameter_count(call),
-                                           SQLITE_UTF8 | SQLITE_DETERMINISTIC, call, limits_search,
-                                           NULL, NULL);
+            code = sqlite3_create_function(
+                query->db, calls[i].name, calls[i].count, SQLITE_UTF8 | SQLITE_DETERMINISTIC, call,
+                calls[i].count > 0 ? limits_search : limits_format, NULL, NULL);
         }
     }
     return code;
@@ -251,7 +296,6 @@ int sql_confine(struct sql_query *query)
     (void)sqlite3_limit(db, SQLITE_LIMIT_WORKER_THREADS, 0);
     (void)sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, SQL_PATTERN_BYTES_MAX);
     (void)sqlite3_limit(db, SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX);
-    (void)sqlite3_limit(query->plain, SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX);
     sqlite3_progress_handler(db, SQL_PROGRESS_STEPS, limits_interrupted, query);
     int code = sqlite3_exec(db, "PRAGMA temp_store = MEMORY", NULL, NULL, NULL);
     code = code == SQLITE_OK ? sqlite3_drop_modules(db, modules) : code;
@@ -259,5 +303,5 @@ int sql_confine(struct sql_query *query)
     code = code == SQLITE_OK ? sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_QPSG, 1, NULL) : code;
     /* Otherwise a mistyped name in double quotes would be a string. */
     code = code == SQLITE_OK ? sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, NULL) : code;
-    return code == SQLITE_OK ? limits_guard_searches(query) : code;
+    return code == SQLITE_OK ? limits_guard_calls(query) : code;
 }

@@ -62,17 +62,29 @@ static void plan_note_rivals(struct sql_column *column, int op, sqlite3_value *l
     }
 }
 
+/* Skips white space and comments. */
+static const char *plan_skip(const char *text)
+{
+    for (;;) {
+        text += strspn(text, " \t\n\f\r");
+        const char *close = strncmp(text, "--", 2) == 0   ? "\n"
+                            : strncmp(text, "/*", 2) == 0 ? "*/"
+                                                          : NULL;
+        const char *end = close != NULL ? strstr(text + 2, close) : NULL;
+        if (end == NULL) {
+            return text;
+        }
+        text = end + strlen(close);
+    }
+}
+
 bool sql_may_have_row_in(const char *text)
 {
-    static const char spaces[] = " \t\n\f\r";
     while ((text = strchr(text, ')')) != NULL) {
-        text += 1 + strspn(text + 1, spaces);
-        if (strncmp(text, "--", 2) == 0 || strncmp(text, "/*", 2) == 0) {
-            return strcasestr(text, "in") != NULL;
-        }
-        if (sqlite3_strnicmp(text, "in", 2) == 0 && !isalpha((uint8_t)text[2])) {
-            const char *list = text + 2 + strspn(text + 2, spaces);
-            if (list[0] != '(' || strspn(list + 1, "'?:0123456789") == 0) {
+        const char *word = plan_skip(++text);
+        if (sqlite3_strnicmp(word, "in", 2) == 0 && !isalpha((uint8_t)word[2])) {
+            const char *list = plan_skip(word + 2);
+            if (list[0] != '(' || strspn(plan_skip(list + 1), "'?:0123456789") == 0) {
                 return true;
             }
         }
