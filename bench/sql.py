@@ -11,7 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "e2e"))
-from http_support import Api, S  # noqa: E402
+import http_support  # noqa: E402
 from support import Checks, Place  # noqa: E402
 
 ROWS = 300_000
@@ -46,7 +46,7 @@ def measure(api):
     assert ctypes.CDLL(None).clock_getcpuclockid(api.node.process.pid, ctypes.byref(clock)) == 0
     for name, query in QUERIES.items():
         own, got = least(clock.value, lambda text: api.ask(
-            "POST", S + "/sql?timeout=300", text).json()["rows"], query)
+            "POST", "/v1/spaces/s/sql?timeout=300", text).json()["rows"], query)
         base, wanted = least(time.CLOCK_PROCESS_CPUTIME_ID,
                              lambda text: plain.execute(text).fetchall(), query)
         assert got == wanted, name
@@ -54,5 +54,6 @@ def measure(api):
 
 
 if __name__ == "__main__":
+    http_support.COMMAND_SECONDS = 300
     with Place("sql") as place:
-        measure(Api(Checks(), place))
+        measure(http_support.Api(Checks(), place))

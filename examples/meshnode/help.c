@@ -9,15 +9,15 @@
  * named, so the last name takes those that were forgotten. */
 static const struct {
     const char *title;
-    const char *names[14];
+    const char *names[15];
 } help_groups[] = {
     {"Everyday commands",
-     {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "sql",
-      "tag", "undo"}},
+     {"share", "clone", "run", "status", "doctor", "import", "export", "put", "get", "scan", "tag",
+      "undo"}},
     {"Spaces and access", {"space*", "access*"}},
     {"Keys, rows and collections",
      {"collection*", "del", "incr", "add", "remove", "members", "mset", "mget", "mdel", "list",
-      "text", "txn", "watch"}},
+      "text", "txn", "watch", "sql"}},
     {"Folders and files", {"folder*", "content*"}},
     {"History", {"history", "diff", "conflicts", "branch", "merge", "erase"}},
     {"ML workflows",

@@ -6,7 +6,6 @@ and backup, restore and repair. Also runs the commands of the audit guide."""
 import json
 import os
 import pwd
-import re
 import subprocess
 import tarfile
 from pathlib import Path

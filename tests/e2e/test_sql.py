@@ -93,7 +93,8 @@ def types(sql):
         sql.gives(f"SELECT v FROM v{number} ORDER BY 1", *([value] for value in shown or stored))
     for table in ("v1", "v2", "v3"):
         for query in ("SELECT avg(v) FROM {}", "SELECT v FROM {} WHERE v > 0",
-                      "SELECT v AS w FROM {} WHERE w > 0", "SELECT v + 1, v FROM (SELECT v FROM {})",
+                      "SELECT v AS w FROM {} WHERE w > 0",
+                      "SELECT v + 1, v FROM (SELECT v FROM {})",
                       "WITH w AS (SELECT v FROM {}) SELECT v FROM w WHERE v > 0"):
             sql.fails(query.format(table), '"v:text"')
     sql.gives(f"SELECT id FROM v1 WHERE \"v:text\" > '{2 ** 64 - 2}'", [-3])
@@ -137,7 +138,8 @@ def read_only(sql):
     file = sql.place.path("copy.db")
     for query in (f"ATTACH '{file}' AS x", f"VACUUM INTO '{file}'", "PRAGMA temp_store = FILE",
                   "SELECT * FROM pragma_database_list", "DELETE FROM c", "CREATE TABLE x(a)", "",
-                  "UPDATE c SET value = 1", "BEGIN", "SELECT 1; SELECT 2", "SELECT 1; DROP TABLE c"):
+                  "UPDATE c SET value = 1", "BEGIN", "SELECT 1; SELECT 2",
+                  "SELECT 1; DROP TABLE c"):
         sql.fails(query, "one SELECT")
     sql.fails(f"SELECT load_extension('{file}')", "no such function")
     sql.fails("SELECT fts3_tokenizer('simple')", "no such function")

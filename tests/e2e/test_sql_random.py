@@ -70,7 +70,7 @@ class World:
                 self.store(name, row, len(key))
             done = self.api.node.run(
                 "import", "s", name, "-", "--format", "jsonl", "--duplicates", "last",
-                data="".join(json.dumps(dict(zip("abcd", row, strict=True))) + "\n" for row in rows))
+                data="".join(json.dumps(dict(zip("abcd", r, strict=True))) + "\n" for r in rows))
             assert done.code == 0, done
         for _ in range(12):
             key, word = self.pick(VALUES["str"]), self.pick(["a", "b", "7"])
