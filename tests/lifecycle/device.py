@@ -3,6 +3,7 @@
 
 import contextlib
 import http.client
+import importlib
 import shlex
 import signal
 import subprocess
@@ -26,6 +27,7 @@ class Device:
         self.log = Path(name, "log")
         self.address, self.http_address = shell.reserve_address(), shell.reserve_address()
         self.process: subprocess.Popen[bytes] | None = None
+        self._reader: Any = None
         self.encrypted = False
 
         self.knows: set[Fact] = set()  # It certainly has these. After a sync, it has no others.
@@ -73,6 +75,17 @@ class Device:
         exec(program, names)
         return names.get("result")
 
+    def reader(self) -> Any:
+        """A read-only Python node. It keeps its query views until the device stops."""
+        self._reader = self._reader or importlib.import_module("meshsync").open(
+            self.home, read_only=True, secret_file="secret" if self.encrypted else None)
+        return self._reader
+
+    def _close_reader(self) -> None:
+        if self._reader:
+            self._reader.close()
+        self._reader = None
+
     def http(self, path: str, method: str = "GET", body: str | None = None, token: str = SECRET,
              check: bool = True) -> Reply:
         """Sends a request about the space. The transcript omits reads."""
@@ -114,6 +127,7 @@ class Device:
             raise ChildProcessError(f"{self} has ended with status {self.process.returncode}")
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
+        self._close_reader()
         if self.process:
             self.shell.note(f"kill -{how.name[3:]} ${self}; wait ${self}")
             self.process.send_signal(how)
@@ -122,6 +136,7 @@ class Device:
             expect(f"the exit status of {self}", status, 0 if how == signal.SIGTERM else -how)
 
     def _end(self) -> None:
+        self._close_reader()
         if self.process:
             self.process.kill()
             self.process.wait()

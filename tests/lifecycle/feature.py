@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 class Feature:
     name: str  # The name of its file, and the topic of its facts.
-    weight = 1  # How often it acts, relative to the others.
+    weight = 1  # How often it acts, relative to the others. With 0, it only checks.
     inapplicable: dict[str, str] = {}  # Events and routes that cannot concern it, with reasons.
 
     def __init_subclass__(cls) -> None:

@@ -17,7 +17,7 @@ def play(world: World) -> None:
         device = world.pick(lambda device: device.role == "member")
         role = world.random.choice(("admin --level 2", "signer"))
         world.founder.cli(f"access grant lab {device.id} {role}")
-    for feature in world.features:
+    for feature in (feature for feature in world.features if feature.weight):
         device = world.pick(feature.can_act)
         world.say(f"{feature.name}: {device}")
         feature.act(device)

@@ -12,7 +12,7 @@ class Tables(Keyed):
     weight = 3
 
     def set_up(self, founder: Device) -> None:
-        founder.cli("collection lab tables --columns word:str")
+        founder.cli("collection lab tables --columns word:str,point:list[f4]")
         for key in self.keys[:2]:
             self.put(founder, key, self.world.word())
 
@@ -24,7 +24,8 @@ class Tables(Keyed):
             super().act(device)
 
     def write(self, device: Device, key: str, word: str | None) -> str:
-        row = json.dumps({"word": word})
+        number = int(word.split("-")[1]) if word else 0
+        row = json.dumps({"word": word, "point": [number, number % 7]})
         interface = ("python", "http", "cli")[len(self.model.facts) % 3]
         if word is None:
             return str(device.cli(f"del lab tables {key}")["version"])
