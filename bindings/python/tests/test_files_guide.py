@@ -12,7 +12,8 @@ import pytest
 from test_docs import read_page
 
 PAGE = read_page("guides/datasets-and-models.md")
-BLOCKS = re.findall(r"<!-- step: (\w+) -->\n```python\n(.*?)```", PAGE, re.DOTALL)
+STEP = re.compile(r"<!-- step: (\w+) -->\n```python\n(.*?)```", re.DOTALL)
+BLOCKS = STEP.findall(PAGE)
 MODEL = "sentence-transformers/all-MiniLM-L6-v2"
 # The packages that each example needs, and the code that checks its outcome.
 EXAMPLES = {
@@ -64,14 +65,18 @@ def test_every_example_is_run():
     assert len(BLOCKS) == PAGE.count("```python") and dict(BLOCKS).keys() == {"sites", *EXAMPLES}
 
 
+def run_example(program, needs, folder, **variables):
+    if missing := [one for one in needs.split() if importlib.util.find_spec(one) is None]:
+        pytest.skip(f"needs {', '.join(missing)}")
+    if MODEL in program and hub_problem():
+        pytest.skip(f"the Hugging Face hub is unreachable here: {hub_problem()}")
+    env = {"HF_HOME": os.path.expanduser("~/.cache/huggingface"), **os.environ, **variables,
+           "HOME": str(folder), "HF_HUB_DISABLE_TELEMETRY": "1", "OMP_NUM_THREADS": "1"}
+    subprocess.run([sys.executable, "-c", program], cwd=folder, env=env, timeout=300, check=True)
+
+
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_example(name, tmp_path):
     needs, check = EXAMPLES[name]
-    if missing := [one for one in needs.split() if importlib.util.find_spec(one) is None]:
-        pytest.skip(f"needs {', '.join(missing)}")
     program = "\n".join(text for part, text in BLOCKS if part in ("sites", name)) + check
-    if MODEL in program and hub_problem():
-        pytest.skip(f"the Hugging Face hub is unreachable here: {hub_problem()}")
-    env = {"HF_HOME": os.path.expanduser("~/.cache/huggingface"), **os.environ,
-           "HOME": str(tmp_path), "HF_HUB_DISABLE_TELEMETRY": "1", "OMP_NUM_THREADS": "1"}
-    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, env=env, timeout=300, check=True)
+    run_example(program, needs, tmp_path)
