@@ -53,7 +53,7 @@ PACKAGE_LAYERS = (
     ("_erasure",),
     ("_node", "_torch_files"),
     ("_file_batch", "_open"),
-    ("_file_listing", "_fs_reader", "_old_pickles"),
+    ("_feast_search", "_file_listing", "_fs_reader", "_old_pickles"),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )

@@ -12,35 +12,39 @@ Configure it in feature_store.yaml:
 from __future__ import annotations
 
 import asyncio
+import contextlib
+import functools
 import hashlib
 import os
 import struct
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, NamedTuple
 
 from feast import Entity, FeatureView
-from feast.infra.key_encoding_utils import serialize_entity_key
+from feast.infra.key_encoding_utils import deserialize_entity_key, serialize_entity_key
 from feast.infra.online_stores.online_store import OnlineStore
 from feast.infra.supported_async_methods import SupportedAsyncMethods
 from feast.protos.feast.types.EntityKey_pb2 import EntityKey
 from feast.protos.feast.types.Value_pb2 import Value
 from feast.repo_config import FeastConfigBaseModel, RepoConfig
 
-from . import _core, _open
+from . import _core, _feast_search, _open
 from ._arguments import DEFAULT
-from ._errors import Conflict, NotFound
+from ._errors import Conflict, Invalid, NotFound
 from ._node import Node
 from ._values import from_us
 
 Row = tuple[EntityKey, dict[str, Value], datetime, datetime | None]
 Found = tuple[datetime | None, dict[str, Value] | None]
+Document = tuple[datetime | None, EntityKey | None, dict[str, Value] | None]
 _TIME = struct.Struct(">Q")
 _TIME_BIAS = 1 << 63  # Added to times, so that those before 1970 are positive and sort first.
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # The creation time is stored like a feature with this name, which release 0.2 can also decode.
 _CREATED = ""
 _OLDER = ":"  # Likewise for the times of single features. No feature has a colon in its name.
+_ENTITY = ":key"  # Likewise for an entity key that is hashed, if a search may have to return it.
 _NAME_BYTES_MAX = 64
 _KEY_BYTES_MAX = 478
 # Starts a hashed key. Feast's keys start with a small count or type, in four bytes.
@@ -64,6 +68,8 @@ class MeshOnlineStoreConfig(FeastConfigBaseModel):
     """A shell command that prints the node's secret."""
     encrypt: bool = False
     """Encrypt a new node, and refuse an unencrypted one."""
+    vector_enabled: Literal[True] = True
+    """Accepted as in Feast's other stores. Document retrieval is always available."""
 
 
 def _time(at: datetime | None) -> bytes:
@@ -121,7 +127,13 @@ def _found(data: bytes | None, wanted: Sequence[str] | None) -> Found:
     row = _Features.decode(data)
     names = row.values if wanted is None else filter(row.values.__contains__, wanted)
     return (from_us(_TIME.unpack_from(row.times)[0] - _TIME_BIAS),
-            {name: Value.FromString(row.values[name]) for name in names})
+            {name: Value.FromString(row.values[name]) for name in names if name != _ENTITY})
+
+
+@functools.cache  # A query view is kept for each function.
+def _embedding_reader(feature: str) -> Callable[[bytes], list[float] | None]:
+    return lambda data: _feast_search.embedding(
+        feature, Value.FromString(_Features.decode(data).values.get(feature, b"")))
 
 
 def _table_name(config: RepoConfig, view: FeatureView, version: int) -> str:
@@ -151,6 +163,15 @@ def _key(config: RepoConfig, key: EntityKey) -> bytes:
         key, entity_key_serialization_version=config.entity_key_serialization_version))
     fits = len(data) + data.count(0) <= _KEY_BYTES_MAX  # A zero byte takes two.
     return data if fits else _HASHED + hashlib.sha256(data).digest()
+
+
+def _entity(key: bytes, data: bytes) -> EntityKey:
+    if not key.startswith(_HASHED):
+        return deserialize_entity_key(key)
+    if (kept := _Features.decode(data).values.get(_ENTITY)) is None:
+        raise Invalid("a document was stored with only the hash of its long entity key: "
+                      "materialize the feature view again")
+    return EntityKey.FromString(Value.FromString(kept).bytes_val)
 
 
 class MeshOnlineStore(OnlineStore):
@@ -195,6 +216,9 @@ class MeshOnlineStore(OnlineStore):
                 key = _key(config, entity)
                 row = _Features(_time(event) + _time(created), {
                     name: value.SerializeToString() for name, value in features.items()}, {})
+                if key.startswith(_HASHED) and _feast_search.vector_fields(table):
+                    row.values[_ENTITY] = Value(
+                        bytes_val=entity.SerializeToString()).SerializeToString()
                 rows[key] = rows[key].then(row) if key in rows else row
         stored = self._opened(config).space(config.online_store.space).table(
             _table_name(config, table, _version(config, table)), merge="max")
@@ -222,13 +246,13 @@ class MeshOnlineStore(OnlineStore):
         """Asynchronous version of online_write_batch()."""
         await asyncio.to_thread(self.online_write_batch, config, table, data, progress)
 
-    def online_read(self, config: RepoConfig, table: FeatureView, entity_keys: list[EntityKey],
-                    requested_features: list[str] | None = None) -> list[Found]:
-        """Read the features of the given entities from a single snapshot."""
+    @contextlib.contextmanager
+    def _stored(self, config: RepoConfig, view: FeatureView) -> Iterator[Any]:
+        """Open a view's table in a snapshot. Gives None until it is written or replicated."""
         node, store = self._opened(config), config.online_store
-        names = [_table_name(config, table, _version(config, table))]
-        if _pinned(table) is None:  # Release 0.2 stored all versions of a view in one table.
-            names.append(_table_name(config, table, 0))
+        names = [_table_name(config, view, _version(config, view))]
+        if _pinned(view) is None:  # Release 0.2 stored all versions of a view in one table.
+            names.append(_table_name(config, view, 0))
         if store.read_only or store.space in node.spaces():
             with node.space(store.space, create=False)._unnamed_snapshot() as now:
                 for name in names:
@@ -236,15 +260,81 @@ class MeshOnlineStore(OnlineStore):
                         stored = now[name]
                     except NotFound:
                         continue
-                    return [_found(stored.get(_key(config, key)), requested_features)
-                            for key in entity_keys]
-        return [(None, None)] * len(entity_keys)  # Nothing has been written or replicated yet.
+                    yield stored
+                    return
+        yield None
+
+    def online_read(self, config: RepoConfig, table: FeatureView, entity_keys: list[EntityKey],
+                    requested_features: list[str] | None = None) -> list[Found]:
+        """Read the features of the given entities from a single snapshot."""
+        with self._stored(config, table) as stored:
+            if stored is None:
+                return [(None, None)] * len(entity_keys)
+            return [_found(stored.get(_key(config, key)), requested_features)
+                    for key in entity_keys]
 
     async def online_read_async(self, config: RepoConfig, table: FeatureView,
                                 entity_keys: list[EntityKey],
                                 requested_features: list[str] | None = None) -> list[Found]:
         """Asynchronous version of online_read()."""
         return self.online_read(config, table, entity_keys, requested_features)
+
+    def _nearest(self, config: RepoConfig, view: FeatureView, embedding: list[float], count: int,
+                 metric: str | None, filters: Any = None
+                 ) -> list[tuple[datetime | None, EntityKey, dict[str, Value], Value]]:
+        """Return the event time, entity, features and distance of the nearest documents."""
+        if config.entity_key_serialization_version < 3:
+            raise Invalid("document retrieval needs entity_key_serialization_version: 3")
+        field = _feast_search.vector_field(view)
+        metric = _feast_search.metric(field.vector_search_metric or metric or "l2")
+        accepts = _feast_search.predicate(view, filters)
+        found: list[tuple[datetime | None, EntityKey, dict[str, Value], Value]] = []
+        with self._stored(config, view) as stored:
+            examined, wanted = 0, count
+            # The search widens until enough of its results pass the filter.
+            while stored is not None:
+                near = stored._nearest_decoded(_embedding_reader(field.name), embedding, wanted,
+                                               metric)
+                for key, distance in near[examined:]:
+                    data = stored[key]
+                    at, features = _found(data, None)
+                    entity = _entity(key.encode(errors="surrogateescape"), data)
+                    values = dict(zip(entity.join_keys, entity.entity_values, strict=True))
+                    if accepts(values := values | (features or {})):
+                        found.append((at, entity, values, Value(float_val=distance)))
+                    if len(found) == count:
+                        break
+                if len(found) == count or len(near) < wanted:
+                    break
+                examined, wanted = wanted, wanted * 8
+        return found
+
+    def retrieve_online_documents(self, config: RepoConfig, table: FeatureView,
+                                  requested_features: list[str], embedding: list[float], top_k: int,
+                                  distance_metric: str | None = None) -> list[Any]:
+        """Find the embeddings that are nearest to the given one, nearest first."""
+        name = _feast_search.vector_field(table).name
+        return [(at, entity, values[name], values[name], distance) for at, entity, values, distance
+                in self._nearest(config, table, embedding, top_k, distance_metric)]
+
+    def retrieve_online_documents_v2(
+            self, config: RepoConfig, table: FeatureView, requested_features: list[str],
+            embedding: list[float] | None, top_k: int, distance_metric: str | None = None,
+            query_string: str | None = None, filters: Any = None,
+            include_feature_view_version_metadata: bool = False) -> list[Document]:
+        """Find the nearest documents that pass the filters, and return their features."""
+        if embedding is None or query_string is not None:
+            raise Invalid("this store has no keyword search: embed the text, and pass it as "
+                          "`query` without `query_string`")
+        _feast_search.require_fields(table, set(requested_features) - {"distance"})
+        # Feast pairs the results with their entities correctly only if the entity keys ascend. The
+        # rank, as their first part, ensures that.
+        return [(at, EntityKey(join_keys=["_rank", *entity.join_keys],
+                               entity_values=[Value(int64_val=rank), *entity.entity_values]),
+                 {name: values[name] for name in requested_features if name in values}
+                 | {"distance": distance})
+                for rank, (at, entity, values, distance) in enumerate(self._nearest(
+                    config, table, embedding, top_k, distance_metric, filters), 1)]
 
     def update(self, config: RepoConfig, tables_to_delete: Sequence[FeatureView],
                tables_to_keep: Sequence[FeatureView], entities_to_delete: Sequence[Entity],
