@@ -831,8 +831,7 @@ const struct api_case api_cases[] = {
     {"meshsync_node_start meshsync_node_listen meshsync_node_lan meshsync_node_map_ports "
      "meshsync_node_meter meshsync_node_sync",
      case_start_stop},
-    {"meshsync_node_start_external meshsync_node_fd meshsync_node_timeout_ms "
-     "meshsync_node_process",
+    {"meshsync_node_start_external meshsync_node_fd meshsync_node_timeout_ms meshsync_node_process",
      case_external},
     {"meshsync_node_start_on_loop meshsync_node_close_async", case_on_loop},
     {"meshsync_set_interrupt", case_interrupt},
@@ -867,11 +866,9 @@ const struct api_case api_cases[] = {
     {"meshsync_access_next meshsync_access_explain", case_access},
     {"meshsync_space_create_with meshsync_access_grant meshsync_access_revoke "
      "meshsync_access_invited meshsync_access_replace meshsync_access_recover "
-     "meshsync_access_replace_with meshsync_access_recover_with "
-     "meshsync_rotation_step_at meshsync_access_previous_at "
-     "meshsync_access_inherited_at meshsync_access_current "
-     "meshsync_decision_next meshsync_invite_create meshsync_invite_next "
-     "meshsync_invite_withdraw",
+     "meshsync_access_replace_with meshsync_access_recover_with meshsync_rotation_step_at "
+     "meshsync_access_previous_at meshsync_access_inherited_at meshsync_access_current "
+     "meshsync_decision_next meshsync_invite_create meshsync_invite_next meshsync_invite_withdraw",
      case_decide},
     {"meshsync_space_upgrade meshsync_space_upgrade_to meshsync_access_set_name", case_upgrade},
     {"meshsync_space_invite meshsync_ticket_address_at", case_invite},
@@ -910,9 +907,8 @@ const struct api_case api_cases[] = {
     {"meshsync_snapshot_renew meshsync_snapshot_resume meshsync_snapshot_share meshsync_scan_take",
      case_snapshot_shared},
     {"meshsync_snapshot_open meshsync_snapshot_close meshsync_snapshot_cursor meshsync_get "
-     "meshsync_sibling_at "
-     "meshsync_set_contains meshsync_scan_open meshsync_scan_next meshsync_scan_close "
-     "meshsync_scan_collection meshsync_conflicts_open meshsync_entry_part",
+     "meshsync_sibling_at meshsync_set_contains meshsync_scan_open meshsync_scan_next "
+     "meshsync_scan_close meshsync_scan_collection meshsync_conflicts_open meshsync_entry_part",
      case_read},
     {"meshsync_feed_open meshsync_feed_next meshsync_feed_close meshsync_space_cursor", case_feed},
     {"meshsync_txn_explain meshsync_snapshot_open_at meshsync_history_open meshsync_history_next "
@@ -988,9 +984,8 @@ const struct api_case api_cases[] = {
      case_archives},
     {"meshsync_folder_add meshsync_folder_remove meshsync_folder_sync meshsync_folder_list "
      "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
-     "meshsync_folder_publish "
-     "meshsync_folder_at meshsync_folder_get_info meshsync_file_key meshsync_file_path "
-     "meshsync_folder_verify",
+     "meshsync_folder_publish meshsync_folder_at meshsync_folder_get_info meshsync_file_key "
+     "meshsync_file_path meshsync_folder_verify",
      case_folder},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "

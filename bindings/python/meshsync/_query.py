@@ -187,14 +187,14 @@ class QueryMixin(TableBase):
                                            packed)
         return list(map(Neighbor._make, found.items()))
 
-    def limit_view(self, size: int | str) -> None:
+    def limit_view(self, bytes_max: int | str) -> None:
         """Discard the columns and indexes that this process keeps for the table, and set a limit.
 
         A query whose columns do not fit in the limit scans the table.
 
         Args:
-            size: Bytes, or a string such as "4GiB". The limit is 1 GiB until it is set.
+            bytes_max: A number, or a string such as "4GiB". The limit is 1 GiB until it is set.
         """
-        limit = _arguments.size("size", size, 0, _arguments.U64_MAX)
+        limit = _arguments.size("bytes_max", bytes_max, 0, _arguments.U64_MAX)
         self.space.node._view_limits[self.space.id, self.name] = max(limit, 1)
         self._views().clear()

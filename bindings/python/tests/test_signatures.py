@@ -60,6 +60,11 @@ class World:
     Watch = cached_property(lambda self: self.Table.watch(since=""))
 
     @cached_property
+    def vectors(self):
+        self.Space.table("t", {"v": "list[f4]"})
+        return "v"
+
+    @cached_property
     def branch(self):
         self.Space.branch("t", "b")
         return "b"
@@ -302,6 +307,11 @@ CALLS = {
     "Table.items": lambda w: dict(RANGE, reverse=True),
     "Table.columns": lambda w: dict(RANGE, names=["n"]),
     "Table.batches": lambda w: dict(RANGE, rows=2, names=["n"]),
+    "Table.find": lambda w: dict(where={"n": 1}, columns={"s": "x"}),
+    "Table.index": lambda w: dict(column="n"),
+    "Table.limit_view": lambda w: dict(bytes_max="1MiB"),
+    "Table.nearest": lambda w: dict(column=w.vectors, vector=[1, 2], k=1, metric="l2",
+                                    where={"n": 1}, prefix="k"),
     "Table.lazy": lambda w: dict(prefix="", start="a", stop="z"),
     "Table.to_arrow": lambda w: dict(columns=["n"]),
     "Table.to_pandas": lambda w: dict(columns=["n"]),
