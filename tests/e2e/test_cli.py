@@ -287,6 +287,7 @@ def counters_and_sets(case, space):
     case.checks.equal([line["element"] for line in case.done("members", "members", space, "sets",
                                                              "k")], ["a", "c"], "members")
     case.checks.equal(case.node.run("members", space, "sets", "k").out, "a\nc\n", "and in words")
+    case.one("sql", "sql", space, "SELECT NULL FROM sets")
     asked = case.node.json("members", space, "sets", "k", "a", "b")
     case.checks.equal((asked.code, [line["member"] for line in asked.lines()]), (1, [True, False]),
                       "members that are asked for")
