@@ -36,6 +36,9 @@ def merge(rows):
 class History(Sites):
     def __init__(self, folder, kind, seed):
         super().__init__(folder)
+        # A snapshot that expired between a scan and a query would resume without erased rows.
+        self.nodes[0].close()
+        self.nodes[0] = ms.open(folder / "a", network=False, snapshot_ms_max=3_600_000)
         self.random, self.kind = random.Random(f"{kind} {seed}"), kind
         self.older, self.tags, self.versions, self.followed = [], [], [], 0
         for node in self.nodes:
@@ -182,8 +185,7 @@ class History(Sites):
         for site in self.random.sample(range(3), 2):
             self.check_site(site)
         if self.older and self.random.random() < 0.2:
-            with suppress(ms.Expired, ms.Forgotten):  # On a slow machine.
-                self.check(self.random.choice(self.older)["t"])
+            self.check(self.random.choice(self.older)["t"])
         if self.tags and self.random.random() < 0.1:
             with self[0].at(self.random.choice(self.tags)) as snapshot:
                 self.check(snapshot["t"])

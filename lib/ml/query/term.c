@@ -183,6 +183,7 @@ bool msy_term_own(struct msy_term *term, uint64_t *bytes)
     memcpy(copy, msy_term_bytes(term).data, term->len);
     memcpy(term->head + 8, &copy, sizeof copy);
     *bytes += (uint64_t)term->len + TERM_MALLOC_BYTES;
+    /* cppcheck-suppress memleak ; the term holds the pointer. */
     return true;
 }
 

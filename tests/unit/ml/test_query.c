@@ -45,7 +45,7 @@ static void change(int count)
             .size = sizeof write, .key = key_of(row), .cells = cells, .cells_count = 2};
         const meshsync_path path = {&write.key, 1};
         API_OK(model[row] != 0 ? meshsync_table_put(table, txn, &write, &error)
-                               : meshsync_txn_delete(txn, "t", &path, NULL, &error));
+                               : meshsync_txn_delete(txn, "rows", &path, NULL, &error));
     }
     API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
 }
@@ -61,7 +61,7 @@ static int table_open(void **state)
     api_folder(folder);
     node = api_open(folder);
     space = api_space(node);
-    API_OK(meshsync_table_open(space, "t", &options, &table, &error));
+    API_OK(meshsync_table_open(space, "rows", &options, &table, &error));
     change(ROWS);
     return 0;
 }
@@ -102,8 +102,8 @@ static void test_views_follow_writes(void **state)
     const meshsync_query_options small = {.size = sizeof small, .bytes_max = 1};
     meshsync_query_view *views[2];
     (void)state;
-    API_OK(meshsync_query_open(space, "t", NULL, &views[0], &error));
-    API_OK(meshsync_query_open(space, "t", &small, &views[1], &error));
+    API_OK(meshsync_query_open(space, "rows", NULL, &views[0], &error));
+    API_OK(meshsync_query_open(space, "rows", &small, &views[1], &error));
     for (int round = 0; round < 20; round++) {
         meshsync_snapshot *snapshot = NULL;
         change(1 + draw(60));
@@ -119,7 +119,7 @@ static void test_views_follow_writes(void **state)
     }
     const meshsync_bytes key = key_of(0);
     const meshsync_path path = {&key, 1};
-    const meshsync_erasure erasure = {sizeof erasure, "t", &path, 1, NULL};
+    const meshsync_erasure erasure = {sizeof erasure, "rows", &path, 1, NULL};
     meshsync_query_purge(views[0]);
     assert_true(msy_rows_bytes(views[0]) > 0);
     API_OK(meshsync_erase(space, &erasure, NULL, &error));
@@ -142,7 +142,7 @@ static void test_malformed_filters_are_refused(void **state)
     meshsync_matches found = {.size = sizeof found};
     (void)state;
     API_FAILS(MESHSYNC_E_NOT_FOUND, meshsync_query_open(space, "absent", NULL, &view, &error));
-    API_OK(meshsync_query_open(space, "t", NULL, &view, &error));
+    API_OK(meshsync_query_open(space, "rows", NULL, &view, &error));
     API_OK(meshsync_snapshot_open(space, &snapshot, &error));
     for (size_t i = 0; i < sizeof filters / sizeof *filters; i++) {
         const meshsync_query query = {
