@@ -142,8 +142,8 @@ void msy_sketch_make(const meshsync_cell *cell, size_t length, double *scratch,
     }
 }
 
-/* The body of a kernel for registers of `size` bytes. It adds to `sum` the dot product with the integers, or
- * else the squared distance to the integers times `step`. */
+/* The body of a kernel for registers of `size` bytes. It adds to `sum` the dot product with the
+ * integers, or else the squared distance to the integers times `step`. */
 #define SKETCH_SUM(size)                                                                           \
     do {                                                                                           \
         typedef float floats __attribute__((vector_size(size)));                                   \
