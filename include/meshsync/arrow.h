@@ -215,7 +215,7 @@ typedef struct meshsync_load_options {
     size_t superseded_len;           /**< Its size in bytes. Rows beyond it are not marked. */
     uint64_t generate_keys;          /**< 1 to give each row a new text key, which is unique across
                                           nodes and sorts by the time of the load and then by the
-                                          row's position. Not with `key` or a typed key. Since 0.4. */
+                                          row's position. It excludes `key` and a typed key. */
 } meshsync_load_options;
 
 /** The result of a load. It is also set if the load fails. */

@@ -474,6 +474,7 @@ static PyType_Spec memory_spec = {
 static PyMethodDef columns_functions[] = {
     {"columns", columns_read, METH_VARARGS, NULL},
     {"stream", columns_read, METH_VARARGS, NULL},
+    {"stream_keep", core_stream_keep, METH_O, NULL},
     {"stream_read", columns_of_stream, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

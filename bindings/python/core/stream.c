@@ -15,9 +15,12 @@ struct core_stream {
     int64_t *swaps;
     uint64_t forks;
     const struct core_node *node; /* Only compared. */
+    struct ArrowArray *rest;      /* The batches that were read when the node was closed. */
+    size_t rest_at, rest_count;
     /* streams_lock protects the members below. */
     bool busy;   /* True while a thread uses `rows`. */
     bool paused; /* True while the node is being closed. */
+    bool kept;   /* True if the stream must stay readable after that. */
     struct core_stream *next, **link;
 };
 
@@ -78,7 +81,11 @@ static int shared_read(struct core_stream *own, struct ArrowSchema *schema,
         return EIO;
     }
     int failed = schema == NULL ? 0 : own->rows.get_schema(&own->rows, schema);
-    failed = failed != 0 || array == NULL ? failed : own->rows.get_next(&own->rows, array);
+    if (failed == 0 && array != NULL && own->rest_at < own->rest_count) {
+        *array = own->rest[own->rest_at++];
+    } else if (failed == 0 && array != NULL) {
+        failed = own->rows.get_next(&own->rows, array);
+    }
     if (failed == 0) {
         core_arrange(own->swaps, schema, array != NULL && array->release != NULL ? array : NULL);
     } else {
@@ -110,6 +117,10 @@ static void shared_release(struct ArrowArrayStream *stream)
     if (shared_enter(own)) {
         own->rows.release(&own->rows);
         shared_leave(own);
+        for (size_t i = own->rest_at; i < own->rest_count; i++) {
+            own->rest[i].release(&own->rest[i]);
+        }
+        free(own->rest);
     }
     free(own->swaps);
     free(own);
@@ -172,6 +183,38 @@ void core_streams_sweep(void)
     pthread_mutex_unlock(&streams_lock);
 }
 
+PyObject *core_stream_keep(PyObject *module, PyObject *capsule)
+{
+    const struct ArrowArrayStream *stream =
+        capsule == Py_None ? NULL : PyCapsule_GetPointer(capsule, "arrow_array_stream");
+    (void)module;
+    if (PyErr_Occurred()) {
+        return NULL;
+    }
+    pthread_mutex_lock(&streams_lock);
+    for (struct core_stream *at = streams; at != NULL; at = at->next) {
+        at->kept = stream != NULL && (at->kept || at == stream->private_data);
+    }
+    pthread_mutex_unlock(&streams_lock);
+    return Py_NewRef(capsule);
+}
+
+/* Reads the rest of a paused stream. If that fails, its reader gets an error at that point. */
+static void shared_read_rest(struct core_stream *own)
+{
+    for (;; own->rest_count++) {
+        struct ArrowArray *rest = realloc(own->rest, (own->rest_count + 1) * sizeof *rest);
+        if (rest == NULL) {
+            return;
+        }
+        own->rest = rest;
+        if (own->rows.get_next(&own->rows, &rest[own->rest_count]) != 0 ||
+            rest[own->rest_count].release == NULL) {
+            return;
+        }
+    }
+}
+
 void core_streams_pause(const struct core_node *node, bool paused)
 {
     pthread_mutex_lock(&streams_lock);
@@ -186,6 +229,13 @@ void core_streams_pause(const struct core_node *node, bool paused)
         }
         if (busy) {
             pthread_cond_wait(&streams_changed, &streams_lock);
+        }
+    }
+    for (struct core_stream *at = streams; at != NULL; at = at->next) {
+        if (at->node == node && at->kept) { /* It is paused, so it stays in the list. */
+            pthread_mutex_unlock(&streams_lock);
+            shared_read_rest(at);
+            pthread_mutex_lock(&streams_lock);
         }
     }
     pthread_cond_broadcast(&streams_changed);

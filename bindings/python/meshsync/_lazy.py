@@ -28,7 +28,8 @@ class LazySource:
         header = _core.stream_read(table._stream(part, None, 1), False)
         self._key = table.key_kinds or ()
         empty = Columns(header, table.name, self._key)
-        self.schema = empty.to_polars().schema
+        self._empty, self._kinds = empty.to_polars(), set(header.kinds)
+        self.schema = self._empty.schema
         self._key_types = {name: self.schema[name] for name in empty.key_names}
         # Keys of another type lie outside the ranges, even if their values are equal.
         self._seeks = not self._key or "key" not in table.clashes
@@ -64,7 +65,8 @@ class LazySource:
             # polars chooses the thread, so the read must not depend on that thread's transaction.
             stream = Context().run(table._stream, part, names, 0)
             while len(batch := _core.stream_read(stream, True)):
-                yield self._conform(Columns(batch, table.name, self._key).to_polars())
+                frame = Columns(batch, table.name, self._key).to_polars()
+                yield frame if self._kinds.issuperset(batch.kinds) else self._conform(frame)
 
     def _conform(self, frame: polars.DataFrame) -> polars.DataFrame:
         import polars
@@ -79,8 +81,6 @@ class LazySource:
 
     def __call__(self, columns: list[str] | None, predicate: polars.Expr | None,
                  limit: int | None, batch_size: int | None) -> Iterator[polars.DataFrame]:
-        import polars
-
         wanted = list(self.schema) if columns is None else columns
         needed = dict.fromkeys(wanted + ([] if predicate is None else predicate.meta.root_names()))
         ranges = [] if limit == 0 else [ALL_KEYS]
@@ -91,4 +91,4 @@ class LazySource:
             found = frame if predicate is None else frame.filter(predicate)
             yield found if found.columns == wanted else found[:, wanted]
         if frame is None:
-            yield polars.DataFrame(schema={name: self.schema[name] for name in wanted})
+            yield self._empty[:, wanted]

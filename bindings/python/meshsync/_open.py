@@ -405,4 +405,5 @@ def _after_fork() -> None:
 
 
 atexit.register(_close_all)
+atexit.register(_core.stream_keep, None)  # This runs first: nobody will read unfinished streams.
 os.register_at_fork(after_in_child=_after_fork)

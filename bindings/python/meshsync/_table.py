@@ -462,7 +462,8 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
         return pyarrow.table(self.columns(names=names))
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
-        return self._stream(_EVERYTHING, None, 0)
+        # Programs may read this stream after closing the node, as release 0.3 allowed.
+        return _core.stream_keep(self._stream(_EVERYTHING, None, 0))
 
     def clear(self) -> None:
         """Delete all keys that currently exist, including those in quarantine."""

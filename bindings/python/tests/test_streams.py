@@ -221,7 +221,7 @@ def test_closing_the_node_under_readers(space):
         except ms.Error as error:
             outcomes.append("closed" in str(error))
 
-    idle = table.batches(1)
+    idle, kept, unread = table.batches(1), table.__arrow_c_stream__(), table.__arrow_c_stream__()
     readers = [threading.Thread(target=read, args=(table.batches(1),)) for _ in range(3)]
     for reader in readers:
         reader.start()
@@ -232,6 +232,8 @@ def test_closing_the_node_under_readers(space):
     assert outcomes == [True] * 3
     with pytest.raises(ms.Error, match="closed"):
         list(idle)
+    del unread
+    assert [len(ms._core.stream_read(kept, True)) for _ in range(4)] == [256, 512, 132, 0]
 
 
 def test_generated_keys_keep_the_order_of_rows_and_loads(space):
