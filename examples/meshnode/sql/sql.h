@@ -9,7 +9,7 @@
 
 #include "commands/read_snapshot.h"
 
-#if SQLITE_VERSION_NUMBER < 3038000
+#if defined(SQLITE_VERSION_NUMBER) && SQLITE_VERSION_NUMBER < 3038000
 #error "meshnode needs SQLite 3.38 or later"
 #endif
 

@@ -228,7 +228,8 @@ static int rank_compare(const struct rank *a, const struct rank *b)
 {
     return a->major != b->major   ? (a->major < b->major ? -1 : 1)
            : a->minor != b->minor ? (a->minor < b->minor ? -1 : 1)
-                                  : strcmp(a->digits, b->digits) * (a->major < 0 ? -1 : 1);
+           : a->major < 0         ? strcmp(b->digits, a->digits)
+                                  : strcmp(a->digits, b->digits);
 }
 
 void sql_narrow(struct sql_value *value, enum sql_class class)
@@ -350,7 +351,8 @@ uint64_t sql_hash(struct sql_query *query, struct sql_value value, enum sql_clas
         return (uint64_t)value.integer;
     }
     if (value.type == SQLITE_FLOAT) {
-        return value.real >= -0x1p63 && value.real < 0x1p63 && value.real == floor(value.real)
+        return value.real >= (double)INT64_MIN && value.real < (double)INT64_MAX &&
+                       value.real == floor(value.real)
                    ? (uint64_t)(int64_t)value.real
                    : types_hash(&value.real, sizeof value.real, false);
     }
