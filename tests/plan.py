@@ -112,7 +112,7 @@ ENCRYPTED_SAMPLE = (*("conform/test_store" + name for name in (
 ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
                       "unit/api/test_protection")
 # Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
-E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_tables")
+E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_sql", "test_tables")
 E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
 # The tests of formats and cryptography, which also run on an emulated Arm processor.
 ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "unit/secure/",
@@ -144,10 +144,10 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_fifty_nodes", "e2e/test_folder_kept", "e2e/test_folder_order",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
-        "python/test_text_merges",
+        "python/test_find_random", "python/test_text_merges",
         "e2e/test_late_rights",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
-        "e2e/test_health", "e2e/test_small_devices",
+        "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",

@@ -50,6 +50,7 @@ space_create_with:plan space_create_with:key access_recover:instead
 access_recover_with:instead access_recover_with:label access_replace_with:label
 space_compact:options space_compact:report
 table_open:options table_close:table table_decode:snapshot table_drop:options table_drop:token
+table_stream:options
 table_to_arrow:options table_load:options table_load:report set_interrupt:handler
 bundle_create_with:base bundle_create_with:options bundle_create_with:info bundle_apply_with:options
 bundle_apply_with:info node_backup_with:options node_backup_with:info restore_with:content_path
@@ -65,7 +66,8 @@ folder_publish:pattern folder_publish:count
 profile_new:options profile_take:options profile_free:profile lineage_open:version
 lineage_close:walk rollout_status:each rollout_report:why list_free:list text_free:text
 txn_text_write:base task_open:budget task_close:task budget_set:spent task_submit:receipt
-task_set_layout:json
+task_set_layout:json cache_expiries:key
+query_open:options query_close:view query_purge:view query_find:query query_nearest:query
 quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
 branch_next:related
 """.split()
@@ -253,6 +255,13 @@ class Guest:
             return self.make("profile_new", None)
         if kind.endswith("meshsync_lineage_walk *"):
             return self.make("lineage_open", self.space, b"register", 1, None)
+        if kind == "meshsync_query_view *":
+            return self.make("query_open", self.space, b"register", None)
+        if kind == "const meshsync_search *":
+            self.kept.append(one := ctypes.c_double(1))
+            return struct.pack("NPPN", 32, ctypes.addressof(self.text), ctypes.addressof(one), 1)
+        if (function, name) == ("cache_expiries", "key"):
+            return None
         if kind.endswith("meshsync_task *"):
             return self.make("task_open", self.space, self.task_id, None)
         if (function, name) == ("task_open", "id"):
@@ -267,7 +276,7 @@ class Guest:
             return self.callback
         if kind == "const meshsync_path *":
             return self.path()
-        if kind == "struct ArrowArrayStream *":
+        if kind == "struct ArrowArrayStream *" and function == "table_load":
             return self.stream.struct
         if kind == "const meshsync_type *":
             return ctypes.pointer(Type(kind=KIND_I8))

@@ -372,6 +372,9 @@ bool core_table_merges(const struct core_table *table, uint32_t siblings_count);
 /* Looks up a key, and returns the result of the merge function. */
 PyObject *core_table_merged(struct core_table *table, struct core_snapshot *snapshot,
                             meshsync_bytes key);
+/* Implements a meshsync_row_fn with the merge function. `arena` is reset, and owns the cells. */
+meshsync_status core_row_merge(struct core_table *table, struct core_snapshot *snapshot,
+                               struct core_cells *arena, meshsync_table_row *row);
 /* Returns (key, value) for an event, an op or a difference in a _core.Table. */
 PyObject *core_change(PyObject *table, meshsync_bytes encoded, const meshsync_sibling *written,
                       bool is_put);
@@ -411,6 +414,8 @@ struct core_batch {
     struct ArrowArray array;
 };
 void core_batch_release(struct core_batch *batch);
+/* Moves a stream into a capsule, or releases it on failure. */
+PyObject *core_stream_capsule(struct ArrowArrayStream stream);
 /* Returns an "arrow_array_stream" capsule that yields the batch. Each call shares its buffers. */
 PyObject *core_batch_stream(struct core_batch *batch);
 

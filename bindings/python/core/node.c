@@ -7,8 +7,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "query.h"
 #include "secret.h"
 #include "signals.h"
+#include "stream.h"
 
 static int node_options(PyObject *given, meshsync_options *options)
 {
@@ -138,8 +140,11 @@ static void node_end(struct core_node *self)
         nanosleep(&(struct timespec){.tv_nsec = 500000}, NULL);
         PyEval_RestoreThread(waiting);
     }
+    core_query_end(self);
     PyThreadState *state = PyEval_SaveThread();
+    core_streams_pause(self, true);
     (void)meshsync_node_close(self->handle);
+    core_streams_pause(self, false);
     PyEval_RestoreThread(state);
 }
 

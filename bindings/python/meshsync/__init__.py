@@ -13,6 +13,7 @@ from . import _cells, _core, _errors, _node, _old_pickles, _values  # noqa: F401
 from ._access import Access, Decision, Invitation, RecoveryKey, Revoked
 from ._archives import BackupReport, BundleReport
 from ._arguments import ArgumentWarning
+from ._batches import ColumnBatches
 from ._branch import Branch, Merged
 from ._columns import Columns
 from ._compaction import Compacted
@@ -63,6 +64,7 @@ from ._outlook import Outlook, SyncReport, Trend, Unusual
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
+from ._query import Neighbor, Range
 from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
 from ._rules import Quarantined
@@ -84,17 +86,16 @@ __version__ = _core.version
 
 __all__ = [
     "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
-    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed",
-    "ColumnDrift", "ColumnProfile", "Columns",
-    "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport", "ContentStatus", "Contents",
-    "Contested", "Corrupt", "Counters", "Decision", "Dependent",
-    "Difference", "DiskFull", "DriftReport",
-    "Elements", "Entry", "Erased", "Error", "Event", "Exists", "Expired", "Extension", "Fields",
-    "File", "FileNotFound", "Files", "Folder", "FolderItem", "FolderStatus", "Forgotten", "Forked",
-    "Frozen", "Invalid", "Invitation", "Limit", "LineageStep", "LineageSteps", "List", "Lists",
-    "LoadResult", "Locked", "Mailbox", "MailboxTicket", "Maps", "MergeMissing", "Merged", "Node",
-    "NotFound", "Op", "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection",
-    "Quarantined", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
+    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile",
+    "ColumnBatches", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
+    "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Dependent",
+    "Difference", "DiskFull", "DriftReport", "Elements", "Entry", "Erased", "Error", "Event",
+    "Exists", "Expired", "Extension", "Fields", "File", "FileNotFound", "Files", "Folder",
+    "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit",
+    "LineageStep", "LineageSteps", "List", "Lists", "LoadResult", "Locked", "Mailbox",
+    "MailboxTicket", "Maps", "MergeMissing", "Merged", "Neighbor", "Node", "NotFound", "Op",
+    "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Quarantined",
+    "Range", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
     "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag", "Task",
     "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial",
     "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType",

@@ -12,7 +12,7 @@ class Tables(Keyed):
     weight = 3
 
     def set_up(self, founder: Device) -> None:
-        founder.cli("collection lab tables --columns word:str")
+        founder.cli("collection lab tables --columns word:str,point:list[f4]")
         for key in self.keys[:2]:
             self.put(founder, key, self.world.word())
 
@@ -24,7 +24,8 @@ class Tables(Keyed):
             super().act(device)
 
     def write(self, device: Device, key: str, word: str | None) -> str:
-        row = json.dumps({"word": word})
+        number = int(word.split("-")[1]) if word else 0
+        row = json.dumps({"word": word, "point": [number, number % 7]})
         interface = ("python", "http", "cli")[len(self.model.facts) % 3]
         if word is None:
             return str(device.cli(f"del lab tables {key}")["version"])
@@ -36,4 +37,7 @@ class Tables(Keyed):
         return str(device.cli(f"put lab tables {key} '{row}'")["version"])
 
     def read(self, device: Device, at: str = "") -> dict[str, str]:
+        if len(self.model.facts) % 2:  # SQL must agree with the model, as a scan must.
+            reply = device.http("sql" + (f"?at={at}" if at else ""), "POST", "SELECT * FROM tables")
+            return {row[0]: row[1] for row in reply["rows"]}
         return {key: row["word"] for key, row in device.scan("tables", at).items()}

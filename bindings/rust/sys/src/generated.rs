@@ -42,6 +42,9 @@ pub const MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX: usize = 16384;
 pub const MESHSYNC_PROFILE_FREQUENT_MAX: usize = 64;
 pub const MESHSYNC_PROFILE_TEXT_BYTES_MAX: usize = 80;
 pub const MESHSYNC_PROGRAM_BYTES_MAX: usize = 20;
+pub const MESHSYNC_QUERY_BYTES_DEFAULT: usize = 1073741824;
+pub const MESHSYNC_QUERY_COLUMNS_MAX: usize = 64;
+pub const MESHSYNC_QUERY_ELEMENTS_MAX: usize = 65536;
 pub const MESHSYNC_QUEUE_EVENTS_MAX: usize = 65536;
 pub const MESHSYNC_RECOVERY_KEY_BYTES: usize = 75;
 pub const MESHSYNC_REFERENCE_BYTES_MAX: usize = 256;
@@ -483,6 +486,16 @@ pub const MESHSYNC_PROFILE_TIME_OF_DAY: meshsync_profile_type = 5;
 pub const MESHSYNC_PROFILE_DURATION: meshsync_profile_type = 6;
 pub const MESHSYNC_PROFILE_STRING: meshsync_profile_type = 7;
 pub const MESHSYNC_PROFILE_OTHER: meshsync_profile_type = 8;
+pub type meshsync_comparison = i32;
+pub const MESHSYNC_EQUALS: meshsync_comparison = 0;
+pub const MESHSYNC_LESS: meshsync_comparison = 1;
+pub const MESHSYNC_AT_MOST: meshsync_comparison = 2;
+pub const MESHSYNC_GREATER: meshsync_comparison = 3;
+pub const MESHSYNC_AT_LEAST: meshsync_comparison = 4;
+pub type meshsync_distance = i32;
+pub const MESHSYNC_DISTANCE_COSINE: meshsync_distance = 0;
+pub const MESHSYNC_DISTANCE_DOT: meshsync_distance = 1;
+pub const MESHSYNC_DISTANCE_L2: meshsync_distance = 2;
 pub type meshsync_rollout_state = i32;
 pub const MESHSYNC_ROLLOUT_NONE: meshsync_rollout_state = 0;
 pub const MESHSYNC_ROLLOUT_ACTIVE: meshsync_rollout_state = 1;
@@ -510,6 +523,7 @@ handle!(meshsync_history);
 handle!(meshsync_lineage_walk);
 handle!(meshsync_node);
 handle!(meshsync_profile);
+handle!(meshsync_query_view);
 handle!(meshsync_queue);
 handle!(meshsync_scan);
 handle!(meshsync_snapshot);
@@ -548,6 +562,8 @@ pub type meshsync_rows_fn = Option<unsafe extern "C" fn(*mut c_void, u64) -> i32
 pub type meshsync_row_fn = Option<unsafe extern "C" fn(*mut c_void, *mut meshsync_table_row) -> meshsync_status>;
 /// Receives the path of a conflict. Returns 0 to continue, or else cancels the merge.
 pub type meshsync_branch_conflict_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_path) -> i32>;
+/// Receives a key, possibly several times, and an expiry time in Unix milliseconds or 0. It must not use the snapshot. An error ends the call, which returns it.
+pub type meshsync_cache_key_fn = Option<unsafe extern "C" fn(*mut c_void, meshsync_bytes, u64) -> meshsync_status>;
 /// Receives a result. Returns 0 to continue, or else cancels the call.
 pub type meshsync_dependent_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_dependent) -> i32>;
 /// Runs while a name is locked. It may call the library and lock other names.
@@ -2653,9 +2669,11 @@ pub struct meshsync_load_options {
     pub superseded: *mut u8,
     /// Its size in bytes. Rows beyond it are not marked.
     pub superseded_len: usize,
+    /// 1 to give each row a new text key, which is unique across nodes and sorts by the time of the load and then by the row's position. It excludes `key` and a typed key.
+    pub generate_keys: u64,
 }
 default!(meshsync_load_options, size);
-layout!(meshsync_load_options 128: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120);
+layout!(meshsync_load_options 136: size 0, key 8, key_count 16, line_column 24, txn 32, lineage 40, progress 48, user 56, ttl_ms 64, mode 72, duplicates 76, skip_missing_keys 80, add_columns 84, check_only 88, ack 92, mass 96, rewrite 104, keep_nan 108, superseded 112, superseded_len 120, generate_keys 128);
 /// The result of a load. It is also set if the load fails.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -2795,6 +2813,25 @@ pub struct meshsync_branch {
 }
 default!(meshsync_branch, size);
 layout!(meshsync_branch 144: size 0, complete 8, name 12, source 77, reserved 142);
+/// How a snapshot reads a collection. It is comparable only within one open node.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_cache_state {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Position of the last change in the log that the snapshot reads.
+    pub lsn: u64,
+    /// The time, in Unix milliseconds, up to which expired values are hidden, or 0 if none are.
+    pub now_ms: u64,
+    /// Changes with the definition, rules, erasures and all else that affects keys without an event. Each past snapshot has its own.
+    pub generation: [u8; 32],
+    /// Of the committed ops. Zeros in the past.
+    pub digest: [u8; 32],
+    /// 1 if rules apply. They may rank siblings by their authors, so a control record, such as a key rotation, can select another sibling.
+    pub has_rules: u64,
+}
+default!(meshsync_cache_state, size);
+layout!(meshsync_cache_state 96: size 0, lsn 8, now_ms 16, generation 24, digest 56, has_rules 88);
 /// A copy of a value, or a setting of a collection. It is valid only during the callback.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3092,6 +3129,108 @@ pub struct meshsync_drift {
 }
 default!(meshsync_drift);
 layout!(meshsync_drift 2424: name 0, verdict 8, note 16, types 24, drifted 40, counts 48, null_shares 64, distance 80, margin 88, psi 96, bins_count 104, bins 112, judged 2416);
+/// Options for meshsync_query_open().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_query_options {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// As for meshsync_table_open(). May be NULL.
+    pub table: *const meshsync_table_options,
+    /// The memory limit, or 0 for the default. A query whose columns do not fit scans the table. It may exceed the limit by 256 rows and by its own results and working memory.
+    pub bytes_max: u64,
+    /// Called for rows that have siblings, or NULL. Its result must depend only on the siblings.
+    pub merge: meshsync_row_fn,
+    /// Called every few thousand rows that are read, or NULL.
+    pub progress: meshsync_rows_fn,
+    /// Passed to `merge` and `progress`.
+    pub user: *mut c_void,
+    /// 1 to call `merge` for every key, even one with a plain value, so that it can derive cells from the value. They replace the table's columns.
+    pub decode: u64,
+}
+default!(meshsync_query_options, size);
+layout!(meshsync_query_options 56: size 0, table 8, bytes_max 16, merge 24, progress 32, user 40, decode 48);
+/// A condition on one column. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_filter {
+    /// A column of the table or its typed key, or else "key".
+    pub column: *const c_char,
+    /// Scalars. A float is rounded as a write would round it.
+    pub values: *const meshsync_cell,
+    /// Number of values. It must be 1 except for MESHSYNC_EQUALS.
+    pub values_count: usize,
+    /// enum meshsync_comparison.
+    pub comparison: i32,
+    /// Must be 0.
+    pub reserved: i32,
+}
+default!(meshsync_filter);
+layout!(meshsync_filter 32: column 0, values 8, values_count 16, comparison 24, reserved 28);
+/// Selects the rows that meet all of some conditions.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_query {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// The conditions.
+    pub filters: *const meshsync_filter,
+    /// Number of conditions.
+    pub filters_count: usize,
+    /// Select only keys that begin with these bytes.
+    pub prefix: meshsync_bytes,
+}
+default!(meshsync_query, size);
+layout!(meshsync_query 40: size 0, filters 8, filters_count 16, prefix 24);
+/// A row that a query found. This struct will never get more members.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_match {
+    /// The key, for meshsync_table_get().
+    pub key: meshsync_bytes,
+    /// The distance in a search, and otherwise 0.
+    pub distance: f64,
+}
+default!(meshsync_match);
+layout!(meshsync_match 24: key 0, distance 16);
+/// The result of a query. It is valid until the next call on the view.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_matches {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// The rows, in order of distance and then of key.
+    pub items: *const meshsync_match,
+    /// Number of rows.
+    pub count: usize,
+    /// Number of rows that the query read from the store.
+    pub rows_read: u64,
+    /// The size of the view afterwards. It is 0 if it did not fit.
+    pub view_bytes: u64,
+}
+default!(meshsync_matches, size);
+layout!(meshsync_matches 40: size 0, items 8, count 16, rows_read 24, view_bytes 32);
+/// The arguments of a vector search.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_search {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// A column of vectors, or of lists of numbers.
+    pub column: *const c_char,
+    /// The elements of the vector to search for, in row-major order.
+    pub vector: *const f64,
+    /// Number of elements.
+    pub length: usize,
+    /// Maximum number of rows to return.
+    pub k: u64,
+    /// enum meshsync_distance.
+    pub metric: i32,
+    /// Must be 0.
+    pub reserved: i32,
+}
+default!(meshsync_search, size);
+layout!(meshsync_search 48: size 0, column 8, vector 16, length 24, k 32, metric 40, reserved 44);
 /// Selects the devices that try a tag. When a roll-out is widened, a 0 keeps the setting.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3890,6 +4029,10 @@ unsafe extern "C" {
     pub fn meshsync_history_locate(history: *mut meshsync_history, version: *const c_char, bounds: *mut meshsync_version_bound, count: usize, position: *mut meshsync_version_position, error: *mut meshsync_error) -> meshsync_status;
     /// Copy rows to an Arrow struct array. Its first child is the key, named "key", or the columns of a typed key come first. Each child's metadata has its type under the name "meshsync.type". All buffers are aligned, and all offsets have 64 bits. A missing float is stored as NaN and any other missing number as 0, with its validity bit cleared.
     pub fn meshsync_table_to_arrow(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, options: *const meshsync_arrow_options, schema: *mut c_void, array: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Open a stream of the rows that meshsync_table_to_arrow() would return, with the same schema. Its memory does not grow with the number of rows.
+    pub fn meshsync_table_stream(table: *mut meshsync_table, snapshot: *mut meshsync_snapshot, options: *const meshsync_arrow_options, batch_rows: u32, stream: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the status with which a stream from meshsync_table_stream() has failed, for which the Arrow interface has only an errno value. The call also releases the pages of the stream's snapshot if it has expired or precedes an erasure, so call it periodically for a stream that may stay idle.
+    pub fn meshsync_table_stream_check(stream: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Write the rows of an Arrow stream to a table. A table without columns takes those of the input. New columns are recorded together with the first rows, so a load without rows records none.
     pub fn meshsync_table_load(table: *mut meshsync_table, stream: *mut c_void, options: *const meshsync_load_options, report: *mut meshsync_load_report, error: *mut meshsync_error) -> meshsync_status;
     /// Mark a transaction as a part of a load that the application performs itself, so that meshsync_undo() can select all its commits. Call this after meshsync_txn_explain(). It adds the lineage note "meshsync.load".
@@ -3906,6 +4049,12 @@ unsafe extern "C" {
     pub fn meshsync_branch_delete(space: *mut meshsync_space, name: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over the branches of a space. Start with a zeroed that has its size set, and pass each result to the next call. Returns MESHSYNC_E_END after the last branch.
     pub fn meshsync_branch_next(space: *mut meshsync_space, related: *const c_char, branch: *mut meshsync_branch, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the state of a collection, which need not exist, in a snapshot.
+    pub fn meshsync_cache_get_state(snapshot: *mut meshsync_snapshot, collection: *const c_char, state: *mut meshsync_cache_state, error: *mut meshsync_error) -> meshsync_status;
+    /// List the expiry times of all committed values, including siblings, map fields and hidden values. A snapshot of an earlier version lists none.
+    pub fn meshsync_cache_expiries(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: *const meshsync_bytes, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// List the keys that the snapshot's transaction has written or deleted. Other snapshots list none.
+    pub fn meshsync_cache_uncommitted(snapshot: *mut meshsync_snapshot, collection: *const c_char, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
     /// List the state that refers to a collection by name, and stays when the collection is dropped. The kinds are "branch", "rules", "policy", "folder" and "content_rule".
@@ -4002,6 +4151,18 @@ unsafe extern "C" {
     pub fn meshsync_profile_quantile(profile: *const meshsync_profile, column: *const c_char, share: f64, quantile: *mut meshsync_quantile, error: *mut meshsync_error) -> meshsync_status;
     /// Compare two profiles, and report every column of either. A difference is drift if it exceeds both its margin and the threshold. For independent rows from one distribution, under 1% of the reports show any drift. A class whose share has clearly more than doubled or halved is drift too.
     pub fn meshsync_profile_drift(before: *const meshsync_profile, after: *const meshsync_profile, threshold: f64, report: meshsync_drift_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Open an empty view of a table. Returns the same errors as meshsync_table_open().
+    pub fn meshsync_query_open(space: *mut meshsync_space, table: *const c_char, options: *const meshsync_query_options, view: *mut *mut meshsync_query_view, error: *mut meshsync_error) -> meshsync_status;
+    /// Overwrite and free a view. Closing the node does not do this. Passing NULL is a harmless no-op.
+    pub fn meshsync_query_close(view: *mut meshsync_query_view);
+    /// Find the rows that a query selects.
+    pub fn meshsync_query_find(view: *mut meshsync_query_view, snapshot: *mut meshsync_snapshot, query: *const meshsync_query, matches: *mut meshsync_matches, error: *mut meshsync_error) -> meshsync_status;
+    /// Keep a column sorted from now on, so that a filter on it need not examine every row. Returns the errors of meshsync_query_find(), or MESHSYNC_E_LIMIT if the view would exceed its memory limit.
+    pub fn meshsync_query_index(view: *mut meshsync_query_view, snapshot: *mut meshsync_snapshot, column: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Find the rows that are nearest to a vector, among those that a query selects. The search is exact, and computes distances in double precision. It skips the vectors that have no distance: missing and empty ones, those with NaN or an infinity, and zero vectors for the cosine. Returns the errors of meshsync_query_find(). A wrong length gives MESHSYNC_E_INVALID.
+    pub fn meshsync_query_nearest(view: *mut meshsync_query_view, snapshot: *mut meshsync_snapshot, query: *const meshsync_query, search: *const meshsync_search, matches: *mut meshsync_matches, error: *mut meshsync_error) -> meshsync_status;
+    /// Overwrite the contents of a view if the node has completed an erasure in the space since they were read, or if that cannot be determined. Call this regularly on a view that may be idle. It does nothing if the view is NULL or in use.
+    pub fn meshsync_query_purge(view: *mut meshsync_query_view);
     /// Start a roll-out, or widen the active roll-out of the same tag, which only adds devices. A plan for another tag replaces the current plan.
     pub fn meshsync_rollout_set(space: *mut meshsync_space, alias: *const c_char, plan: *const meshsync_rollout_plan, error: *mut meshsync_error) -> meshsync_status;
     /// Return all devices to the alias. An abort wins over a concurrent widening.
