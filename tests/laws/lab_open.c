@@ -124,8 +124,10 @@ void lab_open(struct lab *lab, const char *program)
     memset(lab, 0, sizeof *lab);
     lab->version = version;
     /* Replicas come and go by the thousand: their memory need not go back to the system. */
+#ifdef M_MMAP_THRESHOLD
     (void)mallopt(M_MMAP_THRESHOLD, LAB_BUF_MAX);
     (void)mallopt(M_TRIM_THRESHOLD, LAB_BUF_MAX);
+#endif
     lab->program = program;
     lab->loud = getenv("MESHSYNC_VERBOSE") != NULL;
     msy_alloc_init(&lab->alloc, memory != NULL ? fail_memory_realloc : NULL, memory, 0);

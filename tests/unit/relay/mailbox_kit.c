@@ -90,8 +90,10 @@ uint64_t post_file_bytes(struct post *post)
     char pattern[API_PATH_BYTES_MAX];
     glob_t found = {0};
     uint64_t bytes = 0;
-    api_join(pattern, post->folder, "mailboxes/*.{bin,pack}");
-    (void)glob(pattern, GLOB_BRACE, NULL, &found);
+    api_join(pattern, post->folder, "mailboxes/*.bin");
+    (void)glob(pattern, 0, NULL, &found);
+    api_join(pattern, post->folder, "mailboxes/*.pack");
+    (void)glob(pattern, GLOB_APPEND, NULL, &found);
     for (size_t i = 0; i < found.gl_pathc; i++) {
         struct stat file;
         assert_int_equal(stat(found.gl_pathv[i], &file), 0);
