@@ -8,6 +8,7 @@ import json
 import os
 import random
 import re
+import socket
 
 from http_support import JSON, Api, C, S, aborted, next_event, quote, status_of
 from support import ROOT, Place, main, until
@@ -262,14 +263,18 @@ def refusals(checks, api):
                      f"Content-Length: 1\r\n{chunked}0\r\n\r\n", "Content-Length : 1\r\n\r\na",
                      "Transfer-Encoding: gzip\r\n\r\na", "Content-Length: -1\r\n\r\n"):
             with api.send(line, rest) as sock:
-                checks.equal(status_of(sock), 400, repr(rest))
+                status = status_of(sock)  # libmicrohttpd 1.0 refuses an unknown coding itself.
+                checks.that(status == 400 or (status == 501 and "gzip" in rest), repr(rest), status)
         for rest in ("Content-Length: 2\r\n\r\na", chunked):
             with api.send(line, rest) as sock:
                 sock.shutdown(1)
                 checks.equal(sock.recv(100), b"", "a truncated body")
     for key in ("x\0y", "x y", "x#y"):
         with api.send(f"PUT {K}{key}", "Content-Length: 1\r\n\r\na") as sock:
-            checks.equal(status_of(sock), 400, f"the unescaped key {key!r}")
+            # libmicrohttpd 1.0 closes the connection at a zero byte, and redirects a space.
+            closed = "\0" in key and sock.recv(1, socket.MSG_PEEK) == b""
+            checks.that(closed or status_of(sock) in ((400, 301) if " " in key else (400,)),
+                        f"the unescaped key {key!r}")
     checks.equal(api.changes(), before, "refused requests change nothing")
 
 
