@@ -21,7 +21,7 @@ ROWS_PHASES = ("load", "scan", "get", "verify", "install")
 ROWS_GROWTH_MAX = 2
 ROWS_MIB_MAX = 256
 # The lowest acceptable rate of each binding, as a ratio to C.
-BINDINGS = {f"{language} {what}": target for language, target in {"Rust": 0.9}.items()
+BINDINGS = {f"{language} {what}": target for language, target in {"Go": 0.6, "Rust": 0.9}.items()
             for what in ("gets", "batched puts")}
 # The lowest acceptable ratio to the baseline.
 TARGETS = {

@@ -21,11 +21,12 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+import raw_go
 import raw_rust
 
 FILE = "bindings/api.json"
 # Each function takes the description, and returns the text of its files by path.
-RAW_LAYERS = (raw_rust.files,)
+RAW_LAYERS = (raw_go.files, raw_rust.files)
 Node = dict[str, Any]
 
 

@@ -10,6 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build")).resolve()
 OUT = BUILD / "bindings"
+GO = ROOT / "bindings/go"
 RUST = ROOT / "bindings/rust"
 COMMAND_SECONDS_MAX = 1500
 
@@ -55,6 +56,21 @@ def c_program(name: str) -> Path:
     return OUT / name
 
 
+def go_root() -> Path:
+    return Path(run("sh", "mk/go.sh", OUT / "go-toolchain").strip())
+
+
+def go(*arguments: str | Path) -> str:
+    # Go caches the output of pkg-config, which may name a build folder that is gone.
+    return run(go_root() / "bin/go", *arguments, cwd=GO, LIBRARY_PATH=str(BUILD))
+
+
+def go_program(name: str) -> Path:
+    program, race = OUT / f"go-{name}", "false" if name == "rates" else "true"
+    go("build", f"-race={race}", "-buildvcs=false", "-o", program, f"./internal/{name}")
+    return program
+
+
 def rust_program(name: str) -> Path:
     profile, folder = ("release", "release") if name == "rates" else ("dev", "debug")
     run("cargo", "build", "-q", "--locked", "--profile", profile, "--example", name, cwd=RUST)
@@ -62,7 +78,8 @@ def rust_program(name: str) -> Path:
 
 
 # Each function builds the program "member" (see test_languages.py) or "rates" (see rates.py).
-LANGUAGES: dict[str, Callable[[str], Path]] = {"C": c_program, "Rust": rust_program}
+LANGUAGES: dict[str, Callable[[str], Path]] = {
+    "C": c_program, "Go": go_program, "Rust": rust_program}
 
 
 class Program:

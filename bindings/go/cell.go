@@ -1,0 +1,203 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// The cells of tables. The library checks them against their columns.
+
+package meshsync
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"math"
+	"reflect"
+	"time"
+	"unsafe"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
+)
+
+// columnType names the column type that holds a Go type.
+func columnType(t reflect.Type, lists int) string {
+	v := reflect.Zero(t)
+	switch {
+	case t.Kind() == reflect.Pointer:
+		return columnType(t.Elem(), lists)
+	case t == reflect.TypeFor[time.Time]():
+		return "time_ns"
+	case t == reflect.TypeFor[time.Duration]():
+		return "duration_ns"
+	case t == reflect.TypeFor[json.RawMessage]():
+	case isText(t), t.Kind() == reflect.String:
+		return "str"
+	case t.Kind() == reflect.Bool:
+		return "bool"
+	case v.CanInt(), v.CanUint(), v.CanFloat():
+		return fmt.Sprint(t.Kind().String()[:1], t.Size())
+	case isList(v) && t.Elem() == reflect.TypeFor[byte]():
+		return "bytes"
+	case t.Kind() == reflect.Array && t.Elem().Kind() <= reflect.Float64 &&
+		t.Elem().PkgPath() == "":
+		return fmt.Sprintf("%s[%d]", columnType(t.Elem(), lists), t.Len())
+	case isList(v) && lists < raw.LISTS_MAX:
+		if inner := columnType(t.Elem(), lists+1); inner != "json" {
+			return "list[" + inner + "]"
+		}
+	}
+	return "json"
+}
+
+func jsonCell(c *raw.Call, value any) raw.Cell {
+	text, err := json.Marshal(value)
+	mismatch(c, err)
+	return raw.Cell{Type: raw.Type{Kind: raw.KIND_JSON}, Bytes: raw.Copy(c, text)}
+}
+
+// rawCell may run the user's marshalers.
+func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell) {
+	given, kind := reflect.ValueOf(value), &cell.Type.Kind
+	switch {
+	case isNil(given), tooDeep(c, depth):
+		return cell
+	case column == raw.Type{Kind: raw.KIND_JSON}:
+		return jsonCell(c, value)
+	case isList(given) && given.Type().Elem() == reflect.TypeFor[float32]() &&
+		column == embedding(given.Len()):
+		floats := raw.Make[float32](c, given.Len())
+		reflect.Copy(reflect.ValueOf(floats), given)
+		data := (*byte)(unsafe.Pointer(&floats[0]))
+		return raw.Cell{Type: column, Bytes: raw.Bytes{Data: data, Len: 4 * len(floats)}}
+	}
+	switch v := simplify(c, value).(type) {
+	case nil:
+	case bool:
+		*kind, cell.Integer = raw.KIND_BOOL, bit(v)
+	case int64:
+		*kind, cell.Integer = raw.KIND_I8, v
+	case uint64:
+		*kind, cell.Integer = raw.KIND_U8, int64(v)
+	case float64:
+		*kind, cell.Real = raw.KIND_F8, v
+	case string:
+		if column.Kind >= raw.KIND_TIME { // The library parses times and decimals from JSON.
+			return jsonCell(c, v)
+		}
+		*kind, cell.Bytes = raw.KIND_STR, raw.Copy(c, v)
+	case []byte:
+		if column.Kind < raw.KIND_STR {
+			return rawCell(c, itemsOf(reflect.ValueOf(v)), column, depth)
+		}
+		*kind, cell.Bytes = raw.KIND_BYTES, raw.Copy(c, v)
+	case time.Duration:
+		*kind, cell.Integer = raw.KIND_DURATION_NS, int64(v)
+	case time.Time:
+		if time.UnixMicro(v.UnixMicro()).Equal(v) {
+			*kind, cell.Integer = raw.KIND_TIME, v.UnixMicro()
+		} else if time.Unix(0, v.UnixNano()).Equal(v) {
+			*kind, cell.Integer = raw.KIND_TIME_NS, v.UnixNano()
+		} else {
+			c.Failf(raw.E_TYPE, "%v is out of range; truncate it to microseconds", v)
+		}
+	case []any:
+		items := raw.Make[raw.Cell](c, len(v))
+		column.Lists -= min(column.Lists, 1)
+		for i, item := range v {
+			items[i] = rawCell(c, item, column, depth+1)
+		}
+		cell.Type.Lists, cell.Items, cell.ItemsCount = 1, unsafe.SliceData(items), len(items)
+	default:
+		c.Failf(raw.E_TYPE, "%T needs a column of the type json", value)
+	}
+	return cell
+}
+
+// embedding is the type f4[length], whose elements are copied at once.
+func embedding(length int) raw.Type {
+	return raw.Type{Kind: raw.KIND_F4, DimsCount: 1, Shape: [...]uint32{uint32(length), 0, 0, 0}}
+}
+
+func copyCells(c *raw.Call, cells []raw.Cell) []any {
+	items := make([]any, len(cells))
+	for i := range cells {
+		items[i] = copyCell(c, &cells[i])
+	}
+	return items
+}
+
+func copyCell(c *raw.Call, cell *raw.Cell) any {
+	switch kind, n := cell.Type.Kind, cell.Integer; {
+	case cell.Type.Lists > 0:
+		return copyCells(c, unsafe.Slice(cell.Items, cell.ItemsCount))
+	case cell.Type.DimsCount > 0:
+		return copyVector(kind, cell.Type.Shape[:cell.Type.DimsCount], cell.Bytes.Borrow())
+	case kind == raw.KIND_NULL:
+		return nil
+	case kind <= raw.KIND_U8:
+		return element(kind, uint64(n), 8)
+	case kind <= raw.KIND_F8:
+		return cell.Real
+	case kind == raw.KIND_STR:
+		return cell.Bytes.String()
+	case kind == raw.KIND_BYTES:
+		return cell.Bytes.Clone()
+	case kind == raw.KIND_JSON:
+		return json.RawMessage(cell.Bytes.Clone())
+	case kind == raw.KIND_TIME:
+		return time.UnixMicro(n).UTC()
+	case kind == raw.KIND_TIME_NS:
+		return time.Unix(0, n).UTC()
+	case kind == raw.KIND_DATE:
+		return time.Unix(n*24*60*60, 0).UTC()
+	case kind == raw.KIND_DURATION_NS:
+		return time.Duration(n)
+	case kind == raw.KIND_DURATION && n*1000/1000 == n:
+		return time.Duration(n * 1000)
+	}
+	// Decimals, times of day, and durations beyond 292 years are text.
+	var text [64]byte
+	size := len(text)
+	if !c.CellText(cell, &text[0], &size) {
+		return nil
+	}
+	return string(text[:size])
+}
+
+func copyVector(kind int32, shape []uint32, data []byte) any {
+	if len(shape) == 0 {
+		var bits [8]byte
+		copy(bits[:], data)
+		return element(kind, binary.LittleEndian.Uint64(bits[:]), len(data))
+	}
+	if len(shape) == 1 && kind == raw.KIND_F4 {
+		floats := make([]float32, shape[0])
+		for i := range floats {
+			floats[i] = math.Float32frombits(binary.LittleEndian.Uint32(data[4*i:]))
+		}
+		return floats
+	}
+	items := make([]any, shape[0])
+	for i := range items {
+		size := len(data) / len(items)
+		items[i] = copyVector(kind, shape[1:], data[i*size:][:size])
+	}
+	return items
+}
+
+// element decodes a number or a boolean of size bytes.
+func element(kind int32, bits uint64, size int) any {
+	switch {
+	case kind == raw.KIND_BOOL:
+		return bits != 0
+	case kind <= raw.KIND_I8:
+		return signed(bits, size)
+	case kind <= raw.KIND_U8:
+		return narrow(bits)
+	case kind == raw.KIND_F8:
+		return math.Float64frombits(bits)
+	}
+	// Move the bits of an f2 to their places in an f8, and correct the exponent's bias.
+	wide := bits>>15<<63 | bits&0x7fff<<42
+	if bits&0x7c00 == 0x7c00 {
+		wide |= 0x7ff << 52 // Infinity or NaN.
+	}
+	return math.Float64frombits(wide) * 0x1p1008
+}

@@ -1,0 +1,78 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Errors, and their conversion from C.
+
+package meshsync
+
+import (
+	"fmt"
+	"syscall"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
+)
+
+// A Code is the cause of an error. Test for it with [errors.Is].
+type Code int32
+
+// These codes come from this package, and the others from the C library.
+const (
+	ErrClosed       Code = 1 // The node, transaction, file or watch is closed.
+	ErrNoCollection Code = 2 // The collection or table is missing. A missing key is ErrNotFound.
+)
+
+func (code Code) Error() string {
+	switch code {
+	case ErrClosed:
+		return "meshsync: the node, transaction, file or watch is closed"
+	case ErrNoCollection:
+		return "meshsync: no such collection"
+	}
+	var c raw.Call
+	return "meshsync: " + c.Strerror(int32(code))
+}
+
+// An Error describes a failure.
+type Error struct {
+	Code    Code
+	Errno   syscall.Errno // The system's error, or 0.
+	Message string
+}
+
+func (e *Error) Error() string {
+	if e.Message == "" {
+		return e.Code.Error()
+	}
+	return "meshsync: " + e.Message
+}
+
+// Unwrap returns the code and the system's error.
+func (e *Error) Unwrap() []error {
+	if e.Errno != 0 {
+		return []error{e.Code, e.Errno}
+	}
+	return []error{e.Code}
+}
+
+func failure(c *raw.Call) error {
+	if c.OK() {
+		return nil
+	}
+	return &Error{Code(c.Status), syscall.Errno(c.Errno), c.Message}
+}
+
+// within names the key, column or field in which fn fails.
+func within(c *raw.Call, kind string, name any, fn func()) {
+	if !c.OK() {
+		return
+	}
+	if fn(); !c.OK() {
+		c.Message = fmt.Sprintf("%s %q: %s", kind, fmt.Sprint(name), c.Message)
+	}
+}
+
+// mismatch records the error of another package's encoder or decoder.
+func mismatch(c *raw.Call, err error) {
+	if err != nil {
+		c.Failf(raw.E_TYPE, "%v", err)
+	}
+}

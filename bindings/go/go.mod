@@ -1,0 +1,3 @@
+module meshsync.invalid/meshsync.git/bindings/go
+
+go 1.23

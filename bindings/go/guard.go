@@ -1,0 +1,142 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Locking and cancellation. Handles are used, and borrowed memory is copied, only under the node's
+// read lock. The user's code never runs under a lock, so it may close anything at any time.
+
+package meshsync
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
+)
+
+// waitSliceMs is how long a wait may take to notice a cancellation. Results arrive without delay.
+const waitSliceMs = 50
+
+// unlocked runs calls that need no handle.
+func unlocked(fn func(*raw.Call)) error {
+	var c raw.Call
+	defer c.Free()
+	fn(&c)
+	return failure(&c)
+}
+
+func (n *node) do(fn func(*raw.Call)) error {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	if n.handle == 0 {
+		return ErrClosed
+	}
+	return unlocked(fn)
+}
+
+// A guard serializes the calls on a transaction, file or watch, and frees it once.
+type guard struct {
+	node *node
+	// These may not refer to the guard, or it would never be finalized.
+	free  func(*raw.Call) // Skipped if the node, and thus the handle, is closed.
+	after func()          // Optional, and never skipped.
+
+	mu     sync.Mutex
+	call   raw.Call
+	closed bool
+}
+
+func (n *node) guard(free func(*raw.Call), after func()) *guard {
+	g := &guard{node: n, free: free, after: after}
+	runtime.SetFinalizer(g, func(g *guard) { go g.end(g.free) })
+	return g
+}
+
+func (g *guard) do(fn func(*raw.Call)) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.node.mu.RLock()
+	defer g.node.mu.RUnlock()
+	if g.closed || g.node.handle == 0 {
+		return ErrClosed
+	}
+	g.call.Reset()
+	fn(&g.call)
+	return failure(&g.call)
+}
+
+// end makes the last call, which must free the handle.
+func (g *guard) end(last func(*raw.Call)) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closed {
+		return ErrClosed
+	}
+	g.closed = true
+	runtime.SetFinalizer(g, nil)
+	g.call.Free()
+	if g.after != nil {
+		defer g.after()
+	}
+	return g.node.do(last)
+}
+
+func (g *guard) close() error { return g.end(g.free) }
+
+// cancelFlag returns a flag for the callbacks in C, which is set when ctx ends or the node closes.
+func (n *node) cancelFlag(ctx context.Context) (user *byte, release func()) {
+	var flag atomic.Int32
+	var pinner runtime.Pinner
+	pinner.Pin(&flag)
+	set := func() { flag.Store(1) }
+	first, second := context.AfterFunc(ctx, set), context.AfterFunc(n.life, set)
+	return (*byte)(unsafe.Pointer(&flag)), func() { first(); second(); pinner.Unpin() }
+}
+
+// cause replaces ErrCancelled with the reason for the cancellation.
+func (n *node) cause(ctx context.Context, err error) error {
+	if !errors.Is(err, ErrCancelled) {
+		return err
+	}
+	return cmp.Or(ctx.Err(), context.Cause(n.life), err)
+}
+
+// interruptible runs long calls. Those that take content options must pass the given ones.
+func (n *node) interruptible(ctx context.Context, fn func(*raw.Call, *raw.ContentOptions)) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	flag, release := n.cancelFlag(ctx)
+	defer release()
+	return n.cause(ctx, n.do(func(c *raw.Call) {
+		runtime.LockOSThread() // The handler belongs to the thread.
+		defer runtime.UnlockOSThread()
+		c.SetInterrupt(raw.OnInterrupt, flag)
+		defer c.SetInterrupt(nil, nil)
+		fn(c, &raw.ContentOptions{Progress: raw.OnProgress, User: flag})
+	}))
+}
+
+// poll repeats a call that waits for waitSliceMs, and releases the locks in between.
+func poll(ctx context.Context, do func(func(*raw.Call)) error, fn func(*raw.Call)) error {
+	for ctx.Err() == nil {
+		if err := do(fn); !errors.Is(err, ErrTimeout) {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// list collects items until a call reports the end.
+func list[T any](n *node, at func(*raw.Call, uint32) T) (items []T, err error) {
+	err = n.do(func(c *raw.Call) {
+		for item := at(c, 0); c.OK(); item = at(c, uint32(len(items))) {
+			items = append(items, item)
+		}
+		c.Catch(raw.E_END)
+	})
+	return items, err
+}

@@ -1,0 +1,177 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Spaces, with their tickets, versions, waits and tags.
+
+package meshsync
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
+)
+
+// A Space is a replicated dataset.
+type Space struct {
+	node   *node
+	handle raw.Space
+	name   string
+	writer chan struct{} // Full during an exclusive transaction.
+}
+
+// Name returns the local name.
+func (s *Space) Name() string { return s.name }
+
+// A Role is the set of rights that a ticket grants.
+type Role uint64
+
+// The roles.
+const (
+	RoleMember Role = 0               // Read, write, delete, tag and invite.
+	RoleWriter Role = raw.ROLE_WRITER // Read, write and delete.
+	RoleReader Role = raw.ROLE_READER
+)
+
+// InviteOptions limit a ticket. The zero value admits any number of members, and never expires.
+type InviteOptions struct {
+	Role    Role
+	Uses    uint64
+	Expires time.Time
+}
+
+// Invite creates a ticket with the addresses on which the node listens. Keep it secret.
+func (s *Space) Invite(options InviteOptions) (string, error) {
+	invite := raw.Invite{Rights: uint64(options.Role), Uses: options.Uses}
+	if !options.Expires.IsZero() {
+		invite.ExpiresMs = uint64(max(options.Expires.UnixMilli(), 1))
+	}
+	var ticket [raw.TICKET_TEXT_BYTES_MAX]byte
+	err := s.node.do(func(c *raw.Call) { c.InviteCreate(s.handle, &invite, &ticket[0]) })
+	return raw.GoString(&ticket[0]), err
+}
+
+// A Version identifies a state of a space, on any node and in any language.
+type Version string
+
+func versionOf(c *raw.Call, token *raw.Token) Version {
+	text := &raw.Make[byte](c, 2*raw.TOKEN_BYTES_MAX)[0]
+	c.TokenFormat(token, text)
+	return Version(raw.GoString(text))
+}
+
+func (v Version) token(c *raw.Call) *raw.Token {
+	if v == "" {
+		c.Failf(raw.E_INVALID, "the version is empty; pass that of a commit, or of Space.Version")
+	}
+	var token raw.Token
+	c.TokenParse(c.CString(string(v)), &token)
+	return &token
+}
+
+func (s *Space) versioned(fn func(*raw.Call, *raw.Token)) (version Version, err error) {
+	err = s.node.do(func(c *raw.Call) {
+		var token raw.Token
+		fn(c, &token)
+		version = versionOf(c, &token)
+	})
+	return version, err
+}
+
+// Version returns the current version.
+func (s *Space) Version() (Version, error) {
+	return s.versioned(func(c *raw.Call, out *raw.Token) { c.SpaceVersion(s.handle, out) })
+}
+
+// WaitSynced waits for the first sync after joining. If it does not come, see [Node.Peers].
+func (s *Space) WaitSynced(ctx context.Context) error {
+	return poll(ctx, s.node.do, func(c *raw.Call) { c.SpaceWaitSynced(s.handle, waitSliceMs) })
+}
+
+// Wait waits until a version is durable on this node and on a number of peers.
+func (s *Space) Wait(ctx context.Context, v Version, peers uint32) error {
+	return poll(ctx, s.node.do, func(c *raw.Call) {
+		c.Wait(s.handle, v.token(c), peers, waitSliceMs)
+	})
+}
+
+// WaitPeer waits until a version is durable on this node and on one directly connected peer.
+func (s *Space) WaitPeer(ctx context.Context, v Version, peer NodeID) error {
+	return poll(ctx, s.node.do, func(c *raw.Call) {
+		var id [raw.NODE_ID_BYTES]byte
+		c.HexParse(c.CString(string(peer)), &id[0], len(id))
+		c.WaitPeer(s.handle, v.token(c), &id[0], waitSliceMs)
+	})
+}
+
+// WaitAgreed waits until this node has a version, and a number of peers report the same digest.
+func (s *Space) WaitAgreed(ctx context.Context, v Version, peers uint32) error {
+	return poll(ctx, s.node.do, func(c *raw.Call) {
+		c.WaitAgreed(s.handle, v.token(c), peers, waitSliceMs)
+	})
+}
+
+// WaitFiles is like [Space.Wait], but also waits for the bytes of the version's files.
+func (s *Space) WaitFiles(ctx context.Context, v Version, peers uint32) error {
+	return s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
+		options.StallMs = math.MaxUint64
+		c.ContentWait(s.handle, v.token(c), peers, options)
+	})
+}
+
+// TagOptions are the settings of [Space.Tag].
+type TagOptions struct {
+	At   string // What to tag, as for [Space.BeginAt]. The default is the current version.
+	Note string
+}
+
+// Tag names a version, and returns the version that has the tag. The warning, unless it is empty,
+// names files that the tag may lack.
+func (s *Space) Tag(
+	ctx context.Context, name string, options TagOptions,
+) (version Version, warning string, err error) {
+	err = s.node.interruptible(ctx, func(c *raw.Call, _ *raw.ContentOptions) {
+		var made raw.TagResult
+		at, note := c.OrNull(options.At), c.CString(options.Note)
+		c.TagCreateChecked(s.handle, c.CString(name), at, note, &made)
+		version, warning = versionOf(c, &made.Token), raw.GoString(&made.Warning[0])
+	})
+	return version, warning, err
+}
+
+// Alias creates or moves an alias of a tag.
+func (s *Space) Alias(name, target string) (Version, error) {
+	return s.versioned(func(c *raw.Call, out *raw.Token) {
+		c.TagAlias(s.handle, c.CString(name), c.CString(target), out)
+	})
+}
+
+// DeleteTag deletes a tag or an alias.
+func (s *Space) DeleteTag(name string) (Version, error) {
+	return s.versioned(func(c *raw.Call, out *raw.Token) {
+		c.TagDelete(s.handle, c.CString(name), out)
+	})
+}
+
+// A Tag is a tag or an alias.
+type Tag struct {
+	Name   string
+	Target string // Of an alias.
+	Note   string
+	Time   time.Time
+	Clash  bool // Two nodes gave this name to different data, which makes the tag unreadable.
+}
+
+// Tags lists the tags and aliases in order of name.
+func (s *Space) Tags() ([]Tag, error) {
+	var name string
+	return list(s.node, func(c *raw.Call, _ uint32) Tag {
+		var tag raw.Tag
+		c.TagNext(s.handle, c.CString(name), &tag)
+		name = raw.GoString(&tag.Name[0])
+		target, note := raw.GoString(&tag.Of[0]), raw.GoString(&tag.Note[0])
+		return Tag{name, target, note, hlcTime(tag.Hlc), tag.Clash != 0}
+	})
+}
+
+func hlcTime(hlc uint64) time.Time { return time.UnixMilli(int64(hlc >> 16)) }

@@ -1,0 +1,363 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// Tables, whose keys and rows are the user's types.
+
+package meshsync
+
+import (
+	"cmp"
+	"iter"
+	"reflect"
+	"strings"
+	"unsafe"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
+)
+
+// TableOptions are the settings of a new table.
+type TableOptions struct {
+	ByColumn bool // Concurrent writes to different columns of a row do not conflict.
+}
+
+func declare(c *raw.Call, fields []field) (*raw.Column, int) {
+	columns := raw.Make[raw.Column](c, len(fields))
+	for i, f := range fields {
+		within(c, "field", f.name, func() {
+			columns[i].Name = c.CString(f.name)
+			c.TypeParse(c.CString(cmp.Or(f.column, columnType(f.goType, 0))), &columns[i].Type)
+		})
+	}
+	return unsafe.SliceData(columns), len(columns)
+}
+
+// EnsureTable creates a table with the fields of the struct R as columns, or adds those that it
+// lacks. The tag `meshsync:"name,type"` overrides a field's name, its column type or both, and
+// `meshsync:"-"` omits the field.
+//
+// If K is a struct, its fields are the key's columns. If K is a string or a []byte, the key is
+// untyped. Otherwise, the key is one column named "id". The options may be nil.
+func EnsureTable[K, R any](s *Space, name string, options *TableOptions) error {
+	key, row := reflect.TypeFor[K](), reflect.TypeFor[R]()
+	return s.node.do(func(c *raw.Call) {
+		if !isRecord(row) {
+			c.Failf(raw.E_TYPE, "%v declares no columns; use a struct without MarshalText", row)
+			return
+		}
+		wanted := raw.TableOptions{Create: 1,
+			ByColumn: int32(bit(options != nil && options.ByColumn))}
+		wanted.Columns, wanted.ColumnsCount = declare(c, fieldsOf(c, row))
+		if isRecord(key) {
+			wanted.Key, wanted.KeyCount = declare(c, fieldsOf(c, key))
+		} else if kind := columnType(key, 0); kind != "str" && kind != "bytes" {
+			wanted.Key, wanted.KeyCount = declare(c, []field{{name: "id", goType: key}})
+		}
+		var handle raw.Table
+		c.TableOpen(s.handle, c.CString(name), &wanted, &handle)
+		c.TableClose(handle)
+	})
+}
+
+// table is the part of a Table that does not depend on its types. It does not change once open.
+type table struct {
+	handle   raw.Table
+	keyNames []string
+	keyTypes []raw.Type
+	columns  map[string]raw.Type
+}
+
+func (tx *Tx) openTable(c *raw.Call, name string) *table {
+	if t := tx.tables[name]; t != nil {
+		return t
+	}
+	t, view := &table{columns: map[string]raw.Type{}}, txHandles{snapshot: tx.snapshot}
+	if tx.txn != 0 { // The transaction's own snapshot would begin to expire.
+		view.hold(c, func(out *raw.Snapshot) bool { return c.SnapshotOpen(tx.space.handle, out) })
+		defer view.freeAll(c)
+	}
+	var info raw.TableInfo
+	var probe raw.Scan
+	c.ScanOpen(view.snapshot, c.CString(name), nil, &probe)
+	c.ScanClose(probe)
+	c.TableOpen(tx.space.handle, c.CString(name), &raw.TableOptions{MissingOk: 1}, &t.handle)
+	if !c.TableGetInfo(t.handle, view.snapshot, &info) {
+		c.TableClose(t.handle)
+		return nil
+	}
+	for _, column := range unsafe.Slice(info.Key, info.KeyCount) {
+		t.keyNames = append(t.keyNames, raw.GoString(column.Name))
+		t.keyTypes = append(t.keyTypes, column.Type)
+	}
+	for _, column := range unsafe.Slice(info.Columns, info.ColumnsCount) {
+		t.columns[raw.GoString(column.Name)] = column.Type
+	}
+	if tx.tables == nil {
+		tx.tables = map[string]*table{}
+	}
+	tx.tables[name] = t
+	return t
+}
+
+// A Table is a table within a transaction. R is a struct or a map, and so is K if the key has
+// several columns. Fields match columns by name. A value that does not fit gives [ErrType].
+type Table[K, R any] struct {
+	*table
+	values *Collection
+}
+
+// OpenTable opens a table until the transaction ends, or returns [ErrNoCollection].
+func OpenTable[K, R any](tx *Tx, name string) (*Table[K, R], error) {
+	t := &Table[K, R]{values: tx.Collection(name)}
+	err := tx.do(func(c *raw.Call) {
+		t.table = tx.openTable(c, name)
+		if t.values.required(c); c.OK() && isRecord(reflect.TypeFor[R]()) {
+			t.checkNames(c, fieldsOf(c, reflect.TypeFor[R]()))
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return t, nil
+}
+
+// checkNames catches a field without its tag, which would otherwise read as missing.
+func (t *table) checkNames(c *raw.Call, fields []field) {
+	bare := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+	for _, f := range fields {
+		if _, known := t.columns[f.name]; known {
+			continue
+		}
+		for name := range t.columns {
+			if bare(name) == bare(f.name) {
+				c.Failf(raw.E_TYPE, "no column %q; tag the field `meshsync:%q`", f.name, name)
+			}
+		}
+	}
+}
+
+// locked runs fn under the transaction's lock, as one step of a sequence of conversions.
+func (t *Table[K, R]) locked(c *raw.Call, fn func(*Tx)) {
+	if tx := t.values.tx; c.OK() && tx.do(func(*raw.Call) { fn(tx) }) != nil {
+		c.Failf(int32(ErrClosed), "the node or the transaction is closed")
+	}
+}
+
+func (t *Table[K, R]) packParts(c *raw.Call, parts []any) (key string) {
+	if len(parts) == 0 || len(parts) > max(len(t.keyTypes), 1) {
+		c.Failf(raw.E_TYPE, "%d values do not fit the key columns %q", len(parts), t.keyNames)
+		return ""
+	}
+	if len(t.keyTypes) == 0 {
+		switch part := simplify(c, parts[0]).(type) {
+		case string:
+			return part
+		case []byte:
+			return string(part)
+		}
+		c.Failf(raw.E_TYPE, "the table has no typed key; use a string or a []byte")
+		return ""
+	}
+	cells := raw.Make[raw.Cell](c, len(parts))
+	for i, part := range parts {
+		cells[i] = rawCell(c, part, t.keyTypes[i], 0)
+	}
+	t.locked(c, func(*Tx) {
+		var packed raw.Bytes
+		c.TableKeyPack(t.handle, &cells[0], len(cells), &packed)
+		key = packed.String()
+	})
+	return key
+}
+
+func (t *Table[K, R]) packKey(c *raw.Call, key K) string {
+	parts := []any{simplify(c, key)}
+	if named, ok := parts[0].(map[string]any); ok && len(t.keyNames) > 0 {
+		parts = nil
+		for _, name := range t.keyNames {
+			if part, ok := named[name]; ok && len(named) == len(t.keyNames) {
+				parts = append(parts, part)
+			}
+		}
+	}
+	if len(parts) < len(t.keyNames) {
+		c.Failf(raw.E_TYPE, "the key must be a struct with exactly the fields %q", t.keyNames)
+	}
+	return t.packParts(c, parts)
+}
+
+// Key encodes the first columns of a key, or all of them, for a [Range] or a [Collection].
+func (t *Table[K, R]) Key(columns ...any) (key string, err error) {
+	err = unlocked(func(c *raw.Call) { key = t.packParts(c, columns) })
+	return key, err
+}
+
+// DecodeKey decodes the first part of the path of an event or a conflict.
+func (t *Table[K, R]) DecodeKey(encoded string) (key K, err error) {
+	kind := reflect.TypeFor[K]()
+	if len(t.keyNames) == 0 && columnType(kind, 0) == "bytes" {
+		return As[K]([]byte(encoded), nil)
+	} else if len(t.keyNames) == 0 {
+		return As[K](encoded, nil)
+	}
+	var value any
+	err = t.values.tx.do(func(c *raw.Call) {
+		cells, count := raw.Make[raw.Cell](c, raw.KEY_COLUMNS_MAX), 0
+		if !c.TableKeyRead(t.handle, raw.Copy(c, encoded), &cells[0], &count) {
+			return
+		}
+		if count == 1 && !isRecord(kind) && kind.Kind() != reflect.Map {
+			value = copyCell(c, &cells[0])
+		} else {
+			value = namedCells(c, cells[:count])
+		}
+	})
+	return As[K](value, err)
+}
+
+func namedCells(c *raw.Call, cells []raw.Cell) map[string]any {
+	named := make(map[string]any, len(cells))
+	for i := range cells {
+		named[raw.GoString(cells[i].Name)] = copyCell(c, &cells[i])
+	}
+	return named
+}
+
+func copyRow(c *raw.Call, row *raw.TableRow) map[string]any {
+	if row.IsRow == 0 {
+		c.Failf(raw.E_TYPE, "the key %q holds a plain value; read it with Tx.Collection", row.Key)
+	}
+	if !c.OK() {
+		return nil
+	}
+	return namedCells(c, unsafe.Slice(row.Cells, row.CellsCount))
+}
+
+func convertRow[R any](c *raw.Call, key, cells any) (row R) {
+	within(c, "key", key, func() { assign(c, reflect.ValueOf(&row).Elem(), cells) })
+	return row
+}
+
+// Get reads a row, or returns [ErrNotFound].
+func (t *Table[K, R]) Get(key K) (row R, err error) {
+	err = unlocked(func(c *raw.Call) {
+		var cells any
+		packed := raw.Copy(c, t.packKey(c, key))
+		t.locked(c, func(tx *Tx) {
+			var found raw.TableRow
+			if c.TableGet(t.handle, tx.reader(c), packed, &found) {
+				cells = copyRow(c, &found)
+			} else if t.values.missing(c) {
+				c.Failf(raw.E_NOT_FOUND, "no such row in %q", t.values.name)
+			}
+		})
+		row = convertRow[R](c, key, cells)
+	})
+	return row, err
+}
+
+// Decode decodes the row of an event. In a table stored by column, the row has only one cell.
+func (t *Table[K, R]) Decode(path []string, value any) (R, error) {
+	var cells any
+	err := t.values.tx.do(func(c *raw.Call) {
+		var row raw.TableRow
+		sibling := raw.Sibling{Value: *rawValue(c, value)}
+		if c.TableDecode(t.handle, t.values.tx.reader(c), joinPath(c, path), &sibling, &row) {
+			cells = copyRow(c, &row)
+		}
+	})
+	return As[R](cells, err)
+}
+
+// Entry reads all concurrent rows of a key. For a table stored by column, use [Collection.Entry]
+// on one cell.
+func (t *Table[K, R]) Entry(key K) (rows Entry[R], err error) {
+	var packed string
+	if err := unlocked(func(c *raw.Call) { packed = t.packKey(c, key) }); err != nil {
+		return rows, err
+	}
+	entry, err := t.values.Entry(packed)
+	for _, one := range entry.Siblings {
+		row, err := t.Decode([]string{packed}, one.Value)
+		if err != nil {
+			return Entry[R]{}, err
+		}
+		rows.Siblings = append(rows.Siblings, Sibling[R]{row, one.Device, one.Time})
+	}
+	rows.context = entry.context
+	return rows, err
+}
+
+// Count counts the rows, which reads all keys.
+func (t *Table[K, R]) Count() (int, error) { return t.values.Count() }
+
+// All iterates over all rows in key order.
+func (t *Table[K, R]) All() iter.Seq2[Item[K, R], error] { return t.Scan(Range{}) }
+
+// Scan iterates over a range, whose bounds come from [Table.Key]. It continues after a row that
+// does not fit, and ends after other errors.
+func (t *Table[K, R]) Scan(keys Range) iter.Seq2[Item[K, R], error] {
+	open := func(c *raw.Call, out *raw.Scan) { t.values.open(c, keys, out) }
+	step := func(c *raw.Call, scan raw.Scan) (item Item[string, any], more bool) {
+		var row raw.TableRow
+		if c.TableNext(t.handle, scan, &row) {
+			return Item[string, any]{row.Key.String(), copyRow(c, &row)}, true
+		}
+		return item, c.Status == raw.E_TYPE && row.Key.Data != nil
+	}
+	return func(yield func(Item[K, R], error) bool) {
+		for found, err := range iterate(t.values.tx, open, step) {
+			var item Item[K, R]
+			if err == nil {
+				item.Key, err = t.DecodeKey(found.Key)
+			}
+			if err == nil {
+				err = unlocked(func(c *raw.Call) {
+					item.Value = convertRow[R](c, item.Key, found.Value)
+				})
+			}
+			if !yield(item, err) {
+				return
+			}
+		}
+	}
+}
+
+func (t *Table[K, R]) put(key K, row any, when Condition) error {
+	return unlocked(func(c *raw.Call) {
+		named, ok := simplify(c, row).(map[string]any)
+		if !ok {
+			c.Failf(raw.E_TYPE, "a row must be a struct, or a map with string keys")
+		}
+		cells := raw.Make[raw.Cell](c, len(named))[:0]
+		within(c, "key", key, func() {
+			for name, value := range named {
+				within(c, "column", name, func() {
+					cells = append(cells, rawCell(c, value, t.columns[name], 0))
+					cells[len(cells)-1].Name = c.CString(name)
+				})
+			}
+		})
+		write := raw.TableWrite{Key: raw.Copy(c, t.packKey(c, key)), Condition: *when.raw(c),
+			Cells: unsafe.SliceData(cells), CellsCount: len(cells), Mode: raw.ROW_UPDATE}
+		t.locked(c, func(tx *Tx) { c.TablePut(t.handle, tx.writer(c), &write) })
+	})
+}
+
+// Put writes the columns that the row names, and keeps all others. A nil field clears its column.
+func (t *Table[K, R]) Put(key K, row R) error { return t.put(key, row, Condition{}) }
+
+// PutIf writes a row under a condition.
+func (t *Table[K, R]) PutIf(key K, row R, when Condition) error { return t.put(key, row, when) }
+
+// Update writes some columns, and keeps all others.
+func (t *Table[K, R]) Update(key K, cells map[string]any) error {
+	return t.put(key, cells, Condition{})
+}
+
+// Delete deletes a row.
+func (t *Table[K, R]) Delete(key K) error {
+	var packed string
+	if err := unlocked(func(c *raw.Call) { packed = t.packKey(c, key) }); err != nil {
+		return err
+	}
+	return t.values.Delete(packed)
+}
