@@ -39,7 +39,7 @@ func main() {
 			tx := must(space.Begin(ctx, false))
 			rows := tx.Collection("rows")
 			for _, key := range keys {
-				total += len(must(meshsync.As[[]byte](rows.Get(key))))
+				total += len(must(rows.AppendBytes(value[:0], key)))
 			}
 			check(tx.Rollback())
 		}

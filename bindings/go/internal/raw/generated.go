@@ -274,6 +274,7 @@ type History uintptr
 type LineageWalk uintptr
 type Node uintptr
 type Profile uintptr
+type QueryView uintptr
 type Queue uintptr
 type Scan uintptr
 type Snapshot uintptr
