@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: Apache-2.0
-
 // Replicates a row, a counter and a file between two nodes in the current folder.
 package main
 
