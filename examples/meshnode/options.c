@@ -277,6 +277,18 @@ static bool parse_add(const struct cli_command *command, struct cli_args *args,
     return true;
 }
 
+/* musl's getopt_long() stops at the argument "-", without consuming it as it does "--". */
+static int parse_next(const struct cli_args *args, const char *letters, const struct option *longs)
+{
+    const int at = optind > 0 ? optind : 1;
+    const int code = getopt_long(args->argc, args->argv, letters, longs, NULL);
+    if (code == -1 && optind == at && at < args->argc) {
+        optind++;
+        return PARSE_CODE_ARGUMENT;
+    }
+    return code;
+}
+
 static bool parse_words(const struct cli_command *command, struct cli_args *args,
                         char message[CLI_MESSAGE_BYTES_MAX])
 {
@@ -288,7 +300,7 @@ static bool parse_words(const struct cli_command *command, struct cli_args *args
     int code = 0;
     int words = 0; /* Number of positional arguments. They are stored at the front of argv, in
                       entries that getopt has already processed. */
-    while ((code = getopt_long(args->argc, args->argv, letters, longs, NULL)) != -1) {
+    while ((code = parse_next(args, letters, longs)) != -1) {
         char *word = args->argv[optind > 1 ? optind - 1 : 1];
         if (code == PARSE_CODE_ARGUMENT) {
             args->argv[words++] = parse_unmark(word);

@@ -144,7 +144,9 @@ bool source_target_open(struct source_writer *writer, const char *name,
     }
     if (writer->looking) {
         target->round = 0;
-        return row_check(&writer->error, target_refresh(writer, target, 0), &target->tables.error);
+        const meshsync_collection_type any = (meshsync_collection_type)0;
+        return row_check(&writer->error, target_refresh(writer, target, any),
+                         &target->tables.error);
     }
     if (target->table == NULL || target->type == 0 || target->round != writer->round) {
         if (source_is_paused(writer, name)) {

@@ -80,7 +80,7 @@ static meshsync_collection_type locate_type(const struct source_line *line)
 {
     if (line->kind == SOURCE_DEL || line->kind == SOURCE_MDEL || line->kind == SOURCE_REMOVE ||
         line->kind == SOURCE_CLEAR) {
-        return 0;
+        return (meshsync_collection_type)0;
     }
     return source_has(line, MEMBER_FIELD) ? MESHSYNC_MAP
            : line->kind == SOURCE_INCR    ? MESHSYNC_COUNTER
