@@ -10,6 +10,7 @@
 #include "fs/kernel.h"
 #include "store/encrypted.h"
 #include "store/journal_damage.h"
+#include "store/lmdb_map_size.h"
 #include "store/lmdb_store.h"
 
 /* Maximum number of times to double the memory map during recovery. This makes room for any

@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Chooses the size of LMDB's memory map and grows it. */
+#include "store/lmdb_map_size.h"
+
 #include <sys/mman.h>
 #include <sys/stat.h>
 
 #include "store/journaled.h"
-#include "store/lmdb_map_size.h"
 #include "store/lmdb_store.h"
 
 /* Address space that the process needs for stacks and the heap, in addition to LMDB's memory

@@ -18,6 +18,7 @@
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
+#include "store/lmdb_map_size.h"
 #include "store/lmdb_private_table.h"
 
 /* A file with at most this many pages is fully checked whenever it is opened. The check takes a few

@@ -167,16 +167,6 @@ struct msy_lmdb_store {
 /* Minimum map size. In a smaller map, the tables and the free list leave almost no pages for
  * data. */
 enum { MSY_LMDB_MAP_BYTES_MIN = 1 << 18 };
-/* Returns the size to use for the memory map. This is `wanted`, or less if the process lacks
- * address space. The size is never reduced below 9/8 of the file size. */
-uint64_t msy_lmdb_map_bytes(uint64_t wanted, uint64_t file_bytes);
-/*
- * Returns a new size for a reader's memory map after the file has outgrown the map. If address
- * space allows, this is twice the larger of the file size and the current map size. The writer's
- * map size is not used, because it might not fit in this process. A failed resize would leave LMDB
- * without a map.
- */
-size_t msy_lmdb_map_more(MDB_env *env);
 
 /* True if the table's rows are in LMDB's main tree. */
 static inline bool msy_lmdb_is_row(const struct msy_lmdb_store *store, enum msy_table table)
@@ -357,9 +347,6 @@ bool msy_lmdb_is_newest(const struct msy_store_txn *txn);
 /* Returns an identifier for a commit, or 0 if its meta page cannot be read. Unlike the commit
  * number, the identifier differs between stores. */
 uint64_t msy_lmdb_commit_id(struct msy_store *store, uint64_t commit);
-/* Doubles the size of the memory map. No transaction may be open. Returns false if the map cannot
- * grow. */
-bool msy_lmdb_widen(struct msy_store *store);
 /* Gets the statistics of this snapshot. */
 meshsync_status msy_lmdb_snapshot_stats(struct msy_store_txn *txn, struct msy_store_stats *stats);
 

@@ -12,6 +12,7 @@
 #include "base/close_on_fork.h"
 #include "base/error.h"
 #include "store/lmdb_check_file.h"
+#include "store/lmdb_map_size.h"
 #include "store/lmdb_page_check.h"
 #include "store/lmdb_size_limit.h"
 #include "store/lmdb_small_tables.h"
