@@ -27,7 +27,7 @@ ML_HEADERS := $(wildcard $(patsubst lib/ml/%,include/meshsync/%.h,$(wildcard lib
 LIB_OBJECTS := $(call objects,$(LIB_SOURCES))
 SIM_OBJECTS := $(call objects,$(SIM_SOURCES))
 ML_OBJECTS := $(call objects,$(ML_SOURCES) $(ML_UTILITIES))
-ML_LIBS = $(JANSSON_LIBS) $(LIBPCRE2_8_LIBS) $(DEP_LIBS) -lm
+ML_LIBS = $(JANSSON_LIBS) $(LIBPCRE2_8_LIBS) $(DEP_LIBS) $(ICONV_LIBS) -lm
 MESHNODE_OBJECTS := $(call objects,$(MESHNODE_SOURCES)) \
     $(addprefix $(O)/obj/examples/meshnode/,ui_assets.o shapes.o)
 MESHNODE_LIBS = $(INIH_LIBS) $(SQLITE3_LIBS) $(ML_LIBS)

@@ -149,6 +149,12 @@ for name in jansson libpcre2-8 inih cmocka libmicrohttpd sqlite3; do
         echo "${upper}_LIBS := $(libs_of "$name")"
     fi
 done
+# A conda environment may hide the C library's iconv.h behind that of GNU libiconv.
+# shellcheck disable=SC2046,SC2086
+if echo '#include <iconv.h>' | $cc $(cflags_of $core) -E -x c - 2>/dev/null |
+    grep -q libiconv_open; then
+    echo "ICONV_LIBS := -liconv"
+fi
 # cmocka 2 deprecates macros whose replacements version 1 lacks.
 if exists 'cmocka >= 2'; then
     echo "CMOCKA_CFLAGS += -Wno-deprecated-declarations"
