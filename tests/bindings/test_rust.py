@@ -40,11 +40,21 @@ def check_crates() -> None:
     print(run("valgrind", "-q", "--fair-sched=yes", "--error-exitcode=99", *tests, "lifetimes::"))
 
 
+def dependency(folder: Path, url: str) -> str:
+    """Debian 12's cargo cannot use git dependencies, so the guide has its users name a clone."""
+    if shutil.which("cargo") != "/usr/bin/cargo" or not Path("/usr/share/doc/cargo-web").exists():
+        return f'git = "{url}"'
+    print("cargo-web cannot fetch from git, so the project depends on a clone by its path")
+    run("git", "clone", "-q", url, folder.with_name("clone"))
+    return 'path = "../clone/bindings/rust"'
+
+
 def check_project(folder: Path, url: str, **variables: str) -> None:
     (folder / "src").mkdir(parents=True)
     (folder / "Cargo.toml").write_text(
         f'[package]\nname = "outside"\nedition = "2021"\n[dependencies]\n'
-        f'meshsync = {{ git = "{url}" }}\nserde = {{ version = "1", features = ["derive"] }}\n')
+        f'meshsync = {{ {dependency(folder, url)} }}\n'
+        f'serde = {{ version = "1", features = ["derive"] }}\n')
     shutil.copy(RUST / "Cargo.lock", folder)  # The same versions need not be compiled again.
     shutil.copy(RUST / "examples/guide.rs", folder / "src/main.rs")
     for _ in range(2):

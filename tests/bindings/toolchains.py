@@ -27,8 +27,7 @@ def environment() -> dict[str, str]:
     return {**os.environ, "PKG_CONFIG_PATH": str(OUT), "LD_LIBRARY_PATH": str(BUILD),
             "PYTHONPATH": str(BUILD / "python"), "MESHNODE": str(BUILD / "meshnode"),
             "CARGO_TARGET_DIR": str(OUT / "rust"), "CARGO_INCREMENTAL": "0",
-            "CARGO_PROFILE_DEV_DEBUG": "false",
-            "CARGO_NET_GIT_FETCH_WITH_CLI": "true"}  # Debian 12's cargo cannot fetch by itself.
+            "CARGO_PROFILE_DEV_DEBUG": "false"}
 
 
 def run(*argv: str | Path, cwd: Path = ROOT, **variables: str) -> str:
