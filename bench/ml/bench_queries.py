@@ -102,9 +102,11 @@ def heap(space, flights, frame):
 def lookups(space, flights, frame):
     """Both sides return whole rows as Python objects."""
     def compare(title, peer, column, value, at_most=None, first=False):
-        def find():
+        def discard_view():
             if first:
                 flights.limit_view("1GiB")
+
+        def find():
             return flights.find({column: value})
 
         def select():
@@ -112,16 +114,16 @@ def lookups(space, flights, frame):
 
         keys = sorted(row[0] for row in select())
         assert list(find()) == keys
-        own, theirs = milliseconds(find, select, rounds=3 if first else 15)
+        _, own, theirs = milliseconds(discard_view, find, select, rounds=5 if first else 15)
         return harness.result(f"{title}, {len(keys):,} found", "ms", own, peer, theirs,
                               at_most=at_most)
 
     db = sqlite3.connect(":memory:")
     frame.to_sql("flights", db, index=False)
     plane = "tailnum", "N725MQ"
-    results = [compare("First filter, which reads the table", "SQLite", *plane, first=True),
-               compare("Filter without an index", "SQLite", *plane, 1.0),
-               compare("Filter without an index", "SQLite", "dest", "ORD", 1.0)]
+    results = [compare("First filter, which reads the table", "SQLite", *plane, 1.0, first=True),
+               compare("Later filter without an index", "SQLite", *plane, 1.0),
+               compare("Later filter without an index", "SQLite", "dest", "ORD", 1.0)]
     db.execute("create index planes on flights (tailnum)")
     flights.index("tailnum")
     indexed = "Lookup by an indexed column", "SQLite with an index"

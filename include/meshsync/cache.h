@@ -13,8 +13,12 @@
 #define MESHSYNC_CACHE_H
 
 #include <meshsync/read.h>
+#include <meshsync/table.h>
 
 MESHSYNC_BEGIN_DECLS
+
+/** The maximum number of columns for meshsync_cache_select(). */
+#define MESHSYNC_CACHE_COLUMNS_MAX 1024
 
 /** How a snapshot reads a collection. It is comparable only within one open node. */
 typedef struct meshsync_cache_state {
@@ -28,6 +32,9 @@ typedef struct meshsync_cache_state {
     uint8_t digest[MESHSYNC_DIGEST_BYTES];     /**< Of the committed ops. Zeros in the past. */
     uint64_t has_rules; /**< 1 if rules apply. They may rank siblings by their authors, so a
                              control record, such as a key rotation, can select another sibling. */
+
+    uint64_t transaction; /**< Identifies the snapshot if it is a transaction's. Otherwise 0. */
+    uint64_t written;     /**< The position after that transaction's last write. */
 } meshsync_cache_state;
 
 /**
@@ -66,12 +73,31 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cache_expiries(
 /**
  * List the keys that the snapshot's transaction has written or deleted. Other snapshots list none.
  *
+ * @param[in] since  0, or `written` from an earlier state with the same `transaction`, to list only
+ *                   the later writes.
+ *
  * @threads One at a time per snapshot. Does not block.
  * @since 0.4
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
-meshsync_cache_uncommitted(meshsync_snapshot *snapshot, const char *collection,
+meshsync_cache_uncommitted(meshsync_snapshot *snapshot, const char *collection, uint64_t since,
                            meshsync_cache_key_fn callback, void *user, meshsync_error *error);
+
+/**
+ * Name the columns that a cache keeps, to fill it faster. meshsync_table_next() on this handle may
+ * then omit a row's context, its other cells, and declared cells that it does not store. Find cells
+ * by name. Omitted cells are not checked.
+ *
+ * @param[in] columns  The names, which are copied and need not exist. NULL selects whole rows again,
+ *                     as does a failure.
+ *
+ * @threads One at a time per table. Does not block.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cache_select(meshsync_table *table,
+                                                                      const char *const *columns,
+                                                                      size_t columns_count,
+                                                                      meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

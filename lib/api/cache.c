@@ -5,6 +5,17 @@
 #include "api/read.h"
 #include "state/cache_facts.h"
 
+/* Returns the writes of the snapshot's transaction, or NULL if it has no transaction. */
+static const struct msy_request *cache_request(const meshsync_snapshot *snapshot)
+{
+    if (!snapshot->of_txn) {
+        return NULL;
+    }
+    const meshsync_txn *txn =
+        (const void *)((const char *)snapshot - offsetof(meshsync_txn, snapshot));
+    return &txn->work.request;
+}
+
 meshsync_status meshsync_cache_get_state(meshsync_snapshot *snapshot, const char *collection,
                                          meshsync_cache_state *state, meshsync_error *error)
 {
@@ -20,6 +31,9 @@ meshsync_status meshsync_cache_get_state(meshsync_snapshot *snapshot, const char
         /* A handle is never reused. */
         const uint64_t past = snapshot->past ? (uint64_t)(uintptr_t)snapshot->handle : 0;
         status = msy_cache_state(&snapshot->view, collection, past, &full, error);
+        const struct msy_request *request = cache_request(snapshot);
+        full.transaction = request != NULL ? (uint64_t)(uintptr_t)snapshot->handle : 0;
+        full.written = request != NULL ? request->bytes.len : 0;
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_write_sized(state, &full, sizeof full, "state", error);
@@ -40,7 +54,9 @@ static meshsync_status cache_list(meshsync_snapshot *snapshot, const char *colle
     }
     status = msy_read_enter(snapshot, collection, &name, error);
     if (status == MESHSYNC_OK && !snapshot->past) {
-        status = msy_cache_list(&snapshot->view, collection, list, error);
+        status = list->since > 0
+                     ? msy_cache_list_since(cache_request(snapshot), collection, list, error)
+                     : msy_cache_list(&snapshot->view, collection, list, error);
     }
     return msy_read_release(snapshot, status);
 }
@@ -58,9 +74,10 @@ meshsync_status meshsync_cache_expiries(meshsync_snapshot *snapshot, const char 
 }
 
 meshsync_status meshsync_cache_uncommitted(meshsync_snapshot *snapshot, const char *collection,
-                                           meshsync_cache_key_fn callback, void *user,
-                                           meshsync_error *error)
+                                           uint64_t since, meshsync_cache_key_fn callback,
+                                           void *user, meshsync_error *error)
 {
-    const struct msy_cache_listing list = {.callback = callback, .user = user, .uncommitted = true};
+    const struct msy_cache_listing list = {
+        .callback = callback, .user = user, .uncommitted = true, .since = since};
     return cache_list(snapshot, collection, &list, error);
 }

@@ -18,6 +18,7 @@
 
 #include "base/dynamic_array.h"
 #include "replica/common.h"
+#include "state/cache_facts.h"
 #include "state/state.h"
 #include "verify/compacted.h"
 #include "verify/compare.h"
@@ -479,6 +480,10 @@ static meshsync_status repair_tick(struct msy_replica *replica)
     if (repair->repaired != before) {
         replica->repaired = true;
         repair_invalidate(replica, space);
+        const meshsync_status noted = msy_cache_note_repair(replica->txn);
+        if (noted != MESHSYNC_OK) {
+            return noted;
+        }
     }
     /* If a log record is damaged, abandon the repair. The record is requested from peers, and a
      * later digest mismatch starts a new repair. */

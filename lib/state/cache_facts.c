@@ -12,6 +12,30 @@
 #include "state/point_read.h"
 #include "wire/value_ttl.h"
 
+/* be64. A repair has no event, and need not change a digest. Other processes must see it too. */
+#define CACHE_META_REPAIRS "repairs"
+
+static meshsync_status cache_repairs(struct msy_store_txn *txn, uint64_t *repairs)
+{
+    meshsync_bytes value;
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(CACHE_META_REPAIRS), &value);
+    *repairs = status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_cache_note_repair(struct msy_store_txn *txn)
+{
+    uint8_t value[8];
+    uint64_t repairs = 0;
+    const meshsync_status status = cache_repairs(txn, &repairs);
+    msy_put_be64(value, repairs + 1);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT
+               ? msy_store_put(txn, MSY_TABLE_META, msy_key_name(CACHE_META_REPAIRS),
+                               msy_bytes(value, sizeof value), MSY_PUT_ANY)
+               : status;
+}
+
 /* Gets the schema of a collection, which is all zeros if there is none. */
 static meshsync_status cache_schema(struct msy_view *view, const char *collection,
                                     struct msy_schema *schema, meshsync_error *error)
@@ -62,7 +86,7 @@ static meshsync_status cache_state(const struct msy_view *view, uint64_t past,
     struct msy_invalidation marked = {.at = 0};
     struct msy_tip completed = {.seq = 0};
     meshsync_bytes rules;
-    uint64_t erasure = 0, entries = 0;
+    uint64_t erasure = 0, entries = 0, repairs = 0;
     void *user = NULL;
     meshsync_status status = msy_history_last_lsn(view->txn, &state->lsn);
     if (status == MESHSYNC_OK) {
@@ -76,6 +100,7 @@ static meshsync_status cache_state(const struct msy_view *view, uint64_t past,
                            : msy_collection_digest(view->txn, view->space, schema->collection,
                                                    &entries, state->digest);
     }
+    status = status == MESHSYNC_OK ? cache_repairs(view->txn, &repairs) : status;
     status = status == MESHSYNC_OK ? cache_rules(view, schema->name, &rules) : status;
     if (status != MESHSYNC_OK) {
         return status;
@@ -83,8 +108,9 @@ static meshsync_status cache_state(const struct msy_view *view, uint64_t past,
     const bool merges = schema->merge_name[0] != '\0' && view->merge.find != NULL &&
                         view->merge.find(view->merge.user, schema->merge_name,
                                          schema->merge_version, &user) != NULL;
-    const uint64_t facts[] = {view->space,      marked.at, erasure, schema->lsn,
-                              schema->last_lsn, merges,    past,    view->unfiltered};
+    const uint64_t facts[] = {view->space, marked.at,        erasure,
+                              schema->lsn, schema->last_lsn, merges,
+                              past,        view->unfiltered, repairs};
     const meshsync_bytes parts[] = {{(const uint8_t *)facts, sizeof facts},
                                     {view->store_id, sizeof view->store_id},
                                     {completed.hash, sizeof completed.hash},
@@ -105,13 +131,16 @@ meshsync_status msy_cache_state(struct msy_view *view, const char *collection, u
                : status;
 }
 
-static meshsync_status cache_report(const struct msy_cache_listing *list, meshsync_bytes stored,
+static meshsync_bytes cache_path(meshsync_bytes stored)
+{
+    return msy_bytes(stored.data + MSY_STATE_PREFIX_BYTES, stored.len - MSY_STATE_PREFIX_BYTES);
+}
+
+static meshsync_status cache_report(const struct msy_cache_listing *list, meshsync_bytes path,
                                     uint64_t due_ms)
 {
     uint8_t bytes[MESHSYNC_PATH_BYTES_MAX];
     meshsync_bytes key;
-    meshsync_bytes path =
-        msy_bytes(stored.data + MSY_STATE_PREFIX_BYTES, stored.len - MSY_STATE_PREFIX_BYTES);
     return path.len <= sizeof bytes && msy_path_next(&path, bytes, &key)
                ? msy_call_cache_key(list->callback, list->user, key, due_ms)
                : MESHSYNC_E_STORE_CORRUPT;
@@ -128,10 +157,30 @@ static meshsync_status cache_report_expiries(const struct msy_cache_listing *lis
         if (leaf->entries[i].kind == MSY_OP_VALUE) {
             status = msy_control_payload(row->txn, &leaf->entries[i], &payload);
             const uint64_t due_ms = status == MESHSYNC_OK ? msy_timed_open(&payload) : 0;
-            status = due_ms != 0 ? cache_report(list, row->key, due_ms) : status;
+            status = due_ms != 0 ? cache_report(list, cache_path(row->key), due_ms) : status;
         }
     }
     return status;
+}
+
+meshsync_status msy_cache_list_since(const struct msy_request *request, const char *collection,
+                                     const struct msy_cache_listing *list, meshsync_error *error)
+{
+    struct msy_intent intent;
+    meshsync_status status = MESHSYNC_OK;
+    if (request == NULL) {
+        return MESHSYNC_OK;
+    }
+    if (list->since > request->bytes.len) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "since is not from this transaction: pass 0");
+    }
+    for (size_t at = (size_t)list->since;
+         status == MESHSYNC_OK && msy_request_next(request, &at, &intent);) {
+        if (msy_bytes_equal(intent.collection, msy_key_name(collection))) {
+            status = cache_report(list, intent.path, 0);
+        }
+    }
+    return cache_fail(status, collection, error);
 }
 
 meshsync_status msy_cache_list(struct msy_view *view, const char *collection,
@@ -154,7 +203,7 @@ meshsync_status msy_cache_list(struct msy_view *view, const char *collection,
         .releases = !list->uncommitted};
     msy_leaf_init(&leaf, view->alloc);
     while (msy_store_each(&row)) {
-        row.status = list->uncommitted ? cache_report(list, row.key, 0)
+        row.status = list->uncommitted ? cache_report(list, cache_path(row.key), 0)
                                        : cache_report_expiries(list, &row, &leaf);
     }
     msy_leaf_fini(&leaf);

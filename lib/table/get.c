@@ -235,6 +235,36 @@ meshsync_status msy_table_next(meshsync_table *table, meshsync_scan *scan, meshs
     return msy_table_read_step(table, scan, &step, row, error);
 }
 
+/* Like msy_table_next(), but may omit the context and the cells that are not selected. */
+static meshsync_status get_next_selected(meshsync_table *table, meshsync_scan *scan,
+                                         meshsync_table_row *row, meshsync_error *error)
+{
+    struct msy_view *view = &scan->snapshot->view;
+    struct msy_table_step step;
+    view->brief = true;
+    meshsync_status status = msy_table_step(table, scan, &step, error);
+    view->brief = false;
+    *row = (meshsync_table_row){.size = sizeof *row, .key = step.key};
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (view->schema.type == MESHSYNC_REGISTER && step.entry.siblings_count == 1 &&
+        msy_selection_read(&table->selection, &table->reader, &step.entry.value)) {
+        row->cells = table->selection.cells;
+        row->cells_count = table->selection.count;
+        row->siblings_count = 1;
+        row->is_row = 1;
+        row->revision = ++table->row_revision;
+        table->row_build = 0;
+        return MESHSYNC_OK;
+    }
+    status = msy_table_read_step(table, scan, &step, row, error);
+    if (status == MESHSYNC_OK) {
+        msy_selection_plan(&table->selection, &table->reader);
+    }
+    return status;
+}
+
 /* Copies a row to the application's struct. Some members are set even after a failure. */
 static meshsync_status get_deliver(meshsync_table_row *row, const meshsync_table_row *full,
                                    meshsync_status status)
@@ -295,7 +325,9 @@ static meshsync_status get_next(meshsync_table *table, meshsync_scan *scan, mesh
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "open the scan on table \"%s\", without `below` or `deep`", table->name);
     }
-    return get_deliver(row, &full, msy_table_next(table, scan, &full, error));
+    status = table->selection.cells != NULL ? get_next_selected(table, scan, &full, error)
+                                            : msy_table_next(table, scan, &full, error);
+    return get_deliver(row, &full, status);
 }
 
 meshsync_status meshsync_table_next(meshsync_table *table, meshsync_scan *scan,

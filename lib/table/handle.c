@@ -23,6 +23,7 @@ meshsync_table *msy_table_new(meshsync_space *space, meshsync_bytes name)
     msy_row_reader_init(&table->stored, &table->catalog);
     table->stored.as_written = true;
     msy_buf_init(&table->row_names, alloc, SIZE_MAX / 2);
+    msy_arena_init(&table->selection.arena, alloc);
     msy_arena_init(&table->write_arena, alloc);
     msy_buf_init(&table->encoded, alloc, (size_t)2 * MESHSYNC_VALUE_BYTES_MAX);
     msy_arena_init(&table->key_arenas[0], alloc);
@@ -40,6 +41,7 @@ void msy_table_free(meshsync_table *table)
     msy_arena_fini(&table->key_arenas[0]);
     msy_buf_fini(&table->encoded);
     msy_arena_fini(&table->write_arena);
+    msy_selection_clear(&table->selection, &node->alloc);
     msy_buf_fini(&table->row_names);
     msy_row_reader_fini(&table->stored);
     msy_row_reader_fini(&table->reader);

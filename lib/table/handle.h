@@ -4,6 +4,7 @@
 #define MSY_TABLE_HANDLE_H
 
 #include "table/row_read.h"
+#include "table/row_select.h"
 #include "table/survey.h"
 #include "table/table.h"
 #include "table/txn_rows.h"
@@ -48,6 +49,7 @@ struct meshsync_table {
     struct msy_buf packed_key;
 
     struct msy_survey survey;
+    struct msy_selection selection;
 };
 
 /* The two halves of msy_table_next(): finding the next row, and reading its cells. */

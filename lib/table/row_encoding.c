@@ -278,6 +278,53 @@ meshsync_status msy_row_decode(const struct msy_layout *layout, meshsync_bytes b
     return row_read_end(&reader);
 }
 
+/* Steps over a cell, and does not check the value of a plain scalar. */
+static void row_skip_cell(struct row_reader *reader, const meshsync_type *type)
+{
+    struct msy_cursor *cursor = &reader->cursor;
+    uint64_t len = 0;
+    if (type->lists > 0 || type->dims_count > 0 || type->kind == MESHSYNC_KIND_DECIMAL) {
+        row_read_cell(reader, type, &(meshsync_cell){0});
+    } else if (msy_kind_is_float(type->kind)) {
+        len = msy_kind_bytes(type->kind);
+    } else if (msy_kind_has_length(type->kind)) {
+        (void)msy_cursor_varint(cursor, &len);
+    } else {
+        while (len < msy_cursor_left(cursor) && cursor->at[len] >= 0x80) {
+            len += 1;
+        }
+        len += 1;
+    }
+    if (len > msy_cursor_left(cursor)) {
+        cursor->failed = true;
+    } else {
+        cursor->at += len;
+    }
+}
+
+bool msy_row_decode_some(const struct msy_layout *layout, meshsync_bytes body,
+                         const uint32_t *picks, uint32_t count, struct msy_arena *arena,
+                         meshsync_cell *cells)
+{
+    struct row_reader reader = {.arena = arena};
+    msy_cursor_init(&reader.cursor, body);
+    const uint8_t *bitmap = count > 0 ? row_read_bitmap(&reader, layout->columns_count) : NULL;
+    for (uint32_t i = 0, done = 0; done < count && bitmap != NULL && !reader.cursor.failed; i++) {
+        const meshsync_column *column = &layout->columns[i];
+        const bool present = (bitmap[i / 8] >> i % 8 & 1) != 0;
+        if (i == picks[done]) {
+            cells[done] = (meshsync_cell){0};
+            if (present) {
+                row_read_cell(&reader, &column->type, &cells[done]);
+            }
+            cells[done++].name = column->name;
+        } else if (present) {
+            row_skip_cell(&reader, &column->type);
+        }
+    }
+    return !reader.cursor.failed;
+}
+
 meshsync_status msy_field_decode(meshsync_bytes data, struct msy_arena *arena, meshsync_cell *cell)
 {
     struct row_reader reader = {.arena = arena};

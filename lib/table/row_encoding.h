@@ -46,6 +46,10 @@ bool msy_row_open(const meshsync_value *value, uint8_t id[MSY_LAYOUT_ID_BYTES],
 meshsync_status msy_row_decode(const struct msy_layout *layout, meshsync_bytes body,
                                const uint32_t *places, struct msy_arena *arena,
                                meshsync_cell *cells);
+/* Decodes only the columns at the ascending positions `picks`. Returns false on any failure. */
+bool msy_row_decode_some(const struct msy_layout *layout, meshsync_bytes body,
+                         const uint32_t *picks, uint32_t count, struct msy_arena *arena,
+                         meshsync_cell *cells);
 
 /* Encodes a cell as the value of a map field. *value points into the cell's memory or into `out`,
  * whose content is replaced. Integers except u8, floats, bool, str and bytes become plain values,

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/cache_facts.h"
 #include "verify/compacted.h"
 #include "verify/compare.h"
 #include "verify/holes.h"
@@ -682,6 +683,10 @@ meshsync_status msy_verify_opening(struct msy_alloc *alloc, struct msy_store_txn
     meshsync_status status = msy_log_index_read(&trail, alloc, txn);
     status = status == MESHSYNC_OK ? verify_all(alloc, txn, &trail, repaired, error)
                                    : msy_fail(error, status, "the log cannot be read");
+    if (status == MESHSYNC_OK && *repaired > 0 &&
+        (status = msy_cache_note_repair(txn)) != MESHSYNC_OK) {
+        (void)msy_fail(error, status, "the repair cannot be recorded");
+    }
     msy_log_index_fini(&trail, alloc);
     return status;
 }

@@ -66,7 +66,7 @@ folder_publish:pattern folder_publish:count
 profile_new:options profile_take:options profile_free:profile lineage_open:version
 lineage_close:walk rollout_status:each rollout_report:why list_free:list text_free:text
 txn_text_write:base task_open:budget task_close:task budget_set:spent task_submit:receipt
-task_set_layout:json cache_expiries:key
+task_set_layout:json cache_expiries:key cache_select:columns
 query_open:options query_close:view query_purge:view query_find:query query_nearest:query
 quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
 branch_next:related
@@ -262,6 +262,8 @@ class Guest:
             return struct.pack("NPPN", 32, ctypes.addressof(self.text), ctypes.addressof(one), 1)
         if (function, name) == ("cache_expiries", "key"):
             return None
+        if (function, name) == ("cache_select", "columns"):
+            return (ctypes.c_char_p * 1)(b"n")
         if kind.endswith("meshsync_task *"):
             return self.make("task_open", self.space, self.task_id, None)
         if (function, name) == ("task_open", "id"):

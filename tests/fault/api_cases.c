@@ -924,8 +924,8 @@ const struct api_case api_cases[] = {
      api_case_tags},
     {"meshsync_undo", api_case_undo},
     {"meshsync_table_open meshsync_table_close meshsync_table_get_info meshsync_table_get "
-     "meshsync_table_next meshsync_table_decode meshsync_table_put meshsync_table_key_pack "
-     "meshsync_table_key_read meshsync_table_drop meshsync_table_inspect "
+     "meshsync_table_next meshsync_cache_select meshsync_table_decode meshsync_table_put "
+     "meshsync_table_key_pack meshsync_table_key_read meshsync_table_drop meshsync_table_inspect "
      "meshsync_table_copy_columns",
      api_case_table},
     {"meshsync_type_parse meshsync_type_format meshsync_cell_null meshsync_cell_bool "

@@ -265,7 +265,7 @@ static meshsync_status past_cache(meshsync_snapshot *snapshot, meshsync_error *e
         status = meshsync_cache_expiries(snapshot, "r", NULL, accept_key, NULL, error);
     }
     return status == MESHSYNC_OK
-               ? meshsync_cache_uncommitted(snapshot, "r", accept_key, NULL, error)
+               ? meshsync_cache_uncommitted(snapshot, "r", 0, accept_key, NULL, error)
                : status;
 }
 

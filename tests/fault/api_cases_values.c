@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include <meshsync/arrow.h>
+#include <meshsync/cache.h>
 
 /* These have no memory to run out of. */
 meshsync_status api_case_forms(struct api_world *world)
@@ -85,6 +86,8 @@ static meshsync_status table_read(struct api_world *world, meshsync_table *table
     assert_true(status != MESHSYNC_OK || row.cells[0].integer == 7);
     status =
         status == MESHSYNC_OK ? meshsync_scan_open(snapshot, "rows", NULL, &scan, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_cache_select(table, (const char *[]){"x"}, 1, error)
+                                   : status;
     status = status == MESHSYNC_OK ? meshsync_table_next(table, scan, &row, error) : status;
     status = status == MESHSYNC_OK ? meshsync_table_key_read(table, row.key, cells, &count, error)
                                    : status;

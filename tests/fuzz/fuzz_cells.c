@@ -105,6 +105,13 @@ static void take_row(struct run *run, struct msy_cursor *input)
     const meshsync_bytes body = msy_bytes(input->at, msy_cursor_left(input));
     const bool valid = msy_row_decode(layout, body, NULL, &run->arena, cells) == MESHSYNC_OK;
     take_direct(run, layout, body, valid ? cells : NULL);
+    for (uint32_t i = 0; i < layout->columns_count; i++) {
+        meshsync_cell one;
+        const bool read = msy_row_decode_some(layout, body, &i, 1, &run->arena, &one);
+        must(!valid ||
+             (read && one.type.kind == cells[i].type.kind && one.integer == cells[i].integer &&
+              one.bytes.data == cells[i].bytes.data && one.items_count == cells[i].items_count));
+    }
     if (valid) {
         for (uint32_t i = 0; i < layout->columns_count; i++) {
             take_cell(run, &cells[i]);

@@ -96,6 +96,13 @@ class Frozen(Mapping[str, Any]):
     def __contains__(self, name: object) -> bool:
         return name in self._columns
 
+    if not TYPE_CHECKING:  # Type checkers would accept every attribute.
+        def __getattr__(self, name):
+            if name not in ("find", "index", "nearest"):
+                return object.__getattribute__(self, name)
+            raise AttributeError(f"a frozen table has only arrays, and no {name}(): call it on "
+                                 "space.at(frozen.version)[frozen.table], or use NumPy")
+
     def kind(self, name: str) -> str:
         """Return the type of a column, such as "f4"."""
         return self._columns[name].kind

@@ -17,6 +17,7 @@ from ._table import Key, TableBase
 # The positions match the library's enums.
 _METRICS = ("cosine", "dot", "l2")
 _EQUALS = 0
+_SEVERAL = (set, frozenset, list, type({}.keys()), type({}.values()))
 _Filter = tuple[str, int, tuple[Any, ...]]
 
 
@@ -60,7 +61,8 @@ def _filters(where: Mapping[str, Any] | None) -> tuple[_Filter, ...]:
             raise TypeError(f"the condition {wanted!r} for column {name!r} is ambiguous: pass "
                             "meshsync.Range(ge=..., lt=...), or a list of the values to accept")
         else:
-            several = isinstance(wanted, (set, frozenset, list))
+            several = isinstance(wanted, _SEVERAL) or (
+                getattr(wanted, "ndim", 0) == 1 and not isinstance(wanted, memoryview))
             found.append((name, _EQUALS, tuple(wanted) if several else (wanted,)))
     return tuple(found)
 
@@ -119,8 +121,8 @@ class QueryMixin(TableBase):
     def find(self, where: Mapping[str, Any] | None = None, /, **columns: Any) -> dict[Any, Any]:
         """Return the rows that meet all conditions, as a dict in key order.
 
-        A condition is a value, None for a missing value, a list or set of values to accept, or a
-        Range. The first query on a column reads the table, and keeps that column in memory.
+        A condition is a value, None for a missing value, a list, set or array of values to accept,
+        or a Range. The first query on a column reads the table, and keeps that column in memory.
 
         Args:
             where: Conditions by column name, for names that cannot be keywords.

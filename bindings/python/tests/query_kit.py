@@ -16,6 +16,8 @@ def meets(value, wanted):
                                          if bound is not None)
     if isinstance(wanted, (list, set)):
         return any(meets(value, one) for one in wanted)
+    if wanted is None:
+        return value is None
     return value == wanted or (value != value and wanted != wanted)
 
 

@@ -114,7 +114,7 @@ def test_mistakes_are_named(table):
         (lambda: table.nearest("v", one, metric="L1"), ms.Invalid, "metric='L1'"),
         (lambda: table.nearest("s", one), ms.WrongType, '"s" has the type str'),
         (lambda: table.index("v"), ms.WrongType, '"v" is not scalar'),
-        (lambda: table.find(v=np.ones(3)), ms.WrongType, "cannot be compared"),
+        (lambda: table.find(v=[np.ones(3)]), ms.WrongType, "cannot be compared"),
         (lambda: table.find(n="1"), ms.WrongType, '"n" has the type i8.*str'),
         (lambda: table.find(n=object()), TypeError, "column n: .* valid i8$"),
         (lambda: table.find(n=(1, 5)), TypeError, "ambiguous"),
@@ -170,6 +170,62 @@ def test_only_changed_rows_are_read_again(space, table):
     assert table.nearest("v", [-1, -2, -3], 1) == [(5, 0)] and rows_read(table) == 2
     table.update({i: {"n": 98} for i in range(1500)})
     assert list(table.find(n=98)) == list(range(1500))
+
+
+def test_a_transaction_reads_each_of_its_writes_once(space, table):
+    table.index("n")
+    rows = dict(table.items())
+    for first in (0, 20):  # The second transaction has the same length, but other keys.
+        with pytest.raises(ZeroDivisionError), space.txn():
+            for key in range(first, first + 20):
+                table.patch(key, {"n": 99})
+                assert list(table.find(n=99)) == list(range(first, key + 1))
+                assert key == first or rows_read(table) == 1
+            with ThreadPoolExecutor(1) as pool:
+                assert not pool.submit(table.find, n=99).result()
+            assert len(table.find(n=99)) == 20
+            del table[first]
+            assert len(table.find(n=99)) == 19 and rows_read(table) == 0
+            raise ZeroDivisionError
+    check_find(table, rows, {"n": ms.Range(lt=99)})
+
+
+def test_a_scan_steps_over_every_type_in_every_layout(space):
+    stored = {kind: values for kind, (values, _) in VALUES.items()}
+    stored |= {"list[str]": [[], ["a", None]], "f4[2]": [[1, 2]], "json": [{"a": 1}]}
+    kinds = {f"c{at}": kind for at, kind in enumerate(stored)}
+    for start, more in enumerate([{}, {"x": "i2"}, {"x": "i8", "y": "str"}]):
+        table = space.table("t", kinds | more, key={"id": "i8"}, widen=True)
+        table.update({20 * start + i: {name: [*stored[kind], None][i % (len(stored[kind]) + 1)]
+                                       for name, kind in kinds.items()}
+                      | ({"x": i % 3} if more else {}) for i in range(20)})
+    rows = dict(table.items())
+    for where in [{"x": 1}, {"x": None}, *({name: None} for name in reversed(kinds))]:
+        check_find(table, rows, where)
+
+
+def test_arrays_and_dict_keys_are_lists_of_values(table):
+    for values in (np.array([3, 4]), {3: 0, 4: 0}.keys()):
+        assert list(table.find(id=values)) == [3, 4]
+
+
+def test_a_frozen_table_names_the_table_to_query(space, table):
+    with space.snapshot() as snapshot:
+        frozen = snapshot.freeze("t")
+    del table[3]
+    with pytest.raises(AttributeError, match=r"space.at\(frozen.version\)\[frozen.table\]"):
+        frozen.find(id=3)
+    assert list(space.at(frozen.version)[frozen.table].find(id=3)) == [3]
+
+
+@pytest.mark.parametrize("scale", [1, 2.0**-600])
+def test_near_duplicates_and_tiny_vectors_keep_their_order(space, scale):
+    table = space.table("t", {"v": "f8[2]"}, key={"id": "i8"})
+    table.update({-i: {"v": [scale, scale * i * 1e-10]} for i in range(9)})
+    for metric, size, apart in [("cosine", 1, 5e-21), ("cosine", scale, 5e-21),
+                                ("l2", scale, scale * 1e-10)]:
+        assert table.nearest("v", [size, 0], 2, metric=metric) == [
+            (0, 0), (-1, pytest.approx(apart, rel=1e-9, abs=0))]
 
 
 def test_a_view_stays_within_its_limit(table):
@@ -301,3 +357,44 @@ def test_a_past_version_of_a_dropped_table_with_rules(tmp_path):
         sites[0].table("t")["k"] = {"x": 2}
         with sites[0].at("survived") as past:
             assert dict(past["t"].items()) == past["t"].find(x=1) == {"k": {"x": 1}}
+
+
+@pytest.mark.parametrize("options", [{}, {"by_column": True}, {"merge": "sum"}], ids=str)
+def test_quarantined_values_that_expire(tmp_path, options):
+    with Sites(tmp_path, 2) as sites:
+        sites.nodes[0].merge("sum")(lambda rows: {**rows[0], "x": sum(row["x"] for row in rows)})
+        table = sites[0].table("t", {"x": "i8", "y": "i8"}, **options)
+        table["cell"] = {"x": 1, "y": 1}
+        sites.sync()
+        sites[0].set_rules("t", {"properties": {"x": {"maximum": 5}}})
+        table.update(sibling={"x": 1, "y": 1}, merged={"x": 4, "y": 1})
+        for key, x in {"cell": 9, "sibling": 9, "merged": 4, "last": 1}.items():
+            sites[1].table("t").patch(key, {"x": x}, ttl=1)
+        sites.send(1, 0)
+        rows = {"last": None}
+        while "last" in rows:
+            with sites[0].snapshot() as now:
+                rows = dict(now["t"].items())
+                for where in ({}, {"x": [1, 4]}):
+                    check_find(now["t"], rows, where)
+            time.sleep(0.1)
+
+
+def test_a_view_follows_a_catch_up_from_a_snapshot(tmp_path):
+    with Sites(tmp_path, 2) as sites:
+        far = sites[0].table("t", {"x": "i8"})
+        far.update({key: {"x": 1} for key in "ab"})
+        version = far.put("c", {"x": 1})
+        sites.sync()
+        table = sites[1].table("t")
+        table.index("x")
+        table["before"] = far["d"] = {"x": 1}
+        far["a"] = {"x": 2}
+        del far["b"], far["d"]
+        time.sleep(0.003)
+        sites[0].compact(keep=0, force=True)
+        sites.send(0, 1)
+        with pytest.raises(ms.Forgotten):  # It has received a snapshot, not the changes.
+            sites[1].at(version)
+        table["after"] = {"x": 1}
+        assert list(table.find(x=1)) == ["after", "before", "c"]

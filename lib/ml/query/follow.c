@@ -18,7 +18,7 @@ static meshsync_status follow_mark(void *user, meshsync_bytes key, uint64_t due_
     meshsync_query_view *view = user;
     struct msy_term term = msy_term_of_bytes(MSY_FAMILY_BYTES, key);
     (void)due_ms;
-    if (view->stale_count > 0 &&
+    if (view->stale_count > view->stale_shown &&
         msy_term_compare(&view->stale[view->stale_count - 1], &term) == 0) {
         return MESHSYNC_OK;
     }
@@ -78,6 +78,17 @@ static bool follow_mark_written(const struct msy_query_call *call, const meshsyn
     return status == MESHSYNC_E_TIMEOUT && (events > 0 || !differs);
 }
 
+/* Marks the writes of the snapshot's transaction, except for those that the view already shows. */
+static meshsync_status follow_mark_uncommitted(const struct msy_query_call *call)
+{
+    meshsync_query_view *view = call->view;
+    const uint64_t since = view->stale_shown > 0 ? view->state.written : 0;
+    return call->state.transaction == 0
+               ? MESHSYNC_OK
+               : meshsync_cache_uncommitted(call->snapshot, view->name, since, follow_mark, view,
+                                            call->error);
+}
+
 static bool follow_mark_expired(meshsync_query_view *view, uint64_t now_ms)
 {
     if (now_ms < view->until_ms) {
@@ -85,7 +96,7 @@ static bool follow_mark_expired(meshsync_query_view *view, uint64_t now_ms)
     }
     view->until_ms = UINT64_MAX;
     for (uint32_t i = 0; i < view->slots; i++) {
-        const struct msy_slot *slot = msy_column_at(&view->keys, i);
+        const struct msy_key_slot *slot = msy_column_at(&view->keys, i);
         if (slot->key.family == MSY_FAMILY_FREE) {
             continue;
         }
@@ -108,7 +119,7 @@ static meshsync_status follow_note_expiry(void *user, meshsync_bytes key, uint64
     }
     const uint32_t found = msy_rows_find(view, key);
     if (found != MSY_SLOT_NONE) { /* Expiry cannot make a hidden row appear. */
-        struct msy_slot *slot = msy_column_at(&view->keys, found);
+        struct msy_key_slot *slot = msy_column_at(&view->keys, found);
         slot->due_ms = due_ms < slot->due_ms ? due_ms : slot->due_ms;
         view->until_ms = due_ms < view->until_ms ? due_ms : view->until_ms;
     }
@@ -127,11 +138,12 @@ static bool follow_fits(meshsync_query_view *view)
     return view->slots < FOLLOW_SLOTS_MAX;
 }
 
-static void follow_remove(meshsync_query_view *view, size_t keys, uint32_t *slots)
+static void follow_remove(meshsync_query_view *view, const struct msy_term *stale, size_t keys,
+                          uint32_t *slots)
 {
     size_t count = 0;
     for (size_t i = 0; i < keys; i++) {
-        slots[count] = msy_rows_find(view, msy_term_bytes(&view->stale[i]));
+        slots[count] = msy_rows_find(view, msy_term_bytes(&stale[i]));
         count += slots[count] != MSY_SLOT_NONE;
     }
     for (size_t i = 0; i < view->count; i++) {
@@ -148,16 +160,17 @@ static void follow_remove(meshsync_query_view *view, size_t keys, uint32_t *slot
 static meshsync_status follow_update(struct msy_query_call *call)
 {
     meshsync_query_view *view = call->view;
-    const size_t keys = msy_terms_distinct(view->stale, view->stale_count);
+    struct msy_term *stale = view->stale + view->stale_shown;
+    const size_t keys = msy_terms_distinct(stale, view->stale_count - view->stale_shown);
     uint32_t *slots = calloc(2 * keys + 1, sizeof *slots);
     size_t count = 0;
     meshsync_status status = MESHSYNC_OK;
     if (slots == NULL) {
         return msy_ml_no_memory(call->error);
     }
-    follow_remove(view, keys, slots);
+    follow_remove(view, stale, keys, slots);
     for (size_t i = 0; i < keys && status == MESHSYNC_OK && view->complete; i++) {
-        meshsync_table_row row = {.size = sizeof row, .key = msy_term_bytes(&view->stale[i])};
+        meshsync_table_row row = {.size = sizeof row, .key = msy_term_bytes(&stale[i])};
         status = msy_rows_read(call, NULL, &row);
         if (status == MESHSYNC_OK && row.is_row != 0) {
             status = msy_rows_add(call, &row, &slots[count++]);
@@ -170,7 +183,7 @@ static meshsync_status follow_update(struct msy_query_call *call)
         }
     }
     for (size_t i = 0; i < keys && status == MESHSYNC_OK && call->state.now_ms != 0; i++) {
-        const meshsync_bytes key = msy_term_bytes(&view->stale[i]);
+        const meshsync_bytes key = msy_term_bytes(&stale[i]);
         meshsync_snapshot_release(call->snapshot);
         status = meshsync_cache_expiries(call->snapshot, view->name, &key, follow_note_expiry, call,
                                          call->error);
@@ -210,6 +223,23 @@ static meshsync_status follow_evaluate(struct msy_query_call *call)
     return call->evaluate(call);
 }
 
+/* Opens a scan of the view's columns. Leaves *scan NULL if the snapshot lacks the table. */
+static meshsync_status follow_open_scan(const struct msy_query_call *call, meshsync_scan **scan)
+{
+    const meshsync_query_view *view = call->view;
+    const char *names[MESHSYNC_QUERY_COLUMNS_MAX] = {NULL};
+    for (size_t i = 1; i < view->count; i++) {
+        names[i - 1] = view->columns[i]->name;
+    }
+    /* The callback receives whole rows. */
+    meshsync_status status = meshsync_cache_select(
+        view->table, view->options.merge == NULL ? names : NULL, view->count - 1, call->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(call->snapshot, view->name, NULL, scan, call->error);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 /* Reads the whole table. Once it exceeds the limit, evaluates and discards each block of rows, and
  * leaves only the last in the view. */
 static meshsync_status follow_rebuild(struct msy_query_call *call)
@@ -219,9 +249,7 @@ static meshsync_status follow_rebuild(struct msy_query_call *call)
     meshsync_scan *scan = NULL;
     bool fits = true;
     msy_rows_clear(view);
-    meshsync_status status =
-        meshsync_scan_open(call->snapshot, view->name, NULL, &scan, call->error);
-    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    meshsync_status status = follow_open_scan(call, &scan);
     while (scan != NULL && status == MESHSYNC_OK &&
            (status = msy_rows_read(call, scan, &row)) == MESHSYNC_OK && row.is_row != 0) {
         uint32_t slot = 0;
@@ -254,12 +282,12 @@ static meshsync_status follow_advance(struct msy_query_call *call)
     meshsync_status status = related && view->state.lsn == call->state.lsn
                                  ? MESHSYNC_OK
                                  : meshsync_snapshot_cursor(call->snapshot, &cursor, call->error);
-    view->complete =
-        status == MESHSYNC_OK && related && follow_fits(view) &&
-        follow_mark_written(call, &cursor) && follow_mark_expired(view, call->state.now_ms) &&
-        meshsync_cache_uncommitted(call->snapshot, view->name, follow_mark, view, NULL) ==
-            MESHSYNC_OK;
-    if (view->complete && view->stale_count > 0) {
+    view->stale_shown = view->state.transaction == call->state.transaction ? view->stale_shown : 0;
+    view->complete = status == MESHSYNC_OK && related && follow_fits(view) &&
+                     follow_mark_written(call, &cursor) &&
+                     follow_mark_expired(view, call->state.now_ms) &&
+                     follow_mark_uncommitted(call) == MESHSYNC_OK;
+    if (view->complete && view->stale_count > view->stale_shown) {
         status = follow_update(call);
     }
     if (status == MESHSYNC_OK && !view->complete) {
@@ -271,12 +299,12 @@ static meshsync_status follow_advance(struct msy_query_call *call)
             status = follow_build_index(call, column);
         }
     }
+    /* The next query must not see these writes unless its snapshot has them too. */
+    status = status == MESHSYNC_OK ? follow_mark_uncommitted(call) : status;
+    view->stale_shown = view->stale_count;
     view->state = call->state;
     view->cursor = cursor;
-    /* The next query must not see these writes unless its snapshot has them too. */
-    return status == MESHSYNC_OK ? meshsync_cache_uncommitted(call->snapshot, view->name,
-                                                              follow_mark, view, call->error)
-                                 : status;
+    return status;
 }
 
 meshsync_status msy_query_follow(struct msy_query_call *call)

@@ -28,7 +28,7 @@ static meshsync_status query_init(meshsync_query_view *view, const char *table,
                                   const meshsync_query_options *options, meshsync_error *error)
 {
     meshsync_table_options *declared = &view->declared;
-    view->keys = (struct msy_column){.stride = sizeof(struct msy_slot), .indexed = true};
+    view->keys = (struct msy_column){.stride = sizeof(struct msy_key_slot), .indexed = true};
     view->columns[view->count++] = &view->keys;
     meshsync_status status =
         options == NULL

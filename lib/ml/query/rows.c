@@ -8,12 +8,15 @@ enum { ROWS_PER_PROGRESS = 4096 };
 
 void msy_rows_clear_stale(meshsync_query_view *view)
 {
-    for (size_t i = 0; i < view->stale_count; i++) {
+    for (size_t i = view->stale_shown; i < view->stale_count; i++) {
         msy_term_free(&view->stale[i], &view->stale_bytes);
     }
-    free(view->stale);
-    view->stale = NULL;
-    view->stale_count = view->stale_cap = 0;
+    view->stale_count = view->stale_shown;
+    if (view->stale_count == 0) {
+        free(view->stale);
+        view->stale = NULL;
+        view->stale_cap = 0;
+    }
 }
 
 void msy_rows_clear(meshsync_query_view *view)
@@ -21,6 +24,7 @@ void msy_rows_clear(meshsync_query_view *view)
     for (size_t i = 0; i < view->count; i++) {
         msy_column_clear(view->columns[i]);
     }
+    view->stale_shown = 0;
     msy_rows_clear_stale(view);
     view->slots = 0;
     view->free_slot = MSY_SLOT_NONE;
@@ -134,7 +138,7 @@ meshsync_status msy_rows_add(struct msy_query_call *call, const meshsync_table_r
         }
     }
     *slot = fresh ? view->slots++ : view->free_slot;
-    struct msy_slot *at = msy_column_at(&view->keys, *slot);
+    struct msy_key_slot *at = msy_column_at(&view->keys, *slot);
     view->free_slot = fresh ? MSY_SLOT_NONE : at->next_free;
     view->contested = view->contested || row->siblings_count != 1 || call->info.by_column != 0;
     at->key = msy_term_of_bytes(MSY_FAMILY_BYTES, row->key);
@@ -162,7 +166,7 @@ void msy_rows_remove(meshsync_query_view *view, uint32_t slot)
         }
         memset(value, 0, column->stride);
     }
-    ((struct msy_slot *)msy_column_at(&view->keys, slot))->next_free = view->free_slot;
+    ((struct msy_key_slot *)msy_column_at(&view->keys, slot))->next_free = view->free_slot;
     view->free_slot = slot;
 }
 

@@ -95,6 +95,15 @@ static double sketch_dot(const double *a, const double *b, size_t length)
     return even + odd;
 }
 
+static double sketch_largest(const double *elements, size_t length)
+{
+    double largest = 0;
+    for (size_t i = 0; i < length; i++) {
+        largest = fabs(elements[i]) > largest ? fabs(elements[i]) : largest;
+    }
+    return largest;
+}
+
 enum msy_vector_state msy_vector_read(const meshsync_cell *cell, size_t length, double *elements,
                                       double *squares)
 {
@@ -123,13 +132,15 @@ enum msy_vector_state msy_vector_read(const meshsync_cell *cell, size_t length, 
 void msy_sketch_make(const meshsync_cell *cell, size_t length, double *scratch,
                      struct msy_sketch *sketch)
 {
-    double squares = 0, largest = 0;
+    double squares = 0;
     sketch->state = msy_vector_read(cell, length, scratch, &squares);
-    if (sketch->state != MSY_VECTOR_VALID || sqrt(squares) < 1 / MSY_NORM_MAX) {
+    if (sketch->state != MSY_VECTOR_VALID) {
         return;
     }
-    for (size_t i = 0; i < length; i++) {
-        largest = fabs(scratch[i]) > largest ? fabs(scratch[i]) : largest;
+    const double largest = sketch_largest(scratch, length);
+    if (sqrt(squares) < 1 / MSY_NORM_MAX) {
+        sketch->norm = largest > 0 ? 1 : 0;
+        return;
     }
     const double scale = SKETCH_STEPS / largest;
     sketch->step = largest / SKETCH_STEPS;
@@ -195,20 +206,22 @@ meshsync_status msy_probe_init(struct msy_probe *probe, const meshsync_search *s
 {
     const double squares = sketch_dot(search->vector, search->vector, search->length);
     const double norm = sqrt(squares);
-    const bool zero = norm < 1 / MSY_NORM_MAX;
+    const bool tiny = norm < 1 / MSY_NORM_MAX;
     if (!(norm <= MSY_NORM_MAX)) {
         return msy_fail(
             error, MESHSYNC_E_INVALID,
             "the vector has NaN, an infinity or a norm above 1e140: pass finite numbers");
     }
-    if (zero && search->metric == MESHSYNC_DISTANCE_COSINE) {
+    if (search->metric == MESHSYNC_DISTANCE_COSINE &&
+        sketch_largest(search->vector, search->length) == 0) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "a zero vector has no cosine distance: pass another vector or metric");
     }
     /* Each element is off by at most half a step, and each float operation by 2^-24. */
     *probe = (struct msy_probe){.search = search,
                                 .squares = squares,
-                                .inverse = zero ? 1 : 1 / norm,
+                                .tiny = tiny,
+                                .inverse = tiny ? 1 : 1 / norm,
                                 .rounding = 0.51 * sqrt((double)search->length),
                                 .slack = (double)(search->length + 64) * 0x1p-26,
                                 .pairs = sketch_pairs(search->length),
@@ -242,12 +255,14 @@ bool msy_probe_bound(const struct msy_probe *probe, const struct msy_sketch *ske
     const int32_t metric = probe->search->metric;
     double estimate = 0, margin = 0;
     if (sketch->state != MSY_VECTOR_VALID ||
-        (metric == MESHSYNC_DISTANCE_COSINE && sketch->step == 0)) {
+        (metric == MESHSYNC_DISTANCE_COSINE && sketch->norm == 0)) {
         return false;
     }
     if (metric == MESHSYNC_DISTANCE_DOT) {
         estimate = -sketch->step * probe->kernel(probe, sketch->pairs, 0);
         margin = sketch->step * (probe->rounding + probe->slack * sketch->norm) + 2 / MSY_NORM_MAX;
+    } else if (metric == MESHSYNC_DISTANCE_COSINE && (sketch->step == 0 || probe->tiny)) {
+        margin = INFINITY;
     } else {
         /* The cosine distance grows with the Euclidean distance of the normalized vectors. The
          * triangle inequality bounds the error of that. */
@@ -266,22 +281,52 @@ bool msy_probe_bound(const struct msy_probe *probe, const struct msy_sketch *ske
     return true;
 }
 
+/* `scale` is a power of two, and so does not round. */
+static double sketch_euclidean(const double *a, const double *b, size_t length, double scale)
+{
+    double sum = 0;
+    for (size_t i = 0; i < length; i++) {
+        const double apart = (a[i] - b[i]) * scale;
+        sum += apart * apart;
+    }
+    return sqrt(sum) / scale;
+}
+
+/* Half the squared distance of the normalized vectors. Unlike 1 minus the cosine, it neither cancels
+ * nor underflows. Dividing by the largest elements first gives parallel vectors exactly 0. */
+static double sketch_careful_cosine(const double *a, const double *b, size_t length)
+{
+    const double a_max = sketch_largest(a, length), b_max = sketch_largest(b, length);
+    double a_squares = 0, b_squares = 0, sum = 0;
+    for (size_t i = 0; i < length; i++) {
+        const double x = a[i] / a_max, y = b[i] / b_max;
+        a_squares += x * x;
+        b_squares += y * y;
+    }
+    const double ratio = sqrt(a_squares / b_squares);
+    for (size_t i = 0; i < length; i++) {
+        const double apart = a[i] / a_max - b[i] / b_max * ratio;
+        sum += apart * apart;
+    }
+    return sum / (2 * a_squares);
+}
+
 double msy_probe_distance(const struct msy_probe *probe, const double *elements, double squares)
 {
     const meshsync_search *search = probe->search;
     if (search->metric == MESHSYNC_DISTANCE_L2) {
-        double sum = 0;
-        for (size_t i = 0; i < search->length; i++) {
-            sum += (elements[i] - search->vector[i]) * (elements[i] - search->vector[i]);
-        }
-        return sqrt(sum);
+        const double plain = sketch_euclidean(elements, search->vector, search->length, 1);
+        return plain >= 1 / MSY_NORM_MAX
+                   ? plain
+                   : sketch_euclidean(elements, search->vector, search->length, 0x1p600);
     }
     const double dot = sketch_dot(elements, search->vector, search->length);
     if (search->metric == MESHSYNC_DISTANCE_DOT) {
         return 0 - dot;
     }
-    /* A single root gives equal vectors the distance 0 exactly. */
     const double product = squares * probe->squares;
     const double norms = isnormal(product) ? sqrt(product) : sqrt(squares) * sqrt(probe->squares);
-    return fmin(fmax(1 - dot / norms, 0), 2);
+    const double plain = probe->tiny || sqrt(squares) < 1 / MSY_NORM_MAX ? 0 : 1 - dot / norms;
+    return fmin(
+        plain > 1e-6 ? plain : sketch_careful_cosine(elements, search->vector, search->length), 2);
 }

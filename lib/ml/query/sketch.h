@@ -11,7 +11,7 @@
 
 #include "ml/common/common.h"
 
-/* Beyond this norm, a sum of squares could overflow. Below its inverse, a vector counts as zero. */
+/* Beyond this norm, a sum of squares could overflow. Below its inverse, a sketch has no steps. */
 #define MSY_NORM_MAX 1e140
 
 enum msy_vector_state {
@@ -23,7 +23,7 @@ enum msy_vector_state {
 
 struct msy_sketch {
     double step; /* The value of the integer 1. */
-    float norm;  /* In steps. */
+    float norm;  /* In steps. Without steps, 0 only for a zero vector. */
     uint32_t state;
     uint32_t pairs[]; /* Two elements each, the first in the low half. Padded with zeros. */
 };
@@ -32,7 +32,8 @@ struct msy_sketch {
 struct msy_probe {
     const meshsync_search *search;
     double squares;
-    double inverse; /* Scales the vector to the norm 1, unless it is zero. */
+    double inverse; /* Scales the vector to the norm 1, unless it is tiny. */
+    bool tiny;
     double rounding, slack;
     size_t pairs;
     float *elements; /* The scaled elements: all even ones, and then all odd ones. Owned. */

@@ -14,7 +14,7 @@
 enum { MSY_SHOWN_BYTES = 48 }; /* For a name or a key in a message. */
 
 /* A slot of the column of keys. */
-struct msy_slot {
+struct msy_key_slot {
     struct msy_term key;
     union {
         uint64_t due_ms;    /* When the next of the row's values expires, or UINT64_MAX. */
@@ -46,6 +46,7 @@ struct meshsync_query_view {
     uint64_t from_ms, until_ms; /* No value expires between these times. */
     struct msy_term *stale;     /* The keys to read again. */
     size_t stale_count, stale_cap;
+    size_t stale_shown; /* The first keys are current for as long as state.transaction reads. */
     uint64_t stale_bytes;
 
     meshsync_match *matches; /* The last result. */
@@ -93,6 +94,7 @@ struct msy_query_call {
 
 /* Overwrites and frees all rows. The view keeps its list of columns. */
 void msy_rows_clear(meshsync_query_view *view);
+/* Removes the stale keys after view->stale_shown. */
 void msy_rows_clear_stale(meshsync_query_view *view);
 uint64_t msy_rows_bytes(const meshsync_query_view *view);
 void msy_rows_drop_column(meshsync_query_view *view, const struct msy_column *column);

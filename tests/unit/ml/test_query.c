@@ -5,8 +5,10 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "ml/query/view.h"
+#include "node/common.h"
 
 enum { ROWS = 600, LENGTH_MAX = 1536 };
 
@@ -15,7 +17,23 @@ static meshsync_node *node;
 static meshsync_space *space;
 static meshsync_table *table;
 static meshsync_error error;
+static int rows = 30;   /* Writes go to the rows below this. */
 static int model[ROWS]; /* The column "n" of each row, or 0 if the row is absent. */
+
+static _Thread_local int countdown; /* If positive, the allocation that brings it to 0 fails. */
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names. */
+#define FAILING(name, parameters, arguments)                                                       \
+    void *__real_##name parameters;                                                                \
+    void *__wrap_##name parameters;                                                                \
+    void *__wrap_##name parameters                                                                 \
+    {                                                                                              \
+        return countdown > 0 && --countdown == 0 ? NULL : __real_##name arguments;                 \
+    }
+FAILING(malloc, (size_t size), (size))
+FAILING(calloc, (size_t count, size_t size), (count, size))
+FAILING(realloc, (void *old, size_t size), (old, size))
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 static int draw(int below)
 {
@@ -36,7 +54,7 @@ static void change(int count)
     meshsync_txn *txn = NULL;
     API_OK(meshsync_txn_begin(space, &txn, &error));
     for (int i = 0; i < count; i++) {
-        const int row = draw(ROWS);
+        const int row = draw(rows);
         model[row] = draw(8);
         const float vector[] = {(float)row, 0};
         const meshsync_cell cells[] = {meshsync_cell_int("n", model[row]),
@@ -62,7 +80,7 @@ static int table_open(void **state)
     node = api_open(folder);
     space = api_space(node);
     API_OK(meshsync_table_open(space, "rows", &options, &table, &error));
-    change(ROWS);
+    change(rows);
     return 0;
 }
 
@@ -84,8 +102,14 @@ static void check(meshsync_query_view *view, meshsync_snapshot *snapshot, bool s
     const meshsync_search search = {sizeof search, "v", origin, 2, 20, MESHSYNC_DISTANCE_L2, 0};
     meshsync_matches found = {.size = sizeof found};
     size_t count = 0;
-    API_OK(searches ? meshsync_query_nearest(view, snapshot, &query, &search, &found, &error)
-                    : meshsync_query_find(view, snapshot, &query, &found, &error));
+    const bool may_fail = countdown > 0;
+    const meshsync_status status =
+        searches ? meshsync_query_nearest(view, snapshot, &query, &search, &found, &error)
+                 : meshsync_query_find(view, snapshot, &query, &found, &error);
+    if (may_fail && countdown == 0 && status == MESHSYNC_E_NO_MEMORY) {
+        return;
+    }
+    API_OK(status);
     for (int row = 0; row < ROWS && (!searches || count < search.k); row++) {
         if (model[row] >= value.integer) {
             assert_true(count < found.count);
@@ -102,6 +126,8 @@ static void test_views_follow_writes(void **state)
     const meshsync_query_options small = {.size = sizeof small, .bytes_max = 1};
     meshsync_query_view *views[2];
     (void)state;
+    rows = ROWS;
+    change(rows);
     API_OK(meshsync_query_open(space, "rows", NULL, &views[0], &error));
     API_OK(meshsync_query_open(space, "rows", &small, &views[1], &error));
     for (int round = 0; round < 20; round++) {
@@ -128,6 +154,103 @@ static void test_views_follow_writes(void **state)
     assert_int_equal(msy_rows_bytes(views[0]), 0);
     meshsync_query_close(views[0]);
     meshsync_query_close(views[1]);
+}
+
+/* Fails one allocation while a view is filled, indexed and moved to a transaction and back. Returns
+ * false if there are fewer allocations. */
+static bool fail_allocation(int number, uint64_t bytes_max, meshsync_snapshot *before,
+                            meshsync_snapshot *now)
+{
+    const meshsync_query_options options = {.size = sizeof options, .bytes_max = bytes_max};
+    meshsync_query_view *view = NULL;
+    countdown = number;
+    meshsync_status status = meshsync_query_open(space, "rows", &options, &view, &error);
+    if (status == MESHSYNC_OK) {
+        check(view, now, true);
+        status = bytes_max == 0 ? meshsync_query_index(view, before, "n", &error) : status;
+        check(view, now, false);
+    }
+    const bool failed = countdown == 0;
+    countdown = 0;
+    assert_true(status == MESHSYNC_OK || (failed && status == MESHSYNC_E_NO_MEMORY));
+    if (view != NULL) {
+        check(view, now, false);
+        check(view, now, true);
+    }
+    meshsync_query_close(view);
+    return failed;
+}
+
+static void test_a_view_survives_each_failed_allocation(void **state)
+{
+    (void)state;
+    for (uint64_t bytes_max = 0; bytes_max < 2; bytes_max++) {
+        int number = 0;
+        for (bool failed = true; failed;) {
+            meshsync_txn *txn = NULL;
+            meshsync_snapshot *before = NULL, *now = NULL;
+            const meshsync_bytes key = key_of(2 * draw(rows / 2));
+            API_OK(meshsync_txn_begin(space, &txn, &error));
+            API_OK(meshsync_txn_delete(txn, "rows", &(meshsync_path){&key, 1}, NULL, &error));
+            API_OK(meshsync_txn_snapshot(txn, &before, &error));
+            change(3);
+            API_OK(meshsync_snapshot_open(space, &now, &error));
+            failed = fail_allocation(++number, bytes_max, before, now);
+            meshsync_snapshot_close(now);
+            meshsync_txn_abort(txn);
+        }
+        assert_true(number > 20);
+    }
+}
+
+/* Removes the table's last leaf from the store, but not from the digest. Returns its space. */
+static uint32_t lose_last_row(struct msy_store *store)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_store_iter *iter = NULL;
+    meshsync_bytes key, value;
+    uint8_t copy[MSY_KEY_BYTES_MAX];
+    API_OK(msy_store_begin(store, MSY_TXN_WRITE, &txn));
+    API_OK(msy_store_iter_open(txn, MSY_TABLE_STATE, &iter));
+    API_OK(msy_store_seek_before(iter, msy_bytes(NULL, 0), &key, &value));
+    key.data = memcpy(copy, key.data, key.len);
+    msy_store_iter_close(iter);
+    API_OK(msy_store_del(txn, MSY_TABLE_STATE, key));
+    API_OK(msy_store_commit(txn));
+    return msy_get_be32(copy);
+}
+
+static void test_a_view_follows_a_repair_during_writes(void **state)
+{
+    struct msy_store *store = api_own(node)->store;
+    meshsync_query_view *view = NULL;
+    meshsync_matches found = {.size = sizeof found};
+    meshsync_table_row row = {.size = sizeof row};
+    const time_t deadline = time(NULL) + 120;
+    int last = ROWS - 1;
+    (void)state;
+    while (model[last] == 0) {
+        last--;
+    }
+    rows = last; /* The writes leave that row alone. */
+    const uint32_t number = lose_last_row(store);
+    API_OK(meshsync_query_open(space, "rows", NULL, &view, &error));
+    for (bool first = true, repaired = false; !repaired; first = false) {
+        meshsync_snapshot *snapshot = NULL;
+        change(1);
+        API_OK(meshsync_snapshot_open(space, &snapshot, &error));
+        repaired = meshsync_table_get(table, snapshot, key_of(last), &row, NULL) == MESHSYNC_OK;
+        API_OK(meshsync_query_find(view, snapshot, NULL, &found, &error));
+        assert_int_equal(msy_bytes_equal(found.items[found.count - 1].key, key_of(last)), repaired);
+        meshsync_snapshot_close(snapshot);
+        assert_true(time(NULL) < deadline);
+        if (first) {
+            assert_false(repaired);
+            msy_store_flag_space(store, number);
+        }
+        api_let_on(); /* The writes must not outrun the repair. */
+    }
+    meshsync_query_close(view);
 }
 
 static void test_malformed_filters_are_refused(void **state)
@@ -187,6 +310,8 @@ static void test_bounds_enclose_the_distance(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_view_survives_each_failed_allocation),
+        cmocka_unit_test(test_a_view_follows_a_repair_during_writes),
         cmocka_unit_test(test_views_follow_writes),
         cmocka_unit_test(test_malformed_filters_are_refused),
         cmocka_unit_test(test_bounds_enclose_the_distance),

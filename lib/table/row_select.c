@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the columns that a cache needs, and finds them in the layouts of stored rows. */
+#include "table/row_select.h"
+
+#include <meshsync/cache.h>
+
+#include "api/read.h"
+#include "table/handle.h"
+#include "table/row_encoding.h"
+
+void msy_selection_clear(struct msy_selection *selection, struct msy_alloc *alloc)
+{
+    msy_name_index_fini(&selection->names, alloc);
+    msy_arena_fini(&selection->arena);
+    *selection = (struct msy_selection){.cells = NULL};
+    msy_arena_init(&selection->arena, alloc);
+}
+
+void msy_selection_plan(struct msy_selection *selection, const struct msy_row_reader *reader)
+{
+    const struct msy_layout *layout = reader->layout;
+    if (layout == NULL || reader->last->converts) {
+        return;
+    }
+    selection->layout = layout;
+    selection->build = reader->catalog->builds;
+    selection->count = 0;
+    for (uint32_t i = 0; i < layout->columns_count && selection->count < selection->names.count;
+         i++) {
+        if (msy_name_index_find(&selection->names, msy_key_name(layout->columns[i].name)) !=
+            MSY_NAME_ABSENT) {
+            selection->picks[selection->count++] = i;
+        }
+    }
+}
+
+bool msy_selection_read(const struct msy_selection *selection, struct msy_row_reader *reader,
+                        const meshsync_value *value)
+{
+    uint8_t id[MSY_LAYOUT_ID_BYTES];
+    meshsync_bytes body;
+    if (selection->layout == NULL || selection->build != reader->catalog->builds ||
+        !msy_row_open(value, id, &body) || memcmp(id, selection->layout->id, sizeof id) != 0) {
+        return false;
+    }
+    msy_arena_reset(&reader->arena);
+    return msy_row_decode_some(selection->layout, body, selection->picks, selection->count,
+                               &reader->arena, selection->cells);
+}
+
+static meshsync_status selection_fill(struct msy_selection *selection, struct msy_alloc *alloc,
+                                      const char *const *columns, size_t count,
+                                      meshsync_error *error)
+{
+    if (count > MESHSYNC_CACHE_COLUMNS_MAX) {
+        return msy_fail(error, MESHSYNC_E_LIMIT, "more than %d columns are selected: select all",
+                        MESHSYNC_CACHE_COLUMNS_MAX);
+    }
+    selection->cells = msy_arena_take(&selection->arena, (count + 1) * sizeof *selection->cells);
+    selection->picks = msy_arena_take(&selection->arena, (count + 1) * sizeof *selection->picks);
+    bool kept = selection->cells != NULL && selection->picks != NULL;
+    for (size_t i = 0; kept && i < count; i++) {
+        if (columns[i] == NULL) {
+            return msy_fail(error, MESHSYNC_E_INVALID, "columns[%zu] is NULL", i);
+        }
+        const char *name = msy_arena_text(&selection->arena, msy_key_name(columns[i]));
+        kept = name != NULL && msy_name_index_add(&selection->names, alloc, msy_key_name(name),
+                                                  0) != MESHSYNC_E_NO_MEMORY;
+    }
+    return kept ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+}
+
+meshsync_status meshsync_cache_select(meshsync_table *table, const char *const *columns,
+                                      size_t columns_count, meshsync_error *error)
+{
+    meshsync_status status = msy_table_acquire(table, &table, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_alloc *alloc = table->catalog.alloc;
+    msy_selection_clear(&table->selection, alloc);
+    if (columns != NULL) {
+        status = selection_fill(&table->selection, alloc, columns, columns_count, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_selection_clear(&table->selection, alloc);
+    }
+    return msy_table_release(table, status);
+}
