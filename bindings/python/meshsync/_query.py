@@ -17,7 +17,7 @@ from ._table import Key, TableBase
 # The positions match the library's enums.
 _METRICS = ("cosine", "dot", "l2")
 _EQUALS = 0
-_SEVERAL = (set, frozenset, list, type({}.keys()), type({}.values()))
+_SEVERAL: tuple[type[Any], ...] = (set, frozenset, list, type({}.keys()), type({}.values()))
 _Filter = tuple[str, int, tuple[Any, ...]]
 
 
