@@ -35,6 +35,13 @@ class Sql(Api):
         self.checks.equal(got.get("rows", got), list(rows), query[:200])
         return reply
 
+    def warns(self, query, words, *params):
+        """With words of None, the query must not warn."""
+        reply = self.post(json.dumps({"query": query, "params": params}))
+        warning = reply.headers.get("Meshsync-Warning", "")
+        self.checks.that(reply.status == 200 and (words in warning if words else not warning),
+                         query, (reply, warning))
+
     def fails(self, query, words, status=400, options=""):
         reply = self.post(query, options)
         self.checks.that(reply.status == status and words in reply.json()["error"]["message"],
@@ -63,6 +70,9 @@ def collections(sql):
     sql.gives('SELECT key, "a:2", "A:3", "key:4" FROM Twin', ["k", 1, 2, 3])
     sql.gives("SELECT * FROM twin WHERE key > 'z'", [{"b64": "_w"}, "binary"])
     sql.gives('SELECT value FROM "a.b"', [1])
+    sql.table("main.c", "--type register", [{"key": "k", "value": 6}])
+    sql.gives('SELECT main.c.value, b.key FROM main.c, "main.c" b, MAIN."a.b"', [5, "k"])
+    sql.fails("SELECT * FROM main.absent", "no such table: absent", 404)
     sql.fails("SELECT * FROM a.b", "quotes")
     sql.fails("SELECT a FROM Twin", "no such column: a")
     sql.fails("SELECT * FROM twin, Twin", "cannot tell")
@@ -115,7 +125,66 @@ def types(sql):
             sql.gives(f"SELECT count(b.at) FROM days a LEFT JOIN {other} b ON {on}", [30])
 
 
+def mistaken_types(sql):
+    sql.do("import s raw - --format csv --key id", "id,n,gap,at\n" + "".join(
+        f"{n},{n},{gap},2024-01-02T06:00:00Z\n" for n, gap in ((9, 1), (10, "NA"))))
+    sql.table("typed", "--key id:i8 --columns n:i8,s:str,at:time",
+              [{"id": n, "n": n, "s": str(n), "at": "2024-01-02"} for n in (9, 10)])
+    for query in ("SELECT 1 FROM {} WHERE n <> 9", "SELECT 1 FROM {} WHERE n IN (1, 9)",
+                  "SELECT 1 FROM {} WHERE n NOT IN (1, 2, 3, 9)", "SELECT sum(n > 9) FROM {}",
+                  "SELECT CASE n WHEN 9 THEN 1 END FROM {}", "SELECT 1 FROM {} WHERE n > ?",
+                  "SELECT 1 FROM {} WHERE n IN (?, 2, 3)", "SELECT 1 FROM {} WHERE n < 2 * ?",
+                  "SELECT 1 FROM {} a JOIN c ON a.n = c.value",
+                  "SELECT 1 FROM {} WHERE n IN (SELECT value FROM c)",
+                  "SELECT 1 FROM {0} WHERE n > (SELECT avg(n) FROM {0})",
+                  "SELECT n FROM {} GROUP BY n HAVING n > count(*)",
+                  "WITH w AS MATERIALIZED (SELECT n FROM {}) SELECT n > 9 FROM w"):
+        for table, words in (("raw", "text with a number"), ("typed", None)):
+            sql.warns(query.format(table), words, *[9] * query.count("?"))
+    for query in ("SELECT max({}) FROM raw", "SELECT 1 FROM raw ORDER BY {}",
+                  "SELECT 1 FROM raw ORDER BY {} DESC LIMIT 1", "SELECT {} > '5' FROM raw"):
+        for column in ("n", "key"):
+            sql.warns(query.format(column), "orders numbers as text")
+        sql.warns(query.format("CAST(n AS TEXT)"), None)
+    for condition in ("s > 9", "n = 'NA'", "strftime('%Y', at) = 2024"):
+        sql.warns(f"SELECT 1 FROM typed WHERE {condition}", "text with a number")
+    sql.warns("SELECT 1 FROM c WHERE value = ?", "text with a number", "5")
+    sql.warns("SELECT 1 FROM typed WHERE s = ?", "bytes", {"b64": "OQ"})
+    sql.warns("SELECT 1 FROM raw WHERE at < '2024-01-02 12:00'", "COLLATE time")
+    sql.warns("SELECT avg(gap) FROM raw", "counts 'NA' as 0")
+    for query in ("SELECT avg(gap) FROM raw WHERE gap <> 'NA'", "SELECT DISTINCT n FROM docs",
+                  "SELECT 1 FROM raw WHERE CAST(n AS REAL) > 9", "SELECT n FROM raw GROUP BY n",
+                  "SELECT 1 FROM raw JOIN typed USING (n)", "EXPLAIN SELECT 1",
+                  "SELECT 1 FROM raw WHERE at < '2024-01-02 12:00' COLLATE time",
+                  "SELECT 1 FROM typed WHERE s = 9 AND n > '1' AND at < '2025-01-01T00:00Z'",
+                  "SELECT s IN (1, 2, 9), n IN ('1', '2', '9') FROM typed",
+                  "SELECT 1 FROM typed WHERE id IN ('9', '10', '11')",
+                  "SELECT lag(gap) OVER (PARTITION BY n ORDER BY at), ntile(2) OVER () FROM raw",
+                  'SELECT 1 FROM v3 WHERE "v:text" < 10 ORDER BY "v:text"'):
+        sql.warns(query, None)
+
+
+def sums(sql):
+    prices = [Decimal(p) for p in ("0.1", "0.2", "1000000000.07", "-1000000000", "19.99")]
+    sql.table("sales", "--key id:i8 --columns price:decimal(38,18),large:decimal(38,2)",
+              [{"id": i, "price": str(p), "large": "9999999999999.99"}
+               for i, p in enumerate(prices)])
+    sql.gives("SELECT sum(price), total(price), avg(price) FROM sales",
+              [sum(prices), sum(prices), sum(prices) / 5])
+    sql.gives("SELECT sum(price) OVER (ORDER BY id ROWS 1 PRECEDING) FROM sales",
+              *([a + b] for a, b in zip([0, *prices], prices)))
+    sql.gives("SELECT sum(price), total(price), avg(price) FROM sales WHERE 0", [None, 0, None])
+    sql.gives("SELECT sum(1e999), sum(-1e308), sum(DISTINCT id / 2) FROM sales",
+              ["Infinity", "-Infinity", 3])
+    sql.fails(f"SELECT sum({2 ** 62}) FROM sales", "overflow")
+    sql.warns("SELECT sum(price), max(CAST(price AS REAL) * 3) FROM sales", None)
+    for value in ("sum(large)", "price * 3", "sum(price) - 1"):
+        sql.warns(f"SELECT {value} FROM sales", "floating point")
+
+
 def formats(sql):
+    sql.checks.equal(sql.do("sql s 'SELECT NULL AS a' --format csv"), 'a\r\n""\r\n',
+                     "no row is a blank line")
     query = "SELECT '東京' AS a, 1.5 AS n, NULL AS z UNION ALL SELECT '=1' || char(10), 10, x'ff'"
     for options, wanted in (
             ("", "a       n  z\n----  ---  -----\n東京  1.5  NULL\n=1\\n   10  x'ff'\n(2 rows)\n"),
@@ -161,6 +230,12 @@ def limits(sql):
     sql.fails("SELECT printf('%d%%%.*c', 1, 2e9, 'x')", "too long")
     sql.fails("SELECT length(format('%s%s', hex(zeroblob(5e6)), hex(zeroblob(5e6))))", "MiB", 413)
     sql.gives("SELECT printf('%.*f %d', 1, 2.25e9, 7), printf('%d')", ["2250000000.0 7", "0"])
+    for match, wild in (("LIKE", "%"), ("GLOB", "*")):
+        sql.gives(f"SELECT hex(zeroblob(1e5)) {match} '0{wild}'", [1])
+        sql.fails(f"SELECT hex(zeroblob(1e6)) {match} '{wild}{1:0200}'", "too long")
+    sql.gives(COUNT.replace("n)", "n LIMIT 900)") +
+              "SELECT i, 1 FROM n ORDER BY hex(zeroblob(5e3)) || (9999 - i)",
+              *([i, 1] for i in range(900, 0, -1)))
     # A sort that spilled to a file would reach the time limit instead.
     for rest in ("", "ORDER BY -i"):
         answer = sql.node.run("sql", "s", f"{COUNT} SELECT hex(zeroblob(999)) FROM n {rest}",
@@ -252,7 +327,8 @@ def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
         sql = Sql(checks, place)
-        for step in (collections, types, formats, read_only, limits, tokens, hidden_rows, large):
+        for step in (collections, types, mistaken_types, sums, formats, read_only, limits, tokens,
+                     hidden_rows, large):
             step(sql)
         checks.equal(sql.node.stop(), 0, "the node stops")
 

@@ -50,6 +50,7 @@ static int cursor_connect(sqlite3 *db, void *table, int argc, const char *const 
         return SQLITE_ERROR;
     }
     *own = (struct cursor_table){.table = table};
+    own->table->address = (uintptr_t)own;
     *out = &own->base;
     return SQLITE_OK;
 }
@@ -285,15 +286,7 @@ static bool cursor_load(struct cursor *cursor, int place)
     }
     query->row.reader = cursor;
     cell->step = cursor->step;
-    if ((column->rivals & 1U << cell->value.type) != 0) {
-        sql_warn(query,
-                 "column \"%.100s\" of '%s' holds %s, which the query compares with another type; "
-                 "use CAST to compare like with like",
-                 column->label, table->name,
-                 cell->value.type == SQLITE_TEXT   ? "text"
-                 : cell->value.type == SQLITE_BLOB ? "bytes"
-                                                   : "numbers");
-    }
+    sql_review_note(&table->columns[place], &cell->value);
     if (cell->value.type != SQL_NUMERAL) {
         return true;
     }

@@ -14,12 +14,13 @@
 #include "sql/sql.h"
 
 enum {
-    SQL_RUNNING_MAX = 4,         /* Bounds the memory and the processors of all queries. */
-    SQL_POLL_MS = 20,            /* How often a query checks its client, or its turn. */
-    SQL_PROGRESS_STEPS = 200,    /* Makes reading the clock negligible. */
-    SQL_LARGE_BYTES = 64 << 10,  /* Filling this much takes far longer than reading the clock. */
-    SQL_PATTERN_BYTES_MAX = 256, /* LIKE and GLOB cannot be interrupted. */
-    SQL_CALL_STEPS_MAX = 1 << 29 /* Some seconds in a function that cannot be interrupted. */
+    SQL_RUNNING_MAX = 4,            /* Bounds the memory and the processors of all queries. */
+    SQL_POLL_MS = 20,               /* How often a query checks its client, or its turn. */
+    SQL_PROGRESS_STEPS = 200,       /* Makes reading the clock negligible. */
+    SQL_LARGE_BYTES = 64 << 10,     /* Filling this much takes far longer than reading the clock. */
+    SQL_PATTERN_BYTES_MAX = 256,    /* LIKE and GLOB cannot be interrupted. */
+    SQL_CALL_STEPS_MAX = 1 << 26,   /* Bounds a function that cannot be interrupted. */
+    SQL_SORT_BYTES_MAX = 2000000000 /* Fits one allocation of SQLite. */
 };
 
 static _Thread_local struct sql_query *limits_query;
@@ -144,7 +145,9 @@ static void limits_init(void)
                    sqlite3_config(SQLITE_CONFIG_MULTITHREAD) == SQLITE_OK &&
                    sqlite3_config(SQLITE_CONFIG_MEMSTATUS, 0) == SQLITE_OK &&
                    sqlite3_config(SQLITE_CONFIG_MALLOC, &methods) == SQLITE_OK &&
-                   !sqlite3_compileoption_used("TEMP_STORE=0") && sqlite3_initialize() == SQLITE_OK;
+                   sqlite3_config(SQLITE_CONFIG_MEMDB_MAXSIZE, (sqlite3_int64)SQL_SORT_BYTES_MAX) ==
+                       SQLITE_OK &&
+                   sqlite3_initialize() == SQLITE_OK;
 }
 
 bool sql_enter(struct sql_query *query)
@@ -255,17 +258,32 @@ static void limits_format(sqlite3_context *context, int count, sqlite3_value **v
     limits_call(context, count, values, bytes * SQL_CALL_STEPS_MAX / SQL_VALUE_BYTES_MAX);
 }
 
+static bool limits_has_match(const char *text)
+{
+    return strcasestr(text, "like") != NULL || strcasestr(text, "glob") != NULL;
+}
+
+/* Replacing LIKE and GLOB would slow every match, and keep a prefix from narrowing a scan. */
+void sql_limit_matches(struct sql_query *query)
+{
+    if (!query->lengthy && limits_has_match(query->text)) {
+        (void)sqlite3_limit(query->db, SQLITE_LIMIT_LENGTH, SQL_LARGE_BYTES);
+    }
+}
+
 static int limits_guard_calls(struct sql_query *query)
 {
     static const struct {
         const char *name;
         int count;
     } calls[] = {{"replace", 3}, {"instr", 2},      {"trim", 2},    {"ltrim", 2},
-                 {"rtrim", 2},   {"json_patch", 2}, {"printf", -1}, {"format", -1}};
+                 {"rtrim", 2},   {"json_patch", 2}, {"printf", -1}, {"format", -1},
+                 {"like", 2},    {"like", 3},       {"glob", 2}};
     const int most = sqlite3_limit(query->db, SQLITE_LIMIT_FUNCTION_ARG, -1);
     int code = SQLITE_OK;
     for (size_t i = 0; i < sizeof calls / sizeof calls[0] && code == SQLITE_OK; i++) {
-        if (strcasestr(query->text, calls[i].name) == NULL) {
+        if (strcasestr(query->text, calls[i].name) == NULL ||
+            (limits_has_match(calls[i].name) && !query->lengthy)) {
             continue;
         }
         sqlite3_stmt *call = NULL;
@@ -295,9 +313,11 @@ int sql_confine(struct sql_query *query)
     (void)sqlite3_limit(db, SQLITE_LIMIT_COLUMN, SQL_COLUMNS_MAX);
     (void)sqlite3_limit(db, SQLITE_LIMIT_WORKER_THREADS, 0);
     (void)sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, SQL_PATTERN_BYTES_MAX);
+    (void)sqlite3_limit(query->plain, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, SQL_PATTERN_BYTES_MAX);
     (void)sqlite3_limit(db, SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX);
     sqlite3_progress_handler(db, SQL_PROGRESS_STEPS, limits_interrupted, query);
-    int code = sqlite3_exec(db, "PRAGMA temp_store = MEMORY", NULL, NULL, NULL);
+    /* These files are in memory. With them, SQLite sorts in short runs and can stop in between. */
+    int code = sqlite3_exec(db, "PRAGMA temp_store = FILE", NULL, NULL, NULL);
     code = code == SQLITE_OK ? sqlite3_drop_modules(db, modules) : code;
     /* Otherwise binding a pattern would compile the statement again. */
     code = code == SQLITE_OK ? sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_QPSG, 1, NULL) : code;

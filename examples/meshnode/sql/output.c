@@ -132,7 +132,12 @@ static bool output_csv(struct sql_query *query, struct io *io, struct export_run
     for (uint64_t row = 0; row <= query->rows && good && !io->broken; row++) {
         export_start_line(run);
         for (int i = 0; i < query->width && good; i++) {
-            good = output_csv_cell(run, output_next(&at));
+            const struct output_cell cell = output_next(&at);
+            if (query->width == 1 && cell.type != SQLITE_BLOB && cell.bytes.len == 0) {
+                io_text(io, "\"\""); /* Readers skip a blank line. */
+            } else {
+                good = output_csv_cell(run, cell);
+            }
         }
         io_text(io, good ? "\r\n" : "");
     }

@@ -43,25 +43,6 @@ static int plan_find(const struct sql_table *table, const struct sql_plan *plan,
     return -1;
 }
 
-/* In SQLite, all numbers sort before all texts, and '10' sorts before '9'. */
-static void plan_note_rivals(struct sql_column *column, int op, sqlite3_value *literal)
-{
-    const unsigned numbers = 1U << SQLITE_INTEGER | 1U << SQLITE_FLOAT;
-    const unsigned all = numbers | 1U << SQLITE_TEXT | 1U << SQLITE_BLOB;
-    sqlite3_value *copy = sqlite3_value_dup(literal);
-    const int type = copy == NULL ? SQLITE_NULL
-                     : column->class == SQL_INT || column->class == SQL_REAL
-                         ? sqlite3_value_numeric_type(copy)
-                         : sqlite3_value_type(copy);
-    sqlite3_value_free(copy);
-    if (type == SQLITE_TEXT || type == SQLITE_BLOB) {
-        column->rivals |= all & ~(1U << type);
-    } else if (type != SQLITE_NULL && column->class <= SQL_TEXT &&
-               !(column->class == SQL_TEXT && sql_is_equality(op))) {
-        column->rivals |= all & ~numbers;
-    }
-}
-
 /* Skips white space and comments. */
 static const char *plan_skip(const char *text)
 {
@@ -106,9 +87,6 @@ static bool plan_term(struct sql_table *table, sqlite3_index_info *info, int i,
                               .op = given->op,
                               .list = sqlite3_vtab_in(info, i, -1) != 0,
                               .constant = sqlite3_vtab_rhs_value(info, i, &literal) == SQLITE_OK};
-    if (term->constant) {
-        plan_note_rivals(&table->columns[term->column], term->op, literal);
-    }
     const char *collation = sqlite3_vtab_collation(info, i);
     for (enum sql_class known = SQL_TEXT; known <= SQL_DIGITS; known++) {
         if (sqlite3_stricmp(collation, sql_classes[known].collation) == 0) {
@@ -183,6 +161,10 @@ int sql_plan(struct sql_table *table, sqlite3_index_info *info)
     }
     info->orderByConsumed = plan_order(table, info, &plan, fixed);
     plan_estimate(table, &plan, fixed, info);
+    if (info->orderByConsumed && sqlite3_vtab_distinct(info) % 3 == 0) { /* 1 and 2 only group. */
+        info->idxStr = sqlite3_mprintf("order %d", info->aOrderBy[0].iColumn); /* For review.c. */
+        info->needToFreeIdxStr = 1;
+    }
     info->idxNum = (int)(plans->len / sizeof plan);
     return sql_alive(table->query) && sql_append(plans, &plan, sizeof plan) ? SQLITE_OK
                                                                             : SQLITE_ERROR;

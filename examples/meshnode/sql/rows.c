@@ -51,7 +51,8 @@ static bool rows_finish(struct sql_table *table, meshsync_bytes path)
         count = 0;
     }
     row->has_typed_key = count > 0;
-    if (row->stored.siblings_count > 1 && row->stored.other.reserved == MESHSYNC_MERGE_MISSING) {
+    if (table->declared && row->stored.siblings_count > 1 &&
+        row->stored.other.reserved == MESHSYNC_MERGE_MISSING) {
         sql_warn(query,
                  "'%s' has conflicts and a custom merge function, which meshnode cannot run; the "
                  "query saw the last writer's values",

@@ -114,10 +114,17 @@ bool sql_table_learn(struct sql_table *table)
 static bool schema_sample(struct sql_table *table, bool descending)
 {
     meshsync_scan *scan = NULL;
+    struct sql_buffer room = {.data = NULL};
+    struct sql_value key;
     bool more = sql_scan(table, descending, NULL, NULL, &scan);
     while (more) {
-        more = sql_row_next(table, scan) && table->query->thorough && !descending;
+        more = sql_row_next(table, scan) && sql_row_value(table, 0, &room, &key);
+        if (more && key.type == SQLITE_TEXT) { /* max(key) reads too few to show their forms. */
+            sql_review_note(&table->columns[0], &key);
+        }
+        more = more && table->query->thorough && !descending;
     }
+    sqlite3_free(room.data);
     meshsync_scan_close(scan);
     return table->query->status == MESHSYNC_OK;
 }

@@ -48,9 +48,10 @@ struct sql_column {
     char *label; /* As SQL knows it. */
     meshsync_type type;
     enum sql_class class;
-    int source;      /* The column itself, or the one whose exact text it is. */
-    int uses;        /* References in the statement, other than as a plain result column. */
-    unsigned rivals; /* A bit for each type of value that a condition would compare wrongly. */
+    int source;     /* The column itself, or the one whose exact text it is. */
+    int uses;       /* References in the statement, other than as a plain result column. */
+    unsigned forms; /* The forms of the values that were read, for sql_review(). */
+    size_t digits;  /* Those before the point, in the last text that was a number. */
 };
 
 struct sql_table {
@@ -66,9 +67,10 @@ struct sql_table {
     int cell_of[SQL_COLUMNS_MAX];
     uint64_t revision;
     bool mapped, typed_key, has_columns, has_values;
-    bool mixed_keys; /* Keys of several types, whose stored order is not that of SQL. */
-    bool declared;   /* SQLite knows the columns, so changing them takes another attempt. */
-    double rows;     /* An estimate. */
+    bool mixed_keys;   /* Keys of several types, whose stored order is not that of SQL. */
+    bool declared;     /* SQLite knows the columns, so changing them takes another attempt. */
+    uintptr_t address; /* Of the virtual table, by which EXPLAIN names it. */
+    double rows;       /* An estimate. */
 };
 
 struct sql_path {
@@ -121,6 +123,10 @@ struct sql_query {
     bool thorough; /* Find the columns in all rows, not only in the first and the last. */
     bool cautious; /* Text is compared with numbers, so '7' and '07' both match 7. */
     bool numerals; /* Columns that are only shown pass their numerals to SQLite, as text. */
+    bool lengthy;  /* A value is so long that LIKE and GLOB need a limit. */
+
+    bool decimals; /* A decimal or a duration was read, so sums try to be exact. */
+    bool rounded;  /* A sum was not exact. */
 
     sqlite3 *db;
     sqlite3 *plain; /* Has the built-in functions that `db` replaces. */
@@ -153,6 +159,8 @@ bool sql_enter(struct sql_query *query);
 void sql_leave(void);
 /* Limits query->db, and keeps it from files. Returns SQLite's result. */
 int sql_confine(struct sql_query *query);
+/* Call this before the first step. A longer value than it allows needs query->lengthy. */
+void sql_limit_matches(struct sql_query *query);
 bool sql_append(struct sql_buffer *buffer, const void *data, size_t len);
 
 /* ---- types.c ---- */
@@ -208,7 +216,17 @@ void sql_plans_free(struct sql_query *query);
 /* ---- cursor.c ---- */
 extern const sqlite3_module sql_module;
 
+/* ---- sums.c ---- */
+int sql_add_sums(struct sql_query *query);
+
+/* ---- review.c ---- */
+/* Records a value that the query read. Text must be zero-terminated. */
+void sql_review_note(struct sql_column *column, const struct sql_value *value);
+void sql_review(struct sql_query *query);
+
 /* ---- statement.c ---- */
+/* Returns the value for a parameter, counted from 1, or NULL. */
+const json_t *sql_parameter(const struct sql_query *query, sqlite3_stmt *statement, int number);
 /* Fills query->result. */
 bool sql_run(struct sql_query *query);
 

@@ -6,7 +6,7 @@
 
 #include "sql/sql.h"
 
-enum { STATEMENT_ATTEMPTS_MAX = 4 /* The first, and one for each flag that asks for another. */ };
+enum { STATEMENT_ATTEMPTS_MAX = 5 /* The first, and one for each flag that asks for another. */ };
 
 static bool statement_refuse(struct sql_query *query)
 {
@@ -61,10 +61,12 @@ static int statement_authorize(void *user, int action, const char *table, const 
 static bool statement_open(struct sql_query *query)
 {
     const int flags = SQLITE_OPEN_READWRITE | SQLITE_OPEN_MEMORY;
-    int code = sqlite3_open_v2(":memory:", &query->db, flags, NULL);
+    /* The file system "memdb" keeps even temporary files in memory. */
+    int code = sqlite3_open_v2(":memory:", &query->db, flags, "memdb");
     code = code == SQLITE_OK ? sqlite3_open_v2(":memory:", &query->plain, flags, NULL) : code;
     code = code == SQLITE_OK ? sql_confine(query) : code;
     code = code == SQLITE_OK ? sql_add_collations(query) : code;
+    code = code == SQLITE_OK ? sql_add_sums(query) : code;
     code = code == SQLITE_OK ? sqlite3_set_authorizer(query->db, statement_authorize, query) : code;
     if (code == SQLITE_OK) {
         code = sqlite3_prepare_v2(query->plain, "SELECT ? + 0", -1, &query->to_number, NULL);
@@ -113,7 +115,15 @@ static bool statement_fail(struct sql_query *query)
     if (strstr(message, "may not be modified") != NULL) {
         return statement_refuse(query);
     }
+    if (sqlite3_errcode(query->db) == SQLITE_FULL) {
+        return sql_fail(query, MESHSYNC_E_LIMIT,
+                        "a sort exceeds 2 GB; select fewer rows or columns");
+    }
     if (sqlite3_errcode(query->db) == SQLITE_TOOBIG) {
+        if (sqlite3_limit(query->db, SQLITE_LIMIT_LENGTH, -1) < SQL_VALUE_BYTES_MAX) {
+            query->again = query->lengthy = true;
+            return false;
+        }
         return sql_fail(query, MESHSYNC_E_LIMIT,
                         "a value or a sorted row exceeds %d MiB; select less at once",
                         SQL_VALUE_BYTES_MAX >> 20);
@@ -122,6 +132,23 @@ static bool statement_fail(struct sql_query *query)
                     statement_error_after(query, "no such column") != NULL
                         ? "; SELECT * shows the columns, and text takes single quotes"
                         : "");
+}
+
+/* SQLite reports main.t and "main.t" alike. */
+static const char *statement_unqualified(const struct sql_query *query, const char *name)
+{
+    if (sqlite3_strnicmp(name, "main.", 5) != 0) {
+        return name;
+    }
+    bool quoted = false;
+    for (const char *at = query->text; (at = strpbrk(at, "\"`[")) != NULL && !quoted; at++) {
+        quoted =
+            strncmp(at + 1, name, strlen(name)) == 0 && strspn(at + 1 + strlen(name), "\"`]") > 0;
+    }
+    for (int i = 0; i < query->tables_count; i++) {
+        quoted &= sqlite3_stricmp(query->tables[i]->name, name) != 0;
+    }
+    return quoted ? name : name + 5;
 }
 
 /* Adds each table when SQLite misses it, since the tables of an earlier version have no list. */
@@ -144,6 +171,7 @@ static bool statement_prepare(struct sql_query *query, sqlite3_stmt **statement)
             query->thorough = true;
             return statement_fail(query);
         }
+        name = statement_unqualified(query, name);
         for (int i = 0; i < query->tables_count; i++) {
             if (sqlite3_stricmp(query->tables[i]->name, name) == 0) {
                 return strchr(name, '.') == NULL
@@ -196,19 +224,25 @@ static int statement_bind_one(sqlite3_stmt *statement, int place, const json_t *
     return text != NULL ? sqlite3_bind_text(statement, place, text, -1, free) : SQLITE_NOMEM;
 }
 
+const json_t *sql_parameter(const struct sql_query *query, sqlite3_stmt *statement, int number)
+{
+    const char *name = sqlite3_bind_parameter_name(statement, number);
+    uint64_t place = 0;
+    if (name == NULL || !parse_u64(name + 1, INT32_MAX, &place)) { /* $2 may precede $1. */
+        place = (uint64_t)number;
+    }
+    return name != NULL && json_is_object(query->params)
+               ? json_object_get(query->params, name + 1)
+               : json_array_get(query->params, (size_t)place - 1);
+}
+
 static bool statement_bind(struct sql_query *query, sqlite3_stmt *statement)
 {
     const int count = sqlite3_bind_parameter_count(statement);
     const size_t given = json_array_size(query->params) + json_object_size(query->params);
     for (int i = 1; i <= count; i++) {
         const char *name = sqlite3_bind_parameter_name(statement, i);
-        uint64_t place = (uint64_t)i;
-        if (name != NULL && !parse_u64(name + 1, INT32_MAX, &place)) { /* $2 may precede $1. */
-            place = (uint64_t)i;
-        }
-        const json_t *json = name != NULL && json_is_object(query->params)
-                                 ? json_object_get(query->params, name + 1)
-                                 : json_array_get(query->params, (size_t)place - 1);
+        const json_t *json = sql_parameter(query, statement, i);
         if (json == NULL || statement_bind_one(statement, i, json) != SQLITE_OK) {
             return sql_fail(query, MESHSYNC_E_INVALID,
                             "parameter %d (%s) has no valid value; give one in params", i,
@@ -258,6 +292,7 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
                sql_result_add(query, &(struct sql_value){.type = SQLITE_TEXT,
                                                          .bytes = meshsync_bytes_of(name)});
     }
+    sql_limit_matches(query);
     while (good && (code = sqlite3_step(statement)) == SQLITE_ROW) {
         for (int i = 0; i < query->width && good; i++) {
             struct sql_value value = sql_of_sqlite(sqlite3_column_value(statement, i));
@@ -266,7 +301,12 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
         }
         query->rows++;
     }
-    return code == SQLITE_DONE || statement_fail(query);
+    if (code != SQLITE_DONE) {
+        return statement_fail(query);
+    }
+    (void)sqlite3_limit(query->db, SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX);
+    sql_review(query);
+    return true;
 }
 
 bool sql_run(struct sql_query *query)

@@ -62,6 +62,7 @@ static bool types_formatted(struct sql_query *query, const meshsync_cell *cell,
     if (text == NULL) {
         return sql_no_memory(query);
     }
+    query->decimals |= number && cell->type.kind > MESHSYNC_KIND_F8;
     if (class != SQL_TEXT) { /* "PT1.5S" gives 1.5, and a time gets the form of datetime(). */
         len = 0;
         for (const char *at = text; *at != '\0'; at++) {
