@@ -134,6 +134,7 @@ def mistaken_types(sql):
                   "SELECT 1 FROM {} WHERE n NOT IN (1, 2, 3, 9)", "SELECT sum(n > 9) FROM {}",
                   "SELECT CASE n WHEN 9 THEN 1 END FROM {}", "SELECT 1 FROM {} WHERE n > ?",
                   "SELECT 1 FROM {} WHERE n IN (?, 2, 3)", "SELECT 1 FROM {} WHERE n < 2 * ?",
+                  "SELECT 1 FROM {} WHERE coalesce(n, 0) > 9",
                   "SELECT 1 FROM {} a JOIN c ON a.n = c.value",
                   "SELECT 1 FROM {} WHERE n IN (SELECT value FROM c)",
                   "SELECT 1 FROM {0} WHERE n > (SELECT avg(n) FROM {0})",
@@ -323,6 +324,23 @@ def hidden_rows(sql):
     sql.gives("SELECT * FROM clash", *sql.get(C + "/clash/keys?at=v1").lines(), options="?at=v1")
 
 
+def abandoned(sql):
+    def occupy():
+        query = COUNT + "SELECT max(i) FROM n"
+        clients = [sql.send(f"POST {S}/sql?timeout=300",
+                            f"Content-Length: {len(query)}\r\n\r\n{query}") for _ in range(4)]
+        assert until(lambda: sql.post("SELECT 1", "?timeout=50ms").status == 503, 60)
+        return clients
+
+    for client in occupy():
+        client.close()
+    sql.gives("SELECT 'a disconnect frees a turn'", ["a disconnect frees a turn"])
+    clients = occupy()
+    sql.checks.equal(sql.node.stop(), 0, "the node stops during queries")
+    for client in clients:
+        client.close()
+
+
 def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
@@ -330,7 +348,7 @@ def test(checks):
         for step in (collections, types, mistaken_types, sums, formats, read_only, limits, tokens,
                      hidden_rows, large):
             step(sql)
-        checks.equal(sql.node.stop(), 0, "the node stops")
+        abandoned(sql)
 
 
 if __name__ == "__main__":

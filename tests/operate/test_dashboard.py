@@ -552,7 +552,7 @@ def sql(scene):
     do(scene.amber, "del", "shop", "items", "1")
     scene.page.get_by_label("Version").select_option("v1")
     run("SELECT name FROM items WHERE name > 5")
-    scene.shows("tea", "use CAST")
+    scene.shows("tea", "text with a number")
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     run(endless + "SELECT max(i) FROM n")
     scene.press("Cancel", "button")

@@ -33,6 +33,8 @@ struct review {
     struct sql_query *query;
     struct sql_buffer registers, cursors, fields;
     struct review_value sorted; /* The first key of the sort that is being read. */
+    struct review_value kept;   /* The first argument of the coalesce() that is being computed. */
+    int kept_in, kept_until;
     const char *op, *p4;
     int p1, p2, p3, p5;
 };
@@ -154,6 +156,9 @@ static bool review_meet(struct review_value a, struct review_value b, unsigned o
 static void review_compare(struct review *review, struct review_value a, struct review_value b,
                            int affinity)
 {
+    if (affinity == 0) { /* IN has converted one side or both before. */
+        affinity = a.affinity > b.affinity ? a.affinity : b.affinity;
+    }
     const struct review_value named = a.column != NULL ? a : b;
     const bool ordered = review_is(review->op, "Lt Le Gt Ge");
     const bool collated = strncmp(review->p4, "time", 4) == 0 ||
@@ -225,7 +230,9 @@ static void review_tables(struct review *review)
     } else if (review_is(op, "MakeRecord")) {
         const int first = (int)(review->fields.len / sizeof(struct review_value));
         for (int i = 0; i < review->p2; i++) {
-            review_set(&review->fields, first + i, review_get(registers, review->p1 + i));
+            struct review_value value = review_get(registers, review->p1 + i);
+            value.affinity = (size_t)i < strlen(review->p4) ? (uint8_t)review->p4[i] : 0;
+            review_set(&review->fields, first + i, value);
         }
         review_set(registers, review->p3,
                    (struct review_value){.first = first, .count = review->p2});
@@ -240,7 +247,7 @@ static void review_tables(struct review *review)
     } else if (review_is(op, "Found NotFound SeekGE")) {
         for (int i = (int)strtol(review->p4, NULL, 10); i-- > 0;) {
             const struct review_value value = review_get(registers, review->p3 + i);
-            review_compare(review, value, review_field(review, i), value.affinity);
+            review_compare(review, value, review_field(review, i), 0);
         }
     } else if (review_is(op, "Affinity")) {
         for (int i = 0; i < review->p2 && review->p4[i] != '\0'; i++) {
@@ -260,6 +267,19 @@ static unsigned review_parameter(const json_t *json)
                : 0;
 }
 
+static void review_coalesce(struct review *review, int at)
+{
+    if (at == review->kept_until && review->kept.forms != 0) {
+        review_set(&review->registers, review->kept_in, review->kept);
+        review->kept.forms = 0;
+    }
+    if (review_is(review->op, "NotNull") && review->p2 != review->kept_until) {
+        review->kept = review_get(&review->registers, review->p1);
+        review->kept_in = review->p1;
+        review->kept_until = review->p2;
+    }
+}
+
 static void review_step(struct review *review, sqlite3_stmt *statement)
 {
     struct sql_buffer *registers = &review->registers;
@@ -274,9 +294,8 @@ static void review_step(struct review *review, sqlite3_stmt *statement)
         review->sorted.forms = 0;
     }
     if (review_is(op, "Eq Ne Lt Le Gt Ge")) {
-        const int affinity = review->p5 & AFFINITY_MASK; /* IN has converted its operand before. */
         review_compare(review, review_get(registers, review->p3), first,
-                       affinity != 0 ? affinity : first.affinity);
+                       review->p5 & AFFINITY_MASK);
     } else if (review_is(op, "Integer Int64 Real Not BitNot IsTrue Rowid NewRowid Sequence")) {
         target = review->p2;
         forms = FORM_NUMBER;
@@ -335,6 +354,7 @@ void sql_review(struct sql_query *query)
             review.p5 = sqlite3_column_int(listing, 6);
             constants = at == 0 ? review.p2 : constants;
             if (review.op != NULL && (at >= constants) == (pass == 0)) {
+                review_coalesce(&review, at);
                 review_step(&review, listing);
             }
         }

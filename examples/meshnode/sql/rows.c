@@ -123,9 +123,9 @@ static bool rows_get_entry(struct sql_table *table, meshsync_bytes encoded)
         parts[count].data = room[count];
         count++;
     }
-    return sql_check(table->query,
-                     meshsync_get(reading->snapshot, table->name, &(meshsync_path){parts, count},
-                                  &entry, &reading->error)) &&
+    const meshsync_path path = {parts, count};
+    return sql_check(table->query, meshsync_get(reading->snapshot, table->name, &path, &entry,
+                                                &reading->error)) &&
            rows_of_entry(table, &entry);
 }
 

@@ -279,15 +279,23 @@ static int types_collate(struct sql_query *query, enum sql_class class, meshsync
                : 0;
 }
 
-#define COLLATION(name, class)                                                                     \
-    static int name(void *query, int a_len, const void *a, int b_len, const void *b)               \
-    {                                                                                              \
-        return types_collate(query, class, (meshsync_bytes){a, (size_t)a_len},                     \
-                             (meshsync_bytes){b, (size_t)b_len});                                  \
-    }
-COLLATION(types_by_time, SQL_TIME)
-COLLATION(types_by_clock, SQL_CLOCK)
-COLLATION(types_by_number, SQL_DIGITS)
+static int types_by_time(void *query, int a_len, const void *a, int b_len, const void *b)
+{
+    return types_collate(query, SQL_TIME, (meshsync_bytes){a, (size_t)a_len},
+                         (meshsync_bytes){b, (size_t)b_len});
+}
+
+static int types_by_clock(void *query, int a_len, const void *a, int b_len, const void *b)
+{
+    return types_collate(query, SQL_CLOCK, (meshsync_bytes){a, (size_t)a_len},
+                         (meshsync_bytes){b, (size_t)b_len});
+}
+
+static int types_by_number(void *query, int a_len, const void *a, int b_len, const void *b)
+{
+    return types_collate(query, SQL_DIGITS, (meshsync_bytes){a, (size_t)a_len},
+                         (meshsync_bytes){b, (size_t)b_len});
+}
 
 int sql_add_collations(struct sql_query *query)
 {
