@@ -10,6 +10,7 @@
 #include "state/point_read.h"
 #include "table/cell_items.h"
 #include "table/handle.h"
+#include "table/survey.h"
 #include "table/to_arrow.h"
 
 enum {
@@ -35,7 +36,7 @@ struct table_stream {
     meshsync_table *table;        /* Handles, or NULL if there is nothing left to read. */
     meshsync_snapshot *snapshot;
     uint8_t from[MESHSYNC_PATH_BYTES_MAX];
-    struct ArrowArray *ready; /* The batches that were read when the stream was opened. */
+    struct ArrowArray *ready; /* All batches, if the snapshot cannot be shared. */
     uint32_t ready_at, ready_count, ready_cap;
     struct stream_merged *merged; /* In the order of their keys. */
     uint32_t merged_at, merged_count, merged_cap;
@@ -285,7 +286,7 @@ static meshsync_status stream_fix_schema(struct table_stream *own)
     }
     at->options.merge = at->options.merge != NULL ? stream_replay_merge : NULL;
     at->fixed = true;
-    return status;
+    return status == MESHSYNC_OK ? msy_export_check_columns(at) : status;
 }
 
 /* Opens the stream's own handles. Returns OK without them if the snapshot cannot be shared. */
@@ -324,6 +325,7 @@ static meshsync_status stream_start(struct table_stream *own, uint32_t batch_row
     status = status == MESHSYNC_OK ? stream_fix_schema(own) : status;
     at->rows_max = batch_rows > 0 ? batch_rows : STREAM_FIRST_ROWS;
     at->bytes_max = batch_rows > 0 ? 0 : STREAM_BATCH_BYTES;
+    status = status == MESHSYNC_OK ? stream_open_handles(own) : status;
     while (status == MESHSYNC_OK && own->snapshot == NULL) {
         if (!msy_array_grow(&own->alloc, &own->ready, &own->ready_cap, own->ready_count + 1,
                             sizeof *own->ready)) {
@@ -334,7 +336,6 @@ static meshsync_status stream_start(struct table_stream *own, uint32_t batch_row
         if (status != MESHSYNC_OK || at->next_len == 0) {
             break;
         }
-        status = stream_open_handles(own);
     }
     at->options.progress = NULL;
     return status;

@@ -5,7 +5,6 @@
 
 #include "table/row_read.h"
 #include "table/row_select.h"
-#include "table/survey.h"
 #include "table/table.h"
 #include "table/txn_rows.h"
 
@@ -48,7 +47,6 @@ struct meshsync_table {
     struct msy_arena key_arenas[2]; /* For packing and for reading keys. */
     struct msy_buf packed_key;
 
-    struct msy_survey survey;
     struct msy_selection selection;
 };
 

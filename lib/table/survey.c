@@ -2,16 +2,101 @@
 /* Surveys the keys and layouts of a table's rows, and keeps the result up to date. */
 #include "table/survey.h"
 
+#include <meshsync/watch.h>
+
 #include "base/callback_wrappers.h"
 #include "base/path_encoding.h"
+#include "secure/crypto.h"
 #include "table/handle.h"
 #include "table/key_encoding.h"
 #include "table/row_encoding.h"
 
 enum {
+    SURVEY_KEPT_MAX = 128,
     SURVEY_PROGRESS_ENTRIES = 65536,
     SURVEY_ENTRIES_PER_EVENT = 4 /* With more events than this allows, a new scan is faster. */
 };
+
+/* The survey of a whole table. It includes hidden values, which can appear without a write. */
+struct msy_survey {
+    uint8_t subject[16]; /* A hash of the space, the table, its columns and any earlier version. */
+    uint64_t lsn;        /* The last change of the snapshot, or 0 if there was no survey. */
+    uint64_t entries;
+    meshsync_cursor cursor;
+    uint32_t findings;
+};
+
+/* The surveys that the table handles of a node share. The node's lock guards them. */
+struct survey_cache {
+    struct msy_owned owned; /* Must be the first member. */
+    struct msy_alloc *alloc;
+    struct msy_survey kept[SURVEY_KEPT_MAX]; /* The most recent one comes first. */
+};
+
+static void survey_cache_release(struct msy_owned *owned)
+{
+    struct survey_cache *cache = (struct survey_cache *)(void *)owned;
+    msy_free(cache->alloc, cache, sizeof *cache);
+}
+
+/* Returns NULL without memory. If two threads each add a cache, the older one stays unused. */
+static struct survey_cache *survey_cache_of(meshsync_node *node)
+{
+    (void)pthread_mutex_lock(&node->lock);
+    struct msy_owned *owned = node->owned;
+    while (owned != NULL && owned->release != survey_cache_release) {
+        owned = owned->next;
+    }
+    (void)pthread_mutex_unlock(&node->lock);
+    if (owned != NULL) {
+        return (struct survey_cache *)(void *)owned;
+    }
+    struct survey_cache *cache = (struct survey_cache *)msy_new(&node->alloc, sizeof *cache);
+    if (cache != NULL) {
+        cache->alloc = &node->alloc;
+        cache->owned.release = survey_cache_release;
+        msy_node_own(node, &cache->owned);
+    }
+    return cache;
+}
+
+/* Returns the position of the survey with the same subject, or SURVEY_KEPT_MAX. */
+static size_t survey_find(const struct survey_cache *cache, const struct msy_survey *survey)
+{
+    size_t at = 0;
+    while (at < SURVEY_KEPT_MAX &&
+           memcmp(cache->kept[at].subject, survey->subject, sizeof survey->subject) != 0) {
+        at++;
+    }
+    return at;
+}
+
+static struct msy_survey survey_recall(const struct survey_cache *cache,
+                                       const meshsync_table *table,
+                                       const meshsync_snapshot *snapshot)
+{
+    struct msy_survey survey = {.lsn = 0};
+    const uintptr_t source = (uintptr_t)(snapshot->past ? snapshot->handle : table->space->handle);
+    const meshsync_bytes parts[] = {msy_bytes(&source, sizeof source), /* It is never reused. */
+                                    msy_bytes(table->name, strlen(table->name) + 1),
+                                    msy_buf_bytes(&table->catalog.description)};
+    msy_hash(survey.subject, sizeof survey.subject, parts, sizeof parts / sizeof *parts);
+    (void)pthread_mutex_lock(&table->space->node->lock);
+    const size_t at = survey_find(cache, &survey);
+    survey = at < SURVEY_KEPT_MAX ? cache->kept[at] : survey;
+    (void)pthread_mutex_unlock(&table->space->node->lock);
+    return survey;
+}
+
+static void survey_keep(struct survey_cache *cache, meshsync_node *node,
+                        const struct msy_survey *survey)
+{
+    (void)pthread_mutex_lock(&node->lock);
+    const size_t at = survey_find(cache, survey);
+    memmove(cache->kept + 1, cache->kept, (at < SURVEY_KEPT_MAX ? at : at - 1) * sizeof *survey);
+    cache->kept[0] = *survey;
+    (void)pthread_mutex_unlock(&node->lock);
+}
 
 static uint32_t survey_value(const struct msy_catalog *catalog, meshsync_bytes path,
                              const meshsync_value *value)
@@ -89,9 +174,10 @@ static meshsync_status survey_scan(const meshsync_table *table, struct msy_view 
 
 /* Adds the values that were written since the table's last survey. Returns false if the feed cannot
  * tell, or if a write may have caused or removed one of the `wanted` findings. */
-static bool survey_follow(const meshsync_table *table, struct msy_survey *survey, uint32_t wanted)
+static bool survey_follow(const meshsync_table *table, meshsync_cursor from,
+                          struct msy_survey *survey, uint32_t wanted)
 {
-    const meshsync_feed_options options = {.size = sizeof options, .from = table->survey.cursor};
+    const meshsync_feed_options options = {.size = sizeof options, .from = from};
     meshsync_feed *feed = NULL;
     meshsync_event event = {.size = sizeof event};
     meshsync_status status =
@@ -124,16 +210,17 @@ meshsync_status msy_survey(meshsync_table *table, meshsync_snapshot *snapshot,
                            meshsync_error *error)
 {
     const meshsync_scan_options *range = options->range;
-    const struct msy_survey *last = &table->survey;
-    struct msy_survey survey = *last;
-    survey.revision = table->catalog.revision;
-    survey.past = snapshot->past ? snapshot->handle : NULL;
+    struct survey_cache *cache = survey_cache_of(table->space->node);
+    if (cache == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    const struct msy_survey last = survey_recall(cache, table, snapshot);
+    struct msy_survey survey = last;
     bool reusable =
         !snapshot->of_txn && msy_history_last_lsn(snapshot->txn, &survey.lsn) == MESHSYNC_OK &&
         msy_feed_end(snapshot->txn, snapshot->view.space, &survey.cursor) == MESHSYNC_OK;
-    const bool known = reusable && last->lsn != 0 && last->lsn <= survey.lsn &&
-                       last->revision == survey.revision && last->past == survey.past &&
-                       (snapshot->past || survey_follow(table, &survey, *findings));
+    const bool known = reusable && last.lsn != 0 && last.lsn <= survey.lsn &&
+                       (snapshot->past || survey_follow(table, last.cursor, &survey, *findings));
     if (!known && range->limit != 0) {
         return MESHSYNC_OK; /* Only a read can tell where the range ends. */
     }
@@ -146,7 +233,7 @@ meshsync_status msy_survey(meshsync_table *table, meshsync_snapshot *snapshot,
         reusable = reusable && range->prefix.len + range->from.len + range->until.len == 0;
     }
     if (reusable) {
-        table->survey = survey;
+        survey_keep(cache, table->space->node, &survey);
     }
     *findings &= survey.findings;
     return MESHSYNC_OK;

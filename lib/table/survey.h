@@ -1,27 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds out whether the rows of a table can have another Arrow schema than its columns suggest. Any
- * writer may store any value, so only the rows can tell. A handle scans them once, without decoding
+ * writer may store any value, so only the rows can tell. A node scans them once, without decoding
  * cells, and afterwards looks only at the change feed. */
 #ifndef MSY_TABLE_SURVEY_H
 #define MSY_TABLE_SURVEY_H
 
 #include <meshsync/arrow.h>
-#include <meshsync/watch.h>
 
 enum msy_survey_finding {
     MSY_SURVEY_BYTE_KEYS = 1, /* A key is not UTF-8. */
     MSY_SURVEY_MEMBERS = 2,   /* A value may have members that are not columns of the table. */
     MSY_SURVEY_CONFLICTS = 4
-};
-
-/* The last survey of a whole table. It includes hidden values, which can appear without a write. */
-struct msy_survey {
-    uint64_t lsn;      /* The last change of the snapshot, or 0 if there was no survey. */
-    uint64_t revision; /* That of the catalog. */
-    uint64_t entries;
-    const void *past; /* The snapshot's handle if it shows an earlier version, or NULL. */
-    meshsync_cursor cursor;
-    uint32_t findings;
 };
 
 /* Clears those of *findings that certainly do not apply to options->range, which is not NULL. The

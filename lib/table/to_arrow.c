@@ -555,10 +555,8 @@ static bool export_keeps(const struct msy_export_column *column)
     return column->shadows == 0 || column->differs;
 }
 
-meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *schema,
-                                  struct ArrowArray *array)
+meshsync_status msy_export_check_columns(struct msy_exporter *at)
 {
-    size_t count = 0;
     for (uint32_t i = 0; i < at->count; i++) {
         const struct msy_export_column *column = &at->columns[i];
         if (!column->declared && !column->seen &&
@@ -568,7 +566,16 @@ meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *s
             return msy_fail(&at->error, MESHSYNC_E_INVALID,
                             "neither the table nor the rows read have a column \"%s\"", shown);
         }
-        count += export_keeps(column) ? 1 : 0;
+    }
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *schema,
+                                  struct ArrowArray *array)
+{
+    size_t count = 0;
+    for (uint32_t i = 0; i < at->count; i++) {
+        count += export_keeps(&at->columns[i]) ? 1 : 0;
     }
     meshsync_status status =
         msy_arrow_export_struct(&at->result_alloc, at->rows, count, schema, array);
@@ -692,6 +699,7 @@ meshsync_status meshsync_table_to_arrow(meshsync_table *table, meshsync_snapshot
         msy_export_init(&at, &at.table->space->node->alloc);
         status = msy_export_plan(&at);
         status = status == MESHSYNC_OK ? export_read(&at) : status;
+        status = status == MESHSYNC_OK ? msy_export_check_columns(&at) : status;
         status = status == MESHSYNC_OK ? msy_export_result(&at, schema, array) : status;
         msy_export_fini(&at);
         msy_export_leave(&at);

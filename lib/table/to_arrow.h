@@ -60,6 +60,8 @@ void msy_export_leave(struct msy_exporter *at);
 meshsync_status msy_export_plan(struct msy_exporter *at);
 /* Reads the rows once. If `inferring` is set afterwards, it has found only their types. */
 meshsync_status msy_export_pass(struct msy_exporter *at, bool types_only);
+/* Returns E_INVALID if a selected column is neither declared nor in the rows that were read. */
+meshsync_status msy_export_check_columns(struct msy_exporter *at);
 /* Moves the rows that were read to the results, which must be marked as released. */
 meshsync_status msy_export_result(struct msy_exporter *at, struct ArrowSchema *schema,
                                   struct ArrowArray *array);

@@ -28,6 +28,8 @@ U32_MAX = 2**32 - 1
 U64_MAX = 2**64 - 1
 # warn() skips the stack frames of these packages to find the user's code.
 _LIBRARIES = ("meshsync", "fsspec", "feast", "contextlib")
+_FRAME_CONSTRUCTORS = {("pandas.core.frame", "__init__"): "pandas",
+                       ("polars._utils.construction.dataframe", "dict_to_pydf"): "polars"}
 
 
 class ArgumentWarning(UserWarning):
@@ -50,6 +52,13 @@ def warn(message: str) -> None:
     while frame is not None and frame.f_globals.get("__name__", "").partition(".")[0] in _LIBRARIES:
         frame, level = frame.f_back, level + 1
     warnings.warn(escaped(message), ArgumentWarning, stacklevel=level)
+
+
+def frame_library() -> str | None:
+    """Return "pandas" or "polars" if its DataFrame constructor called the calling function."""
+    caller = sys._getframe(1).f_back
+    return caller and _FRAME_CONSTRUCTORS.get((caller.f_globals.get("__name__", ""),
+                                               caller.f_code.co_name))
 
 
 def flag(name: str, value: Any) -> bool:

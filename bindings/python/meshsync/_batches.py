@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Self
 
 from . import _core
+from ._arguments import frame_library
 from ._columns import Columns
 from ._errors import WrongState
 
@@ -23,6 +24,12 @@ class ColumnBatches(Iterator[Columns]):
         self._stream = open_stream()
         self._name, self._key = table.name, table._describe()[0].key
         self._used = False
+
+    def __iter__(self) -> Self:
+        if frame_library() == "pandas":
+            raise TypeError("pandas.DataFrame() would take each batch for a row: call to_pandas() "
+                            "on the table or on each batch")
+        return self
 
     def __next__(self) -> Columns:
         self._used = True

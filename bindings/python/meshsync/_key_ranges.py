@@ -45,7 +45,8 @@ def _operands(column: Any, literal: Any, key: dict[str, Any]) -> tuple[str, list
                            "function": {"TemporalExpr": {"CastTimeUnit": "Microseconds"}}}}:
             column = inner
     match column, literal:
-        case {"Column": str(name)}, {"Literal": {"Scalar": {"Int64": value} | {"String": value}}}:
+        case {"Column": str(name)}, {"Literal": {"Scalar": {"Int64": value} | {"String": value}}
+                                     | {"Dyn": {"Int": int(value)}}}:
             values = polars.Series([value])  # This is much faster than evaluating the literal.
         case {"Column": str(name)}, {"Literal": _} if name in key:
             expression = polars.Expr.deserialize(io.StringIO(json.dumps(literal)), format="json")

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextvars import Context
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from . import _core
@@ -15,9 +16,29 @@ from ._key_ranges import ALL_KEYS, KeyRange, key_ranges
 if TYPE_CHECKING:
     import polars
 
+_KEYS = 0
+
 
 def _stored(key: str | bytes | None) -> bytes:
     return key.encode("utf-8", "surrogateescape") if isinstance(key, str) else key or b""
+
+
+def _pack(table: Any, checked: set[bytes], values: list[Any], upper: bool) -> bytes:
+    """Encode a bound. Raises WrongType if keys of another type could lie on its wrong side."""
+    if not table.key_kinds:
+        return _stored(values[0]) + b"\0" * upper
+    for count in range(len(values)):
+        prefix = bytes(table._pack(tuple(values[:count]), False)) if count else b""
+        if prefix in checked:
+            continue
+        checked.add(prefix)
+        raw = _core.Table(table.space, table.name, table._snapshot, None, None)
+        for reverse in (False, True):  # Keys sort by type first, so the two ends tell.
+            end = (None, prefix, None, None, reverse, 1)
+            for key, stored in zip(table._scan(_KEYS, end), raw._scan(_KEYS, end)):
+                if table._pack(key, True) != _stored(stored):
+                    raise WrongType("the table has keys of several types")
+    return bytes(table._pack(tuple(values), False))
 
 
 class LazySource:
@@ -31,8 +52,6 @@ class LazySource:
         self._empty, self._kinds = empty.to_polars(), set(header.kinds)
         self.schema = self._empty.schema
         self._key_types = {name: self.schema[name] for name in empty.key_names}
-        # Keys of another type lie outside the ranges, even if their values are equal.
-        self._seeks = not self._key or "key" not in table.clashes
         self._table = table
         columns = header.kinds[len(empty.key_names):]
         if not dict(columns).keys() <= dict(table.columns_kinds or ()).keys():
@@ -49,21 +68,28 @@ class LazySource:
         table = self._table
         return table._make(table.space, table.name, snapshot, table._merge, columns, self._key)
 
-    def _pack(self, values: list[Any], upper: bool) -> bytes:
-        if self._key:
-            return bytes(self._table._pack(tuple(values), False))
-        return _stored(values[0]) + b"\0" * upper
-
-    def _frames(self, ranges: list[KeyRange], names: list[str],
-                limit: int) -> Iterator[polars.DataFrame]:
+    def _plan(self, predicate: polars.Expr | None) -> tuple[Any, list[KeyRange]]:
+        """Return the table in one snapshot, and the ranges that hold its matching rows."""
         table = self._table
-        if len(ranges) > 1 and table._snapshot is None:
+        if (table.key_kinds or self._key) != self._key:
+            raise WrongType(f"the key of table {table.name} has changed: call lazy() again")
+        if predicate is None:
+            return table, [ALL_KEYS]
+        if table._snapshot is None:
             table = self._reopen(_core.Snapshot(table.space, None, True), table._given)
+        return table, key_ranges(predicate, self._key_types, partial(_pack, table, set()))
+
+    def _frames(self, predicate: polars.Expr | None, names: list[str],
+                limit: int | None) -> Iterator[polars.DataFrame]:
+        if limit == 0:
+            return
+        # polars chooses the thread, so the read must not depend on that thread's transaction.
+        context = Context()
+        table, ranges = context.run(self._plan, None if limit else predicate)  # A limit goes first.
         for start, stop in ranges:
             part = (None, self._prefix, max(start, self._start),
-                    min(stop or self._stop, self._stop or stop), False, limit)
-            # polars chooses the thread, so the read must not depend on that thread's transaction.
-            stream = Context().run(table._stream, part, names, 0)
+                    min(stop or self._stop, self._stop or stop), False, limit or 0)
+            stream = context.run(table._stream, part, names, 0)
             while len(batch := _core.stream_read(stream, True)):
                 frame = Columns(batch, table.name, self._key).to_polars()
                 yield frame if self._kinds.issuperset(batch.kinds) else self._conform(frame)
@@ -83,12 +109,10 @@ class LazySource:
                  limit: int | None, batch_size: int | None) -> Iterator[polars.DataFrame]:
         wanted = list(self.schema) if columns is None else columns
         needed = dict.fromkeys(wanted + ([] if predicate is None else predicate.meta.root_names()))
-        ranges = [] if limit == 0 else [ALL_KEYS]
-        if predicate is not None and limit is None and self._seeks:  # The limit applies first.
-            ranges = key_ranges(predicate, self._key_types, self._pack)
         frame = None
-        for frame in self._frames(ranges, list(needed), limit or 0):
+        for frame in self._frames(predicate, list(needed), limit):
             found = frame if predicate is None else frame.filter(predicate)
+            found = found if wanted else found.drop("*")  # Selecting nothing would lose the height.
             yield found if found.columns == wanted else found[:, wanted]
         if frame is None:
             yield self._empty[:, wanted]

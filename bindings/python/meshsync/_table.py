@@ -461,6 +461,14 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
 
         return pyarrow.table(self.columns(names=names))
 
+    def __iter__(self) -> Iterator[Any]:
+        # These constructors prefer a mapping to its Arrow stream, and offer no hook to change that.
+        if (library := _arguments.frame_library()) and (
+                self.columns_kinds or isinstance(next(iter(self.values(limit=1)), None), Mapping)):
+            warn(f"{library}.DataFrame() takes table {self.name} for a mapping, and does not "
+                 f"return its rows: use table.to_{library}()")
+        return _core.Table.__iter__(self)
+
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
         # Programs may read this stream after closing the node, as release 0.3 allowed.
         return _core.stream_keep(self._stream(_EVERYTHING, None, 0))

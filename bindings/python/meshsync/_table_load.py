@@ -101,6 +101,10 @@ def _source(frame: Any, options: FileOptions, target: Target) -> Source:
         if value is not None and value is not False:
             raise Invalid(f"{name} applies only to a file: leave it out")
     if hasattr(frame, "reset_index"):
+        if not (target.key or any(frame.index.names) or frame.empty
+                or frame.index.dtype.kind in "iu"):
+            raise Invalid("generate_keys=True would lose the labels of the unnamed index: keep "
+                          "them with reset_index(), or discard them with reset_index(drop=True)")
         if _is_arrow_backed(frame):
             return from_arrow(sys.modules["pyarrow"].Table.from_pandas(
                 frame, preserve_index=any(frame.index.names)), target)

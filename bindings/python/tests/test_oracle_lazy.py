@@ -75,6 +75,8 @@ def test_random_predicates(space, kind):
         for query in (lambda f, w=where: f.head(3).filter(w),
                       lambda f, w=where: f.filter(w).head(1),
                       lambda f: f.select(pl.len()), lambda f: f.head(0), lambda f: f.tail(2),
+                      lambda f: f.with_row_index().select("index"),
+                      lambda f, w=where: f.filter(w).with_row_index().select("index"),
                       lambda f: f.select("n", "key")):
             assert_frame_equal(query(lazy).collect(), query(copy))
 
@@ -119,6 +121,48 @@ def test_sources_and_changes(space):
     assert table.lazy().filter(pl.col("key") == b"a").collect().rows() == [(b"a", 1.0, None)]
 
 
+@pytest.mark.parametrize("by_column", [False, True])
+@pytest.mark.parametrize("ours, theirs", [("i8", "f8"), ("f8", "i8"),
+                                          ("decimal(5,2)", "decimal(5,1)")])
+def test_key_types_that_clash_later(space, tmp_path, exchange, reads, ours, theirs, by_column):
+    with ms.open(tmp_path / "other", network=False) as node:
+        other = node.join(space.invite())
+        exchange(space, other)
+        table, rival = (site.table("t", {"n": int}, key={"g": str, "id": kind}, by_column=by_column)
+                        for site, kind in ((space, ours), (other, theirs)))
+        table.update(((g, i), (0,)) for g in "abc" for i in (1, 3))
+        rival["b", 2] = (7,)
+        lazy = table.lazy()
+        exchange(space, other)
+    two = pl.lit(2, lazy.collect_schema()["id"])
+    assert lazy.filter(g="b", id=two).collect().rows() == [("b", 2, 7)]
+    reads.clear()
+    assert lazy.filter(g="a").collect().height == sum(map(len, reads)) == 2
+
+
+@pytest.mark.parametrize("key", [None, {"key": str}])
+def test_a_table_that_was_replaced(space, key):
+    space.table("t", {"n": int}, key=key)["a"] = (1,)
+    lazy = space.table("t").lazy().filter(key="a")
+    space.drop("t")
+    assert lazy.collect().height == 0
+    space.table("t", {"n": int}, key={"part": int, "key": str})[1, "a"] = (2,)
+    with pytest.raises(Exception, match=r"call lazy\(\) again"):
+        lazy.collect()
+
+
+@pytest.mark.parametrize("schema", [None, {"n": int}])
+def test_constructors_that_ignore_the_stream(space, schema):
+    table = space.table("t", schema)
+    table["a"] = {"n": 1}
+    for make, remedy in ((pl.DataFrame, "to_polars"), (pl.LazyFrame, "to_polars"),
+                         (pd.DataFrame, "to_pandas")):
+        with pytest.warns(ms.ArgumentWarning, match=remedy):
+            make(table)
+    with pytest.raises(TypeError, match="to_pandas"):
+        pd.DataFrame(table.batches())
+
+
 def test_frames_without_keys(space, tmp_path):
     frame = pd.DataFrame({"n": [3, 1, 1], "s": ["é", None, ""]})
     frame.to_parquet(tmp_path / "f.parquet")
@@ -127,6 +171,8 @@ def test_frames_without_keys(space, tmp_path):
         table.load(source, generate_keys=True)
     pd.testing.assert_frame_equal(table.to_pandas(columns=["s", "n"]).reset_index(drop=True),
                                   pd.concat([frame[["s", "n"]]] * 4, ignore_index=True))
+    with pytest.raises(ms.Invalid, match="unnamed index"):
+        table.load(frame.set_axis(pd.date_range("2020", periods=3)), generate_keys=True)
     assert list(table.to_pandas(columns=[]).index) == list(table)
     with pytest.raises(ms.Invalid, match='"nope"'):
         table.to_pandas(columns=["nope"])

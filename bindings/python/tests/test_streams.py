@@ -108,6 +108,35 @@ def test_late_rows_decide_the_schema(space, fresh):
     assert kinds()["key"] == check(table, names=["n"]).kind("key") == "bytes"
 
 
+def test_table_objects_share_only_the_surveys_that_apply(space):
+    table, other = numbers(space), numbers(space.node.space("other"))
+    put_object(space, "x", {"extra": 1})
+    twin = space.table("twin", {"n": int, "s": str})
+    space.tag("v1")
+    for unrelated in (other, twin, space.table("t", {"n": int, "s": str, "extra": int})):
+        check(unrelated)
+        assert "extra" in list(check(table))
+    put_object(space, "x", {"more": 1})
+    with space.snapshot() as before:
+        del table["x"]
+        assert "more" not in list(check(table))
+        assert "more" in list(check(before["t"])) and "extra" in list(check(space.at("v1")["t"]))
+
+
+def test_a_client_process(space, run):
+    table = numbers(space)
+    assert run("""
+        import sys, meshsync as ms
+        space = ms.open(sys.argv[1], client=True).space("lab")
+        table = space.table("t")
+        before = table.batches(7)
+        table.load({"n": [1, 2], "s": ["", ""]}, generate_keys=True)
+        ms._core.Table(space, "t", None, None, None)._put("x", {"extra": 1})
+        print(sum(batch.rows for batch in before), *next(table.batches()))
+        """, space.node.path) == "40 key n s extra\n"
+    assert check(table).rows == 43
+
+
 def test_rules_and_expiry_hide_rows_and_their_members(space):
     table = numbers(space)
     table.put("brief", (0, ""), ttl=0.001)
@@ -167,11 +196,12 @@ def test_a_stream_resumes_and_does_not_pin_the_store(tmp_path):
 
 
 @pytest.mark.parametrize("tagged", [False, True])
-def test_an_erasure_reaches_an_open_stream(space, tagged):
+@pytest.mark.parametrize("size", [5, None])
+def test_an_erasure_reaches_an_open_stream(space, tagged, size):
     table = numbers(space)
     if tagged:
         space.tag("v1")
-    batches = (space.at("v1")["t"] if tagged else table).batches(5)
+    batches = (space.at("v1")["t"] if tagged else table).batches(size)
     table["031"] = (-1, "")
     space.erase("t", "030")
     assert [n for batch in batches for n in batch["n"]] == [n for n in range(40) if n != 30]
