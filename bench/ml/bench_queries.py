@@ -17,6 +17,7 @@ import harness
 import numpy
 import pandas
 import threadpoolctl
+from polars.io.plugins import register_io_source
 
 import meshsync as ms
 
@@ -46,7 +47,8 @@ def whole_table(space, flights, frame):
 
 
 def few_rows(space, flights, frame):
-    lazy = flights.lazy()
+    row = flights.columns(start=200000, limit=1).to_polars()
+    ready = register_io_source(lambda *pushed: iter([row]), schema=row.schema)
     with connect() as db:
         def ask(query, count, table):  # DuckDB finds the table among the local variables.
             assert db.sql(query.format('"table"')).to_arrow_table().num_rows == count
@@ -56,6 +58,9 @@ def few_rows(space, flights, frame):
             ask(limit, 5, flights)
 
         limit, by_key = "select * from {} limit 5", "select * from {} where id = 200000"
+        ask(limit, 5, flights.columns(limit=5))  # DuckDB imports its modules.
+        first, = milliseconds(lambda: ask(limit, 5, flights), rounds=1)
+        lazy = flights.lazy()
         cases = {
             "`LIMIT 5` from DuckDB": lambda: ask(limit, 5, flights),
             "A write, then `LIMIT 5`": after_write,
@@ -63,10 +68,15 @@ def few_rows(space, flights, frame):
                 lambda: ask(limit, 5, space.table("flights")),
             "`LIMIT 5` through `lazy()`": lambda: ask(limit, 5, lazy),
             "One key from DuckDB, through `lazy()`": lambda: ask(by_key, 1, lazy)}
-        full, column, *times = milliseconds(
-            flights.columns, lambda: flights.columns(names=["dep_delay"]), *cases.values())
+        full, column, engines, *times = milliseconds(
+            flights.columns, lambda: flights.columns(names=["dep_delay"]),
+            lambda: ask(by_key, 1, ready), *cases.values())
     return [*(harness.result(title, "ms", own, "one full read", full, at_most=0.05)
               for title, own in zip(cases, times, strict=True)),
+            harness.result("That query on a polars source of one ready row", "ms", engines,
+                           "one full read", full),
+            harness.result("`LIMIT 5`, first query after opening the node", "ms", first,
+                           "one full read", full, at_most=0.05),
             harness.result("Reading one column", "ms", column, "one full read", full)]
 
 

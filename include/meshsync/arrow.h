@@ -128,14 +128,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_table_to_arrow(
  * Open a stream of the rows that meshsync_table_to_arrow() would return, with the same schema. Its
  * memory does not grow with the number of rows.
  *
- * The call reads the first batch. The stream reads the others through its own snapshot of the same
+ * The stream reads each batch when it is asked for it, through its own snapshot of the same
  * state, so @p table, @p snapshot and @p options need not outlive the call. It resumes that
  * snapshot when it has expired, and omits the values that were erased before their batch is read.
  * It fails if the state was compacted or the node was closed. A transaction's snapshot cannot be
  * shared, so the call then reads all batches.
  *
  * Undeclared members and keys that are not UTF-8 make the schema depend on the rows. The first
- * stream of a table handle scans for them, and later ones check only the changes since. If there
+ * stream of a table in a process scans for them, and later ones check only the changes. If there
  * are any, the call reads all rows to find the types. Selecting declared columns of a table with a
  * typed key avoids both. The callbacks in @p options run only during the call, and the stream keeps
  * the merged rows in memory.

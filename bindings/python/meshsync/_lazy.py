@@ -16,27 +16,20 @@ from ._key_ranges import ALL_KEYS, KeyRange, key_ranges
 if TYPE_CHECKING:
     import polars
 
-_KEYS = 0
-
 
 def _stored(key: str | bytes | None) -> bytes:
     return key.encode("utf-8", "surrogateescape") if isinstance(key, str) else key or b""
 
 
-def _pack(table: Any, checked: set[bytes], values: list[Any], upper: bool) -> bytes:
+def _pack(table: Any, checked: set[tuple[Any, ...]], values: list[Any], upper: bool) -> bytes:
     """Encode a bound. Raises WrongType if keys of another type could lie on its wrong side."""
     if not table.key_kinds:
         return _stored(values[0]) + b"\0" * upper
-    for count in range(len(values)):
-        prefix = bytes(table._pack(tuple(values[:count]), False)) if count else b""
-        if prefix in checked:
-            continue
+    for prefix in {tuple(values[:count]) for count in range(len(values))} - checked:
         checked.add(prefix)
-        raw = _core.Table(table.space, table.name, table._snapshot, None, None)
         for reverse in (False, True):  # Keys sort by type first, so the two ends tell.
-            end = (None, prefix, None, None, reverse, 1)
-            for key, stored in zip(table._scan(_KEYS, end), raw._scan(_KEYS, end)):
-                if table._pack(key, True) != _stored(stored):
+            for key in table.keys(prefix=prefix or None, reverse=reverse, limit=1):
+                if table._pack(key, True) is key:  # It was returned in its stored form.
                     raise WrongType("the table has keys of several types")
     return bytes(table._pack(tuple(values), False))
 
@@ -112,7 +105,7 @@ class LazySource:
         frame = None
         for frame in self._frames(predicate, list(needed), limit):
             found = frame if predicate is None else frame.filter(predicate)
-            found = found if wanted else found.drop("*")  # Selecting nothing would lose the height.
+            found = found if wanted else found.drop("*")  # An empty selection has no rows.
             yield found if found.columns == wanted else found[:, wanted]
         if frame is None:
             yield self._empty[:, wanted]

@@ -122,7 +122,7 @@ def test_sources_and_changes(space):
 
 
 @pytest.mark.parametrize("by_column", [False, True])
-@pytest.mark.parametrize("ours, theirs", [("i8", "f8"), ("f8", "i8"),
+@pytest.mark.parametrize("ours, theirs", [("i8", "f8"), ("decimal(5,2)", "i8"),
                                           ("decimal(5,2)", "decimal(5,1)")])
 def test_key_types_that_clash_later(space, tmp_path, exchange, reads, ours, theirs, by_column):
     with ms.open(tmp_path / "other", network=False) as node:
