@@ -72,6 +72,7 @@ struct connector_outages {
 /* What holds a connector up, for 'connector skip'. All zeros means nothing. */
 struct connector_obstacle {
     char event[96];        /* Sink: the id of the oldest unsettled event. */
+    uint64_t suspects;     /* Sink: the driver may have sent this many events as one batch. */
     uint64_t transactions; /* Source: the node has refused one of this many next transactions. */
     bool isolated;         /* Source: it is the first of them. */
 };

@@ -23,6 +23,10 @@ bool sink_window_send(struct sink *sink)
     struct sink_window *window = &sink->window;
     struct sink_mark *mark = sink->made;
     const bool between = mark->lsn == 0 || mark->lsn != window->lsn;
+    const struct connector_obstacle *skip = &sink->connector->skip;
+    if (window->first != NULL && skip->suspects > 0) { /* 'connector skip' tries each alone. */
+        return sink_window_flush(sink);
+    }
     if (window->first != NULL && window->bytes + mark->bytes > SINK_WINDOW_BYTES_MAX) {
         /* Split a transaction only if no earlier batch can make space for the rest. */
         return !(between || window->bytes <= window->batch_bytes) || sink_window_flush(sink);
@@ -36,7 +40,7 @@ bool sink_window_send(struct sink *sink)
     window->batch_bytes += mark->bytes;
     window->lsn = mark->lsn;
     sink->made = NULL;
-    if (strcmp(mark->id, sink->connector->skip.event) == 0) {
+    if (skip->suspects == 0 && strcmp(mark->id, skip->event) == 0) {
         return window_leave_out(sink, mark);
     }
     return connector_send(sink->connector, sink->line.data, sink->line.len);
@@ -57,6 +61,10 @@ static bool window_settle(struct sink *sink)
 {
     struct sink_mark *mark = sink->window.first;
     bool good = true;
+    struct connector_obstacle *skip = &sink->connector->skip;
+    if (skip->suspects > 0 && (--skip->suspects == 0 || mark->rejected)) {
+        *skip = (struct connector_obstacle){.suspects = 0};
+    }
     sink->window.first = mark->next;
     sink->window.bytes -= mark->bytes;
     sink->acked.cursor = mark->cursor;

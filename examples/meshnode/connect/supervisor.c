@@ -493,6 +493,10 @@ static void *supervisor_run(void *user)
         }
         (void)pthread_mutex_unlock(&own->lock);
         const uint64_t pause_ms = supervisor_attempt(own);
+        if (own->connector.skip.suspects > 0 && own->outcome >= OUTCOME_RETRY) {
+            meshsync_error nothing;
+            (void)supervisor_skip(own, &nothing); /* The oldest event has now failed by itself. */
+        }
         const uint64_t due_ms = pause_ms != UINT64_MAX ? monotonic_ms() + pause_ms : UINT64_MAX;
         own->outcome = OUTCOME_NONE;
         own->connector.space = NULL;
