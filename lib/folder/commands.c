@@ -21,7 +21,7 @@ enum {
 meshsync_status msy_folder_drain(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
     uint64_t waited_ms = 0;
-    folder->is_hurried = true;
+    folder->is_hurried = folder->awaits_guard = true;
     folder->hurried_ms = msy_clock_unix_ms();
     for (int i = 0; i < COMMANDS_STEPS; i++) {
         (void)msy_folder_step(folder, entry);

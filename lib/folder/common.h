@@ -121,6 +121,7 @@ struct msy_folder {
     uint64_t missing_ms;   /* When a file last went missing, or was found under a new name. */
     bool is_hurried;       /* A caller waits, so closed files need no time to settle, */
     uint64_t hurried_ms;   /* if they were written before this Unix time. */
+    bool awaits_guard;     /* The guard has not reviewed its holds since that call. */
     uint64_t watched_ms;   /* The Unix time up to which inotify events have been read. */
     uint64_t copying_ms;   /* Until when an old copy may still be arriving, or 0. */
     uint64_t released;     /* Number of files released so far. */

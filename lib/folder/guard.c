@@ -17,6 +17,7 @@ enum {
     GUARD_MEMORY_MS = 3600 * 1000, /* How long a late successor can end a hold. */
     GUARD_PAUSE_MS = 2000,         /* A deletion that has not grown for this long is complete. */
     GUARD_PAUSES_MAX = 30,
+    GUARD_TICK_MS = 10,           /* The times of files lag behind the clock by up to one tick. */
     GUARD_SERIES_MAX = 256,       /* Further series displace the smallest. */
     GUARD_SEARCH_ENTRIES = 65536, /* Directory entries to read for one decision. */
     GUARD_BYSTANDERS_MAX = 4      /* Small files that may be deleted beside a held deletion. */
@@ -51,7 +52,6 @@ struct msy_folder_guard {
 
     /* The rest is not stored. */
     uint64_t stopped_ms; /* The Unix time of the last work before this run, until the first rest. */
-    uint64_t hurried_ms; /* The last of the folder's that was served. */
     uint64_t rested_ms;  /* The last Unix time at which no deletion awaited a decision. */
     uint64_t pause_ms, pauses, paused_files, review_ms;
     uint64_t replaced_bytes; /* Queued files that the totals of the folder still include. */
@@ -324,7 +324,7 @@ static bool guard_is_replaced(struct guard_round *round, struct msy_successor_se
     /* A successor counts once, or each shard of a data set would replace the one before it. In a
      * rotation, the last decision may have seen the successor before the deletion was noticed. */
     const uint64_t counted_ms = series->has_rotated ? series->previous_ms : series->decided_ms;
-    from_ms = counted_ms > from_ms ? counted_ms : from_ms;
+    from_ms = counted_ms > from_ms + GUARD_TICK_MS ? counted_ms - GUARD_TICK_MS : from_ms;
     queued->after_ms = from_ms > queued->after_ms ? from_ms : queued->after_ms;
     if (search->budget == 0) {
         return false;
@@ -607,8 +607,8 @@ bool msy_folder_guard_decide(struct msy_folder *folder)
     if (!msy_folder_ok(folder) || folder->is_guard_known || !folder->may_delete) {
         return true;
     }
-    const bool may_pause = !folder->is_erasing && !folder->no_guard && !folder->is_hurried &&
-                           folder->hurried_ms == guard->hurried_ms;
+    const bool may_pause =
+        !folder->is_erasing && !folder->no_guard && !folder->is_hurried && !folder->awaits_guard;
     if (!may_pause || msy_clock_mono_ms() >= guard->pause_ms) {
         guard_assess(folder, &round);
         if (!may_pause || !guard_pauses(&round)) {
@@ -723,7 +723,7 @@ static bool guard_review_holds(struct msy_folder *folder)
         guard_release(folder, NULL);
         return true;
     }
-    if (start_ms < guard->review_ms && folder->hurried_ms == guard->hurried_ms) {
+    if (start_ms < guard->review_ms && !folder->awaits_guard) {
         return false;
     }
     for (uint32_t i = 0; i < guard->count && msy_folder_yield(folder); i++) {
@@ -751,7 +751,7 @@ bool msy_folder_guard_review(struct msy_folder *folder)
     const bool has_held = folder->progress.totals.held > 0 && folder->may_delete;
     const bool has_released = has_held && guard_review_holds(folder);
     folder->held_renames = has_held ? folder->held_renames : 0;
-    guard->hurried_ms = folder->hurried_ms;
+    folder->awaits_guard = false;
     guard->stopped_ms = UINT64_MAX;
     guard->rested_ms = msy_clock_unix_ms();
     if (guard->is_dirty) {

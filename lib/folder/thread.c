@@ -105,6 +105,7 @@ static bool thread_serve(struct msy_folders *folders, struct msy_folder_slot *sl
     folder->is_hurried = slot->syncs_taken != slot->syncs_wanted;
     if (folder->is_hurried) {
         folder->hurried_ms = msy_clock_unix_ms();
+        folder->awaits_guard = true;
         folder->later_ms = 0;
         folder->scan_ms = slot->wants_scan ? 0 : folder->scan_ms;
         slot->syncs_taken = slot->syncs_wanted;

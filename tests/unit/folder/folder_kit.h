@@ -34,6 +34,7 @@ extern struct shim {
     _Atomic bool lacks_ctime, lacks_watches;
     _Atomic int free_bytes;    /* What the folder threads see of the disk, unless it is 0. */
     _Atomic int minutes_ahead; /* Of the wall clock of the folder threads. */
+    _Atomic int64_t fixed_ms;  /* The time at which that clock stands still, unless it is 0. */
     /* The process is killed, or the disk is full, when one of these counts down to 0. */
     _Atomic int kill_at, fail_at;
     /* Called before and after each rename of a user's path. */

@@ -45,6 +45,10 @@ int wrap_clock_gettime(clockid_t clock, struct timespec *now)
     if (clock == CLOCK_REALTIME && shim.minutes_ahead != 0 && shim_is_folder_thread()) {
         now->tv_sec += 60 * shim.minutes_ahead;
     }
+    const int64_t fixed_ms = shim.fixed_ms;
+    if (clock == CLOCK_REALTIME && fixed_ms != 0 && shim_is_folder_thread()) {
+        *now = (struct timespec){fixed_ms / 1000, fixed_ms % 1000 * 1000000};
+    }
     return result;
 }
 

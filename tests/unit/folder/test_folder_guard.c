@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A folder holds mistaken deletions by their size, and lets ordinary and unrelated ones pass. The
  * node is not started, so it sees the directory only when a test syncs it. */
+#include <time.h>
+
 #include "unit/folder/folder_kit.h"
 
 enum { MIB = 1 << 20, LARGE = 20 * MIB };
@@ -126,6 +128,18 @@ static void test_rotation(void **state)
         }
         (void)hosts_end(state);
     }
+}
+
+static void test_two_syncs_in_one_millisecond(void **state)
+{
+    (void)state;
+    begin();
+    save("step-0", LARGE);
+    assert_int_equal(held(), 0);
+    shim.fixed_ms = (time(NULL) + 60) * 1000;
+    assert_int_equal(held_after_removing("step-0"), 1);
+    save("step-1", LARGE - 1);
+    assert_int_equal(held(), 0);
 }
 
 static void test_a_late_rotation_hides_no_mistake(void **state)
@@ -258,6 +272,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_a_mistake_beside_other_work, hosts_end),
         cmocka_unit_test_teardown(test_a_slow_deletion_with_restarts, hosts_end),
         cmocka_unit_test_teardown(test_rotation, hosts_end),
+        cmocka_unit_test_teardown(test_two_syncs_in_one_millisecond, hosts_end),
         cmocka_unit_test_teardown(test_a_late_rotation_hides_no_mistake, hosts_end),
         cmocka_unit_test_teardown(test_what_counts_as_a_successor, hosts_end),
         cmocka_unit_test_teardown(test_a_checkpoint_that_was_set_aside, hosts_end),
