@@ -121,6 +121,25 @@ def poison_in_batch(checks, place):
                     for request in receiver.requests), "batches are signed and typed")
 
 
+def skip_in_batch(checks, place):
+    receiver = Receiver(lambda body: (500 if b"c/k3" in body else 200, {}))
+    script = place.write("later.sh", "if grep -q c/k3; then exit 75; fi\n")
+    node = new_node(place, "skip").configure(
+        section("sink", "hook", driver="webhook", url=receiver.url, batch=5),
+        section("sink", "run", driver="exec", command=f"/bin/sh {script}")).start()
+    node.must("txn", "s", data="".join(
+        json.dumps({"op": "put", "collection": "c", "key": f"k{i}", "value": 1}) + "\n"
+        for i in range(8)))
+    for name in ("hook", "run"):
+        wait(lambda n=name: node.json("connector", "skip", n).code == 0)
+        checks.equal([x["key"] for x in wait(lambda n=name: node.dead_letters(n))], ["k3"],
+                     f"{name} skips the event that fails by itself")
+    wait(lambda: node.connector("hook")["processed"] == 7)
+    checks.equal([[event["data"]["key"] for event in json.loads(body)]
+                  for _, body in receiver.requests if b"c/k3" not in body],
+                 [["k0"], ["k1"], ["k2"], ["k4", "k5", "k6", "k7"]], "batches resume after it")
+
+
 def retry_after(checks, place):
     script = iter([lambda: (429, {"Retry-After": 1}),
                    lambda: (503, {"Retry-After": email.utils.formatdate(time.time() + 2,
@@ -197,7 +216,7 @@ def settings(checks, place):
 def test(checks):
     with Place("webhook") as place:
         concurrently(checks, [signatures_and_rotation, poison_in_batch, retry_after, responses,
-                              private_ca, settings], place)
+                              skip_in_batch, private_ca, settings], place)
 
 
 if __name__ == "__main__":

@@ -102,6 +102,26 @@ static bool sink_burst(struct sink *sink, enum sink_pause *pause)
     return good;
 }
 
+/* A trigger's batch fails as a whole. Returns how many events it may have, or 0 for only one. */
+static uint64_t sink_count_suspects(const struct sink *sink)
+{
+    enum { SUSPECTS_MAX = 10000 }; /* A webhook's largest batch, and more than 2 MiB of events. */
+    const struct connector_settings *settings = sink->settings;
+    const bool exec = strcmp(settings->driver, "exec") == 0;
+    uint64_t most = exec ? SUSPECTS_MAX : 0;
+    uint64_t count = 0;
+    for (size_t i = 0; i < settings->passed_count; i++) {
+        if (strcmp(settings->passed[i].key, "batch") == 0 &&
+            (exec || strcmp(settings->driver, "webhook") == 0)) {
+            most = strtoull(settings->passed[i].value, NULL, 10);
+        }
+    }
+    for (const struct sink_mark *at = sink->window.first; at != NULL && count < most; count++) {
+        at = at->next;
+    }
+    return count > 1 ? count : 0;
+}
+
 /* A replica would delete a key that its reset lacks, so only a trigger may skip one. */
 static void sink_report_obstacle(const struct sink *sink)
 {
@@ -112,6 +132,7 @@ static void sink_report_obstacle(const struct sink *sink)
          (oldest->kind == SINK_SNAPSHOT && (strcmp(sink->settings->driver, "exec") == 0 ||
                                             strcmp(sink->settings->driver, "webhook") == 0)))) {
         (void)snprintf(obstacle.event, sizeof obstacle.event, "%s", oldest->id);
+        obstacle.suspects = sink_count_suspects(sink);
     }
     connector_held_by(sink->connector, &obstacle);
 }
