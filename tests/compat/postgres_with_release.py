@@ -15,7 +15,7 @@ from postgres_kit import Database
 from postgres_sink_cases import create, put, table, write
 from servers import Postgres
 from test_postgres_capture import ALL, mark, names, settled, tables
-from test_postgres_sink import has, says
+from test_postgres_sink import has, resynced, says
 
 
 def released_node(place, name, program):
@@ -98,10 +98,31 @@ def moved_after_change(checks, server, program):
     moved(checks, server, program, "after_change", True)
 
 
+def moved_beside_stale_peer(checks, server, program):
+    """The release's resync leaves no version, and the only peer is behind too."""
+    db = Database(server, "stale_peer")
+    sink = section("sink", "pg", driver="postgres", conninfo_file=db.conninfo)
+    first = released_node(server.place, db.name, program)
+    create(first, "t")
+    write(first, put("a", 1))
+    db.node = second = server.place.node("stale2", None).join(first.start()).start()
+    db.holds(checks, "t", {"a": 1}, "the second node has joined")
+    second.stop()
+    write(first, put("b", 2))
+    first.configure(sink).must("reload")
+    has(checks, db, {"a": 1, "b": 2}, "the release writes")
+    first.stop()
+    server.place.node("stale3", None).join(second.configure(sink).start()).start()
+    resynced(checks, db, second)
+    assert "b" in table(db, "t"), "a node that is behind deleted a live row"
+    db.warns(checks, "may never have seen")
+
+
 def test(checks):
     program = str(Path(releases.built(sys.argv.pop(1), "build/meshnode-postgres"), "meshnode"))
     with Place("postgres-upgrade") as place:
-        concurrently(checks, [pipeline, moved_after_reset, moved_after_change],
+        concurrently(checks, [pipeline, moved_after_reset, moved_after_change,
+                              moved_beside_stale_peer],
                      Postgres(place, autovacuum="off").start(), program)
 
 

@@ -138,25 +138,50 @@ def exclusions(checks, server):
 
 
 def exclusions_of_unseen_partitions(checks, server):
-    db = Database(server, "unseen", tables("t") + """
-        create table r (id int primary key, v text) partition by list (id);""" + ALL)
-    db.capture(exclude_tables="r")
+    """Tables join and leave excluded parents during one stop of the source."""
+    parted = "(id int primary key, v text) partition by list (id);"
+    db = Database(server, "unseen", tables("t", "staged", "base", "altered") + f"""
+        create table r {parted} create table archive {parted}
+        create table a9 partition of archive for values in (9); insert into a9 values (9);
+        alter table altered alter v set default 'b'; {ALL} with (publish_via_partition_root)""")
+    db.capture(exclude_tables="r, base")
     settled(checks, db)
     db.halt()
     detach = ("create table r{0} partition of r for values in ({0}); insert into r values ({0});"
               "alter table r detach partition r{0};")
-    db.sql(f"{detach.format(1)} begin; {detach.format(2)} commit;" + tables("alike"))
-    db.capture(exclude_tables="r")
-    db.warns(checks, "public.r1, public.r2")
-    db.mirrors(checks, "another table with the same columns", "alike")
+    db.sql(f"""{detach.format(1)} begin; {detach.format(2)} alter table r2 add n int; commit;
+        alter table r1 rename v to w;
+        {detach.format(3)} alter table archive attach partition r3 for values in (3);
+        create table r4 partition of r for values in (4) partition by list (id);
+        create table leaf partition of r4 default; insert into r values (4);
+        alter table r detach partition r4;
+        alter table r attach partition staged default; insert into r values (5);
+        alter table r detach partition staged; drop table r;
+        create table heir (own int primary key) inherits (base);
+        insert into heir values (1, 'a', 1); alter table heir no inherit base;
+        alter table archive detach partition a9; alter table altered alter id type bigint;
+        insert into altered values (2); {tables("alike")}
+        create table defaults (id serial primary key, v text default 'a');
+        insert into defaults default values""")
+    node = db.capture(exclude_tables="r, base")
+    innocent = {"t", "alike", "defaults", "a9", "altered"}
+    for name in innocent:
+        db.mirrors(checks, "a table with proof of its origin", name)
     settled(checks, db)
-    checks.equal(names(db), {"t", "alike"}, "partitions that came and left during a stop")
-    node = db.capture(exclude_tables="public.r")
-    db.mirrors(checks, "a new pattern releases them", "r1")
+    assert names(db) == {*innocent, "staged", "archive"}, names(db)
+    checks.equal({"3", "5"} & {*node.values("archive"), *node.values("staged")}, set(),
+                 "no row arrives through a captured table")
+    db.warns(checks, "public.r1 may have been detached")
+    db.capture(exclude_tables="r, base, alike", allow_tables="r1, archive, base")
+    for name in ("r1", "archive"):
+        db.mirrors(checks, "allow_tables releases a table", name)
+    db.warns(checks, "already copied from public.alike")
     settled(checks, db)
     mark(db, "r1")
     node.must("connector", "resync", "pg")
     db.mirrors(checks, "also in a resync", "r1")
+    settled(checks, db)
+    checks.equal(names(db), {*innocent, "staged", "archive", "r1"}, "the others stay held")
     db.halt()
 
 

@@ -369,6 +369,96 @@ def safety_earlier_tables(checks, server):
     has(checks, db, {"a": 2, "b": 1}, "the loss of a temporary ledger loses no row")
 
 
+def resynced(checks, db, node):
+    before = db.sql("select version from t where key = 'a'")
+    node.must("connector", "resync", "pg")
+    db.expect(checks, lambda: db.sql("select version from t where key = 'a'") != before
+              and node.connector("pg")["lag_ms"] == 0, True, "the resync ends")
+
+
+def safety_unproven_rows(checks, server):
+    """No ledger says what the first node wrote, and its resync leaves no version in the rows."""
+    db, first, second, sink = two_nodes(checks, server, "safe_unproven")
+    space = first.must("space", "list").one()["id"]
+    db.sql(f"""create table t ({SHAPE}); create role humble login; grant all on t to humble;
+        comment on table t is 'meshsync sink pg of space {space[:16]}'""")
+    db.login("humble")
+    second.stop()
+    write(first, put("live", 1))
+    first.configure(sink).must("reload")
+    wanted = {"a": 1, "live": 1}
+    has(checks, db, wanted, "the first node writes")
+    first.stop()
+    db.node = second.configure(sink).start()
+    write(second, put("copied", 1))
+    resynced(checks, db, second)
+    assert "live" in table(db, "t"), "a node that is behind deleted a live row"
+    db.warns(checks, "1 in all")
+    write(second, put("streamed", 1))
+    has(checks, db, {**wanted, "copied": 1, "streamed": 1}, "the sink continues")
+    db.sql("create table saved as table t")
+    write(second, *({"op": "del", "collection": "t", "key": key} for key in ("copied", "streamed")))
+    has(checks, db, wanted, "deletes arrive")
+    db.sql("insert into t table saved on conflict do nothing; grant all on schema public to humble")
+    server.place.node("safe_unproven3", None).join(second).start()
+    resynced(checks, db, second)
+    has(checks, db, wanted, "with a new ledger and a stale peer, only proven rows are deleted")
+    second.configure(sink + "unproven_rows = delete\n").must("reload")
+    resynced(checks, db, second)
+    has(checks, db, {"a": 1}, "the remedy")
+    db.warns(checks, "in all", False)
+
+
+def safety_changes_during_resync(checks, server):
+    db = Database(server, "safe_during", f"""create table big ({SHAPE}); create table gate (k text);
+        create function gate() returns trigger language plpgsql as $$begin
+            if new.key in (table gate) then raise disk_full using message = 'closed'; end if;
+            return new; end$$;
+        create trigger gate before insert on big for each row execute function gate()""")
+    node = db.run("sink")
+    create(node, "big", "t")
+    write(node, put("old", 1), *(put(f"{i:02}", "x" * 30000, "big") for i in range(60)))
+    has(checks, db, {"old": 1}, "the first copy")
+    db.sql("insert into gate values ('00'), ('59'); insert into big values ('stale')")
+    node.must("connector", "resync", "pg")
+    db.reports(checks, "closed")
+    write(node, put("new", 1), {"op": "del", "collection": "t", "key": "old"})
+    node.stop()
+    db.sql("delete from gate where k = '00'")
+    node.start()
+    has(checks, db, {"new": 1}, "changes overtake the resync of another table")
+    db.sql("delete from gate")
+    db.expect(checks, lambda: db.sql("select count(*) from big"), "60", "the resync ends")
+    write(node, put("later", 1))
+    has(checks, db, {"new": 1, "later": 1}, "it keeps these changes")
+    node.stop()
+    db.sql("drop table t")
+    write(node.start(), put("last", 1))
+    has(checks, db, {"new": 1, "later": 1, "last": 1}, "a table that was dropped during a stop")
+
+
+def safety_restored_database(checks, server):
+    db = Database(server, "safe_restored")
+    node = db.run("sink")
+    create(node, "t")
+    write(node, put("a", 1))
+    has(checks, db, {"a": 1}, "the first copy")
+    ledger = db.sql("select relid::regclass from pg_stat_user_tables where relname ~ 'meshsync~'")
+    db.sql(f"create table t0 as table t; create table ledger0 as table {ledger}")
+    restore = (f"begin; truncate {ledger}, t; insert into t table t0;"
+               f"insert into {ledger} table ledger0; commit")
+    write(node.restart(), put("b", 1))
+    has(checks, db, {"a": 1, "b": 1}, "a row after the backup")
+    checks.that("has lost rows" not in db.log(), "a restart needs no resync", db.log())
+    for change in (restore, f"drop table t, {ledger}"):
+        node.stop()
+        db.sql(change)
+        node.start()
+        has(checks, db, {"a": 1, "b": 1}, f"during a stop: {change}")
+    db.sql(restore)
+    has(checks, db, {"a": 1, "b": 1}, "a restore that ends no connection")
+
+
 def safety_check(checks, server):
     db = Database(server, "safe_check", "create table theirs (id int); create role idle login")
     node = db.run("sink")
@@ -398,7 +488,8 @@ def safety_check(checks, server):
 
 CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safety_earlier_tables,
          safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
-         safety_check, safety_old_copy, safety_chains, safety_renamed,
+         safety_check, safety_old_copy, safety_chains, safety_renamed, safety_unproven_rows,
+         safety_changes_during_resync, safety_restored_database,
          safety_renamed_while_running, safety_interrupted_resync, *[safety_crashed_owner] * SOAK]
 
 

@@ -461,7 +461,11 @@ static enum pg_status table_admit(struct pg_source *source, struct pg_capture *c
 {
     struct pg_table *table = &capture->table;
     const char *pattern = json_string_value(json_object_get(source->excluded, capture->id));
+    const char *doubted = json_string_value(json_object_get(source->doubted, capture->id));
     if (pattern != NULL) {
+        if (json_object_get(source->known, capture->id) != NULL) {
+            text_printf(&source->exposed, "%s%s", source->exposed.len > 0 ? ", " : "", table->name);
+        }
         text_printf(&capture->trouble, "is excluded by \"%s\"", pattern);
         return PG_EXCLUDED;
     }
@@ -472,6 +476,13 @@ static enum pg_status table_admit(struct pg_source *source, struct pg_capture *c
         return PG_EXCLUDED;
     }
     source->fingerprint ^= capture->fingerprint;
+    if (doubted != NULL) {
+        text_printf(&capture->trouble,
+                    "table %s is not copied, because %s may have been detached from an excluded "
+                    "table; list it in exclude_tables or allow_tables",
+                    table->name, doubted);
+        return PG_UNFIT;
+    }
     const char *problem = table_problem(source, table, capture->row);
     if (problem != NULL) {
         text_printf(&capture->trouble, "table %s %s, or list \"%s\" in exclude_tables", table->name,

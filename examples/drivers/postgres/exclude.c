@@ -2,7 +2,7 @@
 /*
  * Decides which tables are excluded. A pattern follows each table that it has matched: by oid, and,
  * because a restored dump has other oids, by its latest name. Members of the space can read this
- * memory, so it consists of hashes.
+ * memory, so it has hashes in place of names.
  */
 #include <fnmatch.h>
 #include <inttypes.h>
@@ -10,28 +10,16 @@
 
 #include "drivers/postgres/source.h"
 
-enum { L_OID, L_NAME, L_ABOVE_OID, L_ABOVE_NAME, L_ABOVE_PARTITIONED, L_SUSPECTED };
+enum { L_OID, L_NAME, L_ABOVE_OID, L_ABOVE_NAME, L_ABOVE_PARTITIONED };
 
-/* Pairs each table of the database with itself and with each of its ancestors. The server keeps no
- * record of a former parent. But DETACH PARTITION updates every column, so such a table is
- * suspected to stem from each partitioned table with the same columns. */
+/* Pairs each table of the database with itself and with each of its ancestors. */
 static const char lineage_sql[] =
     "WITH RECURSIVE named AS (SELECT c.oid, nspname || '.' || relname AS name, relkind"
     "  FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
     "  WHERE relkind IN ('r', 'p', 'f') AND relpersistence <> 't' AND c.oid >= 16384),"
-    " shapes AS MATERIALIZED (SELECT c.oid, relkind, shape, updated AND NOT relispartition AS loose"
-    "  FROM pg_class c JOIN pg_attribute s ON s.attrelid = c.oid AND s.attnum = -1, LATERAL (SELECT"
-    "   array_agg((u.attname, u.atttypid)::text ORDER BY u.attname) AS shape,"
-    "   NOT bool_or(u.xmin = s.xmin AND u.cmin = s.cmin) AS updated"
-    "   FROM pg_attribute u WHERE u.attrelid = c.oid AND u.attnum > 0 AND NOT u.attisdropped) a"
-    "  WHERE c.oid >= 16384 AND (relkind = 'p' OR relkind = 'r' AND NOT relispartition)),"
-    " links (child, parent, weak) AS MATERIALIZED (SELECT inhrelid, inhparent, false"
-    "  FROM pg_inherits UNION ALL SELECT c.oid, p.oid, true FROM shapes c JOIN shapes p"
-    "  ON c.loose AND p.relkind = 'p' AND c.oid <> p.oid AND c.shape = p.shape),"
-    " up (id, name, above, suspected) AS (SELECT oid, name, oid, false FROM named UNION"
-    "  SELECT id, name, parent, suspected OR weak FROM up JOIN links ON child = above) "
-    "SELECT id, up.name, above, a.name, a.relkind = 'p', suspected FROM up"
-    " JOIN named a ON a.oid = above "
+    " up (id, name, above) AS (SELECT oid, name, oid FROM named UNION"
+    "  SELECT id, name, inhparent FROM up JOIN pg_inherits ON inhrelid = above) "
+    "SELECT id, up.name, above, a.name, a.relkind = 'p' FROM up JOIN named a ON a.oid = above "
     "ORDER BY id, above";
 
 bool pg_next_pattern(const char **list, const char *separators, struct text *pattern)
@@ -89,20 +77,6 @@ static const char *exclude_oid_key(const struct pg_source *source, const char *o
     return exclude_key(text);
 }
 
-/* A suspicion does not exclude a table that is older than the pattern, or is captured already. */
-static bool exclude_spares(struct pg_source *source, const json_t *before, json_t *now,
-                           const char *oid)
-{
-    char key[24];
-    (void)snprintf(key, sizeof key, "-%s", exclude_oid_key(source, oid));
-    const bool spared = before == NULL || json_object_get(before, key) != NULL ||
-                        json_object_get(source->known, oid) != NULL;
-    if (spared) {
-        (void)pg_json_set(now, key, json_true());
-    }
-    return spared;
-}
-
 /* Returns whether the pattern matches a table, or has ever done so. */
 static bool exclude_apply(struct pg_source *source, const PGresult *tables, const json_t *memory,
                           const char *pattern, json_t *by_name)
@@ -113,17 +87,13 @@ static bool exclude_apply(struct pg_source *source, const PGresult *tables, cons
         const char *oid = PQgetvalue(tables, row, L_OID);
         const char *above = PQgetvalue(tables, row, L_ABOVE_NAME);
         const char *above_oid = PQgetvalue(tables, row, L_ABOVE_OID);
-        const bool suspected = pg_is_true(tables, row, L_SUSPECTED);
         const bool named = exclude_matches(pattern, above);
         if (!named && json_object_get(before, exclude_key(above)) == NULL &&
             json_object_get(before, exclude_oid_key(source, above_oid)) == NULL) {
             continue;
         }
         now = now != NULL ? now : pg_json_child(source->followed, exclude_key(pattern));
-        if (suspected && exclude_spares(source, before, now, oid)) {
-            continue;
-        }
-        if (named && !suspected) {
+        if (named) {
             (void)pg_json_set(by_name, oid, json_true());
         }
         (void)pg_json_set(now, exclude_oid_key(source, oid), json_true());
@@ -162,6 +132,126 @@ static void exclude_list(struct pg_source *source, const PGresult *tables, const
     text_fini(&word);
 }
 
+/* ---- Tables of unknown origin ----
+ * A table can join and leave an excluded parent between two checks, and neither the catalog nor the
+ * stream names a former parent. But leaving updates each inherited column in pg_attribute. A column
+ * that is unchanged since the table's creation, or since the last check, thus clears the table. */
+
+enum { O_OID, O_NAME, O_PARENT_KIND, O_CHILD, O_ANY_ORIGINAL, O_ALL_ORIGINAL, O_AT_ONCE, O_STAMPS };
+
+/* CREATE TABLE writes the system columns, and stores the defaults one command later. */
+static const char origin_sql[] =
+    "SELECT c.oid, nspname || '.' || relname,"
+    " CASE WHEN relkind = 'p' THEN 'partitions' WHEN relhassubclass THEN 'heirs' END,"
+    " c.oid IN (SELECT inhrelid FROM pg_inherits), a.*"
+    " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
+    " JOIN pg_attribute s ON s.attrelid = c.oid AND s.attnum = -1, LATERAL (SELECT"
+    "  bool_or(original), bool_and(original), bool_and(u.xmin = s.xmin),"
+    "  jsonb_object_agg(u.xmin::text, 1) FROM pg_attribute u, LATERAL (SELECT u.xmin = s.xmin AND"
+    "   u.cmin::text::int8 - s.cmin::text::int8 IN (0, 1) AS original) o"
+    "  WHERE u.attrelid = c.oid AND u.attnum > 0 AND NOT u.attisdropped HAVING count(*) > 0) a"
+    " WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384";
+
+/* `last` is true if the table had a parent at the last check, or has its columns' stamps then. */
+static bool origin_is_clear(const struct pg_source *source, const PGresult *origins, int row,
+                            const json_t *last, json_t *stamps)
+{
+    const json_t *kinds = json_object_get(source->followed, "parents");
+    const bool captured = json_object_get(source->known, PQgetvalue(origins, row, O_OID)) != NULL;
+    const bool child = pg_is_true(origins, row, O_CHILD);
+    /* Unlike a partition, an inheritance child can have columns of its own. */
+    const bool strict = !captured && json_object_get(kinds, "heirs") != NULL;
+    for (void *at = json_object_iter(stamps); at != NULL; at = json_object_iter_next(stamps, at)) {
+        if (json_object_get(last, json_object_iter_key(at)) != NULL) {
+            return true;
+        }
+    }
+    return json_is_true(last) ||
+           pg_is_true(origins, row, strict ? O_ALL_ORIGINAL : O_ANY_ORIGINAL) ||
+           (child && pg_is_true(origins, row, O_AT_ONCE)) ||
+           ((child || captured) && json_object_size(kinds) == 0);
+}
+
+/* Returns the oids of the tables in allow_tables, and of those below them. */
+static json_t *origin_allowed(const struct pg_source *source, const PGresult *tables)
+{
+    json_t *allowed = pg_json(json_object());
+    struct text pattern = {0};
+    for (const char *list = source->allow_tables; pg_next_pattern(&list, ", \t", &pattern);) {
+        for (int row = 0; row < PQntuples(tables); row++) {
+            if (exclude_matches(text_str(&pattern), PQgetvalue(tables, row, L_ABOVE_NAME))) {
+                (void)pg_json_set(allowed, PQgetvalue(tables, row, L_OID), json_true());
+            }
+        }
+    }
+    text_fini(&pattern);
+    return allowed;
+}
+
+/* Extends the doubt to the tables below, and then to those that may publish their rows. */
+static void origin_spread(struct pg_source *source, const PGresult *tables)
+{
+    json_t *held = pg_json_child(source->followed, "doubted");
+    for (int row = 0; row < PQntuples(tables); row++) {
+        const char *oid = PQgetvalue(tables, row, L_OID);
+        json_t *cause = json_object_get(source->doubted, PQgetvalue(tables, row, L_ABOVE_OID));
+        if (cause != NULL) {
+            (void)pg_json_set(source->doubted, oid, json_incref(cause));
+            (void)pg_json_set(held, exclude_oid_key(source, oid), json_true());
+            (void)pg_json_set(held, exclude_key(PQgetvalue(tables, row, L_NAME)), json_true());
+        }
+    }
+    for (int row = 0; row < PQntuples(tables); row++) {
+        json_t *cause = json_object_get(source->doubted, PQgetvalue(tables, row, L_OID));
+        if (cause != NULL && pg_is_true(tables, row, L_ABOVE_PARTITIONED)) {
+            (void)pg_json_set(source->doubted, PQgetvalue(tables, row, L_ABOVE_OID),
+                              json_incref(cause));
+        }
+    }
+}
+
+/* The first check of a database clears its tables, because they are older than the exclusions. */
+static void origin_load(struct pg_source *source, const PGresult *tables, const json_t *memory)
+{
+    PGresult *origins = pg_query(source->sql, origin_sql, NULL, NULL);
+    const json_t *held = json_object_get(memory, "doubted");
+    const json_t *before = json_object_get(memory, exclude_oid_key(source, "cleared"));
+    json_t *cleared = pg_json_child(source->followed, exclude_oid_key(source, "cleared"));
+    json_t *kinds = pg_json_child(source->followed, "parents");
+    json_t *allowed = origin_allowed(source, tables);
+    json_t *earlier = json_object_get(memory, "parents"); /* A parent may have been dropped. */
+    (void)pg_json(earlier == NULL || json_object_update(kinds, earlier) == 0 ? kinds : NULL);
+    for (int row = 0; row < PQntuples(origins); row++) {
+        if (PQgetisnull(origins, row, O_PARENT_KIND) == 0 &&
+            json_is_string(json_object_get(source->excluded, PQgetvalue(origins, row, O_OID)))) {
+            (void)pg_json_set(kinds, PQgetvalue(origins, row, O_PARENT_KIND), json_true());
+        }
+    }
+    for (int row = 0; row < PQntuples(origins); row++) {
+        const char *oid = PQgetvalue(origins, row, O_OID);
+        const char *name = PQgetvalue(origins, row, O_NAME);
+        json_t *stamps = pg_json(json_loads(PQgetvalue(origins, row, O_STAMPS), 0, NULL));
+        const bool decided = json_object_get(allowed, oid) != NULL ||
+                             json_is_string(json_object_get(source->excluded, oid));
+        const bool doubted =
+            json_object_get(held, exclude_key(name)) != NULL ||
+            json_object_get(held, exclude_oid_key(source, oid)) != NULL ||
+            (before != NULL &&
+             !origin_is_clear(source, origins, row, json_object_get(before, oid), stamps));
+        if (doubted && !decided) {
+            (void)pg_json_set(source->doubted, oid, json_string_nocheck(name));
+        } else if (pg_is_true(origins, row, O_CHILD)) {
+            (void)pg_json_set(cleared, oid, json_true());
+        } else if (!pg_is_true(origins, row, O_ALL_ORIGINAL)) {
+            (void)pg_json_set(cleared, oid, json_incref(stamps));
+        }
+        json_decref(stamps);
+    }
+    origin_spread(source, tables);
+    json_decref(allowed);
+    PQclear(origins);
+}
+
 void pg_exclude_load(struct pg_source *source)
 {
     const bool any = *source->exclude_tables != '\0' || *source->exclude_if_present != '\0';
@@ -176,8 +266,7 @@ void pg_exclude_load(struct pg_source *source)
     for (int row = 0; row < PQntuples(tables); row++) {
         const char *oid = PQgetvalue(tables, row, L_OID);
         const char *above = PQgetvalue(tables, row, L_ABOVE_OID);
-        if (pg_is_true(tables, row, L_SUSPECTED) ||
-            !json_is_string(json_object_get(source->excluded, oid))) {
+        if (!json_is_string(json_object_get(source->excluded, oid))) {
             continue;
         }
         if (pg_is_true(tables, row, L_ABOVE_PARTITIONED) &&
@@ -188,6 +277,10 @@ void pg_exclude_load(struct pg_source *source)
             text_printf(&source->renamed, "%s%s", source->renamed.len > 0 ? ", " : "",
                         PQgetvalue(tables, row, L_NAME));
         }
+    }
+    (void)json_object_clear(source->doubted);
+    if (any) {
+        origin_load(source, tables, memory);
     }
     json_decref(memory);
     json_decref(by_name);

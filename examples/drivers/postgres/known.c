@@ -70,6 +70,7 @@ void pg_known_load(struct pg_source *source)
     source->followed = known_parse(scan_member(source->driver->kept, "excluded"));
     source->types = known_parse(source->driver->tables);
     source->excluded = pg_json(json_object());
+    source->doubted = pg_json(json_object());
     source->settled = pg_json(json_object());
 }
 
@@ -272,6 +273,13 @@ void pg_source_warn(struct pg_source *source)
     }
     known_warn(source, &source->warned[2], "tables",
                "remove the cause, and the source reads these tables by itself", &text);
+    if (source->exposed.len > 0) { /* Only an operator can settle this. */
+        driver_warn(source->driver, "exposed",
+                    "erase the copied rows if members must not read them, and discard this warning",
+                    "an exclusion does not remove the rows already copied from %.*s",
+                    WARNING_BYTES_MAX, text_str(&source->exposed));
+        source->exposed.len = 0;
+    }
     text_fini(&text);
     source->unreported = false;
 }

@@ -3,6 +3,7 @@
  * unless other rows or a repair of its table can help. It is then held in the ledger. */
 #include "drivers/postgres/sink.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
@@ -265,29 +266,40 @@ static void batch_limit_locks(struct sink *sink, size_t tables)
     " '-_', '+/'), (length(key) - 1) / 4 * 4, '='), 'base64') ELSE convert_to(key, 'UTF8') END) "  \
     "= 1)"
 
-/* Holds a delete for each row that the reset did not send. Tables that inherit are left alone. */
-static void batch_sweep_table(struct sink *sink, struct target *target, const char *prefix)
+/* Holds a delete for each row that the reset did not send. Tables that inherit are left alone.
+ * Returns the number of rows that stay, because the node may never have seen them. */
+static int64_t batch_sweep_table(struct sink *sink, struct target *target, const char *prefix)
 {
+    static struct text rows;
     const char *table = text_str(&target->table);
     const char *version = text_str(&sink->sent_reset);
     (void)OUT_RUN(sink, "DELETE FROM @L WHERE kind = 'held' AND target = #0 AND" BATCH_STALE, table,
                   "", version, prefix);
     if (target_open(sink, target)) {
         out_try(sink);
-        (void)OUT_RUN(sink,
-                      "INSERT INTO @L (kind, target, key) SELECT 'held', #0, key FROM (SELECT key"
-                      " FROM @1 t WHERE" BATCH_STALE " @4 AND (t.tableoid = #1::regclass OR"
-                      " pg_partition_root(t.tableoid) IS NOT NULL) EXCEPT SELECT key FROM @L WHERE"
-                      " kind = 'spared ' || #N AND target = #0) gone WHERE key IS NOT NULL"
-                      " ON CONFLICT DO NOTHING",
-                      table, text_str(&target->name), version, prefix,
-                      sink->keeps_others ? "AND version IS NOT NULL" : "");
+        OUT_ADD(
+            sink, out_cleared(&rows),
+            "FROM (SELECT key, max(version) AS version FROM (SELECT key, version, false AS spared"
+            " FROM @1 t WHERE" BATCH_STALE " @4 AND (t.tableoid = #1::regclass OR"
+            " pg_partition_root(t.tableoid) IS NOT NULL) UNION ALL SELECT key, NULL, true"
+            " FROM @L WHERE kind = 'spared ' || #N AND target = #0) stale GROUP BY key"
+            " HAVING NOT bool_or(spared)) t WHERE key IS NOT NULL",
+            table, text_str(&target->name), version, prefix,
+            sink->keeps_others ? "AND version IS NOT NULL" : "");
+        const int64_t kept =
+            adopt_find_unproven(sink, table, text_str(&rows), strcmp(prefix, "\\x") == 0);
+        (void)OUT_RUN(
+            sink,
+            "INSERT INTO @L (kind, target, key) SELECT 'held', #0, key @1 AND NOT" ADOPT_UNPROVEN
+            " ON CONFLICT DO NOTHING; DELETE FROM @L WHERE kind = 'unproven'",
+            table, text_str(&rows));
         if (out_tried(sink)) {
-            return;
+            return kept;
         }
         target_blame(sink, target);
     }
     (void)OUT_RUN(sink, "INSERT INTO @L VALUES ('unswept', #0, #N) ON CONFLICT DO NOTHING", table);
+    return 0;
 }
 
 static void batch_sweep(struct sink *sink, struct span data)
@@ -304,11 +316,25 @@ static void batch_sweep(struct sink *sink, struct span data)
     }
     PQclear(tables);
     size_t count = 0;
+    int64_t kept = 0;
+    const char *example = NULL;
     for (struct target *at = sink->targets; at != NULL; at = at->next) {
         if (!at->impossible) {
-            batch_sweep_table(sink, at, text_str(prefix));
+            kept += batch_sweep_table(sink, at, text_str(prefix));
+            example = example == NULL && kept > 0 ? text_str(&at->name) : example;
             batch_limit_locks(sink, ++count);
         }
+    }
+    if (example != NULL) {
+        driver_warn(
+            sink->driver, "unproven",
+            "let this node sync with the node that wrote them, and resync; if they are "
+            "really gone, resync once with unproven_rows = delete",
+            "the last resync kept rows that this node lacks but may never have seen: %" PRId64
+            " in all, the first in %s",
+            kept, example);
+    } else if (*sink->node != '\0') {
+        driver_withdraw(sink->driver, "unproven");
     }
     /* Rows may still be held for a collection that is no longer selected. */
     (void)OUT_RUN(sink,
@@ -476,6 +502,7 @@ void pg_sink_run(struct driver *driver)
     sink.schema = driver_get(driver, "schema", "public");
     sink.prefix = driver_get(driver, "table_prefix", "");
     sink.keeps_others = driver_get_choice(driver, "other_rows", "delete|keep") == 1;
+    sink.trusts_node = driver_get_choice(driver, "unproven_rows", "keep|delete") == 1;
     if (*sink.schema == '\0' || strlen(sink.schema) > SINK_NAME_BYTES_MAX ||
         strlen(sink.prefix) > 32) {
         driver_fail(DRIVER_FATAL, "schema must have 1 to 63 bytes, and table_prefix at most 32");

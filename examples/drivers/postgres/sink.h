@@ -35,6 +35,7 @@ struct sink {
     PGconn *sql;
     const char *schema, *prefix;
     bool keeps_others;  /* other_rows = keep. */
+    bool trusts_node;   /* unproven_rows = delete. */
     struct text mark;   /* The comment on the tables of this sink. */
     struct text ledger; /* The table of leases and held rows, qualified and quoted. */
     const char *node;   /* The id of this node, or "" if it does not serve replicas. */
@@ -52,6 +53,7 @@ struct sink {
     struct target *targets;
     void *seen;             /* A tree of tsearch(), of the tables that have existed. */
     struct text version;    /* Of the space, from the last flush. */
+    struct text written;    /* The last one that this process has committed, or empty. */
     struct text reset;      /* The version of the reset that is under way, or empty. */
     struct text sent_reset; /* The same according to the batch. */
     bool resetting, reset_begins;
@@ -132,6 +134,12 @@ void lease_release(struct sink *sink);
  * node must then be asked about. Sets the problem of a table that cannot be read. */
 bool adopt_table(struct sink *sink, struct target *target);
 void adopt_tables(struct sink *sink);
+/* If the ledger does not account for all rows of a table, enters as 'unproven' the versions that
+ * the node cannot vouch for. `rows` is the FROM and WHERE of the rows that a reset would delete.
+ * Returns how many of them must stay. `whole` says that the reset covered all keys. */
+int64_t adopt_find_unproven(struct sink *sink, const char *table, const char *rows, bool whole);
+/* Whether the row `t` has such a version. */
+#define ADOPT_UNPROVEN " coalesce(t.version IN (SELECT key FROM @L WHERE kind = 'unproven'), false)"
 
 /* ---- sink_held.c, within a transaction ---- */
 /* Writes the held rows that the constraints now allow, if an attempt is due. */

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Finds the versions in tables that were written without this ledger: under another sink name, or
  * by release 0.3. A node that lacks them would revert rows, and delete rows that are not gone. */
+#include <string.h>
+
 #include "drivers/postgres/sink.h"
 
 /* In these templates, #0 is the table's plain name, and #1 its qualified name. */
@@ -48,7 +50,7 @@ static void adopt_find(struct sink *sink, const char *table, const char *name, s
     if (!recorded) {
         adopt_add_words(words, OUT_QUERY(sink, adopt_rows_sql, table, name));
         /* Deletes, and the rows of a reset, leave no version. */
-        text_add_str(words, words->len > 0 ? " ?" : "");
+        text_add_str(words, words->len > 0 && !sink->temporary ? " ?" : "");
     }
 }
 
@@ -57,7 +59,7 @@ bool adopt_table(struct sink *sink, struct target *target)
     const char *table = text_str(&target->table);
     const char *name = text_str(&target->name);
     struct text words = {0};
-    if (sink->temporary || *sink->node == '\0' ||
+    if ((sink->temporary && sink->trusts_node) || *sink->node == '\0' ||
         OUT_RUN(sink, "SELECT FROM @L" ADOPT_RECORD " AND state = " ADOPT_STAMP, table, name) > 0) {
         return false;
     }
@@ -75,10 +77,10 @@ bool adopt_table(struct sink *sink, struct target *target)
     if (read) {
         (void)OUT_RUN(
             sink,
-            "INSERT INTO @L (kind, target, key, state) VALUES ('adopted', #0, '', " ADOPT_STAMP
-            ") ON CONFLICT (kind, target, key) DO UPDATE SET state ="
-            " excluded.state",
-            table, name);
+            "INSERT INTO @L AS l (kind, target, key, subject, state) VALUES ('adopted', #0, '',"
+            " nullif(#2, ''), " ADOPT_STAMP ") ON CONFLICT (kind, target, key) DO UPDATE SET"
+            " state = excluded.state, subject = coalesce(excluded.subject, l.subject)",
+            table, name, strchr(text_str(&words), '?') != NULL ? "?" : "");
     }
     const bool found = read && words.len > 0;
     if (found) {
@@ -101,4 +103,52 @@ void adopt_tables(struct sink *sink)
         target_release_all(sink);
     }
     PQclear(tables);
+}
+
+/* Asks about the cursor's next versions. Returns false if there are none. */
+static bool adopt_ask(struct sink *sink)
+{
+    struct text *out = &sink->driver->out;
+    struct span line;
+    PGresult *found = OUT_QUERY(sink, "FETCH 1000 FROM versions");
+    const int count = PQntuples(found);
+    for (int row = 0; row < count; row++) {
+        text_add_str(out, row == 0 ? "{\"unproven\":[" : ",");
+        text_add_quoted(out, span_of(PQgetvalue(found, row, 0)));
+    }
+    PQclear(found);
+    if (count == 0) {
+        return false;
+    }
+    text_add_str(out, "]}\n");
+    if (!driver_read_line(sink->driver, &line) || scan_member(line, "unproven").data == NULL) {
+        driver_fail(DRIVER_RETRY, "the node did not say which rows are gone");
+    }
+    text_add_json(out_cleared(&sink->scratch), scan_member(line, "unproven"));
+    (void)OUT_RUN(sink, "INSERT INTO @L SELECT 'unproven', '', json_array_elements_text(#0)",
+                  text_str(&sink->scratch));
+    return true;
+}
+
+int64_t adopt_find_unproven(struct sink *sink, const char *table, const char *rows, bool whole)
+{
+    if (*sink->node == '\0' || sink->trusts_node ||
+        (!sink->temporary &&
+         OUT_RUN(sink, "SELECT FROM @L" ADOPT_RECORD " AND subject = '?'", table) == 0)) {
+        return 0;
+    }
+    (void)OUT_RUN(sink,
+                  "DECLARE versions CURSOR FOR SELECT DISTINCT version @0"
+                  " AND version ~ '^[-_A-Za-z0-9]+$' AND length(version) < 1000",
+                  rows);
+    while (adopt_ask(sink)) {
+    }
+    PGresult *found =
+        OUT_QUERY(sink, "CLOSE versions; SELECT count(*) @0 AND" ADOPT_UNPROVEN, rows);
+    const int64_t count = found != NULL ? strtoll(PQgetvalue(found, 0, 0), NULL, 10) : 0;
+    PQclear(found);
+    if (count == 0 && whole) {
+        (void)OUT_RUN(sink, "UPDATE @L SET subject = NULL" ADOPT_RECORD, table);
+    }
+    return count;
 }

@@ -32,7 +32,7 @@ void held_retry(struct sink *sink)
             out_try(sink);
             (void)OUT_RUN(sink, "SELECT key, version FROM @0 LIMIT 1", text_str(&target->name));
             if (out_tried(sink)) {
-                out_resync(sink, "a table that the last resync left out is available");
+                out_resync(sink, "a table that was dropped or unavailable can be filled");
             }
             target_blame(sink, target);
         }

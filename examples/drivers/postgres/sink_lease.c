@@ -99,7 +99,7 @@ static void lease_create_ledger(struct sink *sink)
     }
     if (sink->temporary) {
         driver_warn(sink->driver, "ledger", text_str(&text),
-                    "without a ledger, the sink cannot tell whether another node wrote newer rows");
+                    "without a ledger, the sink cannot always tell that this node is behind");
         text_add_str(out_cleared(&sink->ledger), "pg_temp.\"meshsync~\"");
         pg_run(sink->sql, "SET tcp_keepalives_idle = 30; SET tcp_keepalives_interval = 10;"
                           "SET tcp_keepalives_count = 3");
@@ -143,7 +143,8 @@ static bool lease_ask_node(struct sink *sink, bool *open)
     PGresult *found =
         OUT_QUERY(sink, "SELECT coalesce(json_object_agg(key, version), '{}') FROM @L" LEASE_RIVALS,
                   text_str(&sink->scope));
-    text_printf(&sink->driver->out, "{\"replica\":%s}\n", PQgetvalue(found, 0, 0));
+    text_printf(&sink->driver->out, "{\"replica\":%s,\"durable\":%s}\n", PQgetvalue(found, 0, 0),
+                sink->temporary ? "false" : "true");
     PQclear(found);
     while ((*open = driver_read_line(sink->driver, &line))) {
         const struct span answer = scan_member(line, "replica");
@@ -177,6 +178,8 @@ static bool lease_attempt(struct sink *sink, bool *open)
         text_add_str(&driver->out, "{\"waiting\":");
         text_add_quoted(&driver->out, text_span(&reason));
         text_add_str(&driver->out, "}\n");
+    } else if (sink->temporary) { /* A node that is behind must not keep the others out. */
+        (void)OUT_RUN(sink, "SELECT pg_advisory_unlock(@K)");
     }
     pg_run(sink->sql, "COMMIT");
     driver_flush(driver);
@@ -202,7 +205,7 @@ void lease_begin(struct sink *sink)
     OUT_ADD(sink, out_cleared(&sink->statement),
             "SELECT pg_advisory_xact_lock(@K); SELECT CASE reason WHEN " LEASE_SERVER " THEN "
             "subject END, EXISTS (SELECT FROM @L WHERE kind IN ('held', 'unswept')), "
-            "set_config('lock_timeout', " SINK_LOCK_TIMEOUT ", true) FROM @L" LEASE_OWN
+            "set_config('lock_timeout', " SINK_LOCK_TIMEOUT ", true), version FROM @L" LEASE_OWN
             " AND state = 'owner'");
     PGresult *own = PQexec(sink->sql, text_str(&sink->statement));
     if (pg_state_is(own, "42P01") || pg_state_is(own, "3F000")) {
@@ -210,6 +213,10 @@ void lease_begin(struct sink *sink)
     }
     if (PQntuples(pg_check(sink->sql, own)) == 0) {
         driver_fail(DRIVER_RETRY, "this node no longer owns the sink's tables");
+    }
+    /* A pooler can hide that the server has changed. */
+    if (sink->written.len > 0 && strcmp(text_str(&sink->written), PQgetvalue(own, 0, 3)) != 0) {
+        out_resync(sink, "the database was restored to an earlier state");
     }
     text_add_str(out_cleared(&sink->reset), PQgetvalue(own, 0, 0));
     sink->holds = pg_is_true(own, 0, 1);
@@ -222,6 +229,7 @@ void lease_commit(struct sink *sink)
                   "UPDATE @L SET since = DEFAULT, version = coalesce(nullif(#0, ''), version), "
                   "subject = #1, reason = " LEASE_SERVER LEASE_OWN "; COMMIT",
                   text_str(&sink->version), text_str(&sink->reset));
+    text_add_str(out_cleared(&sink->written), text_str(&sink->version));
     sink->renewed_ms = driver_now_ms();
 }
 

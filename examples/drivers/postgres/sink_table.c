@@ -159,6 +159,13 @@ static void target_claim(struct sink *sink, struct target *target, bool seen)
                 name) > 0) {
         (void)OUT_RUN(sink, "COMMENT ON TABLE @0 IS #1", name, text_str(&text));
     }
+    /* A table that was dropped while the sink was stopped needs a resync too. */
+    if (OUT_RUN(sink,
+                "INSERT INTO @L SELECT 'unswept', target, #N FROM @L WHERE kind = 'adopted'"
+                " AND target = #0 ON CONFLICT DO NOTHING",
+                text_str(&target->table)) > 0) {
+        sink->holds = sink->held_fresh = true;
+    }
     text_fini(&text);
     if (!out_tried(sink)) {
         target_blame(sink, target);

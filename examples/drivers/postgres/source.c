@@ -389,6 +389,7 @@ void pg_source_run(struct driver *driver)
     source.prefix = driver_get(driver, "collection_prefix", "");
     source.exclude_tables = driver_get(driver, "exclude_tables", "");
     source.exclude_if_present = driver_get(driver, "exclude_if_present", "");
+    source.allow_tables = driver_get(driver, "allow_tables", "");
     source.json_columns = driver_get(driver, "json_columns", "");
     source.text_columns = driver_get(driver, "text_columns", "");
     source.float_columns = driver_get(driver, "float_columns", "");

@@ -88,7 +88,7 @@ struct pg_refresh {
 struct pg_source {
     struct driver *driver;
     const char *conninfo, *publication, *prefix, *exclude_tables, *exclude_if_present;
-    const char *text_columns, *float_columns, *json_columns;
+    const char *allow_tables, *text_columns, *float_columns, *json_columns;
     int64_t check_ms;
     PGconn *sql, *stream;
     char slot[64], system[24];
@@ -102,14 +102,16 @@ struct pg_source {
     json_t *known;         /* By oid: the tables as their collections have them. */
     json_t *followed;      /* By pattern: the tables that it excludes. */
     json_t *excluded;      /* By oid: the pattern, or false for a table above such a partition. */
+    json_t *doubted;       /* By oid: the name of the table of unknown origin that holds it back. */
     json_t *types;         /* By collection and column: the captured types. */
     json_t *settled;       /* The array columns that are known to have fitting values. */
     struct text unmatched, renamed;
-    bool changed;    /* Since the last commit. */
-    bool unreported; /* Changed since the last warnings. */
-    bool partial;    /* Tables remain to be read. */
-    bool lost_table; /* A known table has ceased to be so since the start. */
-    bool torn;       /* The next commit ends a part of a transaction. */
+    struct text exposed; /* Captured tables that are now excluded, until they are reported. */
+    bool changed;        /* Since the last commit. */
+    bool unreported;     /* Changed since the last warnings. */
+    bool partial;        /* Tables remain to be read. */
+    bool lost_table;     /* A known table has ceased to be so since the start. */
+    bool torn;           /* The next commit ends a part of a transaction. */
     uint64_t schema, known_hash, kept_hash, sent_lsn, warned[3];
     struct pg_snapshot snapshot; /* Of the last check of the catalog. */
     struct pg_position position;
@@ -139,7 +141,7 @@ bool pg_has_new_types(const struct pg_source *source, const struct pg_capture *c
 
 /* Takes the next item of a list. Separators between double quotes do not count. */
 bool pg_next_pattern(const char **list, const char *separators, struct text *pattern);
-/* Sets `excluded`, `followed`, `unmatched` and `renamed`. */
+/* Sets `excluded`, `doubted`, `followed`, `unmatched` and `renamed`. */
 void pg_exclude_load(struct pg_source *source);
 /* Returns whether the table of a PG_RELATION is excluded, and follows it from then on. */
 bool pg_exclude_relation(struct pg_source *source, const struct pg_message *message);

@@ -264,6 +264,7 @@ void sink_run(struct connector *connector)
         (void)sink_position_save(&sink);
     }
     sink_feed_close(&sink);
+    sink_reset_close(&sink);
     meshsync_queue_close(sink.notices);
     sink_window_fini(&sink.window);
     json_decref(sink.reset.collections);

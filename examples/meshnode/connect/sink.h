@@ -32,10 +32,19 @@ enum sink_phase { SINK_FEED, SINK_BEGIN, SINK_KEYS };
 struct sink_position {
     enum sink_phase phase;
     meshsync_cursor cursor;
-    struct sink_key key; /* In SINK_KEYS, the last key. Its collection is "" before the first. */
+    uint64_t written_lsn; /* A durable replica has stored a version with this change. May be 0. */
+    struct sink_key key;  /* In SINK_KEYS, the last key. Its collection is "" before the first. */
 };
 
-enum sink_kind { SINK_OPERATION, SINK_RESET, SINK_SNAPSHOT, SINK_RESET_END, SINK_RETRY, SINK_NODE };
+enum sink_kind {
+    SINK_OPERATION,
+    SINK_RESET,
+    SINK_SNAPSHOT,
+    SINK_PREVIEW,
+    SINK_RESET_END,
+    SINK_RETRY,
+    SINK_NODE
+};
 
 /* What is kept of an event until it is settled. The pointers lead into the same allocation. */
 struct sink_mark {
@@ -91,7 +100,11 @@ struct sink_reset {
     uint64_t since_ms;
     json_t *collections; /* Their names, or NULL until they are needed. */
     meshsync_scan *scan;
-    bool before_first; /* read.key names only a collection, and not its empty key. */
+    bool before_first;      /* read.key names only a collection, and not its empty key. */
+    bool noted;             /* The version is stored among this node's resets. */
+    meshsync_feed *changes; /* Those since the reset began, for previews. May be NULL. */
+    uint64_t change_lsn;    /* The last one that was previewed. */
+    int turn; /* Above 0, the steps left to the scan. Otherwise, minus the previews since then. */
 };
 
 struct sink_replica {
@@ -99,8 +112,10 @@ struct sink_replica {
     json_t
         *missing; /* By node, the written versions that this node lacks. NULL for most drivers. */
     char self[2 * MESHSYNC_NODE_ID_BYTES + 1];
-    bool paused;  /* No event may be sent. */
-    bool unswept; /* A reset could not delete keys, so another is due. */
+    bool paused;        /* No event may be sent. */
+    bool unswept;       /* A reset could not delete keys, so another is due. */
+    bool durable;       /* The receiver keeps the versions as long as the rows. */
+    uint64_t reset_lsn; /* The position of the version in the last flush of a reset. */
     bool holds;
     size_t letters;      /* Held rows that are dead letters. */
     uint64_t pending_ms; /* Unix time since which other rows are held, or 0. */
@@ -146,6 +161,8 @@ bool sink_event_operation(struct sink *sink);
 bool sink_event_finish(struct sink *sink, const struct sink_key *key, bool again);
 bool sink_event_reset(struct sink *sink, enum sink_kind kind);
 bool sink_event_snapshot(struct sink *sink, const struct sink_key *key, meshsync_bytes text);
+/* A snapshot event out of order, for a key that has changed during the reset. */
+bool sink_event_preview(struct sink *sink, const struct sink_key *key, meshsync_bytes text);
 bool sink_event_retry(struct sink *sink, const struct dead_letter *letter);
 /* Makes nothing if the settings do not select the event. */
 bool sink_event_node(struct sink *sink, const meshsync_event *event);
@@ -182,6 +199,8 @@ meshsync_status sink_tag_describe(struct sink *sink, const struct sink_key *key)
 bool sink_reset_begin(struct sink *sink, const meshsync_cursor *cursor);
 /* Advances the reset by at most one event. */
 bool sink_reset_step(struct sink *sink);
+/* Closes the feed of previews. */
+void sink_reset_close(struct sink *sink);
 
 /* ---- sink_position.c ---- */
 /* Loads or chooses the position. It is durable when this returns. */

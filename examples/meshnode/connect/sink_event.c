@@ -280,6 +280,24 @@ bool sink_event_snapshot(struct sink *sink, const struct sink_key *key, meshsync
     return sink_event_finish(sink, key, false);
 }
 
+bool sink_event_preview(struct sink *sink, const struct sink_key *key, meshsync_bytes text)
+{
+    char id[SINK_NAME_BYTES];
+    sink_random_name("early", id);
+    const struct event_head head = {.kind = SINK_PREVIEW,
+                                    .id = id,
+                                    .op = "snapshot",
+                                    .time_ms = sink->reset.since_ms,
+                                    .key = key,
+                                    .text = text};
+    if (!event_begin(sink, &head)) {
+        return false;
+    }
+    sink->made->lsn = sink->reset.change_lsn; /* A transaction stays in one batch. */
+    event_add(&sink->line, ",\"version\":", sink->reset.version);
+    return sink_event_finish(sink, key, false);
+}
+
 bool sink_event_retry(struct sink *sink, const struct dead_letter *letter)
 {
     struct sink_key key;

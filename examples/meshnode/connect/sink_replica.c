@@ -12,6 +12,7 @@
 /* Keys for connector_save(). The first has the number of letters while any row is held. */
 #define REPLICA_HELD_KEY "held"
 #define REPLICA_UNSWEPT_KEY "unswept"
+#define REPLICA_RESETS_KEY "resets" /* The versions of the latest resets of this store. */
 /* In place of a node's id: the writers before the receiver's records began. */
 #define REPLICA_EARLIER "earlier"
 
@@ -42,13 +43,63 @@ static bool replica_has(const struct sink *sink, const char *version)
               meshsync_version_locate(space, version, NULL, 0, &position, NULL) == MESHSYNC_OK)));
 }
 
-/* For unknown versions, a sync is the best evidence. A sole member has nobody to wait for. */
+static bool replica_is_alone(const struct sink *sink)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    return meshsync_space_get_info(sink->connector->space, &info, NULL) == MESHSYNC_OK &&
+           info.members <= 1;
+}
+
+static bool replica_note_reset(struct sink *sink)
+{
+    char text[32 * SINK_NAME_BYTES]; /* Rows of an older reset are unproven, which is safe. */
+    char *resets = NULL;
+    bool good = connector_load(sink->connector, REPLICA_RESETS_KEY, &resets);
+    if (good && (resets == NULL || strstr(resets, sink->reset.version) == NULL)) {
+        (void)snprintf(text, sizeof text, "%s %s", sink->reset.version,
+                       resets != NULL ? resets : "");
+        good = connector_save(sink->connector, REPLICA_RESETS_KEY, text);
+    }
+    free(resets);
+    sink->reset.noted = good;
+    return good;
+}
+
+/* A key that the node lacks is gone only if the node has seen the write behind its row. Answers
+ * with the versions for which it cannot tell. No sink writes versions of any other form. */
+static bool replica_prove(struct sink *sink, json_t *versions)
+{
+    struct json_buffer line = {.data = NULL};
+    char *resets = NULL;
+    const bool alone = replica_is_alone(sink);
+    bool good = connector_load(sink->connector, REPLICA_RESETS_KEY, &resets);
+    for (size_t i = json_array_size(versions); good && i-- > 0;) {
+        const char *version = json_string_value(json_array_get(versions, i));
+        meshsync_token token;
+        if (alone || version == NULL ||
+            (strncmp(version, "reset-", 6) == 0 || strncmp(version, "retry-", 6) == 0
+                 ? resets != NULL && strstr(resets, version) != NULL
+                 : meshsync_token_parse(version, &token, NULL) != MESHSYNC_OK ||
+                       replica_has(sink, version))) {
+            (void)json_array_remove(versions, i);
+        }
+    }
+    json_buffer_text(&line, "{\"unproven\":");
+    json_buffer_take(&line, json_incref(versions));
+    json_buffer_text(&line, "}\n");
+    good = good && (line.failed ? connector_retry(sink->connector, "out of memory")
+                                : connector_send(sink->connector, line.data, line.len));
+    free(line.data);
+    free(resets);
+    return good;
+}
+
+/* For unknown versions, a sync permits writes, and replica_prove() decides about deletes. */
 static bool replica_has_earlier(const struct sink *sink, const char *words)
 {
     meshsync_space *space = sink->connector->space;
-    meshsync_space_info info = {.size = sizeof info};
     meshsync_catch_up state = {.size = sizeof state};
-    if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.members <= 1) {
+    if (replica_is_alone(sink)) {
         return true;
     }
     bool has =
@@ -86,7 +137,8 @@ static void replica_review(struct sink *sink)
             (void)snprintf(text, sizeof text,
                            "this node may be behind the rows that an earlier sink wrote, so it %s; "
                            "let it sync, or if it cannot, delete the node '" REPLICA_EARLIER
-                           "' from the sink's ledger and restart the connector",
+                           "' from the sink's ledger (without a ledger, set unproven_rows = "
+                           "delete) and restart the connector",
                            effect);
         } else if (replica->paused || replica->unswept) {
             (void)snprintf(text, sizeof text,
@@ -115,6 +167,7 @@ static void replica_rewind(struct sink *sink)
     sink->made = NULL;
     sink->reset.collections = NULL;
     sink->reset.before_first = false;
+    sink_reset_close(sink);
     sink->read = sink->acked;
     sink->connector->supervisor->retry.next = 0;
 }
@@ -133,6 +186,19 @@ static bool replica_load(struct sink *sink)
     return good;
 }
 
+/* Whether the receiver lacks what it has acknowledged. `own` is its version of this node. */
+static bool replica_has_lost(const struct sink *sink, const char *own)
+{
+    meshsync_version_position position = {.size = sizeof position};
+    const uint64_t written = sink->replica.durable ? sink->acked.written_lsn : 0;
+    if (own == NULL || *own == '\0') {
+        return written > 0 || (own == NULL && sink->replica.holds);
+    }
+    return meshsync_version_locate(sink->connector->space, own, NULL, 0, &position, NULL) ==
+               MESHSYNC_OK &&
+           position.last < written;
+}
+
 static bool replica_greet(struct sink *sink, json_t *versions)
 {
     struct sink_replica *replica = &sink->replica;
@@ -145,9 +211,13 @@ static bool replica_greet(struct sink *sink, json_t *versions)
         return false;
     }
     const meshsync_cursor cursor = sink->acked.cursor;
-    const bool lost = replica->holds && json_object_get(versions, replica->self) == NULL;
-    if (lost && sink->acked.phase != SINK_BEGIN && !sink_reset_begin(sink, &cursor)) {
-        return false;
+    if (sink->acked.phase != SINK_BEGIN &&
+        replica_has_lost(sink, json_string_value(json_object_get(versions, replica->self)))) {
+        connector_log(connector, MESHSYNC_LOG_WARN,
+                      "resetting: the receiver has lost rows that it acknowledged");
+        if (!sink_reset_begin(sink, &cursor)) {
+            return false;
+        }
     }
     json_decref(replica->missing);
     replica->missing = json_incref(versions);
@@ -228,9 +298,12 @@ bool sink_replica_answer(struct sink *sink, const json_t *line, bool *good)
     const json_t *held = json_object_get(line, "held");
     const char *waiting = json_string_value(json_object_get(line, "waiting"));
     if (json_is_object(versions)) {
+        sink->replica.durable = json_is_true(json_object_get(line, "durable"));
         *good = replica_greet(sink, versions);
     } else if (json_is_object(held) && sink->replica.missing != NULL) {
         *good = replica_hold(sink, held);
+    } else if (json_is_array(json_object_get(line, "unproven"))) {
+        *good = replica_prove(sink, json_object_get(line, "unproven"));
     } else if (waiting != NULL) {
         (void)snprintf(sink->replica.problem, sizeof sink->replica.problem, "%s", waiting);
         replica_review(sink);
@@ -265,6 +338,9 @@ bool sink_replica_flush(struct sink *sink)
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX] = "";
     char line[sizeof version + 32];
     meshsync_token token;
+    if (sink->acked.phase != SINK_FEED && !sink->reset.noted && !replica_note_reset(sink)) {
+        return false;
+    }
     /* The receiver must keep an earlier version of this node until the node has it again. */
     if (json_object_get(sink->replica.missing, sink->replica.self) == NULL) {
         if (!sink_check(sink, meshsync_space_version(sink->connector->space, &token,
@@ -272,6 +348,13 @@ bool sink_replica_flush(struct sink *sink)
             return false;
         }
         meshsync_token_format(&token, version);
+    }
+    if (sink->acked.phase != SINK_FEED) {
+        meshsync_version_position position = {.size = sizeof position};
+        const bool found = sink->replica.durable && *version != '\0' &&
+                           meshsync_version_locate(sink->connector->space, version, NULL, 0,
+                                                   &position, NULL) == MESHSYNC_OK;
+        sink->replica.reset_lsn = found ? position.first : 0;
     }
     (void)snprintf(line, sizeof line, "{\"flush\":true,\"version\":\"%s\"}\n", version);
     return connector_send(sink->connector, line, strlen(line));

@@ -3,7 +3,17 @@
 #include <string.h>
 
 #include "audit/local.h"
+#include "base/text_note.h"
 #include "connect/sink.h"
+
+enum { RESET_TURN_STEPS = 256 }; /* The scan and the previews alternate, so that neither starves. */
+
+void sink_reset_close(struct sink *sink)
+{
+    meshsync_feed_close(sink->reset.changes);
+    sink->reset.changes = NULL;
+    sink->reset.turn = 0;
+}
 
 bool sink_reset_begin(struct sink *sink, const meshsync_cursor *cursor)
 {
@@ -11,6 +21,7 @@ bool sink_reset_begin(struct sink *sink, const meshsync_cursor *cursor)
     sink->read = sink->acked;
     sink->ahead = (struct sink_ahead){.revoked = false};
     sink_feed_close(sink);
+    sink_reset_close(sink);
     sink_values_release(&sink->values); /* The snapshot may be older than the cursor. */
     json_decref(sink->reset.collections);
     sink->reset = (struct sink_reset){.since_ms = local_now_us() / 1000};
@@ -90,6 +101,7 @@ static bool reset_next_collection(struct sink *sink)
     }
     if (next == NULL || sink->settings->start_now) {
         sink->read.phase = SINK_FEED;
+        sink_reset_close(sink);
         return sink_event_reset(sink, SINK_RESET_END);
     }
     (void)sink_key_set(&sink->read.key, next, meshsync_bytes_of(""));
@@ -133,6 +145,49 @@ static bool reset_next_tag(struct sink *sink)
     return !sink_tag_wanted(sink, name, key) || sink_event_snapshot(sink, key, name);
 }
 
+/* Sends a replica the next key that has changed since the reset began, so that a large collection
+ * stalls no other. This moves no position: the feed repeats the change, and reports any gap. */
+static bool reset_preview(struct sink *sink)
+{
+    struct sink_reset *reset = &sink->reset;
+    struct reading *reading = &sink->values.reading;
+    const meshsync_feed_options options = {
+        .size = sizeof options, .from = sink->read.cursor, .control = 1};
+    meshsync_event event = {.size = sizeof event};
+    meshsync_status status = reset->changes != NULL
+                                 ? MESHSYNC_OK
+                                 : meshsync_feed_open(sink->connector->space, &options,
+                                                      &reset->changes, &reading->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_feed_next(reset->changes, 0, &event, &reading->error);
+    }
+    if (status != MESHSYNC_OK ||
+        (--reset->turn <= -RESET_TURN_STEPS && event.op_index + 1 >= event.ops_count)) {
+        reset->turn = RESET_TURN_STEPS;
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_TIMEOUT || sink_check(sink, status);
+    }
+    meshsync_scan_close(reset->scan); /* Its snapshot is older than the change. */
+    reset->scan = NULL;
+    if (event.type == MESHSYNC_EVENT_CONTROL) {
+        tables_close(&reading->tables); /* Their columns may have changed. */
+    }
+    if (event.type > MESHSYNC_EVENT_OTHER || msy_is_text_note_path(event.key) ||
+        !sink_wants_collection(sink, event.collection)) {
+        return true;
+    }
+    struct sink_key key;
+    struct table_key text;
+    const bool current = reading->snapshot != NULL && event.lsn == reset->change_lsn;
+    reset->change_lsn = event.lsn;
+    (void)sink_key_set(&key, event.collection, meshsync_bytes_of(""));
+    return (current || sink_check(sink, sink_feed_renew(sink))) &&
+           sink_check(sink, meshsync_entry_part(event.key, 0, key.bytes, &key.len)) &&
+           sink_check(sink, sink_values_key(&sink->values, &key, &text)) &&
+           (!sink_wants_key(sink, text.bytes) || sink_event_preview(sink, &key, text.bytes));
+}
+
 bool sink_reset_step(struct sink *sink)
 {
     const struct sink_key *last = &sink->read.key;
@@ -142,6 +197,11 @@ bool sink_reset_step(struct sink *sink)
     if (sink->read.phase == SINK_BEGIN) {
         sink->read.phase = SINK_KEYS;
         return sink_event_reset(sink, SINK_RESET);
+    }
+    if (sink->reset.turn > 0) {
+        sink->reset.turn--;
+    } else if (sink->replica.missing != NULL && !sink->settings->start_now) {
+        return reset_preview(sink);
     }
     if (sink_key_is_tag(last)) {
         return reset_next_tag(sink);

@@ -70,13 +70,16 @@ static bool window_settle(struct sink *sink)
     sink->acked.cursor = mark->cursor;
     sink->unsaved = true;
     sink->skip_ms = sink->skip_ms != 0 ? sink->skip_ms : monotonic_ms() + SINK_SKIP_MS;
-    if (mark->kind == SINK_RESET) {
+    if (mark->kind == SINK_OPERATION && !mark->rejected && sink->replica.durable) {
+        sink->acked.written_lsn = mark->lsn;
+    } else if (mark->kind == SINK_RESET) {
         sink->acked.phase = SINK_KEYS;
     } else if (mark->kind == SINK_SNAPSHOT) {
         (void)sink_key_set(&sink->acked.key, mark->collection, mark->key);
     } else if (mark->kind == SINK_RESET_END) {
         /* Repeated after later operations, the end would make a replica delete their keys. */
         sink->acked.phase = SINK_FEED;
+        sink->acked.written_lsn = sink->replica.reset_lsn;
         good = sink_position_save(sink);
     } else if (mark->kind == SINK_RETRY && !mark->rejected) {
         good = connector_delivered(sink->connector, mark->letter);
