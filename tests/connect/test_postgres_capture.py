@@ -149,8 +149,8 @@ def exclusions_of_unseen_partitions(checks, server):
     db.halt()
     detach = ("create table r{0} partition of r for values in ({0}); insert into r values ({0});"
               "alter table r detach partition r{0};")
-    db.sql(f"""{detach.format(1)} begin; {detach.format(2)} alter table r2 add n int; commit;
-        alter table r1 rename v to w;
+    db.sql(f"""{detach.format(1)} begin; {detach.format(2)} alter table r2 rename v to w;
+        commit; alter table r1 add n int;
         {detach.format(3)} alter table archive attach partition r3 for values in (3);
         create table r4 partition of r for values in (4) partition by list (id);
         create table leaf partition of r4 default; insert into r values (4);

@@ -132,6 +132,10 @@ static bool window_reject(struct sink *sink, const char *id, const char *reason)
     if (mark == NULL) {
         return window_unknown(sink, "rejected", id);
     }
+    if (mark->kind == SINK_PREVIEW) { /* The feed repeats the change, and one letter is enough. */
+        mark->rejected = true;
+        return true;
+    }
     /* A letter names its key as the event did, which is the form that an operator can use. */
     struct sink_key key;
     struct table_key text = {.typed = false};
