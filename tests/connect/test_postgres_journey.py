@@ -8,6 +8,7 @@ import itertools
 import random
 import re
 import threading
+import time
 from pathlib import Path
 
 from harness import ROOT, SEED, SOAK, Place, main, section, tail, wait
@@ -86,10 +87,14 @@ def test(checks):
         loading = pool.submit(load)
         try:
             for turn, step in enumerate(steps):
+                begin = time.monotonic()
                 if turn == 0 or chance.random() < 0.7:  # The other kills hit the recovery.
                     goal = newest(source)
                     assert wait(lambda goal=goal: newest(target) > goal, 0.3), states()
+                flowing = time.monotonic()
                 step()
+                print(f"disruption {turn + 1} of {len(steps)}: waited {flowing - begin:.1f} s, "
+                      f"took {time.monotonic() - flowing:.1f} s", flush=True)
         finally:
             done.set()
         loading.result()
