@@ -157,10 +157,13 @@ static bool origin_is_clear(const struct pg_source *source, const PGresult *orig
                             const json_t *last, json_t *stamps)
 {
     const json_t *kinds = json_object_get(source->followed, "parents");
-    const bool captured = json_object_get(source->known, PQgetvalue(origins, row, O_OID)) != NULL;
+    const char *oid = PQgetvalue(origins, row, O_OID);
+    const bool seen =
+        last != NULL || json_object_get(source->known, oid) != NULL ||
+        (source->count > 0 && pg_catalog_find(source, (uint32_t)strtoul(oid, NULL, 10)) != NULL);
     const bool child = pg_is_true(origins, row, O_CHILD);
     /* Unlike a partition, an inheritance child can have columns of its own. */
-    const bool strict = !captured && json_object_get(kinds, "heirs") != NULL;
+    const bool strict = !seen && json_object_get(kinds, "heirs") != NULL;
     for (void *at = json_object_iter(stamps); at != NULL; at = json_object_iter_next(stamps, at)) {
         if (json_object_get(last, json_object_iter_key(at)) != NULL) {
             return true;
@@ -169,7 +172,7 @@ static bool origin_is_clear(const struct pg_source *source, const PGresult *orig
     return json_is_true(last) ||
            pg_is_true(origins, row, strict ? O_ALL_ORIGINAL : O_ANY_ORIGINAL) ||
            (child && pg_is_true(origins, row, O_AT_ONCE)) ||
-           ((child || captured) && json_object_size(kinds) == 0);
+           ((child || seen) && json_object_size(kinds) == 0);
 }
 
 /* Returns the oids of the tables in allow_tables, and of those below them. */
