@@ -4,6 +4,7 @@ topic's settings put at risk. test_kafka.py runs these cases."""
 
 import gzip
 import json
+import signal
 
 from broker_cases import RAW, Driver
 from debezium_capture import RECORDING
@@ -59,7 +60,7 @@ def an_archive_survives_a_new_topic(checks, place, kafka):
     before = topic.values("c", f"k/{topic.name}/0/1")
     node.stop()
     topic.recreate()
-    topic.send("k=2\nk=3\nk=4\n")
+    topic.send("k=1\nk=3\nk=4\n")
     good, _, text = check(node, "c")
     checks.that(not good and "recreated" in text, "the check compares the position", text)
     node.start().wait_state("c", "failed")
@@ -110,6 +111,56 @@ def a_new_topic_is_noticed_without_a_message_read(checks, place, kafka):
                      "a transaction's marker is in the place of the last message")
 
 
+def watched(place, topic, position=None):
+    return Driver(place, "source", {
+        "driver": "kafka", "brokers": topic.kafka.address, "timeout": "2min", "topic": topic.name,
+        "kafka.topic.metadata.refresh.interval.ms": 1000, "kafka.fetch.wait.max.ms": 100, **RAW},
+        position)
+
+
+def warnings_until(source, condition):
+    """Plays the node until the anchor meets the condition."""
+    lines = []
+    while not lines or not condition(*source.position.get("anchor", [0] * 5)[1:]):
+        lines += source.until(lambda line: "commit" in line)
+        source.position = lines[-1]["commit"]
+        source.send({"ack": source.position})
+    return [line["warning"] for line in lines if "text" in line]
+
+
+def a_topic_is_replaced_between_two_fetches(checks, place, kafka):
+    topic = Topic(place, kafka)
+    topic.send("a=1\nb=1\n")
+    with watched(place, topic) as source:
+        source.take(2)
+        source.process.send_signal(signal.SIGSTOP)
+        topic.recreate()
+        topic.send("c=1\nd=1\ne=1\n")
+        source.process.send_signal(signal.SIGCONT)
+        checks.that(source.failure()[0] in (1, 2), "the running source stops")
+        commits = [line for line in iter(source.lines.get, None) if line.startswith(b'{"commit')]
+    position = json.loads(commits[-1])["commit"] if commits else source.position
+    watched(place, topic, position).fails(checks, 2, "recreated")
+
+
+def a_topic_is_replaced_and_trimmed(checks, place, kafka):
+    topic = Topic(place, kafka)
+    topic.send("a=1\n")
+    with watched(place, topic) as source:
+        found = warnings_until(source, lambda end, last, checksum, in_group: in_group)
+    topic.trim(1)
+    topic.send("b=1\n")
+    with watched(place, topic, source.position) as source:
+        found += warnings_until(source, lambda end, *_: end == 2)
+    checks.equal(found, [], "retention is no cause for a warning")
+    topic.recreate()
+    topic.send("c=1\nd=1\ne=1\n")
+    topic.trim(2)
+    with watched(place, topic, source.position) as source:
+        checks.equal(warnings_until(source, lambda end, last, checksum, in_group: not in_group),
+                     ["recreated"], "a new topic is reported without a message to compare")
+
+
 def compacted_deletes_are_reported(checks, place, kafka):
     topic = Topic(place, kafka, 1, {"cleanup.policy": "compact", "segment.ms": 100,
                                     "min.cleanable.dirty.ratio": 0, "delete.retention.ms": 1})
@@ -140,4 +191,5 @@ def fetch_limits_hide_no_message(checks, place, kafka):
 
 CASES = [decoding_and_checks_over_tls, an_archive_survives_a_new_topic,
          a_new_topic_is_noticed_without_a_message_read,
+         a_topic_is_replaced_between_two_fetches, a_topic_is_replaced_and_trimmed,
          compacted_deletes_are_reported, fetch_limits_hide_no_message]

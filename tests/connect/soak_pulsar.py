@@ -3,6 +3,7 @@
 
 import os
 import signal
+import time
 
 import kill_suite
 from broker_cases import CASES, RAW, Driver, Kills, event, logins, texts
@@ -113,6 +114,89 @@ def discards_while_connected(checks, server):
             source.fails(checks, code, words)
 
 
+def expire(server, topic):
+    """Does what a TTL does to all messages."""
+    for name in server.admin("GET", f"{topic}/subscriptions"):
+        if name != "retain":
+            server.admin("POST", f"{topic}/subscription/{name}/skip_all")
+
+
+def trim(server, topic):
+    def trimmed():
+        server.admin("POST", f"{topic}/trim")
+        return server.admin("GET", f"{topic}/internalStats")["numberOfEntries"] < 50
+    assert wait(trimmed, 0.5)
+
+
+def warnings_before(source, key):
+    return [line["warning"] for line in source.until(lambda line: line.get("key") == key)
+            if "text" in line]
+
+
+def discards_before_the_first_message(checks, server):
+    for begin, lost in (("earliest", 0), ("earliest", 120), ("now", 0), ("now", 120)):
+        server.create(topic := f"first-{begin}-{lost}", retain=False)
+        if begin == "now":
+            server.publish(topic, texts(*range(50)))  # They fill a ledger.
+        with start(server, topic, start=begin) as source:
+            source.commit()
+        if lost:
+            server.publish(topic, texts(*range(lost)))
+            expire(server, topic)
+            trim(server, topic)
+        server.publish(topic, texts("last"))
+        with start(server, topic, source.position, start=begin) as source:
+            checks.equal({*warnings_before(source, "last")}, {"first"} if lost else set(), topic)
+
+
+def discards_without_a_later_message(checks, server):
+    for topic, code, words in (("idle1", 1, "reads them again"), ("idle2", 2, "has discarded")):
+        server.create(topic, retain=code == 1)
+        server.publish(topic, texts("first"))
+        with start(server, topic) as source:
+            source.take(1)
+            source.process.send_signal(signal.SIGSTOP)
+            server.publish(topic, texts(*range(410 if code == 1 else 449)))
+            expire(server, topic)
+            if code == 2:
+                trim(server, topic)
+            source.process.send_signal(signal.SIGCONT)
+            source.fails(checks, code, words)
+
+
+def discards_of_read_messages(checks, server):
+    server.create("read", retain=False)
+    with start(server, "read") as source:
+        source.commit()
+        server.publish("read", texts(*range(50)))
+        source.take(50)
+        time.sleep(6)
+        expire(server, "read")
+        trim(server, "read")
+        time.sleep(12)
+        server.publish("read", texts("last"))
+        checks.equal(warnings_before(source, "last"), [], "an idle topic's expiry is no gap")
+
+
+def discards_as_long_as_a_chunked_message(checks, server):
+    server.create("steps")
+    server.publish("steps", texts(*range(10)))
+    with start(server, "steps") as source:
+        source.take(10)
+    with start(server, "steps", source.position) as source:
+        server.publish("steps", [("large", b"x" * 2_500_000, {})], chunking_enabled=True)
+        source.take(1)
+        source.process.send_signal(signal.SIGSTOP)
+        [permits] = [one["consumers"][0]["availablePermits"] for one in server.admin(
+            "GET", "steps/stats")["subscriptions"].values()
+            if not one["isDurable"] and one["consumers"]]
+        server.publish("steps", texts(*range(permits + 2)))
+        expire(server, "steps")
+        server.publish("steps", texts("last"))
+        source.process.send_signal(signal.SIGCONT)
+        source.fails(checks, 1, "reads them again")
+
+
 def strict_limits(checks, server):
     server.create("strict")
     limits = {"maxUnackedMessagesOnConsumer": 2, "maxUnackedMessagesOnSubscription": 2,
@@ -164,7 +248,9 @@ def test(checks):
         server = Pulsar(place).start()
         os.environ["PATH"] = f"{server.bin}{os.pathsep}{os.environ['PATH']}"
         concurrently(checks, [*CASES, batches, partitions, retention, security, harmless,
-                              discards_while_connected, strict_limits], server)
+                              discards_while_connected, discards_before_the_first_message,
+                              discards_without_a_later_message, discards_of_read_messages,
+                              discards_as_long_as_a_chunked_message, strict_limits], server)
         concurrently(checks, [kills], server)
 
 

@@ -99,17 +99,77 @@ def restarts(checks, place):
         checks.that("earlier state" in follow(source, "session")[1]["session"], "but a crash is")
 
 
+def read_until(source, condition):
+    """Plays the node up to the commit after which all lines so far meet the condition."""
+    lines = []
+    while not lines or not condition(lines):
+        lines += source.until(lambda line: "commit" in line)
+        source.position = lines[-1]["commit"]
+        source.send({"ack": source.position})
+    return lines
+
+
+def members(lines, name):
+    return [line[name] for line in lines if name in line and [*line] != ["warning"]]
+
+
 def position_of_0_3(checks, place):
-    server = mosquitto(place)
+    """Two nodes leave the session that they shared. The first one crashes meanwhile."""
+    server, old, positions = mosquitto(place), "5f0c1d2e3a4b5c6d-7", {}
     settings = server.source("d") | RAW
     with Driver(place, "source", settings) as source:
         source.commit()
     server.publish("d", texts("queued"))
-    with Driver(place, "source", settings, "5f0c1d2e3a4b5c6d-7", instance="a") as source:
-        lines = source.until(lambda line: "commit" in line)
-        checks.equal([line["key"] for line in lines if "op" in line], ["queued"], "one session")
-    with Driver(place, "source", settings, instance="a", kept=lines[-1]["keep"]) as source:
-        checks.equal(source.keys(1), ["queued"], "which also outlasts a resync")
+    with Driver(place, "source", settings, old, instance="a") as source:
+        source.commit(ack=False)
+    server.publish("d", texts("between"))
+    for name, wanted in (("a", ({"queued", "between", "a"}, [])), ("b", ({"b"}, ["session"]))):
+        with Driver(place, "source", settings, old, instance=name) as source:
+            lines = read_until(source, lambda got, n=name: got[-1]["commit"]["session"] == n)
+            server.publish("d", texts(name))
+            lines += read_until(source, lambda got, n=name: n in members(got, "key"))
+        checks.equal(({*members(lines, "key")}, members(lines, "warning")), wanted,
+                     "one node reads the backlog, and the other reports it as lost")
+        positions[name] = source.position
+    server.publish("d", texts("both"))
+    for name, position in positions.items():
+        with Driver(place, "source", settings, position, instance=name) as source:
+            lines = read_until(source, lambda got: "both" in members(got, "key"))
+            checks.equal(members(lines, "warning"), [], "each has its own session")
+
+
+def absent_with_qos_0(checks, place):
+    server = mosquitto(place)
+    node = place.node("qos0").configure(section("source", "in", server.source("d") | RAW)).start()
+    with server.client() as client:
+        wait(lambda: client.publish("d/k", b"v", 0) and node.values("inbox"))
+    checks.that(not node.connector("in").get("warnings"), "no warning while the source runs")
+    node.stop()
+    node.start()
+    checks.that(wait(lambda: "publish with QoS 1" in node.json("doctor").out, 0.5),
+                "doctor reports the absence")
+    node.stop()
+    server = mosquitto(place, "acl_file " + place.write("acl0", "topic readwrite #\n"))
+    with Driver(place, "source", server.source("d") | RAW) as source:
+        follow(source, "retained")
+        flood(server, RETAINED, 0, False)
+        checks.that("not show" in follow(source, "overflow")[1]["overflow"], "a hidden counter")
+
+
+def recreated_and_purged(checks, place):
+    server, position = Nats(place).start(), None
+    for recreate, wanted in ((True, []), (False, []), (True, ["recreated"])):
+        if recreate and position:
+            server.call(lambda js: js.delete_stream("p"))
+        if recreate:
+            server.create("p")
+            server.publish("p", texts(*range(position["sequence"] if position else 1)))
+        server.call(lambda js: js.purge_stream("p"))
+        server.publish("p", texts("k"))
+        with Driver(place, "source", server.source("p") | RAW, position) as source:
+            lines = read_until(source, lambda got: members(got, "key"))
+        checks.equal(members(lines, "warning"), wanted, "a stream without the message to compare")
+        position = source.position
 
 
 def two_nodes(checks, place):
@@ -259,6 +319,13 @@ def archive(checks, place):
     read("renamed", 1, 2, 3, 4)
     checks.equal(node.values("inbox")["k/a/1"], {"n": 1}, "the first message keeps its key")
 
+    for count in (2, 3):  # The same keys, addresses and values as in the first stream.
+        server.call(lambda js: js.delete_stream("a"))
+        server.create("a")
+        server.publish("a", [("k", b'{"n": %d}' % n, {}) for n in (1, 2)])
+        read(f"equal{count}", *[1] * count, *[2] * count, 3, 4)
+    read("reread", 1, 1, 1, 2, 2, 2, 3, 4)
+
     server.create("bell")
     server.publish("bell", [("k", None, {"ce-specversion": "1.0", "ce-type": "rang"})])
     for form in (RAW | {"keep": "all"}, {"collection": "c"}):
@@ -296,7 +363,8 @@ def test(checks):
     with Place("limits") as place:
         concurrently(checks, [retained, full_session, unconfirmed_overflow, foreign_session,
                               restarts, over_tls, forbidden_probe, mqtt_sink, nats_limits, archive,
-                              position_of_0_3, two_nodes, any_collection, webhook], place)
+                              position_of_0_3, two_nodes, any_collection, webhook,
+                              absent_with_qos_0, recreated_and_purged], place)
 
 
 main(test)

@@ -40,6 +40,7 @@ struct broker_input {
     struct span key;  /* If absent or empty, the CloudEvent's subject or `id` is the key. */
     struct span body; /* Absent for a delete. Where a broker has no null, pass an empty body as
                          absent: a header then identifies a sink's empty value. */
+    int64_t time;     /* When it was published, in any unit, or 0. A reread gives the same. */
     bool unordered;   /* It is from one of several partitions. */
     /* Set by broker_input_header(). */
     struct span specversion, type, source, subject, event_id, content_type, value_type, due_ms;

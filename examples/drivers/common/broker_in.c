@@ -275,6 +275,18 @@ static struct span decode_key(struct broker *broker, const struct broker_input *
     return text_span(&broker->key);
 }
 
+/* A broker's addresses can start again. The time then distinguishes equal messages. */
+static void decode_archive(struct driver *driver, const struct broker_input *input)
+{
+    struct text *out = &driver->out;
+    const int64_t time =
+        driver->archive_times ? input->time % 1000000000000000000 : 0; /* 18 digits */
+    text_add_str(out, time > 0 ? ",\"archive\":" : ",\"archive\":true");
+    if (time > 0) {
+        text_add_int(out, time);
+    }
+}
+
 static void decode_forward(struct text *out, const struct broker_input *input, struct span body)
 {
     text_add_str(out, "{\"message\":");
@@ -306,6 +318,7 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
     if (broker->forwards) {
         decode_forward(out, input,
                        input->body.data == NULL && (foreign || typed) ? span_of("") : input->body);
+        decode_archive(broker->driver, input);
         return NULL;
     }
     if (empty && !broker->keep_all && !foreign) {
@@ -327,7 +340,7 @@ static const char *decode_plain(struct broker *broker, const struct broker_input
         return problem;
     }
     if (broker->keep_all || span_is(key, input->id)) {
-        text_add_str(out, ",\"archive\":true"); /* A broker's addresses can start again. */
+        decode_archive(broker->driver, input);
     }
     if (empty) {
         return decode_body(out, BROKER_JSON, span_of("null"));
@@ -458,6 +471,7 @@ static const char *decode_event(struct broker *broker, const struct broker_input
         return decode_change(broker, event[DATA]);
     }
     struct broker_input plain = {.id = input->id,
+                                 .time = input->time,
                                  .unordered = input->unordered,
                                  .key = input->key,
                                  .source = event[SOURCE],
@@ -495,8 +509,11 @@ void broker_decode(struct broker *broker, const struct broker_input *input)
     const bool binary = input->specversion.data != NULL &&
                         !has_prefix(input->content_type, "application/cloudevents");
     /* Without specversion, headers such as "id" and "subject" are the application's own. */
-    const struct broker_input bare = {
-        .id = input->id, .key = input->key, .body = input->body, .unordered = input->unordered};
+    const struct broker_input bare = {.id = input->id,
+                                      .time = input->time,
+                                      .key = input->key,
+                                      .body = input->body,
+                                      .unordered = input->unordered};
     const char *problem = NULL;
     if (binary) {
         problem = decode_plain(broker, input);

@@ -26,7 +26,8 @@ struct driver_setting {
 /* Give it static storage: its memory lasts until the process exits. */
 struct driver {
     bool is_source, check;
-    bool inspect;     /* 'meshnode connector check' asks for findings. `check` is set too. */
+    bool archive_times; /* The node accepts a time as the member "archive". */
+    bool inspect;       /* 'meshnode connector check' asks for findings. `check` is set too. */
     bool can_inspect; /* Set this before driver_settings_done() if the driver handles `inspect`. */
     struct span collections; /* With `inspect`: a JSON array of the names that a sink would send. */
     const char *name, *space;

@@ -258,7 +258,11 @@ static const char *decoder_store(struct decoder *decoder, struct span value)
     }
     problem = problem != NULL ? problem : decoder_begin(decoder, "put", text_span(key), value);
     if (problem == NULL) {
-        text_add_str(&decoder->driver->out, archive || !keyed ? ",\"archive\":true}\n" : "}\n");
+        if (archive || !keyed) {
+            text_add_str(&decoder->driver->out, ",\"archive\":");
+            text_add_json(&decoder->driver->out, decoder->archive);
+        }
+        text_add_str(&decoder->driver->out, "}\n");
     }
     return problem;
 }
@@ -291,8 +295,8 @@ static struct span decoder_bytes(struct span json, struct text *buffer)
 
 void decoder_take(struct decoder *decoder, struct span line)
 {
-    enum { MESSAGE, KEY, ID, UNORDERED, MEMBERS };
-    static const char *const names[] = {"message", "key", "id", "unordered"};
+    enum { MESSAGE, KEY, ID, UNORDERED, ARCHIVE, MEMBERS };
+    static const char *const names[] = {"message", "key", "id", "unordered", "archive"};
     struct span members[MEMBERS];
     scan_members(line, names, MEMBERS, members);
     if (members[MESSAGE].data == NULL || members[ID].data == NULL) {
@@ -303,6 +307,8 @@ void decoder_take(struct decoder *decoder, struct span line)
     }
     decoder->body.raw = decoder_bytes(members[MESSAGE], &decoder->body.bytes);
     decoder->message_key.raw = decoder_bytes(members[KEY], &decoder->message_key.bytes);
+    decoder->archive = members[ARCHIVE].len > 0 && scan_valid(members[ARCHIVE]) ? members[ARCHIVE]
+                                                                                : span_of("true");
     decoder->unordered = span_is(members[UNORDERED], "true");
     (void)decoder_bytes(members[ID], &decoder->id);
     const char *problem = decoder_message(decoder);

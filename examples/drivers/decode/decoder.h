@@ -28,7 +28,8 @@ struct decoder {
 
     struct decoder_part message_key, body;
     struct text id, key, old_key, scratch, reason;
-    bool unordered; /* The message is from one of several partitions. */
+    struct span archive; /* The member of that name, for a key that has the message's address. */
+    bool unordered;      /* The message is from one of several partitions. */
 
     struct text row, placeholders, table;
     bool several_tables;

@@ -151,6 +151,7 @@ void kafka_connect(struct kafka *kafka, rd_kafka_conf_t *conf)
     pthread_t thread;
     rd_kafka_conf_set_log_cb(conf, kafka_log);
     rd_kafka_conf_set_events(conf, RD_KAFKA_EVENT_ERROR | (source ? 0 : RD_KAFKA_EVENT_DR));
+    kafka->second = source ? rd_kafka_conf_dup(conf) : NULL;
     kafka->client =
         rd_kafka_new(source ? RD_KAFKA_CONSUMER : RD_KAFKA_PRODUCER, conf, error, sizeof error);
     if (kafka->client == NULL) {

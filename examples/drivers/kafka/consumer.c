@@ -4,43 +4,31 @@
 #include <string.h>
 #include <time.h>
 
-#include "drivers/kafka/kafka.h"
-#include "drivers/kafka/position.h"
+#include "drivers/kafka/identity.h"
 
 enum {
-    BATCH_MESSAGES = 4096,  /* Ends a batch of echoes, which produce no output. */
-    CHECKSUM_BYTES = 32,    /* Of key and body. The timestamp already differs in a new topic. */
-    GROUP_COMMIT_MS = 1000, /* The group's offsets only serve monitoring. */
+    BATCH_MESSAGES = 4096, /* Ends a batch of echoes, which produce no output. */
     /* Once its queue was full, librdkafka 2.0 sleeps for a second unless a request wakes it. So
      * the source starts a probe whenever it has taken about a quarter of the queue. */
     PROBE_BYTES = 8 << 20,
     MESSAGE_OVERHEAD_BYTES = 300,
     LOOK_BACK_OFFSETS = 16, /* The last offsets may be the markers of transactions. */
 };
-#define RESYNC "run 'meshnode connector resync source/%s'"
 
 struct consumer {
     struct kafka *kafka;
     struct kafka_position position;
     bool moved;    /* The position is not yet committed. */
     bool reassign; /* The topic may have changed unnoticed. */
-    struct text id, acknowledged;
-    bool group_behind;
-    int64_t lag, group_updated_ms;
+    struct text id;
+    int latest; /* The partition that was read last, or -1. */
+    int64_t lag;
     size_t taken_bytes;
     bool was_current, warned; /* In this run. */
     /* For a partition of which nothing was read: the latest message found before its position. */
     struct kafka_partition earlier[KAFKA_PARTITIONS_MAX];
     bool expected[KAFKA_PARTITIONS_MAX]; /* The last message read has yet to arrive again. */
 };
-
-static _Noreturn void consumer_recreated(const struct kafka *kafka, int partition)
-{
-    driver_fail(DRIVER_FATAL,
-                "topic %s was recreated or truncated: partition %d no longer matches the stored "
-                "position; to read it again, " RESYNC,
-                kafka->topic_name, partition, kafka->driver.name);
-}
 
 /* Starts each partition at the last message read, if that remains, so as to compare it. If none
  * was read, it starts a little early, to find one for the next comparison. */
@@ -54,7 +42,7 @@ static void consumer_assign(struct consumer *consumer)
                     kafka->topic_name, count, KAFKA_PARTITIONS_MAX);
     }
     if (count < position->count) {
-        consumer_recreated(kafka, count);
+        identity_fail(kafka, count);
     }
     rd_kafka_topic_partition_list_t *starts =
         kafka_offsets(kafka, count, RD_KAFKA_OFFSET_BEGINNING);
@@ -69,12 +57,12 @@ static void consumer_assign(struct consumer *consumer)
             consumer->moved = true;
         }
         if (partition->next > end) {
-            consumer_recreated(kafka, i);
+            identity_fail(kafka, i);
         }
         if (partition->next < first) {
             driver_fail(DRIVER_FATAL,
                         "Kafka deleted offsets %" PRId64 " to %" PRId64 " of %s/%d before they "
-                        "were read; to continue without them, " RESYNC,
+                        "were read; to continue without them, " KAFKA_RESYNC,
                         partition->next, first - 1, kafka->topic_name, i, kafka->driver.name);
         }
         starts->elems[i].offset = partition->last >= first ? partition->last : partition->next;
@@ -94,15 +82,6 @@ static void consumer_assign(struct consumer *consumer)
     }
     rd_kafka_topic_partition_list_destroy(starts);
     rd_kafka_topic_partition_list_destroy(ends);
-}
-
-/* FNV-1a. Stored positions depend on it. */
-static uint32_t consumer_hash(uint32_t hash, const unsigned char *data, size_t len)
-{
-    for (size_t i = 0; i < len && i < CHECKSUM_BYTES; i++) {
-        hash = (hash ^ data[i]) * 16777619;
-    }
-    return hash ^ (uint32_t)len;
 }
 
 static int64_t consumer_unix_ms(void)
@@ -133,20 +112,6 @@ static void consumer_gap(struct consumer *consumer, int partition)
     }
 }
 
-/* Returns the message's checksum. Fails if another message was read in its place. */
-static uint32_t consumer_compare(const struct consumer *consumer, const rd_kafka_message_t *message)
-{
-    const struct kafka_partition *partition = &consumer->position.partitions[message->partition];
-    uint32_t checksum = (uint32_t)rd_kafka_message_timestamp(message, NULL);
-    checksum = consumer_hash(checksum, message->key, message->key_len);
-    checksum = consumer_hash(checksum, message->payload, message->len);
-    if (message->offset < partition->next && partition->last >= 0 &&
-        (message->offset != partition->last || checksum != partition->checksum)) {
-        consumer_recreated(consumer->kafka, message->partition);
-    }
-    return checksum;
-}
-
 /* Runs once a partition has no further message before its position. */
 static void consumer_reached(struct consumer *consumer, int index)
 {
@@ -155,6 +120,7 @@ static void consumer_reached(struct consumer *consumer, int index)
     if (partition->last < 0 && partition->next > 0) {
         partition->last = consumer->earlier[index].last;
         partition->checksum = consumer->earlier[index].checksum;
+        consumer->latest = consumer->latest < 0 ? index : consumer->latest;
         consumer->moved = true;
     }
     /* This is no proof, because the topic may have had compaction at another time. */
@@ -172,7 +138,7 @@ static void consumer_message(struct consumer *consumer, const rd_kafka_message_t
 {
     struct kafka *kafka = consumer->kafka;
     struct kafka_partition *partition = &consumer->position.partitions[message->partition];
-    const uint32_t checksum = consumer_compare(consumer, message);
+    const uint32_t checksum = identity_compare(kafka, partition, message);
     if (message->offset < partition->next) {
         consumer->expected[message->partition] = false;
         consumer->earlier[message->partition] =
@@ -191,6 +157,7 @@ static void consumer_message(struct consumer *consumer, const rd_kafka_message_t
     text_add_str(id, "/");
     text_add_int(id, message->offset);
     struct broker_input input = {.id = text_str(id),
+                                 .time = rd_kafka_message_timestamp(message, NULL),
                                  .unordered = consumer->position.count > 1,
                                  .key = {message->key, message->key_len},
                                  .body = {message->payload, message->len}};
@@ -209,6 +176,7 @@ static void consumer_message(struct consumer *consumer, const rd_kafka_message_t
     }
     *partition = (struct kafka_partition){message->offset + 1, message->offset, checksum};
     consumer->moved = true;
+    consumer->latest = message->partition;
     consumer->taken_bytes += message->len + MESSAGE_OVERHEAD_BYTES;
 }
 
@@ -273,7 +241,7 @@ static void consumer_commit(struct consumer *consumer)
         consumer->position.current_ms = consumer_unix_ms();
         consumer->was_current = true;
     }
-    if (consumer->moved) {
+    if (identity_update(kafka, &consumer->position, consumer->latest) || consumer->moved) {
         consumer->moved = false;
         text_add_str(&kafka->driver.out, "{\"commit\":");
         kafka_position_write(&consumer->position, kafka->topic_name, &kafka->driver.out);
@@ -293,38 +261,6 @@ static void consumer_commit(struct consumer *consumer)
     }
 }
 
-/* Copies the acknowledged offsets to the group. Returns the time until it must run again, or -1. */
-static int consumer_update_group(struct consumer *consumer)
-{
-    static struct kafka_position durable;
-    struct kafka *kafka = consumer->kafka;
-    for (struct span line; driver_next_line(&kafka->driver, &line);) {
-        const struct span position = scan_member(line, "ack");
-        consumer->acknowledged.len = 0;
-        text_add(&consumer->acknowledged, position.data, position.len);
-        consumer->group_behind = true;
-    }
-    const int64_t now_ms = driver_now_ms();
-    /* Unchanged offsets are repeated after a probe, in case the commit failed or has expired. */
-    const int64_t due_ms =
-        consumer->group_updated_ms + (consumer->group_behind ? GROUP_COMMIT_MS : kafka->probe_ms);
-    if (now_ms < due_ms) {
-        return consumer->group_behind ? (int)(due_ms - now_ms) : -1;
-    }
-    if (kafka_position_read(text_span(&consumer->acknowledged), kafka->topic_name, &durable)) {
-        rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(durable.count);
-        for (int i = 0; i < durable.count; i++) {
-            rd_kafka_topic_partition_list_add(list, kafka->topic_name, i)->offset =
-                durable.partitions[i].next;
-        }
-        (void)rd_kafka_commit(kafka->client, list, 1); /* The library logs a failure. */
-        rd_kafka_topic_partition_list_destroy(list);
-        consumer->group_updated_ms = now_ms;
-    }
-    consumer->group_behind = false;
-    return -1;
-}
-
 /* Reads once from each partition, which shows a missing right or a recreated topic. */
 static _Noreturn void consumer_inspect(struct consumer *consumer)
 {
@@ -336,7 +272,8 @@ static _Noreturn void consumer_inspect(struct consumer *consumer)
             kafka_fail(kafka, "read", "no answer");
         }
         if (!message->err) {
-            (void)consumer_compare(consumer, message);
+            (void)identity_compare(kafka, &consumer->position.partitions[message->partition],
+                                   message);
         } else if (message->err != RD_KAFKA_RESP_ERR__PARTITION_EOF && message->rkt != NULL) {
             kafka_fail(kafka, "read", rd_kafka_message_errstr(message));
         }
@@ -346,6 +283,7 @@ static _Noreturn void consumer_inspect(struct consumer *consumer)
         }
         rd_kafka_message_destroy(message);
     }
+    (void)identity_find(kafka, &consumer->position.anchor);
     driver_inspected(&kafka->driver);
 }
 
@@ -353,18 +291,18 @@ void kafka_source_run(struct kafka *kafka)
 {
     static struct consumer consumer;
     consumer.kafka = kafka;
-    consumer.lag = -1;
+    consumer.lag = consumer.latest = -1;
     if (kafka->driver.position.data != NULL &&
         !kafka_position_read(kafka->driver.position, kafka->topic_name, &consumer.position)) {
         driver_fail(DRIVER_FATAL,
-                    "the stored position is not one of topic %s; to discard it, " RESYNC,
+                    "the stored position is not one of topic %s; to discard it, " KAFKA_RESYNC,
                     kafka->topic_name, kafka->driver.name);
     }
-    text_add(&consumer.acknowledged, kafka->driver.position.data, kafka->driver.position.len);
     consumer_assign(&consumer);
     if (kafka->driver.inspect) {
         consumer_inspect(&consumer);
     }
+    identity_start(kafka, &consumer.position);
     consumer_commit(&consumer);
     driver_ready(&kafka->driver);
     for (;;) {
@@ -373,7 +311,9 @@ void kafka_source_run(struct kafka *kafka)
         }
         const bool more = consumer_take(&consumer);
         consumer_commit(&consumer);
-        const int timeout_ms = consumer_update_group(&consumer);
-        kafka_wait(kafka, more || consumer.reassign ? 0 : timeout_ms);
+        for (struct span line; driver_next_line(&kafka->driver, &line);) {
+            identity_acknowledge(scan_member(line, "ack"));
+        }
+        kafka_wait(kafka, more || consumer.reassign ? 0 : -1);
     }
 }

@@ -26,6 +26,7 @@ struct kafka {
     int64_t receive_bytes;
     struct kafka_limits limits;
     rd_kafka_t *client;
+    rd_kafka_conf_t *second; /* The settings for a source's second client. */
     rd_kafka_topic_t *topic;
     rd_kafka_queue_t *queue; /* Messages, delivery reports and errors. */
     int wake_fd;
@@ -44,7 +45,8 @@ void kafka_connect(struct kafka *kafka, rd_kafka_conf_t *conf);
 rd_kafka_topic_partition_list_t *kafka_offsets(struct kafka *kafka, int count, int64_t which);
 /* Flushes the output, and waits for the queue, a probe or input. Exits at the end of the input. */
 void kafka_wait(struct kafka *kafka, int timeout_ms);
-_Noreturn void kafka_fail(struct kafka *kafka, const char *action, const char *reason);
+void kafka_fail(struct kafka *kafka, const char *action, const char *reason)
+    __attribute__((noreturn));
 
 void kafka_read_limits(struct kafka *kafka);
 /* Reports the findings of 'connector check', apart from those about a source's position. */

@@ -16,8 +16,16 @@ struct kafka_partition {
     int64_t last, checksum;
 };
 
+/* An earlier position of one partition, which identity.h explains. `at.next` is 0 without one. */
+struct kafka_anchor {
+    int partition;
+    bool in_group; /* The group had offsets for the topic. */
+    struct kafka_partition at;
+};
+
 struct kafka_position {
     int count;
+    struct kafka_anchor anchor;
     /* Only for a compacted topic, or else 0: the Unix time when the source last had no backlog. */
     int64_t current_ms;
     struct kafka_partition partitions[KAFKA_PARTITIONS_MAX];

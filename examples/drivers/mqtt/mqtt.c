@@ -203,6 +203,14 @@ static void hang_up(const struct mqtt *mqtt)
     }
 }
 
+void mqtt_close(struct mqtt *mqtt)
+{
+    hang_up(mqtt);
+    mosquitto_destroy(mqtt->client);
+    text_fini(&mqtt->host);
+    *mqtt = (struct mqtt){.client = NULL};
+}
+
 void mqtt_connect(struct mqtt *mqtt, uint32_t expiry_s)
 {
     mosquitto_property *properties = NULL;

@@ -35,6 +35,8 @@ struct mqtt {
 void mqtt_open(struct mqtt *mqtt, struct driver *driver, const char *id);
 /* A second call replaces the connection, and discards the packets that are not yet sent. */
 void mqtt_connect(struct mqtt *mqtt, uint32_t expiry_s);
+/* Discards the packets that are not yet sent. mqtt_open() may follow. */
+void mqtt_close(struct mqtt *mqtt);
 /* Ends the process unless `code` means success. The message is "cannot ACTION URL: REASON". */
 void mqtt_check(const struct mqtt *mqtt, int code, const char *action);
 /* Sends the queued packets, waits, and processes what arrives. Packets are sent nowhere else, so

@@ -26,6 +26,10 @@ enum {
     /* Mosquitto updates its count of dropped messages every 10 seconds by default. */
     DROPPED_DELAY_MS = 25000,
     SESSION_BYTES_MAX = 64,
+    /* After this long without a message with QoS 0, the publishers count as using QoS 1. */
+    QOS0_MEMORY_S = 7 * 24 * 3600,
+    /* A publisher that appears this soon after a restart was probably active before it. */
+    QOS0_RESTART_MS = 60000,
 };
 
 static struct mqtt mqtt;
@@ -46,6 +50,9 @@ static struct {
     int64_t due_ms;     /* Of the next audit(), or 0. */
     int64_t unconfirmed_ms, behind_ms; /* The last live message with QoS 0, and backlog of them. */
     int64_t dropped;
+    int64_t qos0_s;      /* The Unix time of the last message with QoS 0, or 0. */
+    int64_t resumed_ms;  /* The end of an absence that is not reported, or 0. */
+    bool leaving;        /* The source drains a session that other nodes may share. */
     struct text session; /* Distinguishes the default client ids of nodes. It may be empty. */
     struct text keep;    /* A member for the next commit. */
     struct text scratch, key;
@@ -57,6 +64,8 @@ static struct connection {
     uint64_t burst, burst_bytes; /* With packet ids, since the last probe. */
     int subscription, probe;     /* The ids of unanswered requests, or 0. */
     bool has_version, audited;
+    bool drained; /* No message has arrived since the last request of a source that is leaving. */
+    bool subscribed;
     bool broken; /* Nothing more may be confirmed. */
 } connection;
 
@@ -119,6 +128,15 @@ static void take_dropped(struct span text)
     source.dropped = dropped;
 }
 
+static void report_absence(void)
+{
+    source.resumed_ms = 0;
+    driver_warn(source.broker->driver, "absent",
+                "publish with QoS 1, and resync to read the retained messages",
+                "messages with QoS 0 may be lost: the topic has such messages, and a broker need "
+                "not keep them while the source is disconnected");
+}
+
 /* Looks for gaps. Returns false if the message is not to be stored. */
 static bool take_account(const struct mosquitto_message *message, bool matches)
 {
@@ -150,8 +168,13 @@ static bool take_account(const struct mosquitto_message *message, bool matches)
         take_dropped(body);
         return false;
     }
+    connection.drained = false;
+    source.qos0_s = message->qos == 0 ? (int64_t)time(NULL) : source.qos0_s;
     if (message->qos == 0 && !message->retain) {
         source.unconfirmed_ms = driver_now_ms();
+        if (source.resumed_ms > 0 && source.unconfirmed_ms < source.resumed_ms + QOS0_RESTART_MS) {
+            report_absence();
+        }
     } else if (retained.pass > 0 ? message->retain
                                  : connection.burst >= BURST_MESSAGES ||
                                        connection.burst_bytes > GAPS_SOCKET_BYTES) {
@@ -284,6 +307,12 @@ static void probe(void)
 /* Reading retained messages at each restart would overwrite later writes in the space. */
 static void subscribe(bool read_retained)
 {
+    if (source.leaving) {
+        retained.unconfirmed |= read_retained && !source.latest; /* For the next session. */
+        unsubscribe_from(source.topic, NULL);
+        probe();
+        return;
+    }
     if (read_retained && !source.latest) {
         retained.pass++;
         retained.previous = retained.count > retained.previous ? retained.count : retained.previous;
@@ -323,10 +352,8 @@ static void reconnect(void)
 {
     struct gaps *gaps = &source.gaps;
     source.no_sys |= mqtt.closed;
-    if (source.unconfirmed_ms > 0 && driver_now_ms() < source.unconfirmed_ms + DROPPED_DELAY_MS) {
-        driver_warn(
-            source.broker->driver, "overflow", "publish with QoS 1, or " MQTT_QUEUE_REMEDY,
-            "the source reconnected to read its backlog, so messages with QoS 0 may be lost");
+    if (source.qos0_s > 0 && (source.unconfirmed_ms > 0 || retained.pass == 0)) {
+        report_absence();
     }
     gaps->stored = !gaps->ordered || mqtt.closed ? 0
                    : gaps->last > gaps->stored   ? gaps->last
@@ -377,6 +404,10 @@ static void audit(void)
     } else if (!connection.has_version && !connection.audited && source.resumable &&
                source.gaps.ordered && large) {
         connection.broken = true; /* Only a new connection shows whether the backlog has ended. */
+    } else if (source.leaving && !connection.drained) {
+        connection.drained = true;
+        source.due_ms = driver_now_ms() + QUIET_MS;
+        unsubscribe_from(source.topic, &connection.probe);
     } else {
         connection.audited = true;
         if (retained.pass > 0) {
@@ -405,6 +436,10 @@ static bool commit(struct driver *driver)
                     : 0,
                 retained.unconfirmed ? "\"reading\":true," : "");
     text_add_quoted(&driver->out, span_of(source.topic));
+    source.qos0_s = source.qos0_s > (int64_t)time(NULL) - QOS0_MEMORY_S ? source.qos0_s : 0;
+    if (source.qos0_s > 0) {
+        text_printf(&driver->out, ",\"qos0_s\":%" PRId64, source.qos0_s);
+    }
     text_add_str(&driver->out, ",\"session\":");
     text_add_quoted(&driver->out, text_span(&source.session));
     text_printf(&driver->out, "}%s,\"repeatable\":false}\n", text_str(&source.keep));
@@ -420,17 +455,32 @@ static bool commit(struct driver *driver)
     return true;
 }
 
-static void follow(struct driver *driver)
+/* Only the broker's count shows whether a backlog with QoS 0 is complete. */
+static void note_backlog(struct driver *driver)
 {
-    for (bool open = true; open;) {
+    if (source.unconfirmed_ms > source.behind_ms && source.dropped < 0 && connection.probe == 0) {
+        driver_warn(driver, "overflow",
+                    "publish with QoS 1, or let the source read " MQTT_DROPPED_TOPIC,
+                    "messages with QoS 0 may be lost: this source was behind, and the broker does "
+                    "not show whether it dropped any");
+    }
+    source.behind_ms = source.unconfirmed_ms;
+}
+
+/* Returns false at the end of standard input, and true once a session to leave is empty. */
+static bool follow(struct driver *driver)
+{
+    bool open = true;
+    while (open && !(source.leaving && connection.audited)) {
         if (source.uncommitted) {
             int count = 0;
             while (count < BATCH_PACKETS_MAX && !broker_batch_full(source.broker) &&
                    !connection.broken && !mqtt.closed && mqtt_read(&mqtt)) {
                 count++;
             }
-            source.behind_ms =
-                broker_batch_full(source.broker) ? source.unconfirmed_ms : source.behind_ms;
+            if (broker_batch_full(source.broker)) {
+                note_backlog(driver);
+            }
             open = commit(driver);
         } else if (connection.broken || mqtt.closed) {
             reconnect();
@@ -444,6 +494,7 @@ static void follow(struct driver *driver)
             }
         }
     }
+    return open;
 }
 
 /* A new source without standbys gets a session of its own. Any other continues its session, which
@@ -471,12 +522,12 @@ static void choose_session(const struct driver *driver)
 }
 
 /* Returns the same id on a standby, and only the 23 characters that every broker must accept. */
-static const char *default_client_id(const struct driver *driver)
+static const char *default_client_id(const struct driver *driver, const char *session)
 {
     static char id[24] = "mesh";
     unsigned char hash[crypto_hash_sha256_BYTES];
-    text_printf(&source.scratch, "%s%s %s %s", text_str(&source.session), driver->space,
-                driver->name, source.topic);
+    source.scratch.len = 0;
+    text_printf(&source.scratch, "%s%s %s %s", session, driver->space, driver->name, source.topic);
     (void)crypto_hash_sha256(hash, (const unsigned char *)source.scratch.data, source.scratch.len);
     (void)sodium_bin2hex(id + 4, sizeof id - 4, hash, 9);
     return id;
@@ -517,6 +568,63 @@ static void await_backlog(void)
     }
 }
 
+static void open_client(struct driver *driver, const char *session)
+{
+    if (mqtt.client != NULL) {
+        mqtt_close(&mqtt);
+    }
+    mqtt_open(&mqtt, driver, driver_get(driver, "client_id", default_client_id(driver, session)));
+    if (driver->inspect) { /* Joining a shared subscription would take messages from its members. */
+        mqtt_inspect(&mqtt, source.broker, source.filter, !source.latest);
+    }
+    mosquitto_message_v5_callback_set(mqtt.client, on_message);
+    mosquitto_subscribe_callback_set(mqtt.client, on_subscribe);
+    mosquitto_unsubscribe_callback_set(mqtt.client, on_unsubscribe);
+}
+
+/* ---- Release 0.3 gave all nodes one session. A source subscribes in a session of its own, drains
+ * the shared one, and deletes it, so that any other node reports its backlog as lost. ---- */
+
+static void on_unread_message(struct mosquitto *client, void *user,
+                              const struct mosquitto_message *message,
+                              const mosquitto_property *properties)
+{
+    (void)client, (void)user, (void)message, (void)properties;
+    connection.subscribed = true;
+}
+
+/* It sends nothing after the first message, which therefore stays in the session. */
+static void prepare_own_session(struct driver *driver, const char *own)
+{
+    open_client(driver, own);
+    mosquitto_message_v5_callback_set(mqtt.client, on_unread_message);
+    mqtt_connect(&mqtt, source.expiry_s);
+    subscribe_to(source.topic, 1, MQTT_SUB_OPT_SEND_RETAIN_NEVER, &connection.subscription);
+    while (connection.subscription != 0 && !connection.subscribed) {
+        (void)mqtt_step(&mqtt, false);
+    }
+}
+
+static bool enter_own_session(struct driver *driver, const char *own)
+{
+    source.leaving = false;
+    source.resumed_id = 0;
+    source.gaps = (struct gaps){.ordered = true, .lost = source.gaps.lost};
+    text_add_str(&source.session, own);
+    source.keep.len = 0;
+    text_printf(&source.keep, ",\"keep\":{\"instance\":%s,\"session\":%s}", driver->instance.data,
+                driver->instance.data);
+    if (!commit(driver)) {
+        return false;
+    }
+    mosquitto_message_v5_callback_set(mqtt.client, on_unread_message);
+    mqtt_connect(&mqtt, 0); /* The session ends with this connection. */
+    open_client(driver, own);
+    open_session(true);
+    subscribe(!mqtt.session_present || retained.unconfirmed);
+    return true;
+}
+
 void mqtt_source(struct broker *broker)
 {
     struct driver *driver = broker->driver;
@@ -534,15 +642,20 @@ void mqtt_source(struct broker *broker)
     source.no_sys = strncmp(source.filter, "$SYS", 4) == 0;
     source.dropped = -1;
     choose_session(driver);
-    mqtt_open(&mqtt, driver, driver_get(driver, "client_id", default_client_id(driver)));
-    if (driver->inspect) { /* Joining a shared subscription would take messages from its members. */
-        mqtt_inspect(&mqtt, broker, source.filter, !source.latest);
+    static struct text own;
+    source.leaving = source.session.len == 0 && driver_get(driver, "client_id", NULL) == NULL &&
+                     scan_string(driver->instance, &own);
+    if (source.leaving) {
+        prepare_own_session(driver, text_str(&own));
     }
-    mosquitto_message_v5_callback_set(mqtt.client, on_message);
-    mosquitto_subscribe_callback_set(mqtt.client, on_subscribe);
-    mosquitto_unsubscribe_callback_set(mqtt.client, on_unsubscribe);
+    open_client(driver, text_str(&source.session));
 
     const struct span position = driver->position;
+    if (scan_int(scan_member(position, "qos0_s"), &source.qos0_s)) {
+        report_absence();
+    } else if (position.data != NULL) {
+        source.resumed_ms = driver_now_ms();
+    }
     int64_t packet = 0;
     if (scan_int(scan_member(position, "packet"), &packet) && packet > 0 && packet <= UINT16_MAX) {
         source.resumed_id = packet;
@@ -561,5 +674,7 @@ void mqtt_source(struct broker *broker)
     }
     retained.unconfirmed = !source.latest && scan_member(position, "reading").data != NULL;
     subscribe(position.data == NULL || !mqtt.session_present || changed || retained.unconfirmed);
-    follow(driver);
+    if (follow(driver) && enter_own_session(driver, text_str(&own))) {
+        (void)follow(driver);
+    }
 }

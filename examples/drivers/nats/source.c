@@ -247,7 +247,7 @@ static void on_status(natsMsg *msg)
     }
 }
 
-static void decode(natsMsg *msg, uint64_t sequence)
+static void decode(natsMsg *msg, uint64_t sequence, int64_t time_ns)
 {
     const char *subject = natsMsg_GetSubject(msg);
     size_t len = (size_t)natsMsg_GetDataLength(msg);
@@ -255,6 +255,7 @@ static void decode(natsMsg *msg, uint64_t sequence)
     text_printf(&source.scratch, "%s/%" PRIu64, source.stream, sequence);
     struct broker_input input = {
         .id = text_str(&source.scratch),
+        .time = time_ns / 1000,
         .key = source.strip_prefix ? topic_key(&source.key, TOPIC_NATS, source.filter, subject)
                                    : span_of(subject),
         .body = {len > 0 ? natsMsg_GetData(msg) : NULL, len},
@@ -294,7 +295,7 @@ static void on_data(natsMsg *msg)
         meta->Sequence.Stream > source.at.sequence + 1) {
         source.hole = source.at.sequence + 1;
     }
-    decode(msg, meta->Sequence.Stream);
+    decode(msg, meta->Sequence.Stream, meta->Timestamp);
     advance((struct position){meta->Sequence.Stream, meta->Timestamp});
     source.pending = meta->NumPending;
     source.following = source.filter != NULL && meta->NumPending == 0;
@@ -333,6 +334,16 @@ static bool is_replaced(const jsStreamInfo *info)
         return true;
     }
     if (info->State.Msgs == 0 || info->State.FirstSeq > source.at.sequence) {
+        /* This is no proof, because restoring a backup also creates the stream. A mirror's
+         * messages can always be older than the mirror. */
+        if (source.at.sequence > 0 && info->Created > source.at.time_ns &&
+            info->Config->Mirror == NULL && !source.driver->inspect) {
+            driver_warn(source.driver, "recreated", "unless it was restored, publish them again",
+                        "stream %s is newer than the stored position, and has discarded its "
+                        "messages up to %" PRIu64 ", which may be unread",
+                        source.stream, source.at.sequence);
+            advance((struct position){source.at.sequence, info->Created});
+        }
         return false;
     }
     natsMsg *msg = NULL;

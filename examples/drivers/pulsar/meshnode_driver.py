@@ -270,10 +270,12 @@ class Decoder(Format):
                 fail(FATAL, f"invalid collection '{name}': use 1 to 64 bytes that do not start "
                      "with 'meshsync.'")
 
-    def decode(self, name: str, message: Message) -> str | None:
-        """The line for the node. `name` identifies the message upstream."""
+    def decode(self, name: str, message: Message, time: int = 0) -> str | None:
+        """The line for the node. `name` and `time` identify the message upstream."""
         try:
             parts = self.dispatch(name, message)
+            if 0 < time < 10 ** 18 and ("archive" in parts or "message" in parts):
+                parts["archive"] = str(time)
             line = "".join(f'"{key}":{value},' for key, value in parts.items())
             if len(line.encode()) > (FORWARD_BYTES_MAX if self.forwards else OPERATION_BYTES_MAX):
                 raise Rejected("the value exceeds 7 MiB as JSON")

@@ -25,10 +25,27 @@ from meshnode_driver import (BATCH_BYTES, FATAL, RETRY, Decoder, Encoder, Messag
 TIMEOUT_SECONDS = 30  # Of a request. It allows for a topic's move to another broker.
 CONNECT_SECONDS = 15  # Covers a TLS handshake on a slow link.
 WATCH_SECONDS = 2  # How often the driver looks for lost connections and new partitions.
-IDLE_SECONDS = 10  # A broker that has a backlog sends the next message sooner.
+IDLE_SECONDS = 2  # How often a waiting reader checks that it is at the end of its partition.
+CURRENT_SECONDS = 10  # For how long that check shows that the reader was connected and waiting.
+LOOK_BACK_ENTRIES = 256  # A chunked message may begin before the last message that was read.
+UNREAD = [1 << 31, -1]  # The batch index and time of a mark whose message was never read.
 PREFETCH_MESSAGES = 200  # For each partition. It bounds the memory under back-pressure.
 PARTITIONS_MAX = 512  # Their positions fit the node's limit of 64 KiB.
 KEY_HEADER = "meshsync_key"  # Has a key in base64url, if it is empty or not UTF-8.
+
+
+class Log(logging.Logger):
+    """The client shows up to where a subscription is acknowledged only in a debug message."""
+
+    def __init__(self) -> None:
+        super().__init__("pulsar", logging.WARNING)
+        self.cursors: dict[str, list[int]] = {}
+
+    def log(self, level: int, msg: object, *args: object, **kwargs: Any) -> None:
+        super().log(level, msg, *args, **kwargs)
+        if "markDeletePosition" in str(msg) and (found := re.match(
+                r"\[(\S+), .*markDeletePosition: \((-?\d+),(-?\d+),", str(msg))):
+            self.cursors[found[1]] = [int(found[2]), int(found[3])]
 
 
 class Connection(logging.Handler):
@@ -36,7 +53,7 @@ class Connection(logging.Handler):
 
     def __init__(self, settings: Settings) -> None:
         super().__init__()
-        self.warning = ""
+        self.warning, self.log = "", Log()
         self.oversize: concurrent.futures.Future[None] = concurrent.futures.Future()
         self.url, self.topic = settings.require("url"), settings.require("topic")
         if not re.fullmatch(r"pulsar(\+ssl)?://[^@/:\s][^@/\s]*/?", self.url):
@@ -71,12 +88,10 @@ class Connection(logging.Handler):
             self.warning = " ".join(record.getMessage().split())
 
     def open(self, inspect: bool) -> None:
-        logger = logging.getLogger("pulsar")
-        logger.setLevel(logging.WARNING)
-        logger.addHandler(self)
+        self.log.addHandler(self)
         self.client = self.pulsar.Client(
             self.url, self.authentication, TIMEOUT_SECONDS, stats_interval_in_seconds=0,
-            tls_trust_certs_file_path=self.ca, tls_validate_hostname=True, logger=logger)
+            tls_trust_certs_file_path=self.ca, tls_validate_hostname=True, logger=self.log)
         # The client retries a refused login without a warning, until its request times out.
         timer = threading.Timer(CONNECT_SECONDS, lambda: self.fail(
             "cannot connect" if self.warning else
@@ -123,17 +138,18 @@ class Source:
     def __init__(self, hello: dict[str, Any], settings: Settings, connection: Connection) -> None:
         self.connection, self.position = connection, hello.get("position")
         self.decoder = Decoder(settings, hello["space"], start_decoder(hello, settings))
+        self.archive_times = bool(hello.get("archive_times"))
         self.named = "subscription" in settings.unused
         self.subscription = (settings.get("subscription")
                              or f"meshsync-{hello['space'][:16]}-{hello['name']}")
         self.latest = settings.choice("start", "earliest", "now") == "now"
         self.skip_gaps = settings.choice("on_gap", "fail", "skip") == "skip"
         self.remedy = f"run 'meshnode connector resync source/{hello['name']}'"
-        self.usual_steps = {1}  # Between entries. Chunks and transactions cause larger ones.
+        self.usual_steps: set[int] = set()  # Jumps that chunks and transactions have caused.
         self.readers: list[Any] = []
         self.subscriptions: list[Any] = []
         self.changed = threading.Condition()  # Guards the open transaction below.
-        self.marks: list[list[int]] = []  # Empty for a partition without a message so far.
+        self.marks: list[list[int]] = []  # Empty until a partition's oldest message is read.
         self.lines: list[str] = []
         self.size = 0
 
@@ -180,26 +196,39 @@ class Source:
                 topics[index], self.subscription, pulsar.ConsumerType.Exclusive if self.named
                 else pulsar.ConsumerType.Failover,
                 receiver_queue_size=1, initial_position=pulsar.InitialPosition.Earliest))
-            end = self.subscriptions[index].get_last_message_id()
-            if index == len(self.marks):
-                mark = []
-                if latest and end.entry_id() >= 0:
-                    # A time of -1 marks a message that was never read, and need not be found.
-                    mark = [end.ledger_id(), end.entry_id(), 1 << 31, -1,
-                            end.ledger_id(), end.entry_id()]
-                with self.changed:
-                    self.marks.append(mark)
-                    self.size += 1
-                    self.changed.notify_all()
-            if end.entry_id() >= 0 and [end.ledger_id(), end.entry_id()] < self.marks[index][:2]:
+            end, cursor = self.bounds(index, topics[index])
+            mark = self.marks[index] if index < len(self.marks) else []
+            if latest and end:
+                mark = [*end, *UNREAD, end[0], end[1] - 1]
+            elif cursor and not mark and not end:
+                mark = [*cursor, *UNREAD, -1, -1]
+            elif not mark and not end:
+                self.warn("client", "cannot check whether an empty partition discards its first "
+                          "messages", "use pulsar-client 3.13 and a current broker")
+            self.set_mark(index, mark)
+            if [] < end < mark[:2]:
                 fail(FATAL, f"topic {topics[index]} ends before the stored position; {self.remedy}")
             # Reader.has_message_available() cannot tell this: it is also False after an error.
-            if end.entry_id() < 0 and self.marks[index] and self.marks[index][3] >= 0:
+            if not end and mark and mark[3] >= 0:
                 self.gap(topics[index])
-            start = pulsar.MessageId(-1, *self.marks[index][4:] or (-1, -1), -1)
+            ledger, entry = mark[4:] or (-1, -1)
+            start = pulsar.MessageId(-1, ledger, max(entry - LOOK_BACK_ENTRIES, -1), -1)
             self.readers.append(client.create_reader(topics[index], start,
                                                      receiver_queue_size=PREFETCH_MESSAGES))
             spawn(functools.partial(self.read, index, topics[index]))
+
+    def set_mark(self, index: int, mark: list[int]) -> None:
+        with self.changed:
+            if self.marks[index:index + 1] != [mark]:
+                self.marks[index:index + 1] = [mark]
+                self.size += 1
+                self.changed.notify_all()
+
+    def bounds(self, index: int, topic: str) -> tuple[list[int], list[int]]:
+        """The partition's last entry, and the last that the subscription has released, or []."""
+        end = self.subscriptions[index].get_last_message_id()
+        return ([end.ledger_id(), end.entry_id()] if end.entry_id() >= 0 else [],
+                self.connection.log.cursors.pop(topic, []))
 
     def gap(self, topic: str) -> None:
         problem = (f"topic {topic} was recreated or has discarded the last message that was read, "
@@ -228,13 +257,14 @@ class Source:
         reader.close()
         return found
 
-    def check_jump(self, topic: str, last: list[int], entry: list[int]) -> None:
-        """A TTL or a quota moves a reader that is behind, and Pulsar does not report that."""
-        step = entry[1] - last[1] if entry[0] == last[0] else None
-        if step in self.usual_steps:
-            return
+    def check_skipped(self, topic: str, mark: list[int], entry: list[int], current: bool) -> None:
+        """A TTL or a quota moves a reader that is behind, and Pulsar does not report that. This
+        looks for messages between the mark and `entry`, which is [] if the partition is empty.
+        For a reader that was `current`, it is harmless that the mark's own message has expired."""
+        last = mark[:2]
         try:
-            following, oldest = self.entry_after(topic, last), self.entry_after(topic, [-1, -1])
+            following = entry and self.entry_after(topic, last)
+            oldest = entry and self.entry_after(topic, [-1, -1])
         except self.connection.pulsar.ConsumerBusy:
             self.warn("consumers", f"cannot check whether {topic} has discarded unread messages",
                       "raise the topic's limit of consumers")
@@ -242,17 +272,57 @@ class Source:
         if [] < following < entry:
             fail(RETRY, f"Pulsar skipped messages of {topic}, so the source reads them again; "
                  "raise the topic's message TTL and backlog quota")
-        if not [] < oldest <= last:
+        if current or last[0] < 0 or (oldest and oldest[0] <= last[0]):  # Ledgers go as a whole.
+            return
+        if mark[3] >= 0:
             self.gap(topic)
-        elif step is not None:
+        else:  # A broker also replaces an empty ledger when it loads the topic.
+            self.warn("first", f"topic {topic} may have discarded messages before the source read "
+                      "its first one, unless a broker only reloaded the empty topic",
+                      "raise the topic's message TTL and backlog quota")
+
+    def check_jump(self, index: int, topic: str, mark: list[int], entry: list[int],
+                   current: bool) -> None:
+        step = entry[1] - (mark[1] if entry[0] == mark[0] else -1)
+        if step == 1 and mark[0] in (entry[0], -1):
+            return
+        # Whatever expires for the reader also does for the subscription, which is cheaper to ask.
+        end, cursor = self.bounds(index, topic)
+        kept = [] < cursor <= mark[:2]
+        if not kept or step not in self.usual_steps:
+            self.check_skipped(topic, mark, end and entry, current or kept)
             self.usual_steps.add(step)
 
+    def receive(self, index: int, topic: str) -> tuple[Any, bool]:
+        """The next message, and whether the reader was waiting for it at the partition's end."""
+        current_until = 0.0
+        checked: list[int] = []  # An end of the partition before which nothing is unread.
+        while True:
+            with contextlib.suppress(self.connection.pulsar.Timeout):
+                received = self.readers[index].read_next(IDLE_SECONDS * 1000)
+                return received, time.time() < current_until
+            asked, mark = time.time(), self.marks[index] or [-1] * 6  # It counts a suspension.
+            end, cursor = self.bounds(index, topic)
+            current = time.time() < current_until
+            if [] < cursor <= mark[:2]:
+                if end > mark[:2]:
+                    continue  # The rest is on its way, or has only the markers of transactions.
+            elif (end not in (mark[:2], checked)) if end else not current:
+                with contextlib.suppress(self.connection.pulsar.Timeout):  # It may be brand new.
+                    received = self.readers[index].read_next(IDLE_SECONDS * 1000)
+                    return received, time.time() < current_until
+                self.check_skipped(topic, mark, end and [end[0], end[1] + 1], current)
+                checked = end
+            if not end and cursor > mark[:2] and mark[3] < 0:
+                self.set_mark(index, [*cursor, *UNREAD, -1, -1])
+            current_until = asked + CURRENT_SECONDS
+
     def read(self, index: int, topic: str) -> None:
-        reader, mark = self.readers[index], self.marks[index] or [-1] * 6
+        mark = self.marks[index] or [-1] * 6
         seeking, name = mark[3] >= 0, topic.split("/")[-1]
         while True:
-            asked = time.monotonic()
-            received = reader.read_next()
+            received, current = self.receive(index, topic)
+            mark = self.marks[index] or mark
             at = received.message_id()
             place = [at.ledger_id(), at.entry_id(), at.batch_index(),
                      received.publish_timestamp() % (1 << 63)]
@@ -260,13 +330,13 @@ class Source:
                 seeking = False
                 if place != mark[:4]:
                     self.gap(topic)
-            # A reader that had to wait was not behind, and its last message may have expired.
-            elif mark[3] >= 0 and place[:2] > mark[:2] and time.monotonic() - asked < IDLE_SECONDS:
-                self.check_jump(topic, mark[:2], place[:2])
+            elif place[:2] > mark[:2]:
+                self.check_jump(index, topic, mark, place[:2], current)
             if place[:3] <= mark[:3]:
                 continue
             mark = place + (mark[4:] if place[:2] == mark[:2] else mark[:2])
-            line = self.decoder.decode("{}/{}:{}:{}".format(name, *place), unpack(received))
+            line = self.decoder.decode("{}/{}:{}:{}".format(name, *place), unpack(received),
+                                       place[3] if self.archive_times else 0)
             with self.changed:
                 self.changed.wait_for(lambda: self.size < BATCH_BYTES)
                 self.marks[index] = mark
@@ -289,7 +359,7 @@ class Source:
         released: dict[int, list[int]] = {}
         for line in sys.stdin.buffer:
             for index, mark in enumerate(json.loads(line)["ack"]["partitions"]):
-                if mark and mark[4] >= 0 and released.get(index) != mark[4:]:
+                if mark and mark[5] >= 0 and released.get(index) != mark[4:]:
                     released[index] = mark[4:]
                     self.subscriptions[index].acknowledge_cumulative(
                         self.connection.pulsar.MessageId(-1, *mark[4:], -1))

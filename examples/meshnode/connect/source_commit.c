@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Builds transactions from a source's queue, and commits each together with the position. The next
  * transaction is built while the store writes the previous one. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -344,8 +345,13 @@ static enum outcome build_record(struct source *source, const struct batch *batc
     progress.mark = batch->mark;
     source->next = progress;
     const char *run = source->next_position;
+    const struct source_times *times = &source->writer.times;
+    char range[48];
+    (void)snprintf(range, sizeof range, "%" PRIu64 "-%" PRIu64, times->first, times->last);
     const meshsync_lineage lineage = {
         .size = sizeof lineage,
+        .notes = &(meshsync_note){SOURCE_TIMES_NOTE, range},
+        .notes_count = times->last > 0,
         .why = source->snapshot != NULL ? "snapshot"
                : run == NULL            ? "part of a transaction"
                                         : NULL,
@@ -369,6 +375,7 @@ static enum outcome build(struct source *source, struct batch *batch)
             : build_error(source);
     writer->round++;
     writer->collections = 0;
+    writer->times = (struct source_times){.last = 0};
     for (size_t at = source->submitted; outcome == BUILD_GOOD && at < batch->end;) {
         struct source_item *item = source_item_at(source, at);
         batch->at = at;

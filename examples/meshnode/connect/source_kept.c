@@ -83,6 +83,7 @@ bool source_greeting(struct claims *claims, json_t *line)
                                        : status;
     }
     if ((kept != NULL && !json_put(line, "kept", kept)) ||
+        !json_put(line, "archive_times", json_true()) ||
         (connector->settings->nodes.count == 0 &&
          !json_put(line, "instance", json_string(key + shared_len + 1))) ||
         (json_object_size(tables) > 0 && json_object_set(line, "tables", tables) != 0)) {

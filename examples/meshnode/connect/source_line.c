@@ -119,10 +119,13 @@ static bool line_add(struct source_line *line, struct msy_json_span name,
     if ((STRINGS >> member & 1) != 0 && value.at[0] != '"') {
         return line_fail(problem, member_names[member], "must be a string");
     }
-    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_MORE ||
-         member == MEMBER_ARCHIVE) &&
+    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_MORE) &&
         value.at[0] != 't' && value.at[0] != 'f') {
         return line_fail(problem, member_names[member], "must be true or false");
+    }
+    if (member == MEMBER_ARCHIVE && value.at[0] != 't' && value.at[0] != 'f' &&
+        (value.len > 18 || value.at[0] == '0' || strspn(value.at, "0123456789") != value.len)) {
+        return line_fail(problem, "archive", "must be true, false or a time of 1 to 18 digits");
     }
     *given |= 1U << member;
     line->members[member].at = (uint32_t)(value.at - line->text);

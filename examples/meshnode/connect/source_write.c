@@ -600,7 +600,48 @@ static meshsync_status archive_read(struct source_writer *writer, meshsync_snaps
     return MESHSYNC_OK;
 }
 
-/* Finds out whether the located key holds another value than the line's. */
+/* Returns the message's upstream time, or 0. */
+static uint64_t archive_time(const struct source_line *line)
+{
+    return source_has(line, MEMBER_ARCHIVE)
+               ? strtoull(source_member(line, MEMBER_ARCHIVE).at, NULL, 10)
+               : 0;
+}
+
+/* Reads the times of the commit that last wrote the located key. */
+static meshsync_status archive_read_times(struct source_writer *writer, meshsync_snapshot *view,
+                                          struct source_times *times)
+{
+    const char *name = writer->target->name;
+    const meshsync_path path = {&writer->key.bytes, 1};
+    meshsync_error *error = &writer->target->tables.error;
+    meshsync_entry entry;
+    meshsync_sibling sibling = {.lsn = 0};
+    meshsync_status status = meshsync_get(view, name, &path, &entry, error);
+    if (status == MESHSYNC_OK && entry.kind == 0) {
+        status = meshsync_sibling_at(view, 0, &sibling, error);
+    }
+    struct source_times *cached = &writer->stored_times[sibling.lsn % SOURCE_TIMES_CACHED];
+    if (status == MESHSYNC_OK && (sibling.lsn == 0 || cached->lsn != sibling.lsn)) {
+        meshsync_history *history = NULL;
+        meshsync_history_change change = {.size = sizeof change};
+        status = meshsync_history_open(writer->space, name, &path, &history, error);
+        status = status == MESHSYNC_OK ? meshsync_history_next(history, &change, error) : status;
+        *cached = (struct source_times){.lsn = change.lsn};
+        for (size_t i = 0; change.lineage != NULL && i < change.lineage->notes_count; i++) {
+            if (strcmp(change.lineage->notes[i].name, SOURCE_TIMES_NOTE) == 0) {
+                char *end = NULL;
+                cached->first = strtoull(change.lineage->notes[i].text, &end, 10);
+                cached->last = *end == '-' ? strtoull(end + 1, NULL, 10) : 0;
+            }
+        }
+        meshsync_history_close(history);
+    }
+    *times = status == MESHSYNC_OK ? *cached : (struct source_times){.last = 0};
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Finds out whether the located key holds a message of another time or value than the line's. */
 static bool archive_is_taken(struct source_writer *writer, const struct source_line *line,
                              bool *taken)
 {
@@ -611,8 +652,12 @@ static bool archive_is_taken(struct source_writer *writer, const struct source_l
     meshsync_txn *trial = NULL; /* Shows how the value would be stored. */
     meshsync_status status = meshsync_snapshot_open(writer->space, &view, error);
     status = status == MESHSYNC_OK ? archive_read(writer, view, stored) : status;
+    const uint64_t time = archive_time(line);
+    struct source_times times = {.last = 0};
+    status = status == MESHSYNC_OK && time > 0 ? archive_read_times(writer, view, &times) : status;
     meshsync_snapshot_close(view);
-    if (status == MESHSYNC_E_NOT_FOUND) {
+    *taken = times.last > 0 && (time < times.first || time > times.last);
+    if (status == MESHSYNC_E_NOT_FOUND || *taken) {
         return true;
     }
     status = status == MESHSYNC_OK ? meshsync_txn_begin(writer->space, &trial, error) : status;
@@ -639,7 +684,9 @@ static bool archive_rename(struct source_writer *writer, const struct source_lin
         return row_fail(&writer->error, "key",
                         "holds another message, and is too long for a suffix");
     }
-    (void)crypto_generichash(hash, sizeof hash, value.data, value.len, NULL, 0);
+    const meshsync_bytes time = span_bytes(source_member(line, MEMBER_ARCHIVE));
+    (void)crypto_generichash(hash, sizeof hash, value.data, value.len, time.data,
+                             archive_time(line) > 0 ? time.len : 0);
     memmove(text, key.data, key.len);
     text[key.len] = '~';
     (void)sodium_bin2hex(text + key.len + 1, DIGITS + 1, hash, DIGITS / 2);
@@ -655,7 +702,15 @@ static bool archive_rename(struct source_writer *writer, const struct source_lin
 bool source_write(struct source_writer *writer, meshsync_txn *txn, const struct source_line *line)
 {
     bool taken = false;
-    return (!source_member_is_true(line, MEMBER_ARCHIVE) ||
-            archive_is_taken(writer, line, &taken)) &&
-           (!taken || archive_rename(writer, line)) && write_line(writer, txn, line);
+    const uint64_t time = archive_time(line);
+    if ((time > 0 || source_member_is_true(line, MEMBER_ARCHIVE)) &&
+        !archive_is_taken(writer, line, &taken)) {
+        return false;
+    }
+    if (time > 0 && !taken) {
+        struct source_times *times = &writer->times;
+        times->first = times->last == 0 || time < times->first ? time : times->first;
+        times->last = time > times->last ? time : times->last;
+    }
+    return (!taken || archive_rename(writer, line)) && write_line(writer, txn, line);
 }

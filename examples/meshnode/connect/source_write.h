@@ -33,6 +33,15 @@ struct source_target {
     uint64_t round;    /* When the members above were checked. */
 };
 
+/* The range of the upstream times of a commit's archived messages, or zeros. The commit's lineage
+ * has it in this note, as "FIRST-LAST". */
+#define SOURCE_TIMES_NOTE "published"
+struct source_times {
+    uint64_t first, last;
+    uint64_t lsn; /* Of a stored commit. */
+};
+enum { SOURCE_TIMES_CACHED = 256 }; /* Partitions interleave differently when they are reread. */
+
 /* Set `space` and `claims`, and the rest to zero. */
 struct source_writer {
     meshsync_space *space;
@@ -42,6 +51,8 @@ struct source_writer {
     uint64_t round;     /* Increment this for each transaction, so that new columns are noticed. */
     bool created;       /* Set when a collection is created. */
     size_t collections; /* Used by the transaction in progress. */
+    struct source_times times; /* Likewise. */
+    struct source_times stored_times[SOURCE_TIMES_CACHED];
 
     /* Of the operation that was last given to source_locate(). */
     struct source_target *target;
