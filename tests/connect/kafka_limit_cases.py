@@ -111,11 +111,11 @@ def a_new_topic_is_noticed_without_a_message_read(checks, place, kafka):
                      "a transaction's marker is in the place of the last message")
 
 
-def watched(place, topic, position=None):
+def watched(place, topic, position=None, **more):
     return Driver(place, "source", {
         "driver": "kafka", "brokers": topic.kafka.address, "timeout": "2min", "topic": topic.name,
-        "kafka.topic.metadata.refresh.interval.ms": 1000, "kafka.fetch.wait.max.ms": 100, **RAW},
-        position)
+        "kafka.topic.metadata.refresh.interval.ms": 1000, "kafka.fetch.wait.max.ms": 100, **RAW,
+        **more}, position)
 
 
 def warnings_until(source, condition):
@@ -156,9 +156,14 @@ def a_topic_is_replaced_and_trimmed(checks, place, kafka):
     topic.recreate()
     topic.send("c=1\nd=1\ne=1\n")
     topic.trim(2)
-    with watched(place, topic, source.position) as source:
+    old = source.position
+    with watched(place, topic, old) as source:
         checks.equal(warnings_until(source, lambda end, last, checksum, in_group: not in_group),
                      ["recreated"], "a new topic is reported without a message to compare")
+        warnings_until(source, lambda end, last, checksum, in_group: in_group)
+    with watched(place, topic, old) as source:
+        checks.equal(source.until(lambda line: "text" in line)[-1]["warning"], "recreated",
+                     "also after another node has committed to the group")
 
 
 def compacted_deletes_are_reported(checks, place, kafka):

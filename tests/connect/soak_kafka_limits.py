@@ -4,7 +4,7 @@
 
 from harness import Place, concurrently, main
 from kafka_cases import Topic, create, put, write
-from kafka_limit_cases import check
+from kafka_limit_cases import check, warnings_until, watched
 from servers import Kafka
 
 
@@ -27,11 +27,29 @@ def no_topic_is_created(checks, place, kafka):
     checks.that("absent" not in kafka.kcat("-L"), "the topic is still missing")
 
 
+def a_forbidden_group(checks, place, kafka):
+    """With neither the message nor the group, a running source cannot rule out a new topic."""
+    from confluent_kafka.admin import AclBinding
+    topic = Topic(place, kafka)
+    rule = AclBinding("GROUP", "denied", "LITERAL", "User:*", "*", "ALL", "DENY")
+    topic.admin.create_acls([rule])[rule].result()
+    topic.send("a=1\n")
+    with watched(place, topic, timeout="30s", **{"kafka.group.id": "denied"}) as source:
+        source.take(1)
+        topic.send("b=1\n")
+        checks.equal(warnings_until(source, lambda end, *_: end == 2), [], "the message suffices")
+        topic.trim(2)
+        checks.equal(source.until(lambda line: "text" in line)[-1]["warning"], "recreated",
+                     "a warning once it is gone")
+
+
 def test(checks):
     with Place("kafka-limits") as place:
         kafka = Kafka(place, {"socket.request.max.bytes": 50000, "fetch.max.bytes": 1024,
-                              "connections.max.idle.ms": 5000}).start()
-        concurrently(checks, [small_requests, no_topic_is_created], place, kafka)
+                              "connections.max.idle.ms": 5000, "authorizer.class.name":
+                              "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                              "allow.everyone.if.no.acl.found": "true"}).start()
+        concurrently(checks, [small_requests, no_topic_is_created, a_forbidden_group], place, kafka)
 
 
 main(test)

@@ -3,12 +3,14 @@
 
 import os
 import signal
+import socket
+import struct
 import time
 
 import kill_suite
 from broker_cases import CASES, RAW, Driver, Kills, event, logins, texts
 from broker_servers import Pulsar
-from harness import Place, concurrently, main, wait
+from harness import WAIT_SECONDS, Place, concurrently, main, wait
 
 
 def start(server, topic, position=None, **more):
@@ -35,6 +37,55 @@ def batches(checks, server):
                  [("first", 1), *((str(n), 100_000) for n in range(8)), ("a", 2_500_000),
                   ("b", 2_500_000), ("empty", 0), ("null", None)],
                  "batched and chunked messages arrive once")
+
+
+def protobuf(fields):
+    def number(n):
+        return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + number(n >> 7)
+    return b"".join(number(tag << 3) + number(value) if isinstance(value, int) else
+                    number(tag << 3 | 2) + number(len(value)) + value
+                    for tag, value in fields.items())
+
+
+def send_chunk(server, topic, key, index):
+    """Publishes one of a message's two chunks. No client can pause between them."""
+    def sized(data):
+        return struct.pack(">I", len(data)) + data
+
+    chunk = sized(protobuf({1: key, 2: 0, 3: int(time.time() * 1000), 6: key, 9: 2, 26: key, 27: 2,
+                            28: 2, 29: index})) + str(index).encode()
+    with (socket.create_connection(("127.0.0.1", server.port), WAIT_SECONDS) as link,
+          link.makefile("rb") as answers):
+        for command, fields, body, answer in (  # CONNECT, PRODUCER and SEND.
+                (2, {1: b"test"}, b"", 3), (5, {1: topic.encode(), 2: 1, 3: 1}, b"", 17),
+                (6, {1: 1, 2: 0, 7: 1}, chunk, 7)):
+            link.sendall(sized(sized(protobuf({1: command, command: protobuf(fields)})) + body))
+            frame = answers.read(*struct.unpack(">I", answers.read(4)))
+            assert frame[5] == answer, frame
+
+
+def interleaved_chunks(checks, server):
+    """The first chunk ends a ledger, so no id jumps over it."""
+    server.create("mixed", retain=False)
+    with start(server, "mixed") as source:
+        source.commit()
+        server.publish("mixed", texts(*range(49)))
+        send_chunk(server, "mixed", b"large", 0)
+        server.publish("mixed", texts(*range(260)))
+        source.take(309)
+        server.admin("POST", "mixed/trim")
+    send_chunk(server, "mixed", b"large", 1)
+    with start(server, "mixed", source.position) as source:
+        checks.equal([line["value"] for line in source.take(1)], ["01"], "a restart joins them")
+    server.publish("mixed", texts("next"))
+    with start(server, "mixed", source.position) as source:
+        lines = source.until(lambda line: "commit" in line)
+        checks.equal([line.get("key") for line in lines[1:-1]], ["next"], "once, without a warning")
+        [mark] = lines[-1]["commit"]["partitions"]
+        checks.equal(mark[4:], source.position["partitions"][0][:2], "the chunks are released")
+        send_chunk(server, "mixed", b"headless", 1)
+        checks.equal(source.until(lambda line: "text" in line)[-1]["warning"], "chunks",
+                     "a message without its first chunk is reported")
 
 
 def partitions(checks, server):
@@ -250,7 +301,8 @@ def test(checks):
         concurrently(checks, [*CASES, batches, partitions, retention, security, harmless,
                               discards_while_connected, discards_before_the_first_message,
                               discards_without_a_later_message, discards_of_read_messages,
-                              discards_as_long_as_a_chunked_message, strict_limits], server)
+                              discards_as_long_as_a_chunked_message, strict_limits,
+                              interleaved_chunks], server)
         concurrently(checks, [kills], server)
 
 

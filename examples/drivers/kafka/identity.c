@@ -6,13 +6,15 @@
 #include <pthread.h>
 #include <string.h>
 #include <sys/eventfd.h>
+#include <time.h>
 
 enum {
     CHECKSUM_BYTES = 32,    /* Of key and body. The timestamp already differs in a new topic. */
     GROUP_COMMIT_MS = 1000, /* Often enough for a lag monitor. */
 };
 
-enum identity_group { GROUP_UNKNOWN, GROUP_ABSENT, GROUP_PRESENT };
+/* In place of a stamp. Other programs commit offsets without one. */
+enum { GROUP_UNKNOWN = -1, GROUP_ABSENT, GROUP_UNSTAMPED };
 
 static pthread_mutex_t identity_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct {
@@ -107,26 +109,44 @@ bool identity_find(struct kafka *kafka, const struct kafka_anchor *anchor)
            identity_fetch(kafka, anchor, first > anchor->at.last ? first : anchor->at.last);
 }
 
-static enum identity_group identity_read_group(struct kafka *kafka)
+static int64_t identity_read_group(struct kafka *kafka)
 {
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(1);
     (void)rd_kafka_topic_partition_list_add(list, kafka->topic_name, 0);
-    const enum identity_group group =
-        rd_kafka_committed(kafka->client, list, kafka->timeout_ms) || list->elems[0].err
-            ? GROUP_UNKNOWN
-        : list->elems[0].offset < 0 ? GROUP_ABSENT
-                                    : GROUP_PRESENT;
+    const rd_kafka_topic_partition_t *found = list->elems;
+    int64_t group = GROUP_ABSENT;
+    /* The library waits out the time for a forbidden group, which would delay each check. */
+    static bool failed;
+    failed =
+        rd_kafka_committed(kafka->client, list, failed ? kafka->probe_ms : kafka->timeout_ms) ||
+        found->err;
+    if (failed) {
+        group = GROUP_UNKNOWN;
+    } else if (found->offset >= 0 &&
+               (found->metadata_size == 0 ||
+                !scan_int((struct span){found->metadata, found->metadata_size}, &group) ||
+                group <= GROUP_ABSENT)) {
+        group = GROUP_UNSTAMPED;
+    }
     rd_kafka_topic_partition_list_destroy(list);
     return group;
 }
 
-static void identity_write_group(struct kafka *kafka, const struct kafka_position *position)
+static void identity_write_group(struct kafka *kafka, const struct kafka_position *position,
+                                 int64_t group)
 {
+    struct text stamp = {0};
+    struct timespec now = {.tv_sec = 0};
+    (void)clock_gettime(CLOCK_REALTIME, &now);
+    text_add_int(
+        &stamp, group != GROUP_ABSENT ? group : (int64_t)now.tv_sec * 1000000 + now.tv_nsec / 1000);
     rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new(position->count);
     for (int i = 0; i < position->count; i++) {
         rd_kafka_topic_partition_list_add(list, kafka->topic_name, i)->offset =
             position->partitions[i].next;
     }
+    list->elems[0].metadata = stamp.data; /* The list frees it. */
+    list->elems[0].metadata_size = stamp.len;
     (void)rd_kafka_commit(kafka->client, list, 1); /* The library logs a failure. */
     rd_kafka_topic_partition_list_destroy(list);
 }
@@ -137,28 +157,32 @@ static bool identity_same_place(const struct kafka_anchor *a, const struct kafka
 }
 
 /* Unless it is `due`, the anchor is fetched only when the group's offsets have disappeared. */
-static enum identity_group identity_check(struct kafka *kafka, bool due, bool resumed)
+static int64_t identity_check(struct kafka *kafka, bool due)
 {
     (void)pthread_mutex_lock(&identity_lock);
     struct kafka_anchor anchor = identity.anchor;
     const struct kafka_anchor latest = identity.latest;
     (void)pthread_mutex_unlock(&identity_lock);
-    const enum identity_group group = identity_read_group(kafka);
+    const int64_t group = identity_read_group(kafka);
     if (anchor.at.next == 0) {
         return group;
     }
-    const bool vanished = anchor.in_group && group == GROUP_ABSENT;
+    const bool vanished = anchor.stamp != 0 && group != GROUP_UNKNOWN && group != anchor.stamp;
+    /* Offsets that appeared unseen may be those of a new topic. */
+    const bool vouched = group == anchor.stamp ? group != GROUP_ABSENT : group == GROUP_UNSTAMPED;
     const bool moved = !identity_same_place(&anchor, &latest);
     bool suspect = false;
-    if (vanished || (due && (moved || group != GROUP_PRESENT))) {
+    if (vanished || (due && (moved || !vouched))) {
         if (!identity_find(kafka, &anchor)) {
-            suspect = vanished || (resumed && group != GROUP_PRESENT && anchor.at.checksum >= 0);
+            /* An idle source with a stamp can wait until the group is readable again. */
+            suspect = vanished || (!vouched && anchor.stamp == 0 && anchor.at.checksum >= 0) ||
+                      (moved && group == GROUP_UNKNOWN);
             anchor.at.checksum = -1;
         }
         anchor.partition = latest.partition;
         anchor.at = moved ? latest.at : anchor.at;
     }
-    anchor.in_group = group == GROUP_UNKNOWN ? anchor.in_group : group == GROUP_PRESENT;
+    anchor.stamp = group == GROUP_UNKNOWN ? anchor.stamp : group;
     (void)pthread_mutex_lock(&identity_lock);
     identity.anchor = anchor;
     identity.suspect |= suspect;
@@ -173,7 +197,7 @@ static _Noreturn void *identity_watch(void *user)
     struct kafka *kafka = user;
     int64_t due_ms = 0;
     bool created = false; /* The last round made the group's first commit. */
-    for (bool resumed = kafka->driver.position.data != NULL;; resumed = false) {
+    for (;;) {
         const bool due = driver_now_ms() >= due_ms;
         (void)pthread_mutex_lock(&identity_lock);
         /* Unchanged offsets are repeated, in case the commit failed or would expire. */
@@ -182,12 +206,11 @@ static _Noreturn void *identity_watch(void *user)
                                                           kafka->topic_name, &durable);
         identity.group_behind = false;
         (void)pthread_mutex_unlock(&identity_lock);
-        const enum identity_group group =
-            wanted ? identity_check(kafka, due, resumed) : GROUP_UNKNOWN;
+        const int64_t group = wanted ? identity_check(kafka, due) : GROUP_UNKNOWN;
         /* Absent offsets stay absent until the node has stored the outcome. */
-        const bool writes = stored && (group == GROUP_PRESENT || !durable.anchor.in_group);
+        const bool writes = stored && (group > GROUP_ABSENT || group == durable.anchor.stamp);
         if (writes) {
-            identity_write_group(kafka, &durable);
+            identity_write_group(kafka, &durable, group);
         }
         created = !created && writes && group == GROUP_ABSENT;
         due_ms = due ? driver_now_ms() + kafka->probe_ms : due_ms;
@@ -227,15 +250,15 @@ bool identity_update(struct kafka *kafka, struct kafka_position *position, int l
     identity.suspect = false;
     (void)pthread_mutex_unlock(&identity_lock);
     if (suspect) {
-        driver_warn(&kafka->driver, "recreated",
-                    "if it was, resync the source; otherwise let it use its kafka.group.id",
-                    "topic %s may have been recreated, with unread messages before the position: "
-                    "Kafka shows neither the last message that was checked nor the group's offsets",
-                    kafka->topic_name);
+        driver_warn(
+            &kafka->driver, "recreated",
+            "if it was, resync the source; otherwise let it use its kafka.group.id",
+            "topic %s may have been recreated, with unread messages before the position: "
+            "Kafka shows neither the last message that was checked nor the offsets of that time",
+            kafka->topic_name);
     }
     return !identity_same_place(&old, &position->anchor) ||
-           old.at.checksum != position->anchor.at.checksum ||
-           old.in_group != position->anchor.in_group;
+           old.at.checksum != position->anchor.at.checksum || old.stamp != position->anchor.stamp;
 }
 
 void identity_acknowledge(struct span position)

@@ -5,7 +5,8 @@
  * A thread fetches the position's anchor again. If that message is unchanged, all that was read
  * before the fetch is from the same topic, and the latest of it becomes the anchor. If Kafka has
  * removed the message, the group's offsets decide, because Kafka deletes them with the topic. The
- * same thread commits them, so that no commit hides their absence.
+ * same thread commits them, so that no commit hides their absence. Other nodes may share the group,
+ * so a node that finds no offsets puts a new stamp in their metadata, and later commits repeat it.
  */
 #ifndef DRIVERS_KAFKA_IDENTITY_H
 #define DRIVERS_KAFKA_IDENTITY_H

@@ -20,13 +20,13 @@ static bool position_anchor(struct span rest, struct kafka_position *position)
 {
     struct kafka_partition at = {.next = 0};
     int64_t partition = 0;
-    int64_t in_group = 0;
+    int64_t stamp = 0;
     if (rest.data != NULL &&
         (!position_number(&rest, &partition) || partition < 0 || partition >= position->count ||
-         !position_partition(&rest, &at) || !position_number(&rest, &in_group))) {
+         !position_partition(&rest, &at) || !position_number(&rest, &stamp) || stamp < 0)) {
         return false;
     }
-    position->anchor = (struct kafka_anchor){(int)partition, in_group != 0, at};
+    position->anchor = (struct kafka_anchor){(int)partition, stamp, at};
     return true;
 }
 
@@ -66,9 +66,9 @@ void kafka_position_write(const struct kafka_position *position, const char *top
     }
     const struct kafka_anchor *anchor = &position->anchor;
     if (anchor->at.next > 0) {
-        text_printf(out, ",\"anchor\":[%d,%" PRId64 ",%" PRId64 ",%" PRId64 ",%d]",
+        text_printf(out, ",\"anchor\":[%d,%" PRId64 ",%" PRId64 ",%" PRId64 ",%" PRId64 "]",
                     anchor->partition, anchor->at.next, anchor->at.last, anchor->at.checksum,
-                    anchor->in_group);
+                    anchor->stamp);
     }
     if (position->current_ms > 0) {
         text_add_str(out, ",\"current_ms\":");

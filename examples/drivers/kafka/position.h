@@ -19,7 +19,7 @@ struct kafka_partition {
 /* An earlier position of one partition, which identity.h explains. `at.next` is 0 without one. */
 struct kafka_anchor {
     int partition;
-    bool in_group; /* The group had offsets for the topic. */
+    int64_t stamp; /* Of the group's offsets for the topic, or 0 if it had none. */
     struct kafka_partition at;
 };
 

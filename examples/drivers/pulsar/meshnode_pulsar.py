@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import concurrent.futures
 import contextlib
+import dataclasses
 import functools
 import importlib
 import json
@@ -27,25 +28,55 @@ CONNECT_SECONDS = 15  # Covers a TLS handshake on a slow link.
 WATCH_SECONDS = 2  # How often the driver looks for lost connections and new partitions.
 IDLE_SECONDS = 2  # How often a waiting reader checks that it is at the end of its partition.
 CURRENT_SECONDS = 10  # For how long that check shows that the reader was connected and waiting.
-LOOK_BACK_ENTRIES = 256  # A chunked message may begin before the last message that was read.
+CHUNK_EXPIRY_SECONDS = 60  # The client then drops the chunks of an incomplete message.
+ABANDONED_MS = 600_000  # Of publish time. The producer of an incomplete message has then failed.
+READER = "meshsync"  # Begins the subscription of a partition's main reader.
 UNREAD = [1 << 31, -1]  # The batch index and time of a mark whose message was never read.
 PREFETCH_MESSAGES = 200  # For each partition. It bounds the memory under back-pressure.
 PARTITIONS_MAX = 512  # Their positions fit the node's limit of 64 KiB.
 KEY_HEADER = "meshsync_key"  # Has a key in base64url, if it is empty or not UTF-8.
 
 
+@dataclasses.dataclass
+class Chunked:
+    """A chunked message that a reader has not delivered. Places are a ledger and an entry."""
+
+    first: list[int]
+    last: list[int]
+    began: float
+    passed_ms: int = 0  # The publish time of the first message that overtook it.
+    dropped: float = 0  # When the client gave up on it.
+
+
 class Log(logging.Logger):
-    """The client shows up to where a subscription is acknowledged only in a debug message."""
+    """The client shows single chunks, and up to where a subscription is acknowledged, only in its
+    log. One thread writes these messages, before it delivers anything that follows."""
 
     def __init__(self) -> None:
         super().__init__("pulsar", logging.WARNING)
         self.cursors: dict[str, list[int]] = {}
+        self.chunked: dict[str, dict[str, Chunked]] = {}  # By topic and the producer's id for it.
+        self.receipt = ""  # Names the consumer of the latest entry.
+        self.latest: Chunked | None = None
 
     def log(self, level: int, msg: object, *args: object, **kwargs: Any) -> None:
         super().log(level, msg, *args, **kwargs)
-        if "markDeletePosition" in str(msg) and (found := re.match(
-                r"\[(\S+), .*markDeletePosition: \((-?\d+),(-?\d+),", str(msg))):
+        text = str(msg)
+        if "Received Message" in text:
+            self.receipt, self.latest = text, None
+        elif "markDeletePosition" in text and (found := re.match(
+                r"\[(\S+), .*markDeletePosition: \((-?\d+),(-?\d+),", text)):
             self.cursors[found[1]] = [int(found[2]), int(found[3])]
+        elif text.startswith("Process message chunk"):
+            reader = re.match(rf"\[(\S+), {READER}-reader-", self.receipt)
+            if reader and (found := re.search(r"uuid: (.*), messageId: \((\d+),(\d+),", text)):
+                at = [int(found[2]), int(found[3])]
+                self.latest = self.chunked.setdefault(reader[1], {}).setdefault(
+                    found[1], Chunked(at, at, time.time()))
+                self.latest.last = at
+        elif self.latest and text.startswith(("Received an uncached chunk", "Received a chunk who",
+                                              "Filtered the chunked")):
+            self.latest.dropped = time.time()
 
 
 class Connection(logging.Handler):
@@ -129,7 +160,8 @@ def unpack(received: Any) -> Message:
 
 class Source:
     """Reads each partition in a thread, from a mark: the ledger, entry, batch index and publish
-    time of the last message, then the ledger and entry of the batch or message before it.
+    time of the last message, then the ledger and entry after which to resume. That precedes the
+    last message, and the first chunk of each incomplete one.
 
     Ids are not consecutive, so only finding the last message again proves that nothing after it
     is gone. A subscription that trails by that one message makes Pulsar retain it and the rest.
@@ -211,10 +243,9 @@ class Source:
             # Reader.has_message_available() cannot tell this: it is also False after an error.
             if not end and mark and mark[3] >= 0:
                 self.gap(topics[index])
-            ledger, entry = mark[4:] or (-1, -1)
-            start = pulsar.MessageId(-1, ledger, max(entry - LOOK_BACK_ENTRIES, -1), -1)
-            self.readers.append(client.create_reader(topics[index], start,
-                                                     receiver_queue_size=PREFETCH_MESSAGES))
+            self.readers.append(client.create_reader(
+                topics[index], pulsar.MessageId(-1, *(mark[4:] or (-1, -1)), -1),
+                receiver_queue_size=PREFETCH_MESSAGES, subscription_role_prefix=READER))
             spawn(functools.partial(self.read, index, topics[index]))
 
     def set_mark(self, index: int, mark: list[int]) -> None:
@@ -293,6 +324,28 @@ class Source:
             self.check_skipped(topic, mark, end and entry, current or kept)
             self.usual_steps.add(step)
 
+    def check_chunks(self, topic: str, mark: list[int], place: list[int]) -> list[list[int]]:
+        """Reports the chunked messages after the mark that the client has dropped. Returns the
+        entry before each one that spans or ends at the message `place`."""
+        chunked, starts = self.connection.log.chunked.get(topic, {}), []
+        for name, one in chunked.copy().items():
+            if one.dropped and one.last > mark[:2]:
+                if one.dropped - one.began >= CHUNK_EXPIRY_SECONDS:
+                    fail(RETRY, f"a chunked message of {topic} arrived too slowly, so the source "
+                         "reads it again")
+                self.warn("chunks", "a chunked message at {}:{} of {} lacks chunks, and may be "
+                          "lost".format(*one.last, topic), "publish it again, and let at most 10 "
+                          "producers send chunks to a partition at once")
+            if one.dropped:
+                del chunked[name]
+            elif one.first <= place[:2]:
+                starts.append([one.first[0], one.first[1] - 1])
+                one.passed_ms = one.passed_ms or place[3]
+                if one.last == place[:2] or (one.last < place[:2]
+                                             and place[3] - one.passed_ms > ABANDONED_MS):
+                    del chunked[name]
+        return starts
+
     def receive(self, index: int, topic: str) -> tuple[Any, bool]:
         """The next message, and whether the reader was waiting for it at the partition's end."""
         current_until = 0.0
@@ -302,6 +355,7 @@ class Source:
                 received = self.readers[index].read_next(IDLE_SECONDS * 1000)
                 return received, time.time() < current_until
             asked, mark = time.time(), self.marks[index] or [-1] * 6  # It counts a suspension.
+            self.check_chunks(topic, mark, [])
             end, cursor = self.bounds(index, topic)
             current = time.time() < current_until
             if [] < cursor <= mark[:2]:
@@ -332,9 +386,10 @@ class Source:
                     self.gap(topic)
             elif place[:2] > mark[:2]:
                 self.check_jump(index, topic, mark, place[:2], current)
+            starts = self.check_chunks(topic, mark, place)
             if place[:3] <= mark[:3]:
                 continue
-            mark = place + (mark[4:] if place[:2] == mark[:2] else mark[:2])
+            mark = place + min([mark[4:] if place[:2] == mark[:2] else mark[:2], *starts])
             line = self.decoder.decode("{}/{}:{}:{}".format(name, *place), unpack(received),
                                        place[3] if self.archive_times else 0)
             with self.changed:
