@@ -156,15 +156,17 @@ def exclusions_of_unseen_partitions(checks, server):
         create table leaf partition of r4 default; insert into r values (4);
         alter table r detach partition r4;
         alter table r attach partition staged default; insert into r values (5);
-        alter table r detach partition staged; drop table r;
+        alter table r detach partition staged; alter table archive detach partition a9;
+        alter table r attach partition a9 default; insert into r values (6);
+        alter table r detach partition a9; drop table r;
         create table heir (own int primary key) inherits (base);
-        insert into heir values (1, 'a', 1); alter table heir no inherit base;
-        alter table archive detach partition a9; alter table altered alter id type bigint;
+        insert into heir values (1, 'a', 1); alter table heir no inherit base; analyze base;
+        alter table altered alter id type bigint;
         insert into altered values (2); {tables("alike")}
         create table defaults (id serial primary key, v text default 'a');
         insert into defaults default values""")
     node = db.capture(exclude_tables="r, base")
-    innocent = {"t", "alike", "defaults", "a9", "altered"}
+    innocent = {"t", "alike", "defaults", "altered"}
     for name in innocent:
         db.mirrors(checks, "a table with proof of its origin", name)
     settled(checks, db)
@@ -182,6 +184,53 @@ def exclusions_of_unseen_partitions(checks, server):
     db.mirrors(checks, "also in a resync", "r1")
     settled(checks, db)
     checks.equal(names(db), {*innocent, "staged", "archive", "r1"}, "the others stay held")
+    db.halt()
+
+
+def exclusions_and_maintenance(checks, server):
+    """The statements of pg_partman, pg_repack and migrations, beside excluded tables."""
+    parted = "(id int primary key, {} text) partition by list (id);"
+    db = Database(server, "maintained", tables("t") + f"""
+        create table hidden {parted.format("v")} create table twin {parted.format("v")}
+        create table r {parted.format("w")} create table r1 partition of r for values in (1);
+        create table r2 (like r including all); insert into r values (1);
+        create table base (secret text); {ALL} with (publish_via_partition_root)""")
+    db.capture(exclude_tables="hidden, base")
+    settled(checks, db)
+    db.halt()
+    attach = "alter table {0} attach partition {0}{1} for values in ({1});"
+    db.sql(f"""do $$begin create table twin1 (like twin including all); {attach.format("twin", 1)}
+            exception when others then raise; end$$;
+        create table r3 (like r including all); {attach.format("r", 2)} {attach.format("r", 3)}
+        insert into twin values (1); insert into r values (2), (3);
+        alter table r detach partition r1;
+        create table heir (id int primary key) inherits (base); insert into heir values ('s', 1);
+        alter table heir no inherit base; analyze base; create schema repack;"""
+           + tables("repack.log_" + db.sql("select 'base'::regclass::oid")))
+    db.capture(exclude_tables="hidden, base")
+    for name in ("r", "twin", "r1"):
+        db.mirrors(checks, "routine maintenance stalls nothing", name)
+    settled(checks, db)
+    checks.equal(names(db), {"t", "r", "twin", "r1", "r2"}, "no excluded row is copied")
+    db.halt()
+
+
+def lossy_values(checks, server):
+    db = Database(server, "lossy", """
+        create table t (day date primary key, until timestamp, a int[], j json, exact jsonb);
+        insert into t values ('infinity', now(), '{1}', null, '[null]');""" + ALL)
+    node = db.capture()
+    db.warns(checks, "exactly: 1; in t.day, infinite")
+    db.sql("update t set until = '-infinity', a = '[0:0]={1}', j = ' null'")
+    db.warns(checks, "exactly: 4")
+    checks.that("t.j, JSON null" in node.json("doctor").out, "doctor names the column")
+    db.expect(checks, lambda: "0001-01-01" in str(node.values("t")), True, "the update")
+    node.must("connector", "discard", "pg")
+    db.halt()
+    db.sql("insert into t values ('-infinity')")
+    db.capture()
+    db.expect(checks, lambda: len(node.values("t")), 2, "a further value")
+    db.warns(checks, "exactly", False)
     db.halt()
 
 
@@ -356,6 +405,7 @@ def reads_under_load(checks, server):
 def run(checks, server):
     concurrently(checks, [exclusions, partitions, arrays, long_read, inspection, pooler,
                           reads_under_load, exclusions_of_unseen_partitions,
+                          exclusions_and_maintenance, lossy_values,
                           *([exclusions_after_takeover] if SOAK else [])], server)
     # These hold up the whole server.
     concurrently(checks, [independence, synchronous_standby], server, workers=1)

@@ -467,6 +467,25 @@ def safety_restored_database(checks, server):
     has(checks, db, {"a": 1, "b": 1}, "a restore that ends no connection")
 
 
+def safety_truncated(checks, server):
+    db = Database(server, "safe_truncated", f"""create table u ({SHAPE}) partition by list (key);
+        create table u0 partition of u default""")
+    node = db.run("sink")
+    create(node, "t", "u")
+    write(node, put("a", 1), put("a", 1, "u"))
+    has(checks, db, {"a": 1}, "the first copy")
+    db.sql("create table u1 partition of u for values in ('b'); vacuum analyze t; reindex table t")
+    write(node.restart(), put("a", 2))
+    has(checks, db, {"a": 2}, "a write after maintenance")
+    checks.that("was truncated" not in db.log(), "that needs no resync", db.log())
+    db.sql("truncate t")
+    has(checks, db, {"a": 2}, "an idle sink refills a table")
+    node.stop()
+    db.sql("truncate u0")
+    node.start()
+    has(checks, db, {"a": 1}, "and a partition that was truncated during a stop", "u")
+
+
 def safety_check(checks, server):
     db = Database(server, "safe_check", "create table theirs (id int); create role idle login")
     node = db.run("sink")
@@ -497,7 +516,7 @@ def safety_check(checks, server):
 CASES = [safety_owner, safety_failover, safety_one_table, safety_held_rows, safety_earlier_tables,
          safety_pooler, safety_timeouts, safety_exchanges, safety_random_states, safety_sweeps,
          safety_check, safety_old_copy, safety_chains, safety_renamed, safety_unproven_rows,
-         safety_changes_during_resync, safety_restored_database,
+         safety_changes_during_resync, safety_restored_database, safety_truncated,
          safety_renamed_while_running, safety_interrupted_resync, *[safety_crashed_owner] * SOAK]
 
 

@@ -518,6 +518,7 @@ static int load_table(struct pg_source *source, int first)
                   .columns = &source->columns[first]},
         .row = first,
         .id = field(source, first, F_OID),
+        .plain_name = field(source, first, F_NAME),
         .filter = *filter != '\0' ? filter : "true",
         .attributes = field(source, first, F_ATTRIBUTES),
         .omitted = field(source, first, F_OMITTED),
@@ -589,6 +590,7 @@ static void catalog_load(struct pg_source *source, PGresult *catalog)
     struct pg_column *old_columns = source->columns;
     const size_t old_count = source->count;
     bool disturbed = false;
+    pg_source_warn_losses(source);
     PQclear(source->catalog);
     source->count = 0;
     source->catalog = catalog;

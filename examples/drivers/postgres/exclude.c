@@ -12,13 +12,17 @@
 
 enum { L_OID, L_NAME, L_ABOVE_OID, L_ABOVE_NAME, L_ABOVE_PARTITIONED };
 
-/* Pairs each table of the database with itself and with each of its ancestors. */
+/* Pairs each table of the database with itself and with each of its ancestors. The work tables of
+ * pg_repack count as children of the table whose rows they hold. */
 static const char lineage_sql[] =
     "WITH RECURSIVE named AS (SELECT c.oid, nspname || '.' || relname AS name, relkind"
     "  FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
     "  WHERE relkind IN ('r', 'p', 'f') AND relpersistence <> 't' AND c.oid >= 16384),"
+    " link (below, parent) AS (SELECT inhrelid, inhparent FROM pg_inherits UNION ALL"
+    "  SELECT w.oid, t.oid FROM named w JOIN named t"
+    "  ON t.oid::text = substring(w.name FROM '^repack[.](?:log|table)_([0-9]+)$')),"
     " up (id, name, above) AS (SELECT oid, name, oid FROM named UNION"
-    "  SELECT id, name, inhparent FROM up JOIN pg_inherits ON inhrelid = above) "
+    "  SELECT id, name, parent FROM up JOIN link ON below = above) "
     "SELECT id, up.name, above, a.name, a.relkind = 'p' FROM up JOIN named a ON a.oid = above "
     "ORDER BY id, above";
 
@@ -135,9 +139,21 @@ static void exclude_list(struct pg_source *source, const PGresult *tables, const
 /* ---- Tables of unknown origin ----
  * A table can join and leave an excluded parent between two checks, and neither the catalog nor the
  * stream names a former parent. But leaving updates each inherited column in pg_attribute. A column
- * that is unchanged since the table's creation, or since the last check, thus clears the table. */
+ * that is unchanged since the table's creation, or since the last check, thus clears the table,
+ * unless the other columns are those of an excluded table. */
 
-enum { O_OID, O_NAME, O_PARENT_KIND, O_CHILD, O_ANY_ORIGINAL, O_ALL_ORIGINAL, O_AT_ONCE, O_STAMPS };
+enum {
+    O_OID,
+    O_NAME,
+    O_PARENT_KIND,
+    O_CHILD,
+    O_ANY_ORIGINAL,
+    O_ALL_ORIGINAL,
+    O_AT_ONCE,
+    O_STAMPS,
+    O_COLUMNS,
+    O_SHAPE
+};
 
 /* CREATE TABLE writes the system columns, and stores the defaults one command later. */
 static const char origin_sql[] =
@@ -147,14 +163,37 @@ static const char origin_sql[] =
     " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
     " JOIN pg_attribute s ON s.attrelid = c.oid AND s.attnum = -1, LATERAL (SELECT"
     "  bool_or(original), bool_and(original), bool_and(u.xmin = s.xmin),"
-    "  jsonb_object_agg(u.xmin::text, 1) FROM pg_attribute u, LATERAL (SELECT u.xmin = s.xmin AND"
+    "  jsonb_object_agg(u.xmin::text, 1),"
+    "  jsonb_object_agg(hash, CASE WHEN NOT original THEN u.xmin::text END),"
+    "  jsonb_agg(hash ORDER BY hash) FROM pg_attribute u,"
+    "  LATERAL (SELECT left(md5(u.attname), 8) AS hash, u.xmin = s.xmin AND"
     "   u.cmin::text::int8 - s.cmin::text::int8 IN (0, 1) AS original) o"
     "  WHERE u.attrelid = c.oid AND u.attnum > 0 AND NOT u.attisdropped HAVING count(*) > 0) a"
     " WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND c.oid >= 16384";
 
-/* `last` is true if the table had a parent at the last check, or has its columns' stamps then. */
+/* Whether the columns that were updated since `last` include all those of one of the shapes. */
+static bool origin_fits(const PGresult *origins, int row, const json_t *last, json_t *shapes)
+{
+    json_t *columns = pg_json(json_loads(PQgetvalue(origins, row, O_COLUMNS), 0, NULL));
+    bool fits = false;
+    for (void *at = json_object_iter(shapes); at != NULL && !fits;
+         at = json_object_iter_next(shapes, at)) {
+        const json_t *shape = json_object_iter_value(at);
+        fits = true;
+        for (size_t i = 0; fits && i < json_array_size(shape); i++) {
+            const char *name = json_string_value(json_array_get(shape, i));
+            const char *stamp = json_string_value(json_object_get(columns, name));
+            fits = stamp != NULL && json_object_get(last, stamp) == NULL;
+        }
+    }
+    json_decref(columns);
+    return fits;
+}
+
+/* `last` has the columns' stamps at the last check, and "child" if the table had a parent then.
+ * `shapes` has the columns of each excluded table. */
 static bool origin_is_clear(const struct pg_source *source, const PGresult *origins, int row,
-                            const json_t *last, json_t *stamps)
+                            const json_t *last, json_t *stamps, json_t *shapes)
 {
     const json_t *kinds = json_object_get(source->followed, "parents");
     const char *oid = PQgetvalue(origins, row, O_OID);
@@ -162,6 +201,14 @@ static bool origin_is_clear(const struct pg_source *source, const PGresult *orig
         last != NULL || json_object_get(source->known, oid) != NULL ||
         (source->count > 0 && pg_catalog_find(source, (uint32_t)strtoul(oid, NULL, 10)) != NULL);
     const bool child = pg_is_true(origins, row, O_CHILD);
+    /* Routine maintenance attaches and detaches partitions, which updates all their columns. */
+    if (child || json_object_get(last, "child") != NULL) {
+        return (child && pg_is_true(origins, row, O_AT_ONCE)) ||
+               !origin_fits(origins, row, last, json_object_get(source->followed, "shapes"));
+    }
+    if (origin_fits(origins, row, last, shapes)) {
+        return false;
+    }
     /* Unlike a partition, an inheritance child can have columns of its own. */
     const bool strict = !seen && json_object_get(kinds, "heirs") != NULL;
     for (void *at = json_object_iter(stamps); at != NULL; at = json_object_iter_next(stamps, at)) {
@@ -169,10 +216,36 @@ static bool origin_is_clear(const struct pg_source *source, const PGresult *orig
             return true;
         }
     }
-    return json_is_true(last) ||
-           pg_is_true(origins, row, strict ? O_ALL_ORIGINAL : O_ANY_ORIGINAL) ||
-           (child && pg_is_true(origins, row, O_AT_ONCE)) ||
-           ((child || seen) && json_object_size(kinds) == 0);
+    return pg_is_true(origins, row, strict ? O_ALL_ORIGINAL : O_ANY_ORIGINAL) ||
+           (seen && json_object_size(kinds) == 0);
+}
+
+static json_t *origin_recall(struct pg_source *source, const json_t *memory, const char *key)
+{
+    json_t *now = pg_json_child(source->followed, key);
+    json_t *earlier = json_object_get(memory, key);
+    return pg_json(earlier == NULL || json_object_update(now, earlier) == 0 ? now : NULL);
+}
+
+/* Returns the shapes of the excluded tables. Remembers those of parents, which may be dropped. */
+static json_t *origin_shapes(struct pg_source *source, const PGresult *origins,
+                             const json_t *memory)
+{
+    json_t *kinds = origin_recall(source, memory, "parents");
+    json_t *of_parents = origin_recall(source, memory, "shapes");
+    json_t *shapes = pg_json(json_copy(of_parents));
+    for (int row = 0; row < PQntuples(origins); row++) {
+        if (!json_is_string(json_object_get(source->excluded, PQgetvalue(origins, row, O_OID)))) {
+            continue;
+        }
+        const char *text = PQgetvalue(origins, row, O_SHAPE);
+        json_t *shape = pg_json_set(shapes, exclude_key(text), json_loads(text, 0, NULL));
+        if (PQgetisnull(origins, row, O_PARENT_KIND) == 0) {
+            (void)pg_json_set(kinds, PQgetvalue(origins, row, O_PARENT_KIND), json_true());
+            (void)pg_json_set(of_parents, exclude_key(text), json_incref(shape));
+        }
+    }
+    return shapes;
 }
 
 /* Returns the oids of the tables in allow_tables, and of those below them. */
@@ -220,16 +293,8 @@ static void origin_load(struct pg_source *source, const PGresult *tables, const 
     const json_t *held = json_object_get(memory, "doubted");
     const json_t *before = json_object_get(memory, exclude_oid_key(source, "cleared"));
     json_t *cleared = pg_json_child(source->followed, exclude_oid_key(source, "cleared"));
-    json_t *kinds = pg_json_child(source->followed, "parents");
     json_t *allowed = origin_allowed(source, tables);
-    json_t *earlier = json_object_get(memory, "parents"); /* A parent may have been dropped. */
-    (void)pg_json(earlier == NULL || json_object_update(kinds, earlier) == 0 ? kinds : NULL);
-    for (int row = 0; row < PQntuples(origins); row++) {
-        if (PQgetisnull(origins, row, O_PARENT_KIND) == 0 &&
-            json_is_string(json_object_get(source->excluded, PQgetvalue(origins, row, O_OID)))) {
-            (void)pg_json_set(kinds, PQgetvalue(origins, row, O_PARENT_KIND), json_true());
-        }
-    }
+    json_t *shapes = origin_shapes(source, origins, memory);
     for (int row = 0; row < PQntuples(origins); row++) {
         const char *oid = PQgetvalue(origins, row, O_OID);
         const char *name = PQgetvalue(origins, row, O_NAME);
@@ -240,11 +305,12 @@ static void origin_load(struct pg_source *source, const PGresult *tables, const 
             json_object_get(held, exclude_key(name)) != NULL ||
             json_object_get(held, exclude_oid_key(source, oid)) != NULL ||
             (before != NULL &&
-             !origin_is_clear(source, origins, row, json_object_get(before, oid), stamps));
+             !origin_is_clear(source, origins, row, json_object_get(before, oid), stamps, shapes));
         if (doubted && !decided) {
             (void)pg_json_set(source->doubted, oid, json_string_nocheck(name));
         } else if (pg_is_true(origins, row, O_CHILD)) {
-            (void)pg_json_set(cleared, oid, json_true());
+            (void)pg_json_set(stamps, "child", json_true());
+            (void)pg_json_set(cleared, oid, json_incref(stamps));
         } else if (!pg_is_true(origins, row, O_ALL_ORIGINAL)) {
             (void)pg_json_set(cleared, oid, json_incref(stamps));
         }
@@ -252,6 +318,7 @@ static void origin_load(struct pg_source *source, const PGresult *tables, const 
     }
     origin_spread(source, tables);
     json_decref(allowed);
+    json_decref(shapes);
     PQclear(origins);
 }
 

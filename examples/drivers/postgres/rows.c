@@ -64,6 +64,9 @@ static struct span plain(struct pg_rows *rows, enum pg_form form, struct span va
         return span_of(span_is(value, "t") ? "true" : "false");
     }
     if (form == PG_DATE || form == PG_TIMESTAMP) {
+        if (span_is(value, "infinity") || span_is(value, "-infinity")) {
+            rows->loss = "infinite times become the years 1 and 9999";
+        }
         return plain_time(&rows->scalar, form, value);
     }
     return form == PG_BYTES ? plain_bytes(&rows->scalar, value) : value;
@@ -77,6 +80,16 @@ static bool is_integer(struct span text)
         at++;
     }
     return at == text.len && at > first && (text.data[first] != '0' || text.len == 1);
+}
+
+/* The text is valid JSON. */
+static bool is_json_null(struct span text)
+{
+    size_t at = 0;
+    while (at + 1 < text.len && text.data[at] <= ' ') {
+        at++;
+    }
+    return text.data[at] == 'n';
 }
 
 /* This and the next functions return NULL, or what is wrong with the column. */
@@ -98,6 +111,9 @@ static const char *add_scalar(struct pg_rows *rows, enum pg_form form, struct sp
     } else if (form != PG_JSON) {
         text_add_quoted(rows->out, text);
     } else if (scan_valid(text)) {
+        if (is_json_null(text)) {
+            rows->loss = "JSON null becomes NULL";
+        }
         text_add_json(rows->out, text);
     } else {
         return "has JSON that is nested too deeply or is not Unicode" AS_TEXT;
@@ -185,6 +201,9 @@ static const char *add_array(struct pg_rows *rows, const struct pg_column *colum
     const char *const end = value.data + value.len;
     const char *at = memchr(value.data, '{', value.len); /* Bounds may precede it. */
     int depth = 0;
+    if (at != value.data) {
+        rows->loss = "arrays lose their lower bounds";
+    }
     while (at != NULL && at < end) {
         for (; at < end && *at == '{' && depth <= column->dimensions; at++, depth++) {
             text_add_str(rows->out, "[");
@@ -226,6 +245,15 @@ static const char *add_value(struct pg_rows *rows, const struct pg_column *colum
 
 /* ---- Rows ---- */
 
+static void note_loss(struct pg_rows *rows, struct pg_column *column)
+{
+    if (rows->loss != NULL && column->loss == NULL) {
+        column->loss = rows->loss;
+        rows->has_losses = true;
+    }
+    rows->loss = NULL;
+}
+
 static bool make_key(struct pg_rows *rows, const struct pg_table *table, const struct pg_tuple *row,
                      struct text *key)
 {
@@ -236,6 +264,7 @@ static bool make_key(struct pg_rows *rows, const struct pg_table *table, const s
     for (size_t i = 0; i < table->key_count; i++) {
         struct span part = row->values[table->key[i]].text;
         part = part.data != NULL ? plain(rows, table->columns[table->key[i]].form, part) : part;
+        note_loss(rows, &table->columns[table->key[i]]);
         if (part.data == NULL) {
             return false;
         }
@@ -304,6 +333,7 @@ static bool add_row(struct pg_rows *rows, const char *op, const struct pg_table 
         text_add(out, column->member.data, column->member.len);
         text_add(out, ":", 1);
         const char *problem = add_value(rows, column, row->values[i].text);
+        note_loss(rows, &table->columns[i]);
         if (problem != NULL || out->len - start > ROW_BYTES_MAX) {
             out->len = start;
             add_reject(rows, table, column, problem != NULL ? problem : too_large);

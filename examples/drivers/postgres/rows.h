@@ -35,8 +35,9 @@ struct pg_column {
     uint32_t type_oid;
     enum pg_form form;
     int dimensions;
-    bool any_depth; /* An array that becomes JSON. It may have fewer dimensions. */
-    bool in_key;    /* Part of a typed key, and so not of the row. */
+    bool any_depth;   /* An array that becomes JSON. It may have fewer dimensions. */
+    bool in_key;      /* Part of a typed key, and so not of the row. */
+    const char *loss; /* How the conversion has changed one of its values, or NULL. */
 };
 
 struct pg_table {
@@ -55,6 +56,8 @@ struct pg_rows {
     struct text key, old_key, scalar, item;
     struct text held, held_index;   /* Changes to tables with a deferrable key. */
     const struct pg_column *misfit; /* The last array that had other dimensions. */
+    const char *loss;               /* That of the current value. */
+    bool has_losses;                /* A column's `loss` has been set. */
 };
 
 /* Appends the lines for one change. Either tuple may be empty, and `after` is completed from

@@ -358,6 +358,9 @@ static void batch_follow_reset(struct sink *sink)
                       sent);
         text_add_str(out_cleared(&sink->reset), sent);
     }
+    if (sink->reset_begins) {
+        target_reset_files(sink);
+    }
     sink->reset_begins = false;
 }
 
@@ -388,6 +391,10 @@ static void batch_commit(struct sink *sink, char *id, struct span end)
         sink->held_ms = 0;
     }
     held_retry(sink);
+    /* The first transaction may precede the resync that the last process has asked for. */
+    if (*id != '\0' || sink->renewed_ms != 0) {
+        target_check_files(sink);
+    }
     held_report(sink);
     lease_commit(sink);
     target_release_all(sink);

@@ -43,6 +43,7 @@ struct sink {
     char lock[24];      /* The key of the sink's advisory lock. */
     bool pooled, temporary;
     int64_t renewed_ms;
+    int64_t files_due_ms; /* Of the next target_check_files(). */
 
     /* Between out_try() and out_tried(). `state` is the SQLSTATE of the first error, or "". */
     bool trying;
@@ -112,6 +113,10 @@ bool target_open(struct sink *sink, struct target *target);
 void target_blame(struct sink *sink, struct target *target);
 /* Returns the names of the tables that have the sink's mark and prefix. */
 PGresult *target_list(struct sink *sink);
+/* Resyncs if a table or partition has lost its file, as by TRUNCATE. */
+void target_check_files(struct sink *sink);
+/* Accepts the present files, when a reset begins. */
+void target_reset_files(struct sink *sink);
 void target_release_all(struct sink *sink);
 
 /* ---- sink_lease.c ---- */

@@ -62,15 +62,51 @@ void target_blame(struct sink *sink, struct target *target)
                                                : text_str(&sink->error));
 }
 
+/* The sink's tables. #0 is its prefix. */
+#define TARGET_ALL                                                                                 \
+    " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"                                 \
+    " WHERE nspname = #S AND relkind IN ('r', 'p') AND starts_with(relname, #0)"                   \
+    " AND relname !~ '^meshsync~[0-9a-f]{16}$'"                                                    \
+    " AND strpos(" SINK_COMMENT ", #M) > 0 AND coalesce(substring(" SINK_COMMENT                   \
+    " FROM ', table_prefix \"(.*)\"$'), #0) = #0"
+/* The files that this node and former owners wrote to. Owners of other keys resync for theirs. */
+#define TARGET_FILES                                                                               \
+    " WHERE kind = 'files' AND key NOT IN (SELECT key FROM @L WHERE kind = 'node'"                 \
+    " AND state = 'owner' AND key <> #N)"
+
 PGresult *target_list(struct sink *sink)
 {
-    return OUT_QUERY(sink,
-                     "SELECT relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace"
-                     " WHERE nspname = #S AND relkind IN ('r', 'p') AND starts_with(relname, #0)"
-                     " AND relname !~ '^meshsync~[0-9a-f]{16}$'"
-                     " AND strpos(" SINK_COMMENT ", #M) > 0 AND coalesce(substring(" SINK_COMMENT
-                     " FROM ', table_prefix \"(.*)\"$'), #0) = #0",
-                     sink->prefix);
+    return OUT_QUERY(sink, "SELECT relname" TARGET_ALL, sink->prefix);
+}
+
+/* pg_partition_tree() would take locks. */
+static const char target_files_sql[] =
+    "WITH RECURSIVE tree (target, id, file) AS (SELECT relname::text COLLATE \"default\", c.oid, "
+    "relfilenode" TARGET_ALL
+    " UNION ALL SELECT target, oid, relfilenode FROM tree JOIN pg_inherits ON inhparent = id"
+    "  JOIN pg_class ON oid = inhrelid AND relispartition),"
+    " present AS (SELECT target, jsonb_object_agg(id, file) AS files FROM tree GROUP BY 1),"
+    " noted AS (INSERT INTO @L (kind, target, key, value) SELECT 'files', target, #N, files"
+    "  FROM present EXCEPT SELECT kind, target, key, value FROM @L WHERE kind = 'files'"
+    "  ON CONFLICT (kind, target, key) DO UPDATE SET value = excluded.value)"
+    " SELECT FROM present JOIN @L USING (target)" TARGET_FILES
+    " AND NOT jsonb_contains(files, value)";
+
+void target_check_files(struct sink *sink)
+{
+    if (*sink->node == '\0' || driver_now_ms() < sink->files_due_ms) {
+        return;
+    }
+    if (OUT_RUN(sink, target_files_sql, sink->prefix) > 0) {
+        out_resync(sink, "a table was truncated or rewritten, or has lost a partition");
+    }
+    sink->files_due_ms = driver_now_ms() + SINK_RENEW_MS;
+}
+
+void target_reset_files(struct sink *sink)
+{
+    (void)OUT_RUN(sink, "DELETE FROM @L" TARGET_FILES);
+    sink->files_due_ms = 0;
 }
 
 enum { TARGET_MARKED, TARGET_MARKABLE, TARGET_SHAPED };
@@ -215,6 +251,7 @@ bool target_open(struct sink *sink, struct target *target)
                         text_str(&target->name));
         }
         if (target->problem.len == 0 && target_lock(sink, target)) {
+            sink->files_due_ms = 0;
             char *copy = seen ? NULL : strdup(table);
             if (!seen && (copy == NULL || tsearch(copy, &sink->seen, target_order) == NULL)) {
                 driver_fail(DRIVER_RETRY, "out of memory");

@@ -54,6 +54,7 @@ struct pg_capture {
     enum pg_status status;
     int row;                                        /* Its first in the catalog. */
     const char *id, *filter, *attributes, *omitted; /* `id` is its oid. */
+    const char *plain_name;                         /* As the settings have it. */
     struct text collection, select_list, trouble;
     bool partitioned, misnamed;
     uint32_t changed_by; /* The transaction that last wrote its row of pg_class. */
@@ -104,6 +105,7 @@ struct pg_source {
     json_t *excluded;      /* By oid: the pattern, or false for a table above such a partition. */
     json_t *doubted;       /* By oid: the name of the table of unknown origin that holds it back. */
     json_t *types;         /* By collection and column: the captured types. */
+    json_t *losses;        /* By TABLE.COLUMN: the lossy conversions that were reported. */
     json_t *settled;       /* The array columns that are known to have fitting values. */
     struct text unmatched, renamed;
     struct text exposed; /* Captured tables that are now excluded, until they are reported. */
@@ -163,6 +165,8 @@ bool pg_known_has_part(const struct pg_source *source, const struct pg_capture *
                        const char *oid);
 /* Decides about rewritten tables, once the stream has reached loaded_lsn. */
 void pg_known_settle(struct pg_source *source);
+/* Warns of columns with their first lossy conversion. */
+void pg_source_warn_losses(struct pg_source *source);
 /* Appends the commit line for source->position. */
 void pg_source_commit(struct pg_source *source);
 void pg_source_warn(struct pg_source *source);
