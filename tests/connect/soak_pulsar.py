@@ -3,11 +3,14 @@
 
 import os
 import signal
+import socket
+import struct
+import time
 
 import kill_suite
 from broker_cases import CASES, RAW, Driver, Kills, event, logins, texts
 from broker_servers import Pulsar
-from harness import Place, concurrently, main, wait
+from harness import WAIT_SECONDS, Place, concurrently, main, wait
 
 
 def start(server, topic, position=None, **more):
@@ -34,6 +37,55 @@ def batches(checks, server):
                  [("first", 1), *((str(n), 100_000) for n in range(8)), ("a", 2_500_000),
                   ("b", 2_500_000), ("empty", 0), ("null", None)],
                  "batched and chunked messages arrive once")
+
+
+def protobuf(fields):
+    def number(n):
+        return bytes([n]) if n < 128 else bytes([n & 127 | 128]) + number(n >> 7)
+    return b"".join(number(tag << 3) + number(value) if isinstance(value, int) else
+                    number(tag << 3 | 2) + number(len(value)) + value
+                    for tag, value in fields.items())
+
+
+def send_chunk(server, topic, key, index):
+    """Publishes one of a message's two chunks. No client can pause between them."""
+    def sized(data):
+        return struct.pack(">I", len(data)) + data
+
+    chunk = sized(protobuf({1: key, 2: 0, 3: int(time.time() * 1000), 6: key, 9: 2, 26: key, 27: 2,
+                            28: 2, 29: index})) + str(index).encode()
+    with (socket.create_connection(("127.0.0.1", server.port), WAIT_SECONDS) as link,
+          link.makefile("rb") as answers):
+        for command, fields, body, answer in (  # CONNECT, PRODUCER and SEND.
+                (2, {1: b"test"}, b"", 3), (5, {1: topic.encode(), 2: 1, 3: 1}, b"", 17),
+                (6, {1: 1, 2: 0, 7: 1}, chunk, 7)):
+            link.sendall(sized(sized(protobuf({1: command, command: protobuf(fields)})) + body))
+            frame = answers.read(*struct.unpack(">I", answers.read(4)))
+            assert frame[5] == answer, frame
+
+
+def interleaved_chunks(checks, server):
+    """The first chunk ends a ledger, so no id jumps over it."""
+    server.create("mixed", retain=False)
+    with start(server, "mixed") as source:
+        source.commit()
+        server.publish("mixed", texts(*range(49)))
+        send_chunk(server, "mixed", b"large", 0)
+        server.publish("mixed", texts(*range(260)))
+        source.take(309)
+        server.admin("POST", "mixed/trim")
+    send_chunk(server, "mixed", b"large", 1)
+    with start(server, "mixed", source.position) as source:
+        checks.equal([line["value"] for line in source.take(1)], ["01"], "a restart joins them")
+    server.publish("mixed", texts("next"))
+    with start(server, "mixed", source.position) as source:
+        lines = source.until(lambda line: "commit" in line)
+        checks.equal([line.get("key") for line in lines[1:-1]], ["next"], "once, without a warning")
+        [mark] = lines[-1]["commit"]["partitions"]
+        checks.equal(mark[4:], source.position["partitions"][0][:2], "the chunks are released")
+        send_chunk(server, "mixed", b"headless", 1)
+        checks.equal(source.until(lambda line: "text" in line)[-1]["warning"], "chunks",
+                     "a message without its first chunk is reported")
 
 
 def partitions(checks, server):
@@ -113,6 +165,89 @@ def discards_while_connected(checks, server):
             source.fails(checks, code, words)
 
 
+def expire(server, topic):
+    """Does what a TTL does to all messages."""
+    for name in server.admin("GET", f"{topic}/subscriptions"):
+        if name != "retain":
+            server.admin("POST", f"{topic}/subscription/{name}/skip_all")
+
+
+def trim(server, topic):
+    def trimmed():
+        server.admin("POST", f"{topic}/trim")
+        return server.admin("GET", f"{topic}/internalStats")["numberOfEntries"] < 50
+    assert wait(trimmed, 0.5)
+
+
+def warnings_before(source, key):
+    return [line["warning"] for line in source.until(lambda line: line.get("key") == key)
+            if "text" in line]
+
+
+def discards_before_the_first_message(checks, server):
+    for begin, lost in (("earliest", 0), ("earliest", 120), ("now", 0), ("now", 120)):
+        server.create(topic := f"first-{begin}-{lost}", retain=False)
+        if begin == "now":
+            server.publish(topic, texts(*range(50)))  # They fill a ledger.
+        with start(server, topic, start=begin) as source:
+            source.commit()
+        if lost:
+            server.publish(topic, texts(*range(lost)))
+            expire(server, topic)
+            trim(server, topic)
+        server.publish(topic, texts("last"))
+        with start(server, topic, source.position, start=begin) as source:
+            checks.equal({*warnings_before(source, "last")}, {"first"} if lost else set(), topic)
+
+
+def discards_without_a_later_message(checks, server):
+    for topic, code, words in (("idle1", 1, "reads them again"), ("idle2", 2, "has discarded")):
+        server.create(topic, retain=code == 1)
+        server.publish(topic, texts("first"))
+        with start(server, topic) as source:
+            source.take(1)
+            source.process.send_signal(signal.SIGSTOP)
+            server.publish(topic, texts(*range(410 if code == 1 else 449)))
+            expire(server, topic)
+            if code == 2:
+                trim(server, topic)
+            source.process.send_signal(signal.SIGCONT)
+            source.fails(checks, code, words)
+
+
+def discards_of_read_messages(checks, server):
+    server.create("read", retain=False)
+    with start(server, "read") as source:
+        source.commit()
+        server.publish("read", texts(*range(50)))
+        source.take(50)
+        time.sleep(6)
+        expire(server, "read")
+        trim(server, "read")
+        time.sleep(12)
+        server.publish("read", texts("last"))
+        checks.equal(warnings_before(source, "last"), [], "an idle topic's expiry is no gap")
+
+
+def discards_as_long_as_a_chunked_message(checks, server):
+    server.create("steps")
+    server.publish("steps", texts(*range(10)))
+    with start(server, "steps") as source:
+        source.take(10)
+    with start(server, "steps", source.position) as source:
+        server.publish("steps", [("large", b"x" * 2_500_000, {})], chunking_enabled=True)
+        source.take(1)
+        source.process.send_signal(signal.SIGSTOP)
+        [permits] = [one["consumers"][0]["availablePermits"] for one in server.admin(
+            "GET", "steps/stats")["subscriptions"].values()
+            if not one["isDurable"] and one["consumers"]]
+        server.publish("steps", texts(*range(permits + 2)))
+        expire(server, "steps")
+        server.publish("steps", texts("last"))
+        source.process.send_signal(signal.SIGCONT)
+        source.fails(checks, 1, "reads them again")
+
+
 def strict_limits(checks, server):
     server.create("strict")
     limits = {"maxUnackedMessagesOnConsumer": 2, "maxUnackedMessagesOnSubscription": 2,
@@ -164,7 +299,10 @@ def test(checks):
         server = Pulsar(place).start()
         os.environ["PATH"] = f"{server.bin}{os.pathsep}{os.environ['PATH']}"
         concurrently(checks, [*CASES, batches, partitions, retention, security, harmless,
-                              discards_while_connected, strict_limits], server)
+                              discards_while_connected, discards_before_the_first_message,
+                              discards_without_a_later_message, discards_of_read_messages,
+                              discards_as_long_as_a_chunked_message, strict_limits,
+                              interleaved_chunks], server)
         concurrently(checks, [kills], server)
 
 
