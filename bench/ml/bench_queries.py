@@ -17,6 +17,7 @@ import harness
 import numpy
 import pandas
 import threadpoolctl
+from polars.io.plugins import register_io_source
 
 import meshsync as ms
 
@@ -46,7 +47,8 @@ def whole_table(space, flights, frame):
 
 
 def few_rows(space, flights, frame):
-    lazy = flights.lazy()
+    row = flights.columns(start=200000, limit=1).to_polars()
+    ready = register_io_source(lambda *pushed: iter([row]), schema=row.schema)
     with connect() as db:
         def ask(query, count, table):  # DuckDB finds the table among the local variables.
             assert db.sql(query.format('"table"')).to_arrow_table().num_rows == count
@@ -56,6 +58,9 @@ def few_rows(space, flights, frame):
             ask(limit, 5, flights)
 
         limit, by_key = "select * from {} limit 5", "select * from {} where id = 200000"
+        ask(limit, 5, flights.columns(limit=5))  # DuckDB imports its modules.
+        first, = milliseconds(lambda: ask(limit, 5, flights), rounds=1)
+        lazy = flights.lazy()
         cases = {
             "`LIMIT 5` from DuckDB": lambda: ask(limit, 5, flights),
             "A write, then `LIMIT 5`": after_write,
@@ -63,10 +68,15 @@ def few_rows(space, flights, frame):
                 lambda: ask(limit, 5, space.table("flights")),
             "`LIMIT 5` through `lazy()`": lambda: ask(limit, 5, lazy),
             "One key from DuckDB, through `lazy()`": lambda: ask(by_key, 1, lazy)}
-        full, column, *times = milliseconds(
-            flights.columns, lambda: flights.columns(names=["dep_delay"]), *cases.values())
+        full, column, engines, *times = milliseconds(
+            flights.columns, lambda: flights.columns(names=["dep_delay"]),
+            lambda: ask(by_key, 1, ready), *cases.values())
     return [*(harness.result(title, "ms", own, "one full read", full, at_most=0.05)
               for title, own in zip(cases, times, strict=True)),
+            harness.result("That query on a polars source of one ready row", "ms", engines,
+                           "one full read", full),
+            harness.result("`LIMIT 5`, first query after opening the node", "ms", first,
+                           "one full read", full, at_most=0.05),
             harness.result("Reading one column", "ms", column, "one full read", full)]
 
 
@@ -102,9 +112,11 @@ def heap(space, flights, frame):
 def lookups(space, flights, frame):
     """Both sides return whole rows as Python objects."""
     def compare(title, peer, column, value, at_most=None, first=False):
-        def find():
+        def discard_view():
             if first:
                 flights.limit_view("1GiB")
+
+        def find():
             return flights.find({column: value})
 
         def select():
@@ -112,16 +124,16 @@ def lookups(space, flights, frame):
 
         keys = sorted(row[0] for row in select())
         assert list(find()) == keys
-        own, theirs = milliseconds(find, select, rounds=3 if first else 15)
+        _, own, theirs = milliseconds(discard_view, find, select, rounds=5 if first else 15)
         return harness.result(f"{title}, {len(keys):,} found", "ms", own, peer, theirs,
                               at_most=at_most)
 
     db = sqlite3.connect(":memory:")
     frame.to_sql("flights", db, index=False)
     plane = "tailnum", "N725MQ"
-    results = [compare("First filter, which reads the table", "SQLite", *plane, first=True),
-               compare("Filter without an index", "SQLite", *plane, 1.0),
-               compare("Filter without an index", "SQLite", "dest", "ORD", 1.0)]
+    results = [compare("First filter, which reads the table", "SQLite", *plane, 1.0, first=True),
+               compare("Later filter without an index", "SQLite", *plane, 1.0),
+               compare("Later filter without an index", "SQLite", "dest", "ORD", 1.0)]
     db.execute("create index planes on flights (tailnum)")
     flights.index("tailnum")
     indexed = "Lookup by an indexed column", "SQLite with an index"

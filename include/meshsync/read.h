@@ -85,14 +85,14 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_snapshot_open(meshsync_
 MESHSYNC_API void meshsync_snapshot_close(meshsync_snapshot *snapshot);
 
 /**
- * Open a second snapshot of exactly the same state, for use by another thread. The two snapshots
- * have the same age. They are used and closed independently, in any order.
+ * Open a second snapshot of exactly the same state, for use by another thread.
+ *
+ * The two snapshots have the same age. They are used and closed independently, in any order.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED
- * @retval MESHSYNC_E_INVALID      The snapshot belongs to a transaction.
- * @retval MESHSYNC_E_UNSUPPORTED  The store was created on a machine with a larger memory page
- *                                 size.
+ * @retval MESHSYNC_E_INVALID  The snapshot belongs to a transaction.
+ *
  * @threads One at a time per snapshot. Does not block.
  * @since 0.2
  */

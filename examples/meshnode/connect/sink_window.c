@@ -23,6 +23,10 @@ bool sink_window_send(struct sink *sink)
     struct sink_window *window = &sink->window;
     struct sink_mark *mark = sink->made;
     const bool between = mark->lsn == 0 || mark->lsn != window->lsn;
+    const struct connector_obstacle *skip = &sink->connector->skip;
+    if (window->first != NULL && skip->suspects > 0) { /* 'connector skip' tries each alone. */
+        return sink_window_flush(sink);
+    }
     if (window->first != NULL && window->bytes + mark->bytes > SINK_WINDOW_BYTES_MAX) {
         /* Split a transaction only if no earlier batch can make space for the rest. */
         return !(between || window->bytes <= window->batch_bytes) || sink_window_flush(sink);
@@ -36,7 +40,7 @@ bool sink_window_send(struct sink *sink)
     window->batch_bytes += mark->bytes;
     window->lsn = mark->lsn;
     sink->made = NULL;
-    if (strcmp(mark->id, sink->connector->skip.event) == 0) {
+    if (skip->suspects == 0 && strcmp(mark->id, skip->event) == 0) {
         return window_leave_out(sink, mark);
     }
     return connector_send(sink->connector, sink->line.data, sink->line.len);
@@ -57,18 +61,25 @@ static bool window_settle(struct sink *sink)
 {
     struct sink_mark *mark = sink->window.first;
     bool good = true;
+    struct connector_obstacle *skip = &sink->connector->skip;
+    if (skip->suspects > 0 && (--skip->suspects == 0 || mark->rejected)) {
+        *skip = (struct connector_obstacle){.suspects = 0};
+    }
     sink->window.first = mark->next;
     sink->window.bytes -= mark->bytes;
     sink->acked.cursor = mark->cursor;
     sink->unsaved = true;
     sink->skip_ms = sink->skip_ms != 0 ? sink->skip_ms : monotonic_ms() + SINK_SKIP_MS;
-    if (mark->kind == SINK_RESET) {
+    if (mark->kind == SINK_OPERATION && !mark->rejected && sink->replica.durable) {
+        sink->acked.written_lsn = mark->lsn;
+    } else if (mark->kind == SINK_RESET) {
         sink->acked.phase = SINK_KEYS;
     } else if (mark->kind == SINK_SNAPSHOT) {
         (void)sink_key_set(&sink->acked.key, mark->collection, mark->key);
     } else if (mark->kind == SINK_RESET_END) {
         /* Repeated after later operations, the end would make a replica delete their keys. */
         sink->acked.phase = SINK_FEED;
+        sink->acked.written_lsn = sink->replica.reset_lsn;
         good = sink_position_save(sink);
     } else if (mark->kind == SINK_RETRY && !mark->rejected) {
         good = connector_delivered(sink->connector, mark->letter);
@@ -120,6 +131,10 @@ static bool window_reject(struct sink *sink, const char *id, const char *reason)
     struct sink_mark *mark = window_find(&sink->window, id);
     if (mark == NULL) {
         return window_unknown(sink, "rejected", id);
+    }
+    if (mark->kind == SINK_PREVIEW) { /* The feed repeats the change, and one letter is enough. */
+        mark->rejected = true;
+        return true;
     }
     /* A letter names its key as the event did, which is the form that an operator can use. */
     struct sink_key key;

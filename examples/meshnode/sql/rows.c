@@ -51,7 +51,8 @@ static bool rows_finish(struct sql_table *table, meshsync_bytes path)
         count = 0;
     }
     row->has_typed_key = count > 0;
-    if (row->stored.siblings_count > 1 && row->stored.other.reserved == MESHSYNC_MERGE_MISSING) {
+    if (table->declared && row->stored.siblings_count > 1 &&
+        row->stored.other.reserved == MESHSYNC_MERGE_MISSING) {
         sql_warn(query,
                  "'%s' has conflicts and a custom merge function, which meshnode cannot run; the "
                  "query saw the last writer's values",
@@ -122,9 +123,9 @@ static bool rows_get_entry(struct sql_table *table, meshsync_bytes encoded)
         parts[count].data = room[count];
         count++;
     }
-    return sql_check(table->query,
-                     meshsync_get(reading->snapshot, table->name, &(meshsync_path){parts, count},
-                                  &entry, &reading->error)) &&
+    const meshsync_path path = {parts, count};
+    return sql_check(table->query, meshsync_get(reading->snapshot, table->name, &path, &entry,
+                                                &reading->error)) &&
            rows_of_entry(table, &entry);
 }
 

@@ -7,6 +7,7 @@ pub const MESHSYNC_ADDRESS_BYTES_MAX: usize = 300;
 pub const MESHSYNC_ARRAY_DIMS_MAX: usize = 16;
 pub const MESHSYNC_ARRAY_HEAD_BYTES_MAX: usize = 130;
 pub const MESHSYNC_BRANCH_NAME_BYTES_MAX: usize = 59;
+pub const MESHSYNC_CACHE_COLUMNS_MAX: usize = 1024;
 pub const MESHSYNC_COLUMN_NAME_BYTES_MAX: usize = 4096;
 pub const MESHSYNC_CONTENT_HOLDERS_MAX: usize = 32;
 pub const MESHSYNC_CONTENT_ID_BYTES: usize = 32;
@@ -2829,9 +2830,13 @@ pub struct meshsync_cache_state {
     pub digest: [u8; 32],
     /// 1 if rules apply. They may rank siblings by their authors, so a control record, such as a key rotation, can select another sibling.
     pub has_rules: u64,
+    /// Identifies the snapshot if it is a transaction's. Otherwise 0.
+    pub transaction: u64,
+    /// The position after that transaction's last write.
+    pub written: u64,
 }
 default!(meshsync_cache_state, size);
-layout!(meshsync_cache_state 96: size 0, lsn 8, now_ms 16, generation 24, digest 56, has_rules 88);
+layout!(meshsync_cache_state 112: size 0, lsn 8, now_ms 16, generation 24, digest 56, has_rules 88, transaction 96, written 104);
 /// A copy of a value, or a setting of a collection. It is valid only during the callback.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3551,7 +3556,7 @@ unsafe extern "C" {
     pub fn meshsync_snapshot_open(space: *mut meshsync_space, snapshot: *mut *mut meshsync_snapshot, error: *mut meshsync_error) -> meshsync_status;
     /// Close a snapshot and its scans. Passing NULL is a harmless no-op.
     pub fn meshsync_snapshot_close(snapshot: *mut meshsync_snapshot);
-    /// Open a second snapshot of exactly the same state, for use by another thread. The two snapshots have the same age. They are used and closed independently, in any order.
+    /// Open a second snapshot of exactly the same state, for use by another thread.
     pub fn meshsync_snapshot_share(snapshot: *mut meshsync_snapshot, other: *mut *mut meshsync_snapshot, error: *mut meshsync_error) -> meshsync_status;
     /// Advance a snapshot to the current state, even if it has expired. A loop that needs the latest state for each read should keep one snapshot and renew it.
     pub fn meshsync_snapshot_renew(snapshot: *mut meshsync_snapshot, error: *mut meshsync_error) -> meshsync_status;
@@ -4054,7 +4059,9 @@ unsafe extern "C" {
     /// List the expiry times of all committed values, including siblings, map fields and hidden values. A snapshot of an earlier version lists none.
     pub fn meshsync_cache_expiries(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: *const meshsync_bytes, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// List the keys that the snapshot's transaction has written or deleted. Other snapshots list none.
-    pub fn meshsync_cache_uncommitted(snapshot: *mut meshsync_snapshot, collection: *const c_char, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    pub fn meshsync_cache_uncommitted(snapshot: *mut meshsync_snapshot, collection: *const c_char, since: u64, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Name the columns that a cache keeps, to fill it faster. meshsync_table_next() on this handle may then omit a row's context, its other cells, and declared cells that it does not store. Find cells by name. Omitted cells are not checked.
+    pub fn meshsync_cache_select(table: *mut meshsync_table, columns: *const *const c_char, columns_count: usize, error: *mut meshsync_error) -> meshsync_status;
     /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
     /// List the state that refers to a collection by name, and stays when the collection is dropped. The kinds are "branch", "rules", "policy", "folder" and "content_rule".
