@@ -139,6 +139,7 @@ void msy_listener_close_all(struct msy_network *net)
         net->listeners = listener->next;
         net->listeners_count -= 1;
         uv_close((uv_handle_t *)&listener->poll, listener_closed);
+        (void)shutdown(listener->fd, SHUT_RDWR); /* A child's copy would keep the address. */
         msy_inherit_close(listener->fd);
         if (listener->unix_path[0] != '\0') {
             /* If this fails, the next listener on this path removes the file. */

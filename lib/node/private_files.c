@@ -260,10 +260,8 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
         status = private_acquire(&at, fd, &lock);
         if (status == MESHSYNC_OK) {
             msy_call_close(callback, user); /* It has the same signature. */
-            lock.l_type = F_UNLCK; /* Closing is not enough if the process has forked meanwhile. */
-            (void)fcntl(fd, F_OFD_SETLK, &lock);
         }
-        msy_inherit_close(fd);
+        msy_inherit_close_locked(fd);
     }
     private_close(&at);
     return status;

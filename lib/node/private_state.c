@@ -56,7 +56,7 @@ static void opening_free(meshsync_node *node, struct msy_opening *opening)
         opening->unstored = state->next;
         msy_free(&node->alloc, state, sizeof *state);
     }
-    msy_inherit_close(opening->fd);
+    msy_inherit_close_locked(opening->fd);
     (void)pthread_mutex_destroy(&opening->updating);
     msy_free(&node->alloc, opening, sizeof *opening);
 }

@@ -98,7 +98,7 @@ meshsync_status msy_node_set_aside(const char *folder, meshsync_error *error)
         status = aside_move(folder, folder_fd, lock_fd, error);
     }
     if (lock_fd >= 0) {
-        msy_inherit_close(lock_fd); /* Nothing was written to the lock file. */
+        msy_inherit_close_locked(lock_fd); /* Nothing was written to the lock file. */
     }
     (void)close(folder_fd); /* No data was written through this descriptor. */
     return status;

@@ -89,7 +89,7 @@ bool msy_journaled_show_records(const struct journaled_store *store)
 void msy_journaled_show_nothing(struct journaled_store *store)
 {
     if (store->shown.fd >= 0) {
-        msy_inherit_close(store->shown.fd);
+        msy_inherit_close_locked(store->shown.fd);
     }
     store->shown = (struct journaled_shown){.fd = -1};
 }

@@ -272,7 +272,7 @@ bool msy_lmdb_bar_table(struct msy_lmdb_store *store, int folder_fd)
     const int fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     msy_inherit_register(fd);
     if (fd < 0 || fcntl(fd, F_OFD_SETLK, &process_ids) != 0 || readers_hold(fd, 0, 1)) {
-        msy_inherit_close(fd);
+        msy_inherit_close_locked(fd);
         return false;
     }
     store->readers_fd = fd;
@@ -308,7 +308,7 @@ void msy_lmdb_admit_old_readers(struct msy_store *base)
     struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
     if (store->barring_fd >= 0) {
         (void)readers_lock_old(store, false); /* Releasing a lock cannot fail. */
-        msy_inherit_close(store->barring_fd);
+        msy_inherit_close_locked(store->barring_fd);
         store->barring_fd = -1;
     }
 }

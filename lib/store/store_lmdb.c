@@ -738,10 +738,10 @@ void msy_lmdb_close(struct msy_store *base)
     }
     msy_free(store->alloc, store->covered, (size_t)store->page_bytes / 2);
     msy_lmdb_checksum_cache_free(store);
-    msy_inherit_close(store->barring_fd);
-    msy_inherit_close(store->readers_fd);
-    msy_inherit_close(store->shows ? store->data_fd : -1);
-    msy_inherit_close(store->lock_fd); /* Close this last, because it releases the writer lock. */
+    msy_inherit_close_locked(store->barring_fd);
+    msy_inherit_close_locked(store->readers_fd);
+    msy_inherit_close_locked(store->shows ? store->data_fd : -1);
+    msy_inherit_close_locked(store->lock_fd); /* The writer lock is released last. */
     (void)pthread_mutex_destroy(&store->lock);
     msy_free(store->alloc, store, sizeof *store);
 }

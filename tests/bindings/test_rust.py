@@ -34,7 +34,6 @@ def check_crates() -> None:
     built = run("cargo", "test", "-q", "--locked", "--test=api", "--no-run",
                 "--message-format=json-render-diagnostics", cwd=RUST)
     program, = filter(None, (json.loads(line).get("executable") for line in built.splitlines()))
-    # Until its exec, the child of one test would hold the locks of another test's closed node.
     tests = (program, "--test-threads=1")
     print(run(*tests))
     print(run("valgrind", "-q", "--fair-sched=yes", "--error-exitcode=99", *tests, "lifetimes::"))

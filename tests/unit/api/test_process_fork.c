@@ -230,6 +230,42 @@ static void test_child_of_a_listener(void **state)
     api_remove(folder);
 }
 
+/* Until its exec, a child of posix_spawn() or vfork() has every descriptor. */
+static void test_child_that_keeps_its_descriptors(void **state)
+{
+    char folder[API_PATH_BYTES_MAX];
+    char address[MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_error error = {0};
+    struct pipes pipes;
+    (void)state;
+    api_folder(folder);
+    meshsync_node *node = api_open(folder);
+    api_put(api_space(node), "k", "old");
+    API_OK(meshsync_node_start(node, &error));
+    API_OK(meshsync_node_listen(node, "127.0.0.1:0", address, &error));
+    assert_int_equal(pipe(pipes.said), 0);
+    assert_int_equal(pipe(pipes.lives), 0);
+    pid_t child = fork();
+    assert_true(child >= 0);
+    if (child == 0) {
+        live_on(&pipes);
+    }
+    (void)close(pipes.said[1]);
+    (void)close(pipes.lives[0]);
+    API_OK(meshsync_node_close(node));
+    node = api_open(folder);
+    API_OK(meshsync_node_start(node, &error));
+    API_OK(meshsync_node_listen(node, address, NULL, &error));
+    meshsync_space *space = NULL;
+    API_OK(meshsync_space_find(node, "s", &space, &error));
+    api_put(space, "k", "v");
+    assert_int_equal(reads(folder), MESHSYNC_OK);
+    API_OK(meshsync_node_close(node));
+    end_worker(&pipes);
+    assert_int_equal(waitpid(child, NULL, 0), child);
+    api_remove(folder);
+}
+
 /* Readers lock the data file far after its end. */
 static bool is_read(const char *folder)
 {
@@ -270,9 +306,12 @@ static void test_worker_of_a_reader(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_one_process),        cmocka_unit_test(test_child_reads),
-        cmocka_unit_test(test_worker_of_a_writer), cmocka_unit_test(test_child_of_a_listener),
+        cmocka_unit_test(test_one_process),
+        cmocka_unit_test(test_child_reads),
+        cmocka_unit_test(test_worker_of_a_writer),
+        cmocka_unit_test(test_child_of_a_listener),
         cmocka_unit_test(test_worker_of_a_reader),
+        cmocka_unit_test(test_child_that_keeps_its_descriptors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
