@@ -26,7 +26,7 @@ func columnType(t reflect.Type, lists int) string {
 		return "time_ns"
 	case t == reflect.TypeFor[time.Duration]():
 		return "duration_ns"
-	case t == reflect.TypeFor[json.RawMessage]():
+	case t == reflect.TypeFor[json.RawMessage](), t == reflect.TypeFor[json.Number]():
 	case isText(t), t.Kind() == reflect.String:
 		return "str"
 	case t.Kind() == reflect.Bool:
@@ -46,12 +46,6 @@ func columnType(t reflect.Type, lists int) string {
 	return "json"
 }
 
-func jsonCell(c *raw.Call, value any) raw.Cell {
-	text, err := json.Marshal(value)
-	mismatch(c, err)
-	return raw.Cell{Type: raw.Type{Kind: raw.KIND_JSON}, Bytes: raw.Copy(c, text)}
-}
-
 // rawCell may run the user's marshalers.
 func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell) {
 	given, kind := reflect.ValueOf(value), &cell.Type.Kind
@@ -60,6 +54,9 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 		return cell
 	case column == raw.Type{Kind: raw.KIND_JSON}:
 		return jsonCell(c, value)
+	case column.Kind != raw.KIND_NULL && column.Kind != raw.KIND_STR &&
+		reflect.Indirect(given).Type() == reflect.TypeFor[json.Number]():
+		return jsonCell(c, value) // A float64 would lose digits of a decimal.
 	case isList(given) && given.Type().Elem() == reflect.TypeFor[float32]() &&
 		column == embedding(given.Len()):
 		floats := raw.Make[float32](c, given.Len())

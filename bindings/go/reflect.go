@@ -5,7 +5,6 @@
 package meshsync
 
 import (
-	"bytes"
 	"cmp"
 	"encoding"
 	"encoding/json"
@@ -122,9 +121,7 @@ func simplify(c *raw.Call, value any) any {
 	case isStorable(value):
 		return value
 	case isText(v.Type()):
-		pointer := reflect.New(v.Type())
-		pointer.Elem().Set(v)
-		text, err := pointer.Interface().(encoding.TextMarshaler).MarshalText()
+		text, err := pointerTo(v).(encoding.TextMarshaler).MarshalText()
 		mismatch(c, err)
 		return string(text)
 	case v.Kind() == reflect.Bool:
@@ -139,6 +136,13 @@ func simplify(c *raw.Call, value any) any {
 		return v.Float()
 	}
 	return simplifyContainer(c, v)
+}
+
+// pointerTo copies a value, so that its methods with a pointer receiver apply.
+func pointerTo(v reflect.Value) any {
+	pointer := reflect.New(v.Type())
+	pointer.Elem().Set(v)
+	return pointer.Interface()
 }
 
 func narrow(number uint64) any {
@@ -211,9 +215,7 @@ func assign(c *raw.Call, to reflect.Value, value any) {
 	case isPacked:
 		assign(c, to, unpack(c, packed))
 	case isJSON:
-		decoder := json.NewDecoder(bytes.NewReader(document))
-		decoder.UseNumber() // A float64 would round large integers.
-		mismatch(c, decoder.Decode(to.Addr().Interface()))
+		assignJSON(c, to, document)
 	case isString && parses:
 		mismatch(c, parser.UnmarshalText([]byte(text)))
 	case from.Type().AssignableTo(to.Type()):
@@ -254,6 +256,31 @@ func assignScalar(to, from reflect.Value) bool {
 	return exactNumber(to).Cmp(number) == 0
 }
 
+// checkNames catches a field without its tag, which would otherwise read as missing.
+func checkNames[T any](c *raw.Call, fields []field, stored map[string]T) {
+	bare := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+	for _, f := range fields {
+		if _, known := stored[f.name]; known {
+			continue
+		}
+		for name := range stored {
+			taken := func(other field) bool { return other.name == name }
+			if bare(name) == bare(f.name) && !slices.ContainsFunc(fields, taken) {
+				c.Failf(raw.E_TYPE, "no value %q; tag the field `meshsync:%q`", f.name, name)
+			}
+		}
+	}
+}
+
+func assignMap(c *raw.Call, to, from reflect.Value) {
+	to.Set(reflect.MakeMap(to.Type()))
+	for key, value := range from.Seq2() {
+		item := reflect.New(to.Type().Elem()).Elem()
+		within(c, "field", key, func() { assign(c, item, value.Interface()) })
+		to.SetMapIndex(key.Convert(to.Type().Key()), item)
+	}
+}
+
 func assignContainer(c *raw.Call, to, from reflect.Value) bool {
 	named, isMap := from.Interface().(map[string]any)
 	switch {
@@ -269,18 +296,15 @@ func assignContainer(c *raw.Call, to, from reflect.Value) bool {
 			assign(c, to.Index(i), item)
 		}
 	case isMap && to.Kind() == reflect.Struct:
-		for _, f := range fieldsOf(c, to.Type()) {
+		fields := fieldsOf(c, to.Type())
+		checkNames(c, fields, named)
+		for _, f := range fields {
 			within(c, "field", f.name, func() {
 				assign(c, to.FieldByIndex(f.index), named[f.name])
 			})
 		}
 	case isMap && to.Kind() == reflect.Map && to.Type().Key().Kind() == reflect.String:
-		to.Set(reflect.MakeMap(to.Type()))
-		for name, value := range named {
-			item := reflect.New(to.Type().Elem()).Elem()
-			within(c, "field", name, func() { assign(c, item, value) })
-			to.SetMapIndex(reflect.ValueOf(name).Convert(to.Type().Key()), item)
-		}
+		assignMap(c, to, from)
 	default:
 		return false
 	}

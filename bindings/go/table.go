@@ -6,9 +6,10 @@ package meshsync
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"iter"
 	"reflect"
-	"strings"
 	"unsafe"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -37,6 +38,13 @@ func declare(c *raw.Call, fields []field) (*raw.Column, int) {
 // If K is a struct, its fields are the key's columns. If K is a string or a []byte, the key is
 // untyped. Otherwise, the key is one column named "id". The options may be nil.
 func EnsureTable[K, R any](s *Space, name string, options *TableOptions) error {
+	// A field that lacks its tag must not add a second column.
+	if err := s.View(context.Background(), func(tx *Tx) error {
+		_, err := OpenTable[K, R](tx, name)
+		return err
+	}); err != nil && !errors.Is(err, ErrNoCollection) {
+		return err
+	}
 	key, row := reflect.TypeFor[K](), reflect.TypeFor[R]()
 	return s.node.do(func(c *raw.Call) {
 		if !isRecord(row) {
@@ -110,28 +118,13 @@ func OpenTable[K, R any](tx *Tx, name string) (*Table[K, R], error) {
 	err := tx.do(func(c *raw.Call) {
 		t.table = tx.openTable(c, name)
 		if t.values.required(c); c.OK() && isRecord(reflect.TypeFor[R]()) {
-			t.checkNames(c, fieldsOf(c, reflect.TypeFor[R]()))
+			checkNames(c, fieldsOf(c, reflect.TypeFor[R]()), t.columns)
 		}
 	})
 	if err != nil {
 		return nil, err
 	}
 	return t, nil
-}
-
-// checkNames catches a field without its tag, which would otherwise read as missing.
-func (t *table) checkNames(c *raw.Call, fields []field) {
-	bare := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
-	for _, f := range fields {
-		if _, known := t.columns[f.name]; known {
-			continue
-		}
-		for name := range t.columns {
-			if bare(name) == bare(f.name) {
-				c.Failf(raw.E_TYPE, "no column %q; tag the field `meshsync:%q`", f.name, name)
-			}
-		}
-	}
 }
 
 // locked runs fn under the transaction's lock, as one step of a sequence of conversions.
@@ -169,8 +162,8 @@ func (t *Table[K, R]) packParts(c *raw.Call, parts []any) (key string) {
 }
 
 func (t *Table[K, R]) packKey(c *raw.Call, key K) string {
-	parts := []any{simplify(c, key)}
-	if named, ok := parts[0].(map[string]any); ok && len(t.keyNames) > 0 {
+	parts := []any{key}
+	if named, ok := simplify(c, key).(map[string]any); ok && len(t.keyNames) > 0 {
 		parts = nil
 		for _, name := range t.keyNames {
 			if part, ok := named[name]; ok && len(named) == len(t.keyNames) {

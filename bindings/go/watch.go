@@ -101,6 +101,8 @@ func (w *Watch) Next(ctx context.Context) (event Event, err error) {
 			Cursor: cursorOf(c, &e.Cursor)}
 		if kind == EventLog {
 			event.LogLevel = int(e.Value.Integer)
+		} else if kind == EventClear {
+			event.Value = nil // An erasure carries internal data.
 		}
 	})
 	return event, err

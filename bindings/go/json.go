@@ -1,0 +1,103 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// JSON follows the rules of rows and MessagePack. On its own, encoding/json would ignore this
+// package's tags, write an opaque struct as {}, read null as 0, and truncate arrays.
+
+package meshsync
+
+import (
+	"bytes"
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"unicode/utf8"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
+)
+
+func implements[I any](t reflect.Type) bool {
+	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
+}
+
+// isJSONLeaf selects the types that are left to encoding/json: scalars, and those made for it.
+func isJSONLeaf(t reflect.Type) bool {
+	switch {
+	case implements[encoding.TextMarshaler](t):
+		return isText(t)
+	case implements[json.Marshaler](t), implements[json.Unmarshaler](t):
+		return true
+	case t.Kind() == reflect.Struct:
+		tagged := func(f reflect.StructField) bool { return f.Tag.Get("json") != "" }
+		return t.NumField() == 0 || slices.ContainsFunc(reflect.VisibleFields(t), tagged)
+	case t.Kind() == reflect.Slice:
+		return t.Elem() == reflect.TypeFor[byte]()
+	}
+	return t.Kind() != reflect.Array && t.Kind() != reflect.Map
+}
+
+// forJSON rebuilds a value from maps, slices and pointers to leaves.
+func forJSON(c *raw.Call, v reflect.Value, depth int) any {
+	switch {
+	case isNil(v), tooDeep(c, depth):
+		return nil
+	case v.Kind() == reflect.Interface:
+		return forJSON(c, v.Elem(), depth)
+	case v.Kind() == reflect.Pointer:
+		return forJSON(c, v.Elem(), depth+1)
+	case isJSONLeaf(v.Type()):
+		checkUTF8(c, v)
+		return pointerTo(v)
+	case v.Kind() == reflect.Struct:
+		return forJSON(c, reflect.ValueOf(simplifyContainer(c, v)), depth)
+	case isList(v):
+		items := make([]any, v.Len())
+		for i := range items {
+			items[i] = forJSON(c, v.Index(i), depth+1)
+		}
+		return items
+	}
+	members := reflect.MakeMap(reflect.MapOf(v.Type().Key(), reflect.TypeFor[any]()))
+	for key, item := range v.Seq2() {
+		checkUTF8(c, key)
+		member := forJSON(c, item, depth+1)
+		members.SetMapIndex(key, reflect.ValueOf(&member).Elem())
+	}
+	return members.Interface()
+}
+
+func checkUTF8(c *raw.Call, v reflect.Value) {
+	if v.Kind() == reflect.String && !utf8.ValidString(v.String()) && !isText(v.Type()) {
+		c.Failf(raw.E_TYPE, "a string in JSON must be UTF-8; use a []byte")
+	}
+}
+
+func jsonCell(c *raw.Call, value any) raw.Cell {
+	text, err := json.Marshal(forJSON(c, reflect.ValueOf(value), 0))
+	mismatch(c, err)
+	return raw.Cell{Type: raw.Type{Kind: raw.KIND_JSON}, Bytes: raw.Copy(c, text)}
+}
+
+// assignJSON decodes the outer level of a document, and passes its parts to assign.
+func assignJSON(c *raw.Call, to reflect.Value, document json.RawMessage) {
+	decoder := json.NewDecoder(bytes.NewReader(document))
+	decoder.UseNumber() // A float64 would round large integers.
+	switch t := to.Type(); {
+	case isJSONLeaf(t), bytes.HasPrefix(document, []byte{'"'}):
+		mismatch(c, decoder.Decode(to.Addr().Interface()))
+	case isList(to):
+		var items []json.RawMessage
+		mismatch(c, decoder.Decode(&items))
+		if !assignContainer(c, to, reflect.ValueOf(items)) {
+			c.Failf(raw.E_TYPE, "%d items do not fit in %v", len(items), t)
+		}
+	case t.Kind() == reflect.Struct:
+		var members map[string]json.RawMessage
+		mismatch(c, decoder.Decode(&members))
+		assign(c, to, simplify(c, members))
+	default:
+		members := reflect.New(reflect.MapOf(t.Key(), reflect.TypeOf(document)))
+		mismatch(c, decoder.Decode(members.Interface()))
+		assignMap(c, to, members.Elem())
+	}
+}

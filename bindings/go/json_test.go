@@ -1,0 +1,66 @@
+// SPDX-License-Identifier: Apache-2.0
+
+// JSON keeps its values, and names fields as rows do.
+
+package meshsync
+
+import (
+	"encoding/json"
+	"math/big"
+	"testing"
+	"time"
+)
+
+type settings struct {
+	BatchSize int    `meshsync:"batch_size"`
+	Token     string `meshsync:"-"`
+}
+
+func asJSON[T any](text string) (T, error) { return As[T](json.RawMessage(text), nil) }
+
+func TestJSONIsReadExactly(t *testing.T) {
+	equal(t, must(asJSON[map[int][]settings](`{"1": [{"batch_size": 3, "Token": "x"}]}`)),
+		map[int][]settings{1: {{BatchSize: 3}}})
+	equal(t, must(asJSON[object](`{"a": [1], "b": null}`)),
+		object{"a": []any{json.Number("1")}, "b": nil})
+	fails(t, errOf(asJSON[settings](`{}`)), ErrType, "batch_size")
+	fails(t, errOf(asJSON[[]int](`[1, null ]`)), ErrType, "missing")
+	fails(t, errOf(asJSON[[2]int](`[1, 2, 3]`)), ErrType, "3 items")
+	fails(t, errOf(asJSON[object](`[]`)), ErrType)
+	fails(t, errOf(asJSON[struct{ BatchSize *int }](`{"batch_size": 3}`)), ErrType, "tag the")
+}
+
+func TestJSONIsWrittenExactly(t *testing.T) {
+	type row struct {
+		Doc   json.RawMessage `meshsync:"doc"`
+		Price *string         `meshsync:"price,decimal(20,2)"`
+	}
+	type tagged struct {
+		N big.Int `json:"n"`
+		S string  `json:"s,omitempty"`
+	}
+	type opaque time.Time
+	space := lab(newNode(t))
+	check(EnsureTable[string, row](space, "t", nil))
+	fails(t, EnsureTable[string, struct{ Price *string }](space, "t", nil), ErrType, "tag the")
+	tx := must(space.Begin(ctx, true))
+	defer tx.Rollback()
+	table, five, cycle := must(OpenTable[string, row](tx, "t")), *big.NewInt(5), object{}
+	for text, doc := range map[string]any{
+		`[{"batch_size":3},null]`: []*settings{{3, "private"}, nil},
+		`{"1":5}`:                 map[int]big.Int{1: five},
+		`{"n":5}`:                 tagged{N: five},
+		`{"a":{},"b":null}`:       object{"a": struct{}{}, "b": nil},
+		`[0.1,"AQ=="]`:            []any{float32(0.1), []byte{1}},
+	} {
+		check(table.Update("k", object{"doc": doc}))
+		equal(t, string(must(table.Get("k")).Doc), text)
+	}
+	for _, doc := range []any{opaque(time.Now()), []string{"\xff"}, object{"\xff": 1}} {
+		fails(t, table.Update("k", object{"doc": doc}), ErrType, `"doc"`)
+	}
+	cycle["a"], cycle["b"] = cycle, cycle
+	fails(t, table.Update("k", object{"doc": cycle}), ErrLimit)
+	check(table.Update("k", object{"price": json.Number("12345678901234567.89")}))
+	equal(t, *must(table.Get("k")).Price, "12345678901234567.89")
+}
