@@ -2,9 +2,10 @@
 //! Converts the cells of the C API to serde values, without changing any number.
 
 use serde::de::value::{MapDeserializer, SeqDeserializer};
-use serde::de::{Deserializer, IntoDeserializer, Visitor};
+use serde::de::{DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
 
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
+use crate::error::MISSING;
 use crate::ffi::slice;
 use crate::{Error, Result, sys};
 
@@ -81,6 +82,37 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
     })
 }
 
+/// `#[serde(default)]` applies only to absent fields, so this omits each null that a field refuses.
+pub fn convert<T: DeserializeOwned>(mut row: Cell) -> Result<T> {
+    loop {
+        let result = T::deserialize(&row);
+        let (Err(error), Cell::Map(cells)) = (&result, &mut row) else { return result };
+        let refused = cells.iter().position(|cell| match cell {
+            (Cell::Str(name), Cell::Null) => Error::missing(name).to_string() == error.to_string(),
+            _ => false,
+        });
+        let Some(at) = refused else { return result };
+        cells.remove(at);
+    }
+}
+
+/// Catches a field without its `rename`, which would otherwise read as missing.
+fn check_names(cells: &[(Cell, Cell)], fields: &[&str]) -> Result<()> {
+    let bare = |name: &str| name.replace('_', "").to_lowercase();
+    let names = cells.iter().filter_map(|(name, _)| match name {
+        Cell::Str(name) => Some(name.as_str()),
+        _ => None,
+    });
+    for field in fields.iter().filter(|field| !names.clone().any(|name| name == **field)) {
+        let mut unused = names.clone().filter(|name| !fields.contains(name));
+        if let Some(name) = unused.find(|name| bare(name) == bare(field)) {
+            let message = format!("no column {field:?}; add #[serde(rename = {name:?})]");
+            return Err(Error::mismatch(message));
+        }
+    }
+    Ok(())
+}
+
 impl Cell {
     /// `wanted` is the method that serde called. `fields` are a struct's, or a newtype's name.
     fn visit<'de, V: Visitor<'de>>(
@@ -118,9 +150,7 @@ impl Cell {
                 let parts = [nanos / NANOS_PER_SECOND, nanos % NANOS_PER_SECOND];
                 to.visit_seq(SeqDeserializer::new(parts.into_iter().map(|part| part as u64)))
             }
-            (_, Self::Null) => {
-                to.visit_unit().map_err(|_: Error| Error::mismatch("it is missing; use an Option"))
-            }
+            (_, Self::Null) => to.visit_unit().map_err(|_: Error| Error::mismatch(MISSING)),
             (_, &Self::Timestamp(nanos)) => to.visit_i128(nanos),
             (_, &Self::Bool(truth)) => to.visit_bool(truth),
             (_, &Self::Int(n @ ..0)) => to.visit_i64(n as i64),
@@ -130,6 +160,7 @@ impl Cell {
             (_, Self::Bytes(data) | Self::Json(data)) => to.visit_bytes(data),
             (_, Self::List(items)) => SeqDeserializer::new(items.iter()).deserialize_any(to),
             (_, Self::Map(cells)) => {
+                check_names(cells, fields)?;
                 let mut column = None;
                 let cells = cells.iter().map(|(name, cell)| (name, cell));
                 // The final None keeps a "missing field" from being blamed on the last column.

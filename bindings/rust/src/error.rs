@@ -5,6 +5,8 @@ use std::{fmt, io, mem::MaybeUninit};
 
 use crate::{ErrorKind, ffi::text_at, sys};
 
+pub(crate) const MISSING: &str = "it is missing; use an Option";
+
 /// The result of a call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -22,6 +24,10 @@ impl Error {
 
     pub(crate) fn mismatch(message: impl fmt::Display) -> Self {
         Self::new(ErrorKind::Type, message)
+    }
+
+    pub(crate) fn missing(column: &str) -> Self {
+        Self::mismatch(format_args!("column {column:?}: {MISSING}"))
     }
 
     pub(crate) fn within(self, place: impl fmt::Display) -> Self {
@@ -63,6 +69,10 @@ impl std::error::Error for Error {}
 impl serde::de::Error for Error {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self::mismatch(message)
+    }
+
+    fn missing_field(name: &'static str) -> Self {
+        Self::missing(name)
     }
 }
 

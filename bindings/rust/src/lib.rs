@@ -22,6 +22,7 @@ mod extension;
 mod file;
 mod node;
 mod range;
+mod skipped;
 mod space;
 mod table;
 mod transaction;

@@ -12,7 +12,7 @@ use crate::range::{ALL, Bounds, Scan, prefix_bounds};
 use crate::transaction::Source;
 use crate::value::with_path;
 use crate::{Collection, Condition, Entry, Error, ErrorKind, Path, Range, Result, Sibling, Value};
-use crate::{ReadTransaction, Space, WriteTransaction, decode, sys};
+use crate::{ReadTransaction, Space, WriteTransaction, decode, skipped, sys};
 
 /// Pairs of a column's name and its type, such as `("embedding", "f4[384]")`.
 type Columns<'a> = &'a [(&'a str, &'a str)];
@@ -183,7 +183,7 @@ impl Handle {
     }
 
     fn convert<T: DeserializeOwned>(&self, key: &[u8], cell: Result<Cell>) -> Result<T> {
-        cell.and_then(|cell| T::deserialize(&cell)).map_err(|error| self.name_key(key, error))
+        cell.and_then(decode::convert).map_err(|error| self.name_key(key, error))
     }
 
     fn cells(&self, arena: &mut Arena, row: Cell) -> Result<Vec<sys::meshsync_cell>> {
@@ -355,6 +355,8 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     }
 
     /// Replaces the columns that the definition declares or the row names, and keeps all others.
+    /// A field that `skip_serializing_if` omits becomes missing. In a struct that uses `flatten`,
+    /// this needs declared columns.
     pub fn insert<Q: Serialize + ?Sized>(&mut self, key: &Q, row: &R) -> Result<()>
     where
         K: Borrow<Q>,
@@ -372,7 +374,13 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     where
         K: Borrow<Q>,
     {
-        self.put(&self.key(key)?, Cell::of(row)?, self.handle.insert_mode, condition)
+        let mut cells = Cell::of(row)?;
+        if let Cell::Map(cells) = &mut cells {
+            let mut names = skipped::fields(row);
+            names.retain(|name| self.handle.columns.contains_key(*name));
+            cells.extend(names.into_iter().map(|name| (Cell::Str(name.into()), Cell::Null)));
+        }
+        self.put(&self.key(key)?, cells, self.handle.insert_mode, condition)
     }
 
     /// Writes the columns that a struct or map names, and keeps all others.

@@ -143,7 +143,10 @@ impl Watch {
                 space: text_at(sys::meshsync_space_name(raw.space)),
                 collection: text_at(raw.collection),
                 path: Path::decode(raw.key)?,
-                value: Value::copy(&raw.value)?,
+                value: match raw.type_ {
+                    sys::MESHSYNC_EVENT_CLEAR => Value::Nil, // An erasure carries internal data.
+                    _ => Value::copy(&raw.value)?,
+                },
                 log_level: (raw.type_ == sys::MESHSYNC_EVENT_LOG).then_some(raw.value.integer),
                 device: NodeId(raw.device),
                 local: raw.local != 0,

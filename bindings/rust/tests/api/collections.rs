@@ -182,3 +182,17 @@ fn rules_and_delete_guards_apply() -> Outcome {
     assert!(space.begin_read()?.open_collection(NOTES)?.is_empty()?);
     Ok(())
 }
+
+#[test]
+fn the_events_of_an_erasure_have_no_values() -> Outcome {
+    let (folder, space) = lab(offline())?;
+    space.node().share()?;
+    put(&space, "k", 1)?;
+    let mut watch = space.watch(WatchOptions::default())?;
+    meshnode(&folder, "erase lab notes k")?;
+    for kind in [EventKind::Delete, EventKind::Clear] {
+        let event = watch.next_timeout(WAIT)?.unwrap();
+        assert_eq!((event.kind, event.value), (kind, Value::Nil));
+    }
+    Ok(())
+}

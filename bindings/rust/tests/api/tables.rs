@@ -123,3 +123,31 @@ fn a_scan_continues_after_a_bad_row() -> Outcome {
     assert_eq!(rows, [None, None, Some(("c".into(), json!({"x": 3})))]);
     Ok(())
 }
+
+#[test]
+fn fields_may_be_skipped_defaulted_or_misnamed() -> Outcome {
+    #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+    struct Sparse {
+        #[serde(rename = "X", skip_serializing_if = "Option::is_none")]
+        x: Option<i64>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        tags: Vec<i64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        later: Option<i64>,
+    }
+    let (_folder, space) = lab(offline())?;
+    let bare = TableDefinition::<String, Sparse>::new("t");
+    let txn = space.begin_write()?;
+    for definition in [bare.columns(&[("X", "i8"), ("tags", "list[i8]")]), bare] {
+        let mut table = txn.open_table(definition)?;
+        let full = Sparse { x: Some(1), tags: vec![2], later: None };
+        table.insert("k", &full)?;
+        table.update("k", &Sparse::default())?;
+        assert_eq!(table.get("k")?, Some(full));
+        table.insert("k", &Sparse::default())?;
+        assert_eq!(table.get("k")?, Some(Sparse::default()));
+    }
+    let misnamed = txn.open_table(TableDefinition::<String, One<Option<i64>>>::new("t"))?;
+    fails(misnamed.get("k"), ErrorKind::Type, "rename = \"X\"");
+    Ok(())
+}

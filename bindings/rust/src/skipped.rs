@@ -1,0 +1,85 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Finds the fields that `skip_serializing_if` omits, of which MessagePack keeps no trace.
+
+use std::fmt::Error;
+
+use serde::ser::{Impossible, Serialize, SerializeStruct, Serializer};
+
+type Names = Vec<&'static str>;
+type Other = Impossible<Names, Error>;
+
+/// Serde reports them only for structs without flattened fields.
+pub fn fields(row: &impl Serialize) -> Names {
+    row.serialize(Skipped(Vec::new())).unwrap_or_default()
+}
+
+struct Skipped(Names);
+
+impl SerializeStruct for Skipped {
+    type Ok = Names;
+    type Error = Error;
+
+    fn serialize_field<T: ?Sized>(&mut self, _: &str, _: &T) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
+        self.0.push(name);
+        Ok(())
+    }
+
+    fn end(self) -> Result<Names, Error> {
+        Ok(self.0)
+    }
+}
+
+macro_rules! not_structs {
+    ($result:ty: $($method:ident$(<$generic:ident>)?($($type:ty),*),)*) => {$(
+        fn $method$(<$generic: ?Sized>)?(self, $(_: $type),*) -> Result<$result, Error> {
+            Err(Error)
+        }
+    )*};
+}
+
+impl Serializer for Skipped {
+    type Ok = Names;
+    type Error = Error;
+    type SerializeStruct = Self;
+    type SerializeSeq = Other;
+    type SerializeMap = Other;
+    type SerializeTuple = Other;
+    type SerializeTupleStruct = Other;
+    type SerializeTupleVariant = Other;
+    type SerializeStructVariant = Other;
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Self, Error> {
+        Ok(self)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, row: &T) -> Result<Names, Error> {
+        row.serialize(self)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(
+        self,
+        _: &str,
+        row: &T,
+    ) -> Result<Names, Error> {
+        row.serialize(self)
+    }
+
+    not_structs! { Names:
+        serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
+        serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64),
+        serialize_f32(f32), serialize_f64(f64), serialize_bool(bool), serialize_char(char),
+        serialize_str(&str), serialize_bytes(&[u8]), serialize_none(), serialize_unit(),
+        serialize_unit_struct(&str), serialize_unit_variant(&str, u32, &str),
+        serialize_newtype_variant<T>(&str, u32, &str, &T),
+    }
+
+    not_structs! { Other:
+        serialize_seq(Option<usize>), serialize_map(Option<usize>), serialize_tuple(usize),
+        serialize_tuple_struct(&str, usize), serialize_tuple_variant(&str, u32, &str, usize),
+        serialize_struct_variant(&str, u32, &str, usize),
+    }
+}
