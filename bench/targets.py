@@ -22,7 +22,7 @@ ROWS_GROWTH_MAX = 2
 ROWS_MIB_MAX = 256
 # The lowest acceptable rate of each binding, as a ratio to C.
 BINDINGS = {f"{language} {what}": target for language, target in {"Go": 0.6, "Rust": 0.9}.items()
-            for what in ("gets", "batched puts")}
+            for what in ("gets", "batched puts")} | {"Go gets into a buffer": 0.6}
 # The lowest acceptable ratio to the baseline.
 TARGETS = {
     **{name: target for name, (target, _) in HEADLINES.items()},

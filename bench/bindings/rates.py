@@ -8,6 +8,7 @@ each request with the number of value bytes that it handled:
     ready   Do nothing.
     put     Write 50,000 values of 100 bytes, in durable transactions of 1,000.
     get     Read them from one snapshot.
+    append  Only in Go: read them into one buffer.
 """
 
 import argparse
@@ -22,7 +23,8 @@ from contextlib import closing
 from pathlib import Path
 
 KEYS, VALUE_BYTES = 50_000, 100
-WORKLOADS = {"put": ("batched puts", "puts/s"), "get": ("gets", "reads/s")}
+WORKLOADS = {"put": ("batched puts", "puts/s"), "get": ("gets", "reads/s"),
+             "append": ("gets into a buffer", "reads/s")}
 
 
 def figures(rates: list[float]) -> dict[str, int]:
@@ -49,7 +51,8 @@ def main() -> None:
                 # This is clock_getcpuclockid(), which Python lacks.
                 clock = ~program.process.pid << 3 | 2 if given.cpu else time.CLOCK_MONOTONIC
                 program.ask("ready")
-                for request in ("put", "get", "get", "get"):
+                reads = ["get", "append"] if language == "Go" else ["get"]
+                for request in ["put", *reads * 3]:
                     start = time.clock_gettime(clock)
                     if int(program.ask(request)) != KEYS * VALUE_BYTES:
                         sys.exit(f"{language} did not {request} all values")
@@ -57,7 +60,7 @@ def main() -> None:
     for (language, request), found in rates.items():
         if language != "C":
             what, unit = WORKLOADS[request]
-            own, bare = figures(found), figures(rates["C", request])
+            own, bare = figures(found), figures(rates["C", "put" if request == "put" else "get"])
             print(json.dumps({
                 "schema": "meshsync.bench/1", "bench": "bindings", "what": f"{language} {what}",
                 "unit": unit, "n": KEYS, "against": "C", "bare": bare, "meshsync": own,

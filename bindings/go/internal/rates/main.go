@@ -24,7 +24,7 @@ func main() {
 	check(space.EnsureCollection("rows", meshsync.Registers))
 	for requests := bufio.NewScanner(os.Stdin); requests.Scan(); {
 		total := 0
-		switch requests.Text() {
+		switch request := requests.Text(); request {
 		case "put":
 			for batch := range slices.Chunk(keys, 1000) {
 				tx := must(space.Begin(ctx, true))
@@ -35,11 +35,15 @@ func main() {
 				}
 				must(tx.Commit())
 			}
-		case "get":
+		case "get", "append":
 			tx := must(space.Begin(ctx, false))
 			rows := tx.Collection("rows")
 			for _, key := range keys {
-				total += len(must(rows.AppendBytes(value[:0], key)))
+				if request == "get" {
+					total += len(must(rows.Get(key)).([]byte))
+				} else {
+					total += len(must(rows.AppendBytes(value[:0], key)))
+				}
 			}
 			check(tx.Rollback())
 		}
