@@ -88,8 +88,8 @@ meshsync_cache_uncommitted(meshsync_snapshot *snapshot, const char *collection, 
  * then omit a row's context, its other cells, and declared cells that it does not store. Find cells
  * by name. Omitted cells are not checked.
  *
- * @param[in] columns  The names, which are copied and need not exist. NULL selects whole rows again,
- *                     as does a failure.
+ * @param[in] columns  The names, which are copied and need not exist. NULL selects whole rows
+ *                     again, as does a failure.
  *
  * @threads One at a time per table. Does not block.
  * @since 0.4

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions that read the columns, rows and keys of a table. */
+#include <meshsync/cache.h>
+
 #include <stddef.h>
 
 #include "api/read.h"
@@ -530,4 +532,22 @@ meshsync_status meshsync_table_key_read(meshsync_table *table, meshsync_bytes ke
     return status == MESHSYNC_OK
                ? msy_table_release(table, key_read(table, key, cells, cells_count, error))
                : status;
+}
+
+meshsync_status meshsync_cache_select(meshsync_table *table, const char *const *columns,
+                                      size_t columns_count, meshsync_error *error)
+{
+    meshsync_status status = msy_table_acquire(table, &table, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct msy_alloc *alloc = table->catalog.alloc;
+    msy_selection_clear(&table->selection, alloc);
+    if (columns != NULL) {
+        status = msy_selection_fill(&table->selection, alloc, columns, columns_count, error);
+    }
+    if (status != MESHSYNC_OK) {
+        msy_selection_clear(&table->selection, alloc);
+    }
+    return msy_table_release(table, status);
 }

@@ -4,8 +4,7 @@
 
 #include <meshsync/cache.h>
 
-#include "api/read.h"
-#include "table/handle.h"
+#include "base/error.h"
 #include "table/row_encoding.h"
 
 void msy_selection_clear(struct msy_selection *selection, struct msy_alloc *alloc)
@@ -48,9 +47,8 @@ bool msy_selection_read(const struct msy_selection *selection, struct msy_row_re
                                &reader->arena, selection->cells);
 }
 
-static meshsync_status selection_fill(struct msy_selection *selection, struct msy_alloc *alloc,
-                                      const char *const *columns, size_t count,
-                                      meshsync_error *error)
+meshsync_status msy_selection_fill(struct msy_selection *selection, struct msy_alloc *alloc,
+                                   const char *const *columns, size_t count, meshsync_error *error)
 {
     if (count > MESHSYNC_CACHE_COLUMNS_MAX) {
         return msy_fail(error, MESHSYNC_E_LIMIT, "more than %d columns are selected: select all",
@@ -68,22 +66,4 @@ static meshsync_status selection_fill(struct msy_selection *selection, struct ms
                                                   0) != MESHSYNC_E_NO_MEMORY;
     }
     return kept ? MESHSYNC_OK : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
-}
-
-meshsync_status meshsync_cache_select(meshsync_table *table, const char *const *columns,
-                                      size_t columns_count, meshsync_error *error)
-{
-    meshsync_status status = msy_table_acquire(table, &table, error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    struct msy_alloc *alloc = table->catalog.alloc;
-    msy_selection_clear(&table->selection, alloc);
-    if (columns != NULL) {
-        status = selection_fill(&table->selection, alloc, columns, columns_count, error);
-    }
-    if (status != MESHSYNC_OK) {
-        msy_selection_clear(&table->selection, alloc);
-    }
-    return msy_table_release(table, status);
 }

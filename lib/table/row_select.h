@@ -17,6 +17,9 @@ struct msy_selection {
 
 /* Frees the selection, which then wants all columns. */
 void msy_selection_clear(struct msy_selection *selection, struct msy_alloc *alloc);
+/* Adds names to a cleared selection, which must be cleared again after a failure. */
+meshsync_status msy_selection_fill(struct msy_selection *selection, struct msy_alloc *alloc,
+                                   const char *const *columns, size_t count, meshsync_error *error);
 /* Prepares for further rows with the layout of the row that was just read without an error. */
 void msy_selection_plan(struct msy_selection *selection, const struct msy_row_reader *reader);
 /* Decodes a value into selection->cells. Returns false if it needs the general reader. */

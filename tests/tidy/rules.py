@@ -7,7 +7,7 @@ CORE = ("base", "fs", "clock", "wire", "secure", "store", "log", "leaf", "access
 TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
-STATE = (*DATA, "state/state.h", "state/rules_filter.h")
+STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h")
 # Code outside the core library uses the public API, and its own copy of these utilities.
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",

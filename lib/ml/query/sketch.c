@@ -292,8 +292,8 @@ static double sketch_euclidean(const double *a, const double *b, size_t length, 
     return sqrt(sum) / scale;
 }
 
-/* Half the squared distance of the normalized vectors. Unlike 1 minus the cosine, it neither cancels
- * nor underflows. Dividing by the largest elements first gives parallel vectors exactly 0. */
+/* Half the squared distance of the normalized vectors. Unlike 1 minus the cosine, it neither
+ * cancels nor underflows. Dividing by the largest elements first gives parallel vectors 0. */
 static double sketch_careful_cosine(const double *a, const double *b, size_t length)
 {
     const double a_max = sketch_largest(a, length), b_max = sketch_largest(b, length);
