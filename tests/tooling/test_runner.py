@@ -176,7 +176,7 @@ def test_cheap_checks_and_prerequisites_precede_the_longest_jobs():
     assert [job.name for job in in_order(jobs, {"long": 9})] == ["tidy", "setup", "long", "short"]
 
 
-def test_ci_runs_every_test_file(monkeypatch):
+def test_a_plan_runs_every_test_file(monkeypatch):
     import plan
     from runner.jobs import Make
     monkeypatch.chdir(ROOT)
@@ -184,9 +184,10 @@ def test_ci_runs_every_test_file(monkeypatch):
     make = Make("make", 1, [])
     jobs = [*plan.check(make), *plan.campaign(make)]
     assert len({job.name for job in jobs}) == len(jobs)
+    jobs += plan.packaging(make)  # These need virtual machines, so only a soak runs them.
     words = {word.removeprefix("build/").removesuffix(".py") for job in jobs for word in job.argv}
     files = {str(path.with_suffix("")) for root in ("tests", "bindings")
              for pattern in ("test_*", "root_*", "*_with_release.*")
              for path in Path(root).rglob(pattern)
-             if path.suffix in (".c", ".cpp", ".py") and path.parent.name != "packaging"}
+             if path.suffix in (".c", ".cpp", ".py")}
     assert files and not files - words
