@@ -130,7 +130,7 @@ CONNECT_TSAN = ("exec", "schedule")
 SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
-                  "operate/test_operating": ("lib", "ml")}
+                  "operate/test_operating": ("lib", "ml"), "portability/test_systems": ("python",)}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
                      "federated_models oracle_* round_trips")

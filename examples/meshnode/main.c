@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "commands.h"
@@ -192,6 +193,18 @@ static int main_start(struct cli_context *ctx, int argc, char **argv)
     return code;
 }
 
+/* The usual soft limit of 1,024 suffices for only about 100 spaces with files. The hard limit may
+ * be a billion, too many for a child that closes each descriptor. */
+static void main_raise_descriptor_limit(void)
+{
+    enum { DESCRIPTORS = 65536 };
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur < DESCRIPTORS) {
+        files.rlim_cur = files.rlim_max < DESCRIPTORS ? files.rlim_max : DESCRIPTORS;
+        (void)setrlimit(RLIMIT_NOFILE, &files); /* Whatever runs out of them names the limit. */
+    }
+}
+
 /* Opens /dev/null in place of each closed standard stream. Some daemon wrappers close these
  * streams. The next file or socket opened would then reuse the descriptor and receive the program's
  * output. */
@@ -228,6 +241,7 @@ int main(int argc, char **argv)
 {
     struct io_process process = {.in_fd = -1};
     main_hold_descriptors(&process);
+    main_raise_descriptor_limit();
     msy_fs_assume_no_locks();
     (void)signal(SIGXFSZ, SIG_IGN); /* Treat an exceeded file size limit as a write error, like a
                                        full disk. */

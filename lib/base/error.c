@@ -2,6 +2,7 @@
 /* Formats error messages, and counts or reports failed assertions. */
 #include "base/error.h"
 
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -52,7 +53,8 @@ meshsync_status msy_fail_errno(meshsync_error *error, meshsync_status status, in
 
     char scratch[96];
     const char *description = msy_errno_text(errno_value, scratch, sizeof scratch);
-    (void)msy_fail(error, status, "%s: %s", error->message, description);
+    (void)msy_fail(error, status, "%s: %s%s", error->message, description,
+                   errno_value == EMFILE ? "; raise ulimit -n" : "");
     error->system_errno = errno_value;
     return status;
 }

@@ -58,6 +58,20 @@ void *mmap(void *at, size_t len, int prot, int flags, int fd, off_t from) {
     return (void *)syscall(SYS_mmap, at, len, prot, flags, fd, from);
 }
 """
+# Stores a file in each space, and reads all after a restart. Prints the pages that are mapped
+# without the spaces and with them.
+HUB = """
+import sys, meshsync
+names = [f"site{number}" for number in range(int(sys.argv[2]))]
+with meshsync.open(sys.argv[1], network=False) as node:
+    print(open("/proc/self/statm").read().split()[0])
+    for name in names:
+        node.space(name).files("files").write("blob", name * 400)
+    print(open("/proc/self/statm").read().split()[0])
+with meshsync.open(sys.argv[1], network=False) as node:
+    for name in names:
+        assert node.space(name).files("files").read("blob") == name.encode() * 400
+"""
 DATA = os.urandom(100_000)
 
 
@@ -176,24 +190,31 @@ def page_sizes(checks: Checks, place: Place) -> None:
 
 def many_spaces(checks: Checks, place: Place) -> None:
     """Each space gets its share of 39 bits among 1,000, after the two maps of the node itself."""
-    count, node = int(os.environ.get("MESHSYNC_SPACES", "20")), place.node("hub")
+    count = int(os.environ.get("MESHSYNC_SPACES", "20"))
     files_max = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    node.within = ("prlimit", f"--as={1 << 39}", f"--nofile={files_max}", "env",
-                   "MALLOC_ARENA_MAX=2")
-    assert node.start()
-
-    def mapped() -> int:
-        pages = Path(f"/proc/{node.process.pid}/statm").read_text().split()[0]
-        return int(pages) * resource.getpagesize()
-
-    before, blob = mapped(), place.write("blob", DATA[:2000])
-    for space in (f"site{number}" for number in range(count)):
-        must(node, "space", "create", space)
-        must(node, "collection", space, "files", "--type", "register")
-        must(node, "put", space, "files", "blob", "--content", "--file", blob)
-    each = (mapped() - before) // count
+    output = subprocess.check_output(
+        ["prlimit", f"--as={1 << 39}", f"--nofile={files_max}", sys.executable, "-c", HUB,
+         place.path("hub"), str(count)],
+        env=dict(os.environ, MALLOC_ARENA_MAX="2",
+                 PYTHONPATH=str(Path(MESHNODE).with_name("python"))))
+    before, after = (int(pages) * resource.getpagesize() for pages in output.split())
+    each = (after - before) // count
     print(f"{count} spaces take {each >> 20} MiB of address space each")
     checks.that(2 * before + 1000 * each < 1 << 39, "1,000 spaces fit")
+
+
+def few_descriptors(checks: Checks, place: Place) -> None:
+    node = place.node("hub")
+    fill(place, node)
+
+    def read(limits: str) -> subprocess.CompletedProcess[bytes]:
+        return subprocess.run(["prlimit", f"--nofile={limits}", MESHNODE, "-d", node.folder, "get",
+                               "lab", "files", "blob", "--file", place.path("out")],
+                              capture_output=True, check=False)
+
+    soft, hard = read("6:"), read("6:6")
+    checks.that(soft.returncode == 0, "a soft limit is raised", soft)
+    checks.that(b"raise ulimit -n" in hard.stderr, "a hard limit is named", hard)
 
 
 def package_names(checks: Checks, place: Place) -> None:
@@ -206,7 +227,8 @@ def package_names(checks: Checks, place: Place) -> None:
 
 
 def test(checks: Checks) -> None:
-    for case in old_kernel, old_container, no_threads, page_sizes, many_spaces, package_names:
+    for case in (old_kernel, old_container, no_threads, page_sizes, many_spaces, few_descriptors,
+                 package_names):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("systems") as place:
                 case(checks, place)
