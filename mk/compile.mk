@@ -69,8 +69,9 @@ $(O)/obj/%.o: %.cpp $(O)/flags
 	$(call compile,$(COMPILE_CXX))
 $(O)/obj/%.o: $(O)/obj/%.c $(O)/flags
 	$(call compile,$(COMPILE))
+# Without optimization, gcc has false warnings.
 $(O)/obj/%/unity-O0.o: $(O)/obj/%/unity.c $(O)/flags
-	$(call compile,$(COMPILE) -O0)
+	$(call compile,$(COMPILE) -O0 -w)
 
 # The files are copied, because gcc reports unused macros and constants only in the main file. The
 # folder is a prerequisite, so that deleting a file removes it from the unit.

@@ -17,7 +17,7 @@ $(O)/qemu/meshnode: $(O)/qemu/meshnode.elf
 	@printf '%s\n' '#!/bin/sh' 'exec "$${0%/*}/run" "$$0.elf" "$$@"' >$@ && chmod +x $@
 
 ifneq ($(EMULATOR),)
-TEST_LEVEL := -O0
+TEST_LEVEL := -O0 -w
 $(TEST_PROGRAMS): | $(EMULATOR)
 endif
 

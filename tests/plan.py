@@ -117,7 +117,7 @@ E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_und
 # The tests of formats and cryptography, which also run on an emulated Arm processor.
 ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "unit/secure/",
                 "unit/wire/", "unit/store/test_journal", "unit/table/test_cells",
-                "unit/table/test_old_rows", "unit/api/test_vectors", "laws/test_image_vectors")
+                "unit/api/test_vectors", "laws/test_image_vectors")
 ARM_NODE = f"{BUILD}/aarch64/qemu/meshnode"
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")

@@ -47,7 +47,7 @@ describe() {
     system=$(realpath "${2:-/}")
     real=/$(realpath --relative-to="$system" "$system/$1")
     package=$(dpkg-query --admindir "$system/var/lib/dpkg" -S "$real" "${real#/usr}" 2>/dev/null |
-        sed -n '/^diversion/!s/: .*//p')
+        sed -n '/^diversion/!s/: .*//p' | sort -u)
     if [ -z "$package" ]; then
         echo "image: $1 is not from a Debian package; add its licence before you distribute it" >&2
         return

@@ -74,6 +74,8 @@ def main() -> None:
             hub.terminate()
     assert hub.returncode == 0
     meshnode("verify", "lab")
+    assert meshnode("sql", "lab", 'SELECT sum(length(label)) AS n FROM "rows"',
+                    "--format", "csv").split() == ["n", "30003"]
     print(f"the wheel works on {os.uname().machine} with Python {sys.version.split()[0]}")
 
 

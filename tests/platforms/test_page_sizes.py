@@ -41,6 +41,7 @@ def receive(checks: Checks, folder: Path) -> None:
         for name in RESTORED:
             node = site.node(f"restored-{name}")
             do(node, f"restore {name}.backup")
+            expected[name].pop("budget people", None)  # By design, a backup has no privacy budget.
             check_store(checks, node, expected[name], site.node(f"restored-{name}-peer"))
 
 
