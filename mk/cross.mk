@@ -33,12 +33,12 @@ override CC := $(TRIPLET)-gcc --sysroot=$(SYSROOT) -B$(SYSROOT)/usr/lib/$(TRIPLE
 EMULATOR := $(O)/qemu/run
 TOOLCHAIN_KIND := sysroot
 UNSUPPORTED := python wheel
-SYSROOT_PACKAGES := $(shell sh mk/deps.sh libraries check) libsqlite3-dev
+SYSROOT_PACKAGES := $(shell sh mk/deps.sh libraries check)
 else
 override CC := $(TOOLCHAIN)/cc
 TOOLCHAIN_KIND := manylinux
 UNSUPPORTED := image
-SYSROOT_PACKAGES := $(shell sh mk/deps.sh libraries build) libpython3-dev libsqlite3-dev
+SYSROOT_PACKAGES := $(shell sh mk/deps.sh libraries build) libpython3-dev
 endif
 UNSUPPORTED := $(filter $(UNSUPPORTED) deb demo check campaign soak packaging,$(MAKECMDGOALS))
 ifneq ($(UNSUPPORTED),)

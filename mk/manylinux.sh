@@ -68,6 +68,7 @@ build_sqlite3() {
 }
 # meshnode reads its TLS keys from files, so it needs no support for hardware tokens.
 build_gnutls28() {
+    automake gl/Makefile || return # Debian's patches add source files there.
     configure --with-included-unistring --without-p11-kit --without-idn --without-tpm \
         --without-tpm2 --without-zlib --without-brotli --without-zstd --disable-cxx --disable-doc \
         --disable-guile --disable-libdane --disable-nls --disable-tests --disable-tools \
