@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Measures SQL through the HTTP API on 300,000 synthetic rows of 20 columns. The baseline is a
 plain SQLite table in memory, with the same key. Each figure is the least CPU time of three runs."""
@@ -10,7 +9,9 @@ import sqlite3
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "tests", "e2e"))
+import harness
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../tests/e2e"))
 import http_support  # noqa: E402
 from support import Checks, Place  # noqa: E402
 
@@ -50,10 +51,10 @@ def measure(api):
         base, wanted = least(time.CLOCK_PROCESS_CPUTIME_ID,
                              lambda text: plain.execute(text).fetchall(), query)
         assert got == wanted, name
-        print(f"{name}: {own:.1f} ms, SQLite {base:.2f} ms, ratio {own / base:.1f}", flush=True)
+        yield harness.result(name.capitalize(), "ms", own, "SQLite", base)
 
 
 if __name__ == "__main__":
     http_support.COMMAND_SECONDS = 300
     with Place("sql") as place:
-        measure(http_support.Api(Checks(), place))
+        harness.record("sql", list(measure(http_support.Api(Checks(), place))))
