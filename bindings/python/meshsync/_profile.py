@@ -283,7 +283,7 @@ def _frame_rows(frame: Any) -> Iterator[Any] | None:
     if hasattr(frame, "itertuples"):
         names = [str(name) for name in frame.columns]
         return (zip(names, row) for row in frame.itertuples(index=False, name=None))
-    if hasattr(frame, "lazy"):
+    if hasattr(frame, "lazy") and hasattr(frame, "with_columns"):
         return (row.items() for row in frame.lazy().collect().iter_rows(named=True))
     if hasattr(frame, "to_batches"):
         return (row.items() for batch in frame.to_batches(max_chunksize=4096)
