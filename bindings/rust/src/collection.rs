@@ -5,7 +5,7 @@ use std::{ffi::CString, ops::RangeBounds, ptr, time::SystemTime};
 
 use crate::ffi::{bytes, c_string, hlc_time, list, slice, unless};
 use crate::range::{ALL, Bounds, Scan, prefix_bounds};
-use crate::transaction::{ENTRY_NESTED, Source};
+use crate::transaction::{ENTRY_COUNTER, ENTRY_ELEMENT, ENTRY_NESTED, Source};
 use crate::value::with_path;
 use crate::{AsPath, Error, ErrorKind, NodeId, Path, Range, Result, Value, sys};
 use crate::{ReadTransaction, WriteTransaction};
@@ -130,9 +130,64 @@ impl ReadTransaction {
         Ok(Collection { transaction: self, source, name })
     }
 
-    /// Opens a collection, or fails with [`ErrorKind::NotFound`].
+    /// Opens a collection, or fails with [`ErrorKind::NotFound`]. One of another type causes
+    /// [`ErrorKind::Type`].
     pub fn open_collection(&self, definition: CollectionDefinition<'_>) -> Result<Collection<'_>> {
-        self.existing(definition.name)
+        let collection = self.existing(definition.name)?;
+        match collection.kind()? {
+            Some(kind) if kind != definition.kind => Err(Error::mismatch(format!(
+                "collection {:?} holds {}, not {}; change its CollectionDefinition",
+                definition.name,
+                kind_name(kind),
+                kind_name(definition.kind)
+            ))),
+            _ => Ok(collection),
+        }
+    }
+}
+
+fn kind_name(kind: sys::meshsync_collection_type) -> &'static str {
+    match kind {
+        sys::MESHSYNC_REGISTER => "registers",
+        sys::MESHSYNC_COUNTER => "counters",
+        sys::MESHSYNC_SET => "sets",
+        sys::MESHSYNC_MAP => "maps",
+        _ => "a type of a later release",
+    }
+}
+
+impl Collection<'_> {
+    /// An earlier version does not report its types, which may differ from the current ones. There,
+    /// the first value or element shows the type, unless there is none.
+    fn kind(&self) -> Result<Option<sys::meshsync_collection_type>> {
+        let (snapshot, name) = (self.source.snapshot()?, self.name.as_ptr());
+        // SAFETY: the snapshot is open.
+        let info = unsafe { output!(meshsync_snapshot_collection(snapshot, name)) };
+        if let Some(info) = unless(ErrorKind::Unsupported, info)? {
+            return Ok(Some(info.type_));
+        }
+        let open = |path: Path| {
+            with_path(path, |&below| {
+                let options = sys::meshsync_scan_options { below, ..Default::default() };
+                // SAFETY: the path outlives the call.
+                unsafe { Scan::open(self.source, &self.name, options) }
+            })
+        };
+        let keys = open(Path::default())?;
+        while let Some(entry) = unless(ErrorKind::End, keys.step())? {
+            let children = match entry.kind {
+                // SAFETY: the key is copied before the next call.
+                ENTRY_NESTED => open(unsafe { Path::decode(entry.key) }?)?,
+                ENTRY_COUNTER => return Ok(Some(sys::MESHSYNC_COUNTER)),
+                _ => return Ok(Some(sys::MESHSYNC_REGISTER)),
+            };
+            match unless(ErrorKind::End, children.step())?.map(|child| child.kind) {
+                Some(ENTRY_ELEMENT) => return Ok(Some(sys::MESHSYNC_SET)),
+                Some(_) => return Ok(Some(sys::MESHSYNC_MAP)),
+                None => {}
+            }
+        }
+        Ok(None)
     }
 }
 

@@ -6,6 +6,7 @@ use serde::de::{DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
 
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::error::MISSING;
+use crate::exact::{WideIntegers, exact, visitor};
 use crate::ffi::slice;
 use crate::{Error, Result, sys};
 
@@ -121,7 +122,6 @@ impl Cell {
         fields: &[&str],
         to: V,
     ) -> Result<V::Value> {
-        let rounded = || Err(Error::mismatch("the number would be rounded; use a wider type"));
         match (wanted.trim_start_matches("deserialize_"), self) {
             ("ignored_any", _) => to.visit_unit(),
             ("option", Self::Null) => to.visit_none(),
@@ -133,9 +133,6 @@ impl Cell {
             }
             ("newtype_struct", _) => to.visit_newtype_struct(self),
             ("enum", Self::Str(name)) => to.visit_enum(name.as_str().into_deserializer()),
-            ("f32", &Self::Float(x)) if f64::from(x as f32) != x && !x.is_nan() => rounded(),
-            ("f32", &Self::Int(n)) if n as f32 as i128 != n => rounded(),
-            ("f64", &Self::Int(n)) if n as f64 as i128 != n => rounded(),
             ("seq" | "tuple", Self::Bytes(data)) => {
                 SeqDeserializer::new(data.iter().copied()).deserialize_any(to)
             }
@@ -153,9 +150,9 @@ impl Cell {
             (_, Self::Null) => to.visit_unit().map_err(|_: Error| Error::mismatch(MISSING)),
             (_, &Self::Timestamp(nanos)) => to.visit_i128(nanos),
             (_, &Self::Bool(truth)) => to.visit_bool(truth),
-            (_, &Self::Int(n @ ..0)) => to.visit_i64(n as i64),
-            (_, &Self::Int(n)) => to.visit_u64(n as u64),
-            (_, &Self::Float(real)) => to.visit_f64(real),
+            (_, &Self::Int(n @ ..0)) => visitor(wanted, to, None).visit_i64(n as i64),
+            (_, &Self::Int(n)) => visitor(wanted, to, None).visit_u64(n as u64),
+            (_, &Self::Float(real)) => visitor(wanted, to, None).visit_f64(real),
             (_, Self::Str(text) | Self::Temporal { text, .. }) => to.visit_str(text),
             (_, Self::Bytes(data) | Self::Json(data)) => to.visit_bytes(data),
             (_, Self::List(items)) => SeqDeserializer::new(items.iter()).deserialize_any(to),
@@ -182,6 +179,8 @@ macro_rules! methods {
         fn $method<V: Visitor<'de>>(self, $($name: $type,)* to: V) -> Result<V::Value> {
             if let Cell::Json(text) = self {
                 let mut json = serde_json::Deserializer::from_slice(text);
+                let wide = WideIntegers::of(text);
+                let json = exact(&mut json, Some(&wide));
                 return json.$method($($name,)* to).map_err(Error::mismatch);
             }
             self.visit(stringify!($method), [$($fields,)? &[]][0], to)

@@ -18,6 +18,7 @@ mod cell;
 mod collection;
 mod decode;
 mod error;
+mod exact;
 mod extension;
 mod file;
 mod node;

@@ -8,14 +8,19 @@ use serde::ser::{Impossible, Serialize, SerializeStruct, Serializer};
 type Names = Vec<&'static str>;
 type Other = Impossible<Names, Error>;
 
-/// Serde reports them only for structs without flattened fields.
-pub fn fields(row: &impl Serialize) -> Names {
-    row.serialize(Skipped(Vec::new())).unwrap_or_default()
+/// Returns `None` for a struct with flattened fields, for which serde does not report them.
+pub fn fields(row: &impl Serialize) -> Option<Names> {
+    let mut flattened = false;
+    let names = row.serialize(Skipped { names: Vec::new(), flattened: &mut flattened });
+    (!flattened).then(|| names.unwrap_or_default())
 }
 
-struct Skipped(Names);
+struct Skipped<'a> {
+    names: Names,
+    flattened: &'a mut bool,
+}
 
-impl SerializeStruct for Skipped {
+impl SerializeStruct for Skipped<'_> {
     type Ok = Names;
     type Error = Error;
 
@@ -24,12 +29,12 @@ impl SerializeStruct for Skipped {
     }
 
     fn skip_field(&mut self, name: &'static str) -> Result<(), Error> {
-        self.0.push(name);
+        self.names.push(name);
         Ok(())
     }
 
     fn end(self) -> Result<Names, Error> {
-        Ok(self.0)
+        Ok(self.names)
     }
 }
 
@@ -41,7 +46,7 @@ macro_rules! not_structs {
     )*};
 }
 
-impl Serializer for Skipped {
+impl Serializer for Skipped<'_> {
     type Ok = Names;
     type Error = Error;
     type SerializeStruct = Self;
@@ -54,6 +59,12 @@ impl Serializer for Skipped {
 
     fn serialize_struct(self, _: &str, _: usize) -> Result<Self, Error> {
         Ok(self)
+    }
+
+    /// Unlike a real map, a struct with flattened fields has no known length.
+    fn serialize_map(self, len: Option<usize>) -> Result<Other, Error> {
+        *self.flattened = len.is_none();
+        Err(Error)
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, row: &T) -> Result<Names, Error> {
@@ -78,7 +89,7 @@ impl Serializer for Skipped {
     }
 
     not_structs! { Other:
-        serialize_seq(Option<usize>), serialize_map(Option<usize>), serialize_tuple(usize),
+        serialize_seq(Option<usize>), serialize_tuple(usize),
         serialize_tuple_struct(&str, usize), serialize_tuple_variant(&str, u32, &str, usize),
         serialize_struct_variant(&str, u32, &str, usize),
     }

@@ -186,6 +186,23 @@ impl Handle {
         cell.and_then(decode::convert).map_err(|error| self.name_key(key, error))
     }
 
+    fn clear_skipped(&self, row: &impl Serialize, cells: &mut Vec<(Cell, Cell)>) -> Result<()> {
+        if let Some(mut names) = skipped::fields(row) {
+            names.retain(|name| self.columns.contains_key(*name));
+            cells.extend(names.into_iter().map(|name| (Cell::Str(name.into()), Cell::Null)));
+        } else if self.insert_mode == sys::MESHSYNC_ROW_UPDATE {
+            let has =
+                |column| cells.iter().any(|(name, _)| matches!(name, Cell::Str(n) if n == column));
+            if let Some(column) = self.columns.keys().filter(|column| !has(*column)).min() {
+                return Err(Error::mismatch(format!(
+                    "column {column:?}: the row omits it, and flatten hides whether to clear it; \
+                     declare the row's columns(), or keep it with update()"
+                )));
+            }
+        }
+        Ok(())
+    }
+
     fn cells(&self, arena: &mut Arena, row: Cell) -> Result<Vec<sys::meshsync_cell>> {
         let not_a_row = || Error::mismatch("a row must be a struct, or a map with string keys");
         let Cell::Map(fields) = row else { return Err(not_a_row()) };
@@ -356,7 +373,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
 
     /// Replaces the columns that the definition declares or the row names, and keeps all others.
     /// A field that `skip_serializing_if` omits becomes missing. In a struct that uses `flatten`,
-    /// this needs declared columns.
+    /// omitting a column causes [`ErrorKind::Type`] unless the definition declares columns.
     pub fn insert<Q: Serialize + ?Sized>(&mut self, key: &Q, row: &R) -> Result<()>
     where
         K: Borrow<Q>,
@@ -374,13 +391,13 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     where
         K: Borrow<Q>,
     {
-        let mut cells = Cell::of(row)?;
+        let (key, mut cells) = (self.key(key)?, Cell::of(row)?);
         if let Cell::Map(cells) = &mut cells {
-            let mut names = skipped::fields(row);
-            names.retain(|name| self.handle.columns.contains_key(*name));
-            cells.extend(names.into_iter().map(|name| (Cell::Str(name.into()), Cell::Null)));
+            self.handle
+                .clear_skipped(row, cells)
+                .map_err(|error| self.handle.name_key(&key, error))?;
         }
-        self.put(&self.key(key)?, cells, self.handle.insert_mode, condition)
+        self.put(&key, cells, self.handle.insert_mode, condition)
     }
 
     /// Writes the columns that a struct or map names, and keeps all others.

@@ -9,7 +9,9 @@ use crate::{Cursor, Digest, Error, ErrorKind, Path, Result, Space, Value, Versio
 
 /// A snapshot can expire between its opening and its hold, if `snapshot_ms_max` is tiny.
 const HOLD_TRIES_MAX: u32 = 16;
-/// `meshsync_entry.kind` of a map or set.
+/// `meshsync_entry.kind` of a counter, a set element, and a map or set.
+pub(crate) const ENTRY_COUNTER: i32 = 1;
+pub(crate) const ENTRY_ELEMENT: i32 = 2;
 pub(crate) const ENTRY_NESTED: i32 = 3;
 
 /// The transaction from which a collection or table reads.

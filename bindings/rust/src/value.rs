@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use crate::error::checked;
+use crate::exact::{WideIntegers, exact};
 use crate::ffi::{bytes, list, slice, text_at};
 use crate::{Error, ErrorKind, FileRef, Result, sys};
 
@@ -182,8 +183,14 @@ pub(crate) fn to_msgpack(value: &(impl Serialize + ?Sized)) -> Result<Vec<u8>> {
 }
 
 pub(crate) fn from_msgpack<'a, T: Deserialize<'a>>(packed: &'a [u8]) -> Result<T> {
-    T::deserialize(&mut rmp_serde::Deserializer::from_read_ref(packed).with_human_readable())
-        .map_err(Error::mismatch)
+    let mut from = rmp_serde::Deserializer::from_read_ref(packed).with_human_readable();
+    T::deserialize(exact(&mut from, None)).map_err(Error::mismatch)
+}
+
+fn from_json<'a, T: Deserialize<'a>>(text: &'a str) -> serde_json::Result<T> {
+    let mut from = serde_json::Deserializer::from_str(text);
+    let value = T::deserialize(exact(&mut from, Some(&WideIntegers::of(text.as_bytes()))))?;
+    from.end().map(|()| value)
 }
 
 impl Value<'_> {
@@ -204,11 +211,11 @@ impl Value<'_> {
         unsafe { Value::copy(&output!(meshsync_value_pack(data, packed.len(), out.as_mut_ptr()))?) }
     }
 
-    /// Decodes MessagePack or JSON.
+    /// Decodes MessagePack or JSON. A number that does not fit causes [`ErrorKind::Type`].
     pub fn unpack<'v, T: Deserialize<'v>>(&'v self) -> Result<T> {
         match self {
             Self::Msgpack(packed) => from_msgpack(packed),
-            Self::Json(text) => serde_json::from_str(text).map_err(Error::mismatch),
+            Self::Json(text) => from_json(text).map_err(Error::mismatch),
             _ => Err(Error::mismatch("expected a Value::Msgpack or a Value::Json")),
         }
     }

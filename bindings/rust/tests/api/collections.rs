@@ -196,3 +196,27 @@ fn the_events_of_an_erasure_have_no_values() -> Outcome {
     }
     Ok(())
 }
+
+#[test]
+fn reads_check_the_declared_type() -> Outcome {
+    use CollectionDefinition as C;
+    let (_folder, space) = lab(offline())?;
+    let txn = space.begin_write()?;
+    txn.open_collection(C::registers("registers"))?.insert("k", 1)?;
+    txn.open_collection(C::counters("counters"))?.add("k", 1)?;
+    txn.open_collection(C::sets("sets"))?.add_element("k", "x")?;
+    txn.open_collection(C::maps("maps"))?.insert(("k", "x"), 1)?;
+    txn.open_collection(C::sets("sets"))?.touch("empty")?;
+    let version = txn.commit()?.to_string();
+    put(&space, "later", 1)?;
+    for snapshot in [space.begin_read()?, space.begin_read_at(&version)?] {
+        for (right, name) in ["registers", "counters", "sets", "maps"].into_iter().enumerate() {
+            let mut all = vec![C::registers(name), C::counters(name), C::sets(name), C::maps(name)];
+            snapshot.open_collection(all.remove(right))?;
+            for wrong in all {
+                fails(snapshot.open_collection(wrong), ErrorKind::Type, &format!("holds {name}"));
+            }
+        }
+    }
+    Ok(())
+}

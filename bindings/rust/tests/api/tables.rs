@@ -151,3 +151,54 @@ fn fields_may_be_skipped_defaulted_or_misnamed() -> Outcome {
     fails(misnamed.get("k"), ErrorKind::Type, "rename = \"X\"");
     Ok(())
 }
+
+#[test]
+fn a_flattened_row_never_keeps_a_skipped_cell() -> Outcome {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        one: One<i64>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        y: Option<i64>,
+    }
+    let row = |y| Flat { one: One { x: 1 }, y };
+    let (_folder, space) = lab(offline())?;
+    let (txn, bare) = (space.begin_write()?, TableDefinition::<String, Flat>::new("t"));
+    let mut declared = txn.open_table(bare.columns(&[("x", "i8"), ("y", "i8")]))?;
+    txn.open_table(bare)?.insert("k", &row(Some(2)))?;
+    fails(txn.open_table(bare)?.insert("k", &row(None)), ErrorKind::Type, "column \"y\"");
+    declared.insert("k", &row(None))?;
+    assert_eq!(declared.get("k")?, Some(row(None)));
+    Ok(())
+}
+
+#[test]
+fn documents_keep_their_numbers() -> Outcome {
+    use ErrorKind::Type;
+    let (_folder, space) = lab(offline())?;
+    let text = |json: &str| Value::Json(json.to_owned().into());
+    for x in [json!(1e300), json!(1e-300), json!(0.123456789012), json!(16_777_217)] {
+        let nested = json!([{"Ok": {"x": x}}]);
+        for value in [Value::pack(&nested)?, text(&nested.to_string())] {
+            fails(value.unpack::<Vec<Result<One<Option<f32>>, ()>>>(), Type, "rounded");
+        }
+        fails(through::<f32>(&space, "json", x), Type, "rounded");
+    }
+    fails(Value::pack(&[u64::MAX])?.unpack::<[f64; 1]>(), Type, "rounded");
+    assert_eq!(Value::pack(&[0.1f32])?.unpack::<[f32; 1]>()?, [0.1]);
+    assert_eq!(text("0.1").unpack::<f32>()?, 0.1);
+    fails(text("1 2").unpack::<f32>(), Type, "trailing");
+    for x in [f64::NAN, f64::INFINITY] {
+        fails(Value::pack(&[x])?.unpack::<Json>(), Type, "NaN");
+        fails(through::<Json>(&space, "f8", x), Type, "NaN");
+    }
+    for n in [1i128 << 70, 1 << 64, -(1 << 63) - 1] {
+        let value = text(&format!(r#"{{"a": "\"\\", "x": {n}}}"#));
+        fails(value.unpack::<Json>(), Type, "64 bits");
+        assert_eq!(value.unpack::<One<i128>>()?.x, n);
+    }
+    fails(text("100000000000000000001").unpack::<f64>(), Type, "64 bits");
+    assert_eq!(text("100000000000000000000").unpack::<f64>()?, 1e20);
+    assert_eq!(text(r#"["100000000000000000000", 1e20]"#).unpack::<Json>()?[1], 1e20);
+    Ok(())
+}

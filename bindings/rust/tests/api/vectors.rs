@@ -206,7 +206,7 @@ fn damaged_values() {
 
 #[derive(Debug, PartialEq, Serialize, serde::Deserialize)]
 struct Row {
-    x: Option<f32>,
+    x: Option<f64>,
     n: Option<i64>,
     name: Option<String>,
     late: Option<bool>,
@@ -225,6 +225,7 @@ fn rows() -> Outcome {
         let txn = space.begin_write()?;
         txn.open_table(table.columns(&columns))?.insert("a", &row)?;
         txn.commit()?;
+        let row = Row { x: row.x.map(|x| (x as f32).into()), ..row }; // The column is an f4.
         put(&space, "b", Value::Msgpack(hex(&case["msgpack"]).into()))?;
         assert_eq!(get(&space, "a")?, get(&space, "b")?);
         assert_eq!(space.begin_read()?.open_table(table)?.get("b")?.as_ref(), Some(&row));

@@ -1,0 +1,225 @@
+// SPDX-License-Identifier: Apache-2.0
+//! Checks each number on its way from a deserializer to a visitor, which would cast it with `as`.
+
+use std::{any::type_name, collections::BTreeMap, fmt};
+
+use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
+
+const ROUNDED: &str = "the number would be rounded; use a wider type";
+
+/// The integers beyond 64 bits in a JSON text, which serde_json reports as floats. Maps the bits
+/// of each float to whether it has the digits of the integer.
+pub struct WideIntegers(BTreeMap<u64, bool>);
+
+impl WideIntegers {
+    pub fn of(json: &[u8]) -> Self {
+        let (mut quoted, mut escaped, mut found) = (false, false, BTreeMap::new());
+        let words = json.split(|&byte| {
+            quoted ^= byte == b'"' && !escaped;
+            escaped = byte == b'\\' && !escaped;
+            quoted || !matches!(byte, b'0'..=b'9' | b'-' | b'+' | b'.' | b'e' | b'E')
+        });
+        let long = words.filter(|word| word.len() > u64::MAX.ilog10() as usize);
+        for word in long.flat_map(std::str::from_utf8) {
+            let fits = word.parse::<i64>().is_ok() || word.parse::<u64>().is_ok();
+            if let (false, Ok(x)) = (fits || word.contains(['.', 'e', 'E']), word.parse::<f64>()) {
+                *found.entry(x.to_bits()).or_insert(true) &=
+                    word == x.to_string() || word == format!("{x:.0}");
+            }
+        }
+        Self(found)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Wanted {
+    F32,
+    F64,
+    Other,
+}
+
+/// Wraps a deserializer, and in turn each visitor, seed and accessor below it.
+pub struct Exact<'a, T> {
+    inner: T,
+    json: Option<&'a WideIntegers>,
+    wanted: Wanted,
+}
+
+pub fn exact<T>(inner: T, json: Option<&WideIntegers>) -> Exact<'_, T> {
+    Exact { inner, json, wanted: Wanted::Other }
+}
+
+/// Wraps the visitor that was passed to a method such as `deserialize_f32`.
+pub fn visitor<'a, V>(method: &str, inner: V, json: Option<&'a WideIntegers>) -> Exact<'a, V> {
+    let wanted = match method {
+        "deserialize_f32" => Wanted::F32,
+        "deserialize_f64" => Wanted::F64,
+        _ => Wanted::Other,
+    };
+    Exact { inner, json, wanted }
+}
+
+impl<T> Exact<'_, T> {
+    /// JSON may also hold an `f32` as its shortest decimal, such as 0.1.
+    fn keeps_float(&self, x: f64) -> bool {
+        self.wanted != Wanted::F32
+            || x.is_nan()
+            || f64::from(x as f32) == x
+            || self.json.is_some() && (x as f32).to_string().parse() == Ok(x)
+    }
+
+    fn keeps_integer(&self, n: i128) -> bool {
+        let x = n as f64;
+        self.wanted == Wanted::Other
+            || (x as i128 == n || self.json.is_some() && x.to_string().parse() == Ok(n))
+                && self.keeps_float(x)
+    }
+}
+
+macro_rules! pass_visitor {
+    ($($method:ident($($name:ident: $type:ty),*),)*) => {$(
+        fn $method<V: Visitor<'de>>(self, $($name: $type,)* to: V) -> Result<V::Value, T::Error> {
+            self.inner.$method($($name,)* visitor(stringify!($method), to, self.json))
+        }
+    )*};
+}
+
+impl<'de, T: Deserializer<'de>> Deserializer<'de> for Exact<'_, T> {
+    type Error = T::Error;
+
+    /// Asked for an `f32`, serde_json would round before the check.
+    fn deserialize_f32<V: Visitor<'de>>(self, to: V) -> Result<V::Value, T::Error> {
+        self.inner.deserialize_f64(visitor("deserialize_f32", to, self.json))
+    }
+
+    pass_visitor! {
+        deserialize_any(), deserialize_ignored_any(), deserialize_identifier(), deserialize_bool(),
+        deserialize_i8(), deserialize_i16(), deserialize_i32(), deserialize_i64(),
+        deserialize_u8(), deserialize_u16(), deserialize_u32(), deserialize_u64(),
+        deserialize_i128(), deserialize_u128(), deserialize_f64(),
+        deserialize_char(), deserialize_str(), deserialize_string(), deserialize_bytes(),
+        deserialize_byte_buf(), deserialize_option(), deserialize_unit(), deserialize_seq(),
+        deserialize_map(), deserialize_tuple(len: usize),
+        deserialize_unit_struct(name: &'static str),
+        deserialize_newtype_struct(name: &'static str),
+        deserialize_tuple_struct(name: &'static str, len: usize),
+        deserialize_struct(name: &'static str, fields: &'static [&'static str]),
+        deserialize_enum(name: &'static str, variants: &'static [&'static str]),
+    }
+}
+
+macro_rules! visits {
+    (plain: $($method:ident($($name:ident: $type:ty)?),)*) => {$(
+        fn $method<E: de::Error>(self $(, $name: $type)?) -> Result<T::Value, E> {
+            self.inner.$method($($name)?)
+        }
+    )*};
+    (integers: $($method:ident($type:ty),)*) => {$(
+        fn $method<E: de::Error>(self, n: $type) -> Result<T::Value, E> {
+            if self.keeps_integer(n.into()) {
+                return self.inner.$method(n);
+            }
+            Err(E::custom(ROUNDED))
+        }
+    )*};
+    (nested: $($method:ident($access:ident),)*) => {$(
+        fn $method<A: de::$access<'de>>(self, from: A) -> Result<T::Value, A::Error> {
+            self.inner.$method(exact(from, self.json))
+        }
+    )*};
+}
+
+impl<'de, T: Visitor<'de>> Visitor<'de> for Exact<'_, T> {
+    type Value = T::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.expecting(f)
+    }
+
+    fn visit_f64<E: de::Error>(self, x: f64) -> Result<T::Value, E> {
+        let wide = self.json.and_then(|wide| wide.0.get(&x.to_bits()));
+        if wide.is_some_and(|same_digits| !same_digits || self.wanted == Wanted::Other) {
+            Err(E::custom("the integer has more than 64 bits; use an i128, a u128 or a RawValue"))
+        } else if !x.is_finite() && type_name::<T::Value>() == type_name::<serde_json::Value>() {
+            // Its visitor would return null. A TypeId would need a 'static type.
+            Err(E::custom("a serde_json::Value cannot hold NaN or infinity; use an f64"))
+        } else if self.keeps_float(x) {
+            self.inner.visit_f64(x)
+        } else {
+            Err(E::custom(ROUNDED))
+        }
+    }
+
+    visits! { integers:
+        visit_i8(i8), visit_i16(i16), visit_i32(i32), visit_i64(i64),
+        visit_u8(u8), visit_u16(u16), visit_u32(u32), visit_u64(u64),
+    }
+
+    visits! { plain:
+        visit_none(), visit_unit(), visit_bool(x: bool), visit_i128(x: i128), visit_u128(x: u128),
+        visit_str(x: &str), visit_borrowed_str(x: &'de str), visit_string(x: String),
+        visit_bytes(x: &[u8]), visit_borrowed_bytes(x: &'de [u8]), visit_byte_buf(x: Vec<u8>),
+    }
+
+    visits! { nested:
+        visit_some(Deserializer), visit_newtype_struct(Deserializer), visit_seq(SeqAccess),
+        visit_map(MapAccess), visit_enum(EnumAccess),
+    }
+}
+
+impl<'de, T: DeserializeSeed<'de>> DeserializeSeed<'de> for Exact<'_, T> {
+    type Value = T::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<T::Value, D::Error> {
+        self.inner.deserialize(exact(from, self.json))
+    }
+}
+
+macro_rules! pass_seed {
+    ($($method:ident -> $result:ty,)*) => {
+        $(fn $method<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<$result, T::Error> {
+            self.inner.$method(exact(seed, self.json))
+        })*
+
+        fn size_hint(&self) -> Option<usize> {
+            self.inner.size_hint()
+        }
+    };
+}
+
+impl<'de, T: de::SeqAccess<'de>> de::SeqAccess<'de> for Exact<'_, T> {
+    type Error = T::Error;
+    pass_seed! { next_element_seed -> Option<S::Value>, }
+}
+
+impl<'de, T: de::MapAccess<'de>> de::MapAccess<'de> for Exact<'_, T> {
+    type Error = T::Error;
+    pass_seed! { next_key_seed -> Option<S::Value>, next_value_seed -> S::Value, }
+}
+
+impl<'a, 'de, T: de::EnumAccess<'de>> de::EnumAccess<'de> for Exact<'a, T> {
+    type Error = T::Error;
+    type Variant = Exact<'a, T::Variant>;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<(S::Value, Self::Variant), T::Error> {
+        let (name, content) = self.inner.variant_seed(seed)?;
+        Ok((name, exact(content, self.json)))
+    }
+}
+
+impl<'de, T: de::VariantAccess<'de>> de::VariantAccess<'de> for Exact<'_, T> {
+    type Error = T::Error;
+
+    fn unit_variant(self) -> Result<(), T::Error> {
+        self.inner.unit_variant()
+    }
+
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, T::Error> {
+        self.inner.newtype_variant_seed(exact(seed, self.json))
+    }
+
+    pass_visitor! { tuple_variant(len: usize), struct_variant(fields: &'static [&'static str]), }
+}
