@@ -281,3 +281,26 @@ func TestEncryptedAndReadOnly(t *testing.T) {
 	equal(t, must(get(must(reader.Space("lab")), "a")), "shared")
 	fails(t, errOf(put(must(reader.Space("lab")), "a", 1)), ErrReadOnly)
 }
+
+// oneLook expires after its first check, however slow the machine is.
+type oneLook struct {
+	context.Context
+	err error
+}
+
+func (o *oneLook) Err() (err error) {
+	err, o.err = o.err, context.DeadlineExceeded
+	return err
+}
+
+func TestDeadlinesGiveReasons(t *testing.T) {
+	node, expired := newNode(t), context.DeadlineExceeded
+	check(node.Start())
+	space := lab(node)
+	version := must(put(space, "k", 1))
+	fails(t, space.Wait(&oneLook{ctx, nil}, version, 1), expired, "peer")
+	fails(t, space.WaitAgreed(&oneLook{ctx, nil}, version, 1), expired, "peer")
+	fails(t, space.WaitFiles(brief(t), version, 1), expired, "meshsync: ")
+	defer must(space.Begin(ctx, true)).Rollback()
+	fails(t, errOf(space.Begin(brief(t), true)), expired, "another write transaction")
+}

@@ -5,6 +5,7 @@
 package meshsync
 
 import (
+	"context"
 	"fmt"
 	"syscall"
 
@@ -52,6 +53,13 @@ func (e *Error) Unwrap() []error {
 	}
 	return []error{e.Code}
 }
+
+// A deadlineError is [context.DeadlineExceeded] with a reason. [os.IsTimeout] also accepts it.
+type deadlineError struct{ message string }
+
+func (e *deadlineError) Error() string { return e.message }
+func (e *deadlineError) Unwrap() error { return context.DeadlineExceeded }
+func (e *deadlineError) Timeout() bool { return true }
 
 func failure(c *raw.Call) error {
 	if c.OK() {

@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -120,14 +121,23 @@ func (n *node) interruptible(ctx context.Context, fn func(*raw.Call, *raw.Conten
 	}))
 }
 
+// explain adds what a wait still lacked to the error of an expired context.
+func explain(err, reason error) error {
+	if err != context.DeadlineExceeded || !errors.Is(reason, ErrTimeout) {
+		return err
+	}
+	return &deadlineError{fmt.Sprintf("%v (%v)", reason, err)}
+}
+
 // poll repeats a call that waits for waitSliceMs, and releases the locks in between.
 func poll(ctx context.Context, do func(func(*raw.Call)) error, fn func(*raw.Call)) error {
+	var last error
 	for ctx.Err() == nil {
-		if err := do(fn); !errors.Is(err, ErrTimeout) {
-			return err
+		if last = do(fn); !errors.Is(last, ErrTimeout) {
+			return last
 		}
 	}
-	return ctx.Err()
+	return explain(ctx.Err(), last)
 }
 
 // list collects items until a call reports the end.

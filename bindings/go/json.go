@@ -10,7 +10,7 @@ import (
 	"encoding"
 	"encoding/json"
 	"reflect"
-	"slices"
+	"strconv"
 	"unicode/utf8"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -20,7 +20,7 @@ func implements[I any](t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(reflect.TypeFor[I]())
 }
 
-// isJSONLeaf selects the types that are left to encoding/json: scalars, and those made for it.
+// isJSONLeaf selects the types that are left to encoding/json: scalars, and those with methods.
 func isJSONLeaf(t reflect.Type) bool {
 	switch {
 	case implements[encoding.TextMarshaler](t):
@@ -28,8 +28,7 @@ func isJSONLeaf(t reflect.Type) bool {
 	case implements[json.Marshaler](t), implements[json.Unmarshaler](t):
 		return true
 	case t.Kind() == reflect.Struct:
-		tagged := func(f reflect.StructField) bool { return f.Tag.Get("json") != "" }
-		return t.NumField() == 0 || slices.ContainsFunc(reflect.VisibleFields(t), tagged)
+		return t.NumField() == 0
 	case t.Kind() == reflect.Slice:
 		return t.Elem() == reflect.TypeFor[byte]()
 	}
@@ -48,6 +47,8 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 	case isJSONLeaf(v.Type()):
 		checkUTF8(c, v)
 		return pointerTo(v)
+	case hasJSONTags(v.Type()):
+		return taggedForJSON(c, v, depth)
 	case v.Kind() == reflect.Struct:
 		return forJSON(c, reflect.ValueOf(simplifyContainer(c, v)), depth)
 	case isList(v):
@@ -78,13 +79,29 @@ func jsonCell(c *raw.Call, value any) raw.Cell {
 	return raw.Cell{Type: raw.Type{Kind: raw.KIND_JSON}, Bytes: raw.Copy(c, text)}
 }
 
+func isNull(document []byte) bool { return string(bytes.TrimSpace(document)) == "null" }
+
+// roundsInteger reports whether a float lacks digits of the integer from which it was read.
+func roundsInteger(v reflect.Value, number []byte) bool {
+	differs := func(precision int) bool {
+		return strconv.FormatFloat(v.Float(), 'f', precision, v.Type().Bits()) != string(number)
+	}
+	return v.CanFloat() && !bytes.ContainsAny(number, `.eE"`) && differs(0) && differs(-1)
+}
+
 // assignJSON decodes the outer level of a document, and passes its parts to assign.
 func assignJSON(c *raw.Call, to reflect.Value, document json.RawMessage) {
+	document = bytes.TrimSpace(document)
 	decoder := json.NewDecoder(bytes.NewReader(document))
 	decoder.UseNumber() // A float64 would round large integers.
 	switch t := to.Type(); {
-	case isJSONLeaf(t), bytes.HasPrefix(document, []byte{'"'}):
+	case implements[json.Unmarshaler](t) && isJSONLeaf(t), bytes.HasPrefix(document, []byte{'"'}):
 		mismatch(c, decoder.Decode(to.Addr().Interface()))
+	case isJSONLeaf(t) && !isList(to) && t.Kind() != reflect.Map && !hasJSONTags(t):
+		mismatch(c, decoder.Decode(to.Addr().Interface()))
+		if c.OK() && roundsInteger(to, document) {
+			c.Failf(raw.E_TYPE, "the integer would be rounded in %v; use an integer type", t)
+		}
 	case isList(to):
 		var items []json.RawMessage
 		mismatch(c, decoder.Decode(&items))
@@ -94,7 +111,11 @@ func assignJSON(c *raw.Call, to reflect.Value, document json.RawMessage) {
 	case t.Kind() == reflect.Struct:
 		var members map[string]json.RawMessage
 		mismatch(c, decoder.Decode(&members))
-		assign(c, to, simplify(c, members))
+		if hasJSONTags(t) {
+			assignTagged(c, to, members)
+		} else {
+			assign(c, to, simplify(c, members))
+		}
 	default:
 		members := reflect.New(reflect.MapOf(t.Key(), reflect.TypeOf(document)))
 		mismatch(c, decoder.Decode(members.Interface()))

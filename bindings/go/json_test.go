@@ -9,6 +9,8 @@ import (
 	"math/big"
 	"testing"
 	"time"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
 )
 
 type settings struct {
@@ -63,4 +65,49 @@ func TestJSONIsWrittenExactly(t *testing.T) {
 	fails(t, table.Update("k", object{"doc": cycle}), ErrLimit)
 	check(table.Update("k", object{"price": json.Number("12345678901234567.89")}))
 	equal(t, *must(table.Get("k")).Price, "12345678901234567.89")
+}
+
+func TestJSONTagsKeepTheRules(t *testing.T) {
+	type Extra struct {
+		N    int `json:"n"`
+		More int `json:"more"`
+	}
+	type doc struct {
+		*Extra
+		N      int     `json:"n"`
+		Pair   *[2]int `json:"pair"`
+		ID     int64   `json:"id,string,omitempty"`
+		Real   float64 `json:",omitempty"`
+		Data   []byte  `json:"data,omitempty"`
+		Any    any     `json:"any,omitempty"`
+		Hidden int     `json:"-"`
+	}
+	write := func(value any) (text string, err error) {
+		err = unlocked(func(c *raw.Call) {
+			cell := jsonCell(c, value)
+			text = cell.Bytes.String()
+		})
+		return text, err
+	}
+	for _, d := range []doc{{}, {&Extra{More: 1}, 2, &[2]int{3, 4}, 5, 1 << 62, []byte{6}, "", 0}} {
+		standard := string(must(json.Marshal(d)))
+		equal(t, must(asJSON[any](must(write(d)))), must(asJSON[any](standard)))
+		equal(t, must(asJSON[doc](standard)), d)
+	}
+	equal(t, must(asJSON[doc](`{"N": 1, "Hidden": 2}`)), doc{N: 1})
+	for text, words := range map[string]string{
+		` null `: "missing", `{}`: "missing", `{"n": null}`: "missing",
+		`{"n": 1, "pair": [1, 2, 3]}`:        "3 items",
+		`{"n": 1, "pair": [1]}`:              "1 items",
+		`{"n": 1, "data": [null]}`:           "missing",
+		`{"n": 1, "id": "1 2"}`:              `"id"`,
+		`{"n": 1, "Real": 9007199254740993}`: "rounded",
+	} {
+		fails(t, errOf(asJSON[doc](text)), ErrType, words)
+	}
+	fails(t, errOf(write(doc{Any: "\xff"})), ErrType, "UTF-8")
+	equal(t, must(write(doc{Any: settings{3, "x"}})), `{"any":{"batch_size":3},"n":0,"pair":null}`)
+	equal(t, must(write(struct {
+		At time.Time `json:"at,omitzero"`
+	}{time.Time{}.Local()})), `{}`)
 }

@@ -203,7 +203,7 @@ func assign(c *raw.Call, to reflect.Value, value any) {
 	parser, parses := to.Addr().Interface().(encoding.TextUnmarshaler)
 	switch {
 	case !c.OK():
-	case value == nil, isJSON && to.Type() != from.Type() && string(document) == "null":
+	case value == nil, isJSON && to.Type() != from.Type() && isNull(document):
 		if !isNilable(to) {
 			c.Failf(raw.E_TYPE, "the value is missing; read it into a *%v", to.Type())
 		}

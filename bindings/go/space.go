@@ -113,10 +113,17 @@ func (s *Space) WaitAgreed(ctx context.Context, v Version, peers uint32) error {
 
 // WaitFiles is like [Space.Wait], but also waits for the bytes of the version's files.
 func (s *Space) WaitFiles(ctx context.Context, v Version, peers uint32) error {
-	return s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
+	err := s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
 		options.StallMs = math.MaxUint64
 		c.ContentWait(s.handle, v.token(c), peers, options)
 	})
+	if err != context.DeadlineExceeded {
+		return err
+	}
+	// The library gives a reason only when its own timeout expires.
+	return explain(err, s.node.do(func(c *raw.Call) {
+		c.ContentWait(s.handle, v.token(c), peers, &raw.ContentOptions{TimeoutMs: waitSliceMs})
+	}))
 }
 
 // TagOptions are the settings of [Space.Tag].

@@ -103,7 +103,11 @@ func (s *Space) Begin(ctx context.Context, writable bool) (*Tx, error) {
 	case s.writer <- struct{}{}:
 		return s.begin(ctx, true, func() { <-s.writer })
 	case <-ctx.Done():
-		return nil, ctx.Err()
+		if len(s.writer) == 0 {
+			return nil, ctx.Err()
+		}
+		const busy = "another write transaction of this space is open; end it first"
+		return nil, explain(ctx.Err(), &Error{Code: ErrTimeout, Message: busy})
 	case <-s.node.life.Done():
 		return nil, ErrClosed
 	}
