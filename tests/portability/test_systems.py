@@ -65,8 +65,9 @@ import sys, meshsync
 names = [f"site{number}" for number in range(int(sys.argv[2]))]
 with meshsync.open(sys.argv[1], network=False) as node:
     print(open("/proc/self/statm").read().split()[0])
-    for name in names:
-        node.space(name).files("files").write("blob", name * 400)
+    trees = [node.space(name).files("files") for name in names]
+    for name, tree in zip(names, trees):
+        tree.write("blob", name * 400)
     print(open("/proc/self/statm").read().split()[0])
 with meshsync.open(sys.argv[1], network=False) as node:
     for name in names:

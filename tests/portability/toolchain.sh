@@ -115,7 +115,7 @@ musl)
     cc="musl-gcc -isystem $prefix/include"
     # These depend most on the C library.
     programs="$programs unit/api/test_process_fork unit/api/test_thread_ownership"
-    scripts="$scripts test_cli test_import_formats test_times"
+    scripts="$scripts test_cli test_import_formats test_times test_sql"
     ;;
 *)
     echo "toolchain: unknown name '$1'; expected gcc, clang or musl" >&2
