@@ -193,12 +193,12 @@ static void *share_main(void *user)
         accepting = share->listen_fd >= 0 && share_accept(share);
     }
     if (share->listen_fd >= 0) {
-        (void)msy_share_unlink(share->folder_fd); /* Stale files are harmless. */
         (void)shutdown(share->listen_fd, SHUT_RDWR);
         msy_inherit_close(share->listen_fd);
         share->listen_fd = -1;
+        share_reap(share, true); /* A connection needs the address file to check its client. */
+        (void)msy_share_unlink(share->folder_fd); /* Stale files are harmless. */
     }
-    share_reap(share, true);
     return NULL;
 }
 

@@ -9,12 +9,14 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
 #include "node/common.h"
 #include "node/share_protocol.h"
+#include "node/share_server.h"
 
 enum { CLIENTS = 4, INCREMENTS = 25, ASYNC_COMMITS = 200, CONNECTIONS_MAX = 256 };
 
@@ -335,6 +337,29 @@ static void test_an_unanswered_commit_is_not_sent_again(void **state)
     assert_value(pair->space, "a", "");
 }
 
+static meshsync_node *_Atomic stops_at_check;
+__typeof__(fstatat) __real_fstatat, __wrap_fstatat;
+
+int __wrap_fstatat(int folder_fd, const char *name, struct stat *found, int flags)
+{
+    if (stops_at_check != NULL && strcmp(name, MSY_SHARE_ADDRESS_FILE) == 0) {
+        msy_share_stop(atomic_exchange(&stops_at_check, NULL));
+        (void)poll(NULL, 0, 100); /* The accepting thread must not delete the file meanwhile. */
+    }
+    return __real_fstatat(folder_fd, name, found, flags);
+}
+
+static void test_a_closing_owner_does_not_deny_write_access(void **state)
+{
+    struct pair *pair = *state;
+    meshsync_node *late = NULL;
+    stops_at_check = api_own(pair->owner);
+    const meshsync_status status = open_client(pair->folder, &late, NULL);
+    assert_null(stops_at_check);
+    assert_true(status == MESHSYNC_OK || status == MESHSYNC_E_UNREACHABLE);
+    assert_int_equal(meshsync_node_close(late), MESHSYNC_OK);
+}
+
 /* ---- Clients that misbehave ---- */
 
 static void test_another_release_is_refused(void **state)
@@ -431,6 +456,7 @@ int main(void)
         cmocka_unit_test(test_peers_acknowledge_the_commits_of_a_client),
         PAIR_TEST(test_a_client_uses_the_next_owner),
         PAIR_TEST(test_an_unanswered_commit_is_not_sent_again),
+        PAIR_TEST(test_a_closing_owner_does_not_deny_write_access),
         PAIR_TEST(test_another_release_is_refused),
         PAIR_TEST(test_the_owner_requires_write_access_to_the_folder),
         PAIR_TEST(test_stalled_connections_are_limited_and_delay_nobody),
