@@ -18,8 +18,11 @@ apt() {
 }
 if [ ! -e complete ]; then
     mkdir -p lists/partial
+    # shellcheck disable=SC2016
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Origin: Debian' 'Codename: bookworm' |
+        head -n 1)
     echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg]" \
-        "http://deb.debian.org/debian bookworm-backports main" >sources.list
+        "$mirror bookworm-backports main" >sources.list
     if ! { apt update && apt download "golang-$release-go" "golang-$release-src"; }; then
         echo "cannot get Go from Debian's backports; put Go 1.23 or later on the PATH" >&2
         exit 1
