@@ -81,7 +81,9 @@ REWORDED = {
         ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
     # The test looks for every route in the release's manual, also for one that was added later.
     ("0.3", "tests/e2e/test_http.py"): [
-        ('|" in manual,', '|" in manual or "/skip" in pattern or "/sql" in pattern,')],
+        ('|" in manual,', '|" in manual or "/skip" in pattern or "/sql" in pattern,'),
+        ("expect(200, method, path, token", 'expect(200, method, path, "SELECT 1" if "/sql" in path'
+         " else None, token")],
     # A new source wrote to the collection of another one without being given it.
     ("0.3", "tests/connect/test_engine.py"): [("max_rejections=3)", 'max_rejections=3, owns="c")')],
     # A note about discarded reads may follow the last write, in the release too.
