@@ -30,7 +30,8 @@ def parameters(name: str, function: Any) -> Iterator[str]:
         if one.kind != one.POSITIONAL_ONLY:
             yield f"{name} takes the keyword {one.name}"
         if one.default is one.empty:
-            if not name.endswith("__init__"):  # The package constructs results, which may grow.
+            # The package constructs results, which may grow. A method in C shows no `self`.
+            if not name.endswith("__init__") and one.name != "self":
                 yield f"{name} requires {one.name}"
         elif isinstance(one.default, int | float | str | bytes | tuple | None):
             yield f"{name} has the default {one.name}={one.default!r}"
