@@ -72,7 +72,8 @@ typedef enum meshsync_stall {
     MESHSYNC_STALL_COPIES = 7,    /**< Too few peers have the contents. */
     MESHSYNC_STALL_METERED = 8,   /**< This node is metered, and has no budget for the contents. */
     MESHSYNC_STALL_DAMAGED = 9,   /**< The copies of the connected peers fail verification. */
-    MESHSYNC_STALL_INDEXING = 10  /**< The node does not know yet what is missing. */
+    MESHSYNC_STALL_INDEXING = 10, /**< The node does not know yet what is missing. */
+    MESHSYNC_STALL_COLD_TIER = 11 /**< The cold tier (cold.h) has not answered yet, or fails. */
 } meshsync_stall;
 
 /** The progress of a long call. */

@@ -36,6 +36,7 @@
 #include <meshsync/bundle.h>
 #include <meshsync/catch_up.h>
 #include <meshsync/cell.h>
+#include <meshsync/cold.h>
 #include <meshsync/compact.h>
 #include <meshsync/content.h>
 #include <meshsync/diff.h>
