@@ -5,7 +5,6 @@ real servers, and the packages that the tests install under build/connect-tools.
 import concurrent.futures
 import contextlib
 import os
-import random
 import re
 import shutil
 import signal
@@ -18,9 +17,10 @@ import traceback
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-sys.path += [str(HERE.parent / "e2e"), str(HERE.parent / "operate")]
+sys.path += [str(HERE.parent / name) for name in ("e2e", "operate", "support")]
 
 import support  # noqa: E402
+from ports import free_port  # noqa: E402
 from support import MESHNODE, ROOT, converged, main, until  # noqa: E402, F401
 from web_tools import installed  # noqa: E402
 
@@ -30,7 +30,6 @@ WAIT_SECONDS = 180  # For anything that must happen. Only a failing test waits t
 CLIENTS = ("standardwebhooks>=1,<2", "cloudevents>=1.11,<2", "confluent-kafka>=2.6,<3",
            "psycopg>=3.2,<4")
 SANITIZER_REPORT = re.compile(r"((ERROR|WARNING): \w+Sanitizer|: runtime error:)(.*\n){1,80}")
-RESERVATIONS = []
 
 
 def clients(*more):
@@ -71,23 +70,6 @@ def jars(name, dependencies):
                         "-DincludeScope=runtime", "dependency:copy-dependencies"], cwd=folder,
                        stdin=subprocess.DEVNULL, check=True)
     return f"{installed(f'connect-tools/{name}', pom, install)}/libs/*"
-
-
-def free_port():
-    """A port that stays free while its server is down: it is below the ephemeral range, and other
-    tests see that this process has reserved it."""
-    for port in random.SystemRandom().sample(range(20000, 32000), 1000):
-        reservation = socket.socket(socket.AF_UNIX)
-        try:
-            reservation.bind(f"\0meshsync-test-port-{port}")
-            with socket.socket() as probe:
-                probe.bind(("127.0.0.1", port))
-        except OSError:
-            reservation.close()
-            continue
-        RESERVATIONS.append(reservation)
-        return port
-    raise RuntimeError("no port is free")
 
 
 def tail(path, lines=15):
