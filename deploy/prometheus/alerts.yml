@@ -149,6 +149,24 @@ groups:
           summary: "{{ $labels.instance }} cannot fetch files of {{ $labels.space }}"
           runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/files-stalled.md
 
+      - alert: ColdTierFailing
+        expr: meshsync_cold_up == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its cold tier for {{ $labels.space }}"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/cold-tier-failing.md
+
+      - alert: ColdTierDamaged
+        expr: meshsync_cold_damaged_files > 0
+        for: 15m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has lost files of {{ $labels.space }} in its cold tier"
+          runbook_url: file:///usr/share/doc/meshnode/docs/runbooks/cold-tier-damaged.md
+
       - alert: FolderBlocked
         expr: |
           meshsync_folder_failed + meshsync_folder_held_deletions + meshsync_folder_problems > 0

@@ -384,6 +384,30 @@ tests:
     promql_expr_test:
       - {eval_time: 60m, expr: *ever}
 
+  - name: the bucket is down
+    interval: 1m
+    input_series:
+      - series: 'meshsync_cold_up{space="s"}'
+        values: 0x19 1x5
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ColdTierFailing"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
+  - name: objects are lost
+    interval: 1m
+    input_series:
+      - series: 'meshsync_cold_damaged_files{space="s"}'
+        values: 3x19 0x5
+    promql_expr_test:
+      - {eval_time: 14m, expr: *firing}
+      - eval_time: 15m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="ColdTierDamaged"}', value: 1}]
+      - {eval_time: 20m, expr: *firing}
+
   - name: deletions are held
     interval: 1m
     input_series:

@@ -161,6 +161,7 @@ enum cli_option {
     CLI_OPT_REPLACED,
     CLI_OPT_CONTENT_PATH,
     CLI_OPT_CONTENT_MAX,
+    CLI_OPT_COLD_TIER,
     CLI_OPT_SPACE,
     CLI_OPT_KIND,
     CLI_OPT_WHO,
@@ -257,8 +258,9 @@ enum cli_flag {
     CLI_FILE_0 = 64,        /* The first argument is a file name. */
     CLI_FILE_1 = 128,       /* The second argument is a file name. */
     CLI_LONG_RUNNING = 256, /* May run indefinitely. */
-    CLI_PRINTS = 512        /* The command's only purpose is to print a result, so it fails if its
+    CLI_PRINTS = 512,       /* The command's only purpose is to print a result, so it fails if its
                                output cannot be written. */
+    CLI_CONTENTS = 1024     /* May read or erase stored files, so it needs the cold tier. */
 };
 
 struct json_t;
@@ -306,6 +308,7 @@ struct cli_context {
     meshsync_space *space; /* The space that the handler looked up, or NULL. */
     struct daemon *daemon; /* NULL unless the command runs inside 'meshnode run'. */
     struct guest *guest;   /* NULL unless 'run' works for another command; see daemon/guest.h. */
+    struct bucket *bucket; /* The cold tier that this command attached to `node`, or NULL. */
     const char *dir;       /* Data directory. */
     char *warnings;        /* JSON warnings deferred until cli_warn_end(), or NULL. */
     uint64_t started_ms;   /* Monotonic start time of the running node, or 0 if none is running. */
@@ -441,6 +444,11 @@ const char *cli_owner_name(const struct cli_context *ctx, char out[64]);
 int cli_reach_owner(struct cli_context *ctx);
 /* Like cli_reach_owner(), but leaves a failure to the caller. */
 meshsync_status cli_try_owner(struct cli_context *ctx, meshsync_error *error);
+/* Reopens a read-only node as its owner, with its cold tier. All handles become invalid. Returns an
+ * exit code. */
+int cli_reach_cold_tier(struct cli_context *ctx);
+/* Closes ctx->node, and then its cold tier. */
+meshsync_status cli_close_node(struct cli_context *ctx);
 
 /* Runs the command in this process, once ctx->node has been set up. Returns the exit code. */
 int cli_run(struct cli_context *ctx);

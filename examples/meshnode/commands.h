@@ -126,6 +126,7 @@ int cmd_content_verify(struct cli_context *ctx, int argc, char **argv);
 int cmd_content_pin(struct cli_context *ctx, int argc, char **argv);
 int cmd_content_unpin(struct cli_context *ctx, int argc, char **argv);
 int cmd_content_clean(struct cli_context *ctx, int argc, char **argv);
+int cmd_content_flush(struct cli_context *ctx, int argc, char **argv);
 
 /* Tags. */
 int cmd_tag(struct cli_context *ctx, int argc, char **argv);

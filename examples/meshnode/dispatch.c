@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "audit/audit.h"
+#include "bucket/bucket.h"
+#include "cold/tier.h"
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "connect/letters_erase.h"
@@ -94,6 +96,9 @@ static bool dispatch_has_file(const struct cli_context *ctx, const char *name)
 
 static bool dispatch_reads(const struct cli_context *ctx)
 {
+    if (cold_tier_is_needed(ctx)) {
+        return false; /* Only the owner has the tier. */
+    }
     if (ctx->command->handler == cmd_bundle_create) { /* Folders first commit their changes. */
         meshsync_key_info key = {.size = sizeof key};
         if (cli_given(&ctx->args, CLI_OPT_ENCRYPT) &&
@@ -169,7 +174,8 @@ int cli_reach_owner(struct cli_context *ctx)
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
-static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, meshsync_error *error)
+static meshsync_status dispatch_try_open(struct cli_context *ctx, bool reads, int create,
+                                         meshsync_error *error)
 {
     const char *content_path = cli_text(&ctx->args, CLI_OPT_CONTENT_PATH);
     struct home_buffer expanded;
@@ -177,7 +183,7 @@ static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, me
     cli_node_options(ctx, &options);
     options.create = create;
     options.content_path = content_path != NULL ? home_path(content_path, &expanded) : NULL;
-    options.mode = dispatch_reads(ctx) ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
+    options.mode = reads ? MESHSYNC_MODE_READ : MESHSYNC_MODE_WRITE;
     options.busy_wait_ms = DISPATCH_SLICE_MS;
     options.snapshot_ms_max = DISPATCH_SNAPSHOT_MS_MAX;
     return create != 0 ? creation_open(ctx, &options, error)
@@ -187,9 +193,10 @@ static meshsync_status dispatch_try_open(struct cli_context *ctx, int create, me
 /* Opens the store, and creates it if the command has CLI_CREATES. */
 static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *error)
 {
-    meshsync_status status = dispatch_try_open(ctx, 0, error);
+    const bool reads = dispatch_reads(ctx);
+    meshsync_status status = dispatch_try_open(ctx, reads, 0, error);
     if (status == MESHSYNC_E_NOT_FOUND && (ctx->command->flags & CLI_CREATES) != 0) {
-        status = dispatch_try_open(ctx, cli_given(&ctx->args, CLI_OPT_ANYWAY) ? 2 : 1, error);
+        status = dispatch_try_open(ctx, reads, cli_given(&ctx->args, CLI_OPT_ANYWAY) ? 2 : 1, error);
     }
     return status;
 }
@@ -205,16 +212,26 @@ static void dispatch_warn_of_loss(struct cli_context *ctx)
     }
 }
 
+meshsync_status cli_close_node(struct cli_context *ctx)
+{
+    const meshsync_status status = meshsync_node_close(ctx->node);
+    bucket_close(ctx->bucket);
+    ctx->node = NULL;
+    ctx->space = NULL;
+    ctx->bucket = NULL;
+    return status;
+}
+
 static int dispatch_on_store(struct cli_context *ctx)
 {
     dispatch_warn_of_loss(ctx);
-    int code = cli_run(ctx);
+    int code = !ctx->beside && cold_tier_is_needed(ctx) ? cold_tier_attach(ctx) : CLI_EXIT_DONE;
+    code = code == CLI_EXIT_DONE ? cli_run(ctx) : code;
     audit_direct(ctx, code);
     if (ctx->node != NULL && !dispatch_reads(ctx) && code == CLI_EXIT_DONE) {
         letters_erase(ctx); /* A sync or a bundle may have brought an erasure. */
     }
-    meshsync_status status = meshsync_node_close(ctx->node);
-    ctx->node = NULL;
+    const meshsync_status status = cli_close_node(ctx);
     return code != CLI_EXIT_DONE || status == MESHSYNC_OK ? code : cli_error(ctx, status, NULL);
 }
 
@@ -243,6 +260,19 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
                         ctx->owner.pid != 0 ? cli_owner_name(ctx, owner) : "that process");
     }
     return cli_error_open(ctx, status, error);
+}
+
+int cli_reach_cold_tier(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const uint64_t begin_ms = monotonic_ms();
+    meshsync_status status = MESHSYNC_OK;
+    (void)cli_close_node(ctx); /* Nothing was written. */
+    do {
+        status = dispatch_try_open(ctx, false, 0, &error);
+    } while (status == MESHSYNC_E_STORE_LOCKED && monotonic_ms() - begin_ms < CLI_BUSY_MS_MAX);
+    return status == MESHSYNC_OK ? cold_tier_attach(ctx)
+                                 : dispatch_open_failed(ctx, status, &error);
 }
 
 static int dispatch_on_copy(struct cli_context *ctx)

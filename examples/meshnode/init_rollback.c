@@ -13,11 +13,11 @@
  * lock is removed after the other files, so that no other writer can open the node meanwhile. Bit i
  * of ctx->absent corresponds to entry i. */
 static const char *const creation_files[] = {"data.mdb",     "journal",       "journal.encrypted",
-                                             "lock.mdb",     "addresses.txt", "content.limit",
+                                             "lock.mdb",     "addresses.txt", "content.limit", "cold.url",
                                              "identity.key", "writer.lock",   "."};
 enum {
     CREATION_STORE = 0,
-    CREATION_KEY = 6,
+    CREATION_KEY = 7,
     CREATION_FOLDER = sizeof creation_files / sizeof creation_files[0] - 1
 };
 

@@ -6,6 +6,7 @@
 
 #include "admission_warnings.h"
 #include "base/byte_size.h"
+#include "cold/tier.h"
 #include "commands.h"
 #include "secret/unlock.h"
 #include "streams.h"
@@ -158,7 +159,7 @@ static const struct rule rules[] = {
 
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT_PATH, CLI_OPT_IGNORE), 0, 0, rule_empty,
      "is empty: give a value"},
-    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT_PATH), 0, 0, rule_node_in_use,
+    {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_CONTENT_PATH, CLI_OPT_COLD_TIER), 0, 0, rule_node_in_use,
      "cannot be set while the node is in use: stop it first"},
     {RULE_REFUSE, CLI_OPTIONS(CLI_OPT_VERBOSE), CLI_OPTIONS(CLI_OPT_LOG_LEVEL), 0, NULL,
      "cannot be combined with --log-level: give one of them"},
@@ -309,7 +310,7 @@ static bool rules_both_ignored(const struct cli_context *ctx, const struct cli_u
 static const char *rules_shown(enum cli_option option, const char *text)
 {
     return option == CLI_OPT_SECRET_COMMAND || option == CLI_OPT_NEW_SECRET_COMMAND ||
-                   option == CLI_OPT_PROXY
+                   option == CLI_OPT_PROXY || option == CLI_OPT_COLD_TIER
                ? "..."
                : text;
 }
@@ -325,7 +326,8 @@ int cli_check(struct cli_context *ctx)
                              rules_shown(use->option, use->text));
         }
     }
-    return rules_apply(ctx, RULE_REFUSE);
+    const int code = rules_apply(ctx, RULE_REFUSE);
+    return code == CLI_EXIT_DONE ? cold_tier_check(ctx) : code;
 }
 
 void cli_warn_of_useless(struct cli_context *ctx)

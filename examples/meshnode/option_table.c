@@ -292,6 +292,9 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_CONTENT_MAX] =
         {"content-bytes-max", "BYTES",
          "disk space for each space's files; remembered (at first: half of the free space)", 0},
+    [CLI_OPT_COLD_TIER] = {"cold-tier", "URL|off",
+                           "keep files in s3://BUCKET/PREFIX, with the disk as a cache; remembered",
+                           0},
     [CLI_OPT_FORCE_RULES] = {"force", NULL, "set the rules even if they hide existing rows", 0},
     [CLI_OPT_ONLY_COLUMNS] = {"columns", "NAME,...", "only these columns", 0},
     [CLI_OPT_PUBLISH] = {"publish", "SPACE/COLLECTION/KEY", "store the profile under this key", 0},

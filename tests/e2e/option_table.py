@@ -50,6 +50,8 @@ ARCHIVED = Option(shown_by="tests/e2e/test_bundle_files.py")
 FETCHING = {"timeout": replace(SECONDS, shown_by=FILES), "verbose": PROGRESS}
 FOLDER = {"collection": Option("a", "b", "", shown_by=FILES)}
 CONTENT_PATH = Option("disk", "other", "", shown_by=FILES)
+COLD = "tests/cold/test_hub.py"
+COLD_TIER = Option("off", "s3://lake/x?endpoint=http://127.0.0.1:1", "lake", shown_by=COLD)
 SAVING = {"at": AT, "file": Option("out", "other", "missing/out", shown_by=FILES), **FETCHING}
 
 
@@ -117,6 +119,7 @@ COMMANDS = {
                              "ui": Option(shown_by="tests/e2e/test_ui.py")}),
     "ui": Command("ui"),
     "init": Command("init", {"anyway": Option(base="init -d lost"), "content-path": CONTENT_PATH,
+                             "cold-tier": COLD_TIER,
                              **creating("init")}),
     "key status": Command("key status"),
     "key protect": Command("key protect", {
@@ -171,6 +174,7 @@ COMMANDS = {
         "audit": Option("off", "on", "maybe", shown_by="tests/e2e/test_small_devices.py"),
         "audit-max": Option("2MB", "3MB", "1", shown_by=AUDIT + " audit_max"),
         "content-bytes-max": Option("2MB", "3MB", "1", shown_by=FILES),
+        "cold-tier": COLD_TIER,
         "rate": rate(CLI), "day-bytes": rate(CLI),
         "peer-rate": rate("tests/e2e/test_options.py"),
         "burst": replace(rate("tests/e2e/test_options.py"), needs="--rate 1MB"),
@@ -408,6 +412,7 @@ COMMANDS = {
     "content unpin": Command("content unpin s p"),
     "content verify": Command("content verify s", {"verbose": PROGRESS}),
     "content clean": Command("content clean s", {"cache": ON_FILES, "replaced": ON_FILES}),
+    "content flush": Command("content flush s", FETCHING),
     "wait": Command("wait s", {
         "content": ON_FILES, "verbose": PROGRESS,
         "version": Option("{foreign}", "{version}", "!", base="wait s --timeout 0"),

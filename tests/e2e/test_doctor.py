@@ -198,7 +198,7 @@ def documented(checks):
                                  __file__, "tests/operate/test_diagnosis.py",
                                  "tests/connect/test_engine.py", "tests/e2e/test_store_health.py",
                                  "tests/e2e/test_relayed_spaces.py", "tests/e2e/test_health.py",
-                                 "tests/connect/test_ownership.py",
+                                 "tests/connect/test_ownership.py", "tests/cold/test_hub.py",
                                  "bindings/python/tests/test_local_program.py",
                                  "tests/e2e/test_mailboxes.py", "tests/e2e/test_rotation.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")

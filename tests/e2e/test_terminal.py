@@ -121,6 +121,7 @@ def cases(world):
         "content unpin": [Case(SPACE, EVIL)],
         "content verify": [quiet(SPACE)],
         "content clean": [quiet(SPACE)],
+        "content flush": [quiet(SPACE)],
         "folder add": [Case(SPACE, FILES)],
         "folder sync": [Case(SPACE)],
         "folder release": [quiet(SPACE)],

@@ -28,6 +28,7 @@ LINES = {
     "branch": "s r copy", "space caught-up": "s",
     "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
+    "content flush": "s",
     "content pin": "s p files", "folder sync": "f", "folder get": "f", "folder restore": "f"}
 INPUT = {"txn": '{"op":"put","collection":"r","key":"k2","value":1}\n',
          "import": '{"key":"k2","value":1}\n'}

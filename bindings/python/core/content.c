@@ -5,9 +5,6 @@
 #include "secret.h"
 
 #include <string.h>
-#include <unistd.h>
-
-#include <meshsync/spool.h>
 
 /* A library call that runs without the GIL. */
 struct call {
@@ -549,6 +546,33 @@ static PyObject *content_status(PyObject *module, PyObject *args)
         PyUnicode_DecodeFSDefault(found.directory));
 }
 
+/* Returns the members of ColdStatus, with the state as a number. */
+static PyObject *content_cold_status(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    meshsync_cold_status found = {.size = sizeof found};
+    (void)module;
+    if (!PyArg_ParseTuple(args, "O!", core.space, &call.space) ||
+        !CALL(call, meshsync_cold_get_status(call.space->handle, &found, &call.error))) {
+        return NULL;
+    }
+    return Py_BuildValue(
+        "iNKKKKKKKKN", (int)found.state, PyUnicode_DecodeFSDefault(found.error.message),
+        (unsigned long long)found.count, (unsigned long long)found.bytes,
+        (unsigned long long)found.pending_count, (unsigned long long)found.pending_bytes,
+        (unsigned long long)found.damaged_count, (unsigned long long)found.unreferenced_count,
+        (unsigned long long)found.object_count, (unsigned long long)found.object_bytes,
+        PyBool_FromLong(found.erasure_pending));
+}
+
+static PyObject *content_cold_flush(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    (void)module;
+    return none_if(PyArg_ParseTuple(args, "O!O&", core.space, &call.space, options_from, &call) &&
+                   CALL(call, meshsync_cold_flush(call.space->handle, &call.options, &call.error)));
+}
+
 /* Returns the members of ContentPeer, or None past the last peer. */
 static PyObject *content_peer_at(PyObject *module, PyObject *args)
 {
@@ -569,87 +593,6 @@ static PyObject *content_peer_at(PyObject *module, PyObject *args)
         PyBool_FromLong(peer.wants_all), (unsigned long long)peer.missing_count,
         (unsigned long long)peer.missing_bytes, (unsigned long long)peer.received_bytes,
         (unsigned long long)peer.sent_bytes);
-}
-
-/* syncfs(fd): the system call, which the os module lacks. */
-static PyObject *content_syncfs(PyObject *module, PyObject *args)
-{
-    int fd = -1;
-    (void)module;
-    if (!PyArg_ParseTuple(args, "i", &fd)) {
-        return NULL;
-    }
-    PyThreadState *state = PyEval_SaveThread();
-    const int failed = syncfs(fd);
-    PyEval_RestoreThread(state);
-    return failed != 0 ? PyErr_SetFromErrno(PyExc_OSError) : Py_NewRef(Py_None);
-}
-
-/* is_plain(folder): true if it holds a node that is not encrypted. */
-static PyObject *content_is_plain(PyObject *module, PyObject *folder)
-{
-    meshsync_key_info info = {.size = sizeof info};
-    const char *path = PyBytes_AsString(folder);
-    (void)module;
-    return path != NULL ? PyBool_FromLong(meshsync_key_inspect(path, &info, NULL) == MESHSYNC_OK &&
-                                          !info.is_encrypted && !info.is_converting)
-                        : NULL;
-}
-
-/* The arguments are (fd, key, offset, buffer). */
-static PyObject *spool_call(PyObject *args, bool writes)
-{
-    int fd = -1;
-    const char *data = NULL;
-    Py_ssize_t len = 0;
-    unsigned long long at = 0;
-    Py_buffer view;
-    meshsync_error error;
-    if (!PyArg_ParseTuple(args, writes ? "iy#Ky*" : "iy#Kw*", &fd, &data, &len, &at, &view)) {
-        return NULL;
-    }
-    const meshsync_bytes key = {(const uint8_t *)data, (size_t)len};
-    const meshsync_bytes bytes = {view.buf, (size_t)view.len};
-    PyThreadState *state = PyEval_SaveThread();
-    const meshsync_status status =
-        writes ? meshsync_spool_write(fd, key, at, bytes, &error)
-               : meshsync_spool_read(fd, key, at, view.buf, bytes.len, &error);
-    PyEval_RestoreThread(state);
-    PyBuffer_Release(&view);
-    return status == MESHSYNC_OK ? Py_NewRef(Py_None) : core_raise(status, &error);
-}
-
-static PyObject *local_read(PyObject *module, PyObject *args)
-{
-    const char *path = NULL;
-    unsigned long long at = 0;
-    size_t got = 0;
-    Py_buffer view;
-    meshsync_error error;
-    (void)module;
-    if (!PyArg_ParseTuple(args, "yKw*", &path, &at, &view)) {
-        return NULL;
-    }
-    PyThreadState *state = PyEval_SaveThread();
-    const meshsync_status status =
-        meshsync_local_read(path, at, view.buf, (size_t)view.len, &got, &error);
-    PyEval_RestoreThread(state);
-    PyBuffer_Release(&view);
-    errno = status == MESHSYNC_OK ? 0 : error.system_errno;
-    return status == MESHSYNC_OK ? PyLong_FromSize_t(got)
-                                 : PyErr_SetFromErrnoWithFilename(PyExc_OSError, path);
-}
-
-static PyObject *spool_read(PyObject *module, PyObject *args)
-{
-    (void)module;
-    return spool_call(args, false);
-}
-
-static PyObject *spool_write(PyObject *module, PyObject *args)
-{
-    (void)module;
-    return spool_call(args, true);
 }
 
 /* ---- Bundles and backups ---- */
@@ -780,12 +723,9 @@ static PyMethodDef content_methods[] = {
     {"content_rule_at", content_rule_at, METH_VARARGS, NULL},
     {"content_check", content_check, METH_VARARGS, NULL},
     {"content_status", content_status, METH_VARARGS, NULL},
+    {"cold_status", content_cold_status, METH_VARARGS, NULL},
+    {"cold_flush", content_cold_flush, METH_VARARGS, NULL},
     {"content_peer_at", content_peer_at, METH_VARARGS, NULL},
-    {"is_plain", content_is_plain, METH_O, NULL},
-    {"local_read", local_read, METH_VARARGS, NULL},
-    {"spool_read", spool_read, METH_VARARGS, NULL},
-    {"spool_write", spool_write, METH_VARARGS, NULL},
-    {"syncfs", content_syncfs, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };
 

@@ -18,7 +18,16 @@ from ._branch import Branch, Merged
 from ._columns import Columns
 from ._compaction import Compacted
 from ._conflicts import Contested, Written
-from ._contents import Availability, ContentPeer, ContentReport, Contents, ContentStatus, Pin, Rule
+from ._contents import (
+    Availability,
+    ColdStatus,
+    ContentPeer,
+    ContentReport,
+    Contents,
+    ContentStatus,
+    Pin,
+    Rule,
+)
 from ._counters_sets_maps import Elements, Fields
 from ._diff import Difference
 from ._encryption import Protection, encrypt, protect, protection, unprotect
@@ -86,7 +95,8 @@ __version__ = _core.version
 
 __all__ = [
     "Access", "ArgumentWarning", "Availability", "BackupReport", "Branch", "Budget", "BundleReport",
-    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed", "ColumnDrift", "ColumnProfile",
+    "Busy", "ByColumn", "CatchUp", "Change", "ClockWrong", "Closed", "ColdStatus", "ColumnDrift",
+    "ColumnProfile",
     "ColumnBatches", "Columns", "Compacted", "Conflict", "Content", "ContentPeer", "ContentReport",
     "ContentStatus", "Contents", "Contested", "Corrupt", "Counters", "Decision", "Dependent",
     "Difference", "DiskFull", "DriftReport", "Elements", "Entry", "Erased", "Error", "Event",

@@ -22,6 +22,8 @@ from ._values import Content
 Want = Literal["all", "ask", "none"]
 LocalPath = str | os.PathLike[str]
 _WANTS: tuple[Want, ...] = ("all", "ask", "none")
+ColdState = Literal["none", "detached", "starting", "ready", "failing"]
+_COLD_STATES: tuple[ColdState, ...] = ("none", "detached", "starting", "ready", "failing")
 _HOLDINGS = {1: "part", 2: "retained", 3: "cached"}
 # How far prefetching runs ahead of a reader. An abandoned loop wastes at most this much.
 _AHEAD_FILES_MAX = 4096
@@ -74,6 +76,25 @@ class ContentStatus(NamedTuple):
     reason: str
     """Why the missing contents are not arriving, or ""."""
     directory: str
+
+
+class ColdStatus(NamedTuple):
+    """The cold tier of a space on this node."""
+
+    state: ColdState
+    """It is "detached" if the space has used a tier, but the node's owner has not attached it."""
+    reason: str
+    """Why the tier is failing or detached, or ""."""
+    files: int
+    size: int
+    pending_files: int
+    pending_bytes: int
+    damaged_files: int
+    unreferenced_files: int
+    """The number of contents in the tier to which this node has seen no reference."""
+    objects: int
+    object_bytes: int
+    erasure_pending: bool
 
 
 class ContentPeer(NamedTuple):
@@ -324,6 +345,19 @@ class Contents:
     def status(self) -> ContentStatus:
         """Return what is stored and missing, and how many bytes have been transferred."""
         return ContentStatus(*_core.content_status(self._space))
+
+    def cold_status(self) -> ColdStatus:
+        """Return the state of the node's cold tier, without contacting it."""
+        state, *rest = _core.cold_status(self._space)
+        return ColdStatus(_COLD_STATES[state], *rest)
+
+    def flush(self, *, timeout: float | None = None, progress: Reporter = False) -> None:
+        """Wait until the cold tier has each complete file that this node keeps, and no erased one.
+
+        Only `meshnode run --cold-tier` attaches a tier, so open that node with client=True.
+        """
+        with Meter(timeout, progress) as meter:
+            _core.cold_flush(self._space, meter.options())
 
     def peers(self) -> list[ContentPeer]:
         """Return what each connected peer lacks."""

@@ -37,6 +37,11 @@ encryption:
   convert: false # Encrypt existing volumes. Otherwise a pod refuses an unencrypted volume.
   cost: low # default (256 MiB at each start), low (64 MiB), or minimal for a random secret.
 
+# Keep each pod's files in a bucket. See docs/guides/cold-tier.md.
+coldTier:
+  url: "" # s3://BUCKET/PREFIX, with any settings in its query.
+  existingSecret: "" # A Secret that holds an AWS credentials file under the key "credentials".
+
 http:
   enabled: false
   tokenSecret: "" # A Secret that holds a bearer token under the key "token".

@@ -6,6 +6,18 @@
 #include <string.h>
 #include <time.h>
 
+meshsync_status local_find(meshsync_node *node, const char *name, meshsync_space **space)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; (status = meshsync_local_at(node, i, space)) == MESHSYNC_OK; i++) {
+        if (strcmp(meshsync_space_name(*space), name) == 0) {
+            return MESHSYNC_OK;
+        }
+    }
+    *space = NULL;
+    return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+}
+
 meshsync_status local_ensure(meshsync_node *node, const char *name, const char *collection,
                              meshsync_space **space, meshsync_error *error)
 {

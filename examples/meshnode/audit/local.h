@@ -5,6 +5,8 @@
 
 #include "cli.h"
 
+/* Returns E_NOT_FOUND if the node has no such local space. */
+meshsync_status local_find(meshsync_node *node, const char *name, meshsync_space **space);
 /* Gets a local space with a register collection, and creates whichever is missing. */
 meshsync_status local_ensure(meshsync_node *node, const char *name, const char *collection,
                              meshsync_space **space, meshsync_error *error);

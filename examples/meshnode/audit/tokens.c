@@ -141,16 +141,13 @@ static meshsync_status tokens_space(meshsync_node *node, meshsync_space **space)
     meshsync_status status = MESHSYNC_OK;
     (void)pthread_mutex_lock(&shared.lock);
     *space = shared.node == node ? shared.space : NULL;
-    for (uint32_t i = 0; *space == NULL && status == MESHSYNC_OK; i++) {
-        status = meshsync_local_at(node, i, space);
-        if (status == MESHSYNC_OK && strcmp(meshsync_space_name(*space), TOKENS_SPACE) != 0) {
-            *space = NULL;
-        }
+    if (*space == NULL) {
+        status = local_find(node, TOKENS_SPACE, space);
     }
     shared.node = node;
     shared.space = *space;
     (void)pthread_mutex_unlock(&shared.lock);
-    return status == MESHSYNC_E_END ? MESHSYNC_E_NOT_FOUND : status;
+    return status;
 }
 
 static meshsync_status token_find(meshsync_node *node, meshsync_bytes hash, struct token *token)

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cold/tier.h"
 #include "commands.h"
 #include "home_paths.h"
 #include "init_rollback.h"
@@ -38,6 +39,7 @@ int cmd_init(struct cli_context *ctx, int argc, char **argv)
     (void)argv;
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
     int code = read_node_id(ctx, id);
+    code = code == CLI_EXIT_DONE ? cold_tier_set(ctx) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }

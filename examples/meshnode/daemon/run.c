@@ -13,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cold/tier.h"
 #include "commands.h"
 #include "commands/rotation.h"
 #include "config/reload.h"
@@ -98,8 +99,10 @@ static int run_open(struct cli_context *ctx, const sigset_t *signals)
     options.log = log_from_library;
     options.busy_wait_ms = ctx->guest == NULL ? CLI_BUSY_MS_MAX : 0;
     options.snapshot_ms_max = RUN_SNAPSHOT_MS_MAX;
-    const int code = node_options_read(ctx, &options);
-    return code == CLI_EXIT_DONE ? run_open_node(ctx, &options, signals) : code;
+    int code = node_options_read(ctx, &options);
+    code = code == CLI_EXIT_DONE ? run_open_node(ctx, &options, signals) : code;
+    code = code == CLI_EXIT_DONE ? cold_tier_set(ctx) : code;
+    return code == CLI_EXIT_DONE ? cold_tier_attach(ctx) : code;
 }
 
 static int run_map_ports(struct cli_context *ctx)
@@ -511,8 +514,7 @@ static int run_node(struct cli_context *ctx, struct settings *first, const struc
         ctx->daemon = NULL;
     }
     const bool refused = code != CLI_EXIT_DONE && ctx->node != NULL && !ctx->running;
-    meshsync_status status = meshsync_node_close(ctx->node);
-    ctx->node = NULL;
+    const meshsync_status status = cli_close_node(ctx);
     if (refused) {
         run_addresses_restore(&saved);
     }

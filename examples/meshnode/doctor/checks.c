@@ -310,6 +310,7 @@ static void check_rules(struct probe *probe)
 void check_space(struct probe *probe)
 {
     check_store(probe);
+    check_cold_tier(probe);
     if (!check_admission(probe)) {
         return;
     }

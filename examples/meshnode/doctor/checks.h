@@ -19,5 +19,6 @@ bool check_mailboxes(struct report *report, meshsync_node *node, struct finding_
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
 void check_conflicts(struct probe *probe);
+void check_cold_tier(struct probe *probe);
 
 #endif

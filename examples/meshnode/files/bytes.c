@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "cold/location.h"
 #include "commands/read_snapshot.h"
 #include "commit.h"
 #include "files/links.h"
@@ -306,14 +307,17 @@ static int download_prepare(struct download *download, const meshsync_value *val
                         content_kind_name(about.kind));
     }
     download->now.total_bytes = about.bytes;
-    if (info.complete != 0 || ctx->running) {
+    if (info.local_bytes == info.bytes || ctx->running || ctx->bucket != NULL) {
         return CLI_EXIT_DONE;
     }
     meshsync_space *space = NULL;
-    const int code = cli_reach_owner(ctx);
-    return code != CLI_EXIT_DONE ? code
-           : ctx->running        ? find_space(ctx, ctx->args.argv[0], &space)
-                                 : progress_end(&download->progress, MESHSYNC_E_READ_ONLY, NULL);
+    int code = cli_reach_owner(ctx);
+    if (code == CLI_EXIT_DONE && !ctx->beside && cold_location_exists(ctx->dir)) {
+        code = cli_reach_cold_tier(ctx);
+    } else if (code == CLI_EXIT_DONE && !ctx->running) {
+        code = progress_end(&download->progress, MESHSYNC_E_READ_ONLY, NULL);
+    }
+    return code == CLI_EXIT_DONE ? find_space(ctx, ctx->args.argv[0], &space) : code;
 }
 
 int bytes_send(struct cli_context *ctx, const meshsync_value *value)

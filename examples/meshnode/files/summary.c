@@ -4,6 +4,7 @@
 
 #include <string.h>
 
+#include "cold/status.h"
 #include "files/folder.h"
 #include "values/values.h"
 
@@ -70,8 +71,9 @@ bool summary_of_space(struct cli_context *ctx, meshsync_space *space, json_t *ob
     } else if (status.bytes_max > 0 || status.count > 0 || status.missing_count > 0) {
         json_t *contents = json_object();
         io_text(&ctx->io, ctx->json ? "" : "  ");
-        good =
-            json_put(object, "contents", contents) && summary_of_contents(ctx, &status, contents);
+        good = json_put(object, "contents", contents) &&
+               summary_of_contents(ctx, &status, contents) &&
+               cold_summary(ctx, space, "  ", contents);
     }
     for (uint32_t i = 0; good && meshsync_folder_at(space, i, &folder, NULL) == MESHSYNC_OK; i++) {
         if (ctx->json) {

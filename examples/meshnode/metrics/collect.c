@@ -9,6 +9,8 @@
 #include <time.h>
 
 #include "audit/audit.h"
+#include "bucket/bucket.h"
+#include "cold/status.h"
 #include "commands/space_relay.h"
 #include "connect/service.h"
 #include "health/expiries.h"
@@ -308,12 +310,53 @@ static void collect_files(struct scrape *scrape, meshsync_space *space, const ch
     case MESHSYNC_STALL_NO_SOURCE: reason = "no_source"; break;
     case MESHSYNC_STALL_NO_SPACE: reason = "no_space"; break;
     case MESHSYNC_STALL_DAMAGED: reason = "damaged"; break;
+    case MESHSYNC_STALL_COLD_TIER: reason = "cold_tier"; break;
     case MESHSYNC_STALL_PAUSED:
     case MESHSYNC_STALL_METERED: reason = "paused"; break;
     default: return;
     }
     exposition_label(page, (struct labels){"space", name, "reason", reason});
     exposition_count(page, "files_stalled", 1, "1 while missing contents cannot be fetched");
+}
+
+static void collect_cold_tier(struct scrape *scrape, meshsync_space *space, const char *name)
+{
+    struct exposition *page = scrape->page;
+    meshsync_cold_status cold = {.size = sizeof cold};
+    if (!scrape_ok(scrape, meshsync_cold_get_status(space, &cold, NULL)) ||
+        !cold_is_in_use(&cold, scrape->daemon->dir)) {
+        return;
+    }
+    label_one(page, "space", name);
+    exposition_count(page, "cold_up",
+                     cold.state == MESHSYNC_COLD_READY || cold.state == MESHSYNC_COLD_STARTING,
+                     "1 unless the cold tier is failing or detached");
+    exposition_count(page, "cold_files", cold.count, "contents in the cold tier");
+    exposition_count(page, "cold_objects", cold.object_count, "objects in the cold tier");
+    exposition_count(page, "cold_object_bytes", cold.object_bytes, "size of those objects");
+    exposition_count(page, "cold_pending_files", cold.pending_count, "contents left to upload");
+    exposition_count(page, "cold_pending_bytes", cold.pending_bytes, "bytes left to upload");
+    exposition_count(page, "cold_damaged_files", cold.damaged_count,
+                     "contents with a damaged or missing object");
+    exposition_count(page, "cold_unreferenced_files", cold.unreferenced_count,
+                     "contents in the cold tier without a known reference");
+    exposition_count(page, "cold_erasure_pending", cold.erasure_pending != 0,
+                     "1 while the cold tier may hold erased bytes");
+    exposition_count(page, "cold_uploaded_bytes_total", cold.uploaded_bytes, "bytes uploaded");
+    exposition_count(page, "cold_downloaded_bytes_total", cold.downloaded_bytes,
+                     "bytes downloaded");
+    exposition_count(page, "cold_failures_total", cold.failures, "operations that failed");
+}
+
+static void collect_bucket(struct exposition *page, struct bucket *bucket)
+{
+    if (bucket != NULL) {
+        const struct bucket_counters counters = bucket_counters(bucket);
+        exposition_count(page, "cold_requests_total", counters.requests, "requests to the bucket");
+        exposition_count(page, "cold_retries_total", counters.retries, "repeated requests");
+        exposition_count(page, "cold_throttled_total", counters.throttled,
+                         "answers that asked the node to slow down");
+    }
 }
 
 static void collect_folders(struct scrape *scrape, meshsync_space *space, const char *name)
@@ -413,6 +456,7 @@ static void collect_space(struct scrape *scrape, meshsync_space *space)
     collect_peers(scrape, space, info.name);
     collect_space_relay(scrape, space, info.name);
     collect_files(scrape, space, info.name);
+    collect_cold_tier(scrape, space, info.name);
     collect_folders(scrape, space, info.name);
 }
 
@@ -485,6 +529,7 @@ void metrics_collect(struct daemon *daemon, struct latency *latency, struct expo
     collect_members(&scrape);
     collect_connectors(page);
     collect_mailboxes(&scrape);
+    collect_bucket(page, daemon->run->bucket);
     for (uint32_t i = 0; scrape_ok(&scrape, meshsync_space_at(daemon->node, i, &space)); i++) {
         collect_space(&scrape, space);
     }

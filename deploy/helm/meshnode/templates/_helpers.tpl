@@ -101,6 +101,9 @@ old_secret_file = /run/meshnode/previous-secret
 {{- fail "set encryption.existingSecret to the Secret that the nodes should use" }}
 {{- end }}
 {{- end }}
+{{- with (.Values.coldTier | default dict).url }}
+{{ include "meshnode.setting" (list "cold_tier" .) }}
+{{- end }}
 {{- range $key, $value := .Values.node }}
 {{- if has $key (list "dir" "listen" "metrics" "http") }}
 {{- fail (printf "the chart sets node.%s itself; remove it from your values" $key) }}

@@ -1,5 +1,6 @@
 {{- $stop := .Values.stopSeconds | default 60 | int -}}
 {{- $account := .Values.serviceAccount | default dict -}}
+{{- $credentials := (.Values.coldTier | default dict).existingSecret -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -36,9 +37,12 @@ spec:
         - name: meshnode
           image: {{ printf "%s:%s" (required "set image.repository to where you pushed the result of 'make image'" .Values.image.repository) (.Values.image.tag | default .Chart.AppVersion) | quote }}
           imagePullPolicy: {{ quote .Values.image.pullPolicy }}
-          {{- with .Values.extraEnv }}
+          {{- if or $credentials .Values.extraEnv }}
           env:
-            {{- range . }}
+            {{- if $credentials }}
+            - {name: AWS_SHARED_CREDENTIALS_FILE, value: /run/meshnode/s3.credentials}
+            {{- end }}
+            {{- range .Values.extraEnv }}
             - {{ merge (include "meshnode.strings" (pick . "name" "value") | fromJson) (omit . "name" "value") | toJson }}
             {{- end }}
           {{- end }}
@@ -122,6 +126,11 @@ spec:
                   items: [{key: secret, path: {{ $path }}}]
               {{- end }}
               {{- end }}
+              {{- end }}
+              {{- with $credentials }}
+              - secret:
+                  name: {{ quote . }}
+                  items: [{key: credentials, path: s3.credentials}]
               {{- end }}
               {{- if .Values.http.enabled }}
               - secret:

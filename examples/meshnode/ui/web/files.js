@@ -7,7 +7,7 @@ import {
   badge, card, command, empty, figures, loaded, muted, notice, sentence, table, tag,
 } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
-/** @import {Contents, Folder, Page} from "./shapes.js" */
+/** @import {Cold, Contents, Folder, Page} from "./shapes.js" */
 
 /** The list of pending files has no paging, so a long one is not requested. */
 const PENDING_READ_MAX = 2000;
@@ -30,6 +30,16 @@ function incoming(page, { missing, missing_bytes: left, bytes_per_s: rate, reaso
       progress("Incoming files", transfer.bytes - left, left),
       muted(`${size(left)} of ${count(missing, "file")} left`,
         !reason && rate > 0 && ` · ${size(rate)}/s · about ${span(1000 * left / rate)}`)));
+}
+
+/** @param {Cold} cold */
+function coldCard({ state, reason, count: stored, bytes, pending_bytes: pending, damaged }) {
+  return card("Cold tier", badge(reason ? "warn" : "good", state[0].toUpperCase() + state.slice(1)),
+    h("div.padded", {}, reason && notice("warn", "The bucket cannot be used.", sentence(reason)),
+      damaged > 0 && notice("bad", "Objects are damaged or missing.",
+        `This affects ${count(damaged, "file")}.`),
+      muted(`${size(bytes)} of ${count(stored, "file")} in the bucket`,
+        pending > 0 && ` · ${size(pending)} to upload`)));
 }
 
 /** @param {Folder} folder */
@@ -116,6 +126,7 @@ export function files(page) {
         ["Sent", size(contents.sent_bytes), "since the node started"],
       ]),
       incoming(page, contents),
+      contents.cold && coldCard(contents.cold),
       hasFolders && card("Folders", null, loaded(list, ([{ folders }]) =>
         h("ul.folders", {}, folders.map((folder) => folderItem(page, folder))))),
       peerCard(page),

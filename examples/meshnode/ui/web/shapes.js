@@ -27,7 +27,9 @@
  *
  * @typedef {{count: number, stored_bytes: number, bytes_max: number, missing: number,
  *   missing_bytes: number, received_bytes: number, sent_bytes: number, bytes_per_s: number,
- *   sources: number, reason: string}} Contents
+ *   sources: number, reason: string, cold?: Cold}} Contents
+ * @typedef {{state: string, reason: string, count: number, bytes: number, pending_bytes: number,
+ *   damaged: number}} Cold
  * @typedef {{collection: string, directory: Bytes, state: string, reason: string,
  *   receive_only: boolean, files: number, bytes: number, pending_files: number,
  *   pending_bytes: number, absent_files: number, conflicts: number, held_deletions: number,

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Sets, removes and attaches a node's cold tier. */
+#include "cold/tier.h"
+
+#include <string.h>
+
+#include "bucket/bucket.h"
+#include "cold/location.h"
+
+#define TIER_OFF "off"
+
+static meshsync_status tier_put(void *bucket, const char *name, meshsync_bytes bytes,
+                                meshsync_error *error)
+{
+    return bucket_put(bucket, name, bytes.data, bytes.len, error);
+}
+
+static meshsync_status tier_get(void *bucket, const char *name, uint64_t offset, void *buffer,
+                                size_t *len, meshsync_error *error)
+{
+    return bucket_get(bucket, name, offset, buffer, *len, len, error);
+}
+
+static meshsync_status tier_remove(void *bucket, const char *name, meshsync_error *error)
+{
+    return bucket_remove(bucket, name, error);
+}
+
+static meshsync_status tier_list(void *bucket, const char *prefix, meshsync_cold_listed_fn listed,
+                                 void *listing, meshsync_error *error)
+{
+    return bucket_list(bucket, prefix, listed, listing, error);
+}
+
+static void tier_cancel(void *bucket)
+{
+    bucket_cancel(bucket);
+}
+
+int cold_tier_check(struct cli_context *ctx)
+{
+    const char *url = cli_text(&ctx->args, CLI_OPT_COLD_TIER);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    struct bucket *bucket = NULL;
+    if (url == NULL || strcmp(url, TIER_OFF) == 0) {
+        return CLI_EXIT_DONE;
+    }
+    /* No message quotes the URL, which may hold a secret by mistake. */
+    if (!bucket_is_url(url) || strlen(url) >= COLD_URL_BYTES || strchr(url, '\n') != NULL) {
+        return cli_usage(ctx, "--cold-tier takes s3://BUCKET/PREFIX, or " TIER_OFF);
+    }
+    const meshsync_status status = bucket_open(url, &bucket, &error);
+    bucket_close(bucket);
+    return status == MESHSYNC_OK          ? CLI_EXIT_DONE
+           : status == MESHSYNC_E_INVALID ? cli_usage(ctx, "--cold-tier: %s", error.message)
+                                          : cli_error(ctx, status, &error);
+}
+
+/* Finds a space that has objects in the tier. Returns E_END if there is none. */
+static meshsync_status tier_find_user(meshsync_node *node, meshsync_space **space,
+                                      meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        meshsync_cold_status cold = {.size = sizeof cold};
+        status = meshsync_space_at(node, i, space);
+        status = status == MESHSYNC_OK ? meshsync_cold_get_status(*space, &cold, error) : status;
+        if (cold.object_count > 0 || cold.erasure_pending != 0) {
+            break;
+        }
+    }
+    return status;
+}
+
+int cold_tier_set(struct cli_context *ctx)
+{
+    const char *url = cli_text(&ctx->args, CLI_OPT_COLD_TIER);
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *user = NULL;
+    char old[COLD_URL_BYTES];
+    if (url == NULL) {
+        return CLI_EXIT_DONE;
+    }
+    const bool is_off = strcmp(url, TIER_OFF) == 0;
+    meshsync_status status = is_off ? tier_find_user(ctx->node, &user, &error) : MESHSYNC_E_END;
+    if (status == MESHSYNC_OK) {
+        return cli_fail(ctx, MESHSYNC_E_STATE,
+                        "the cold tier still has objects of space '%s'; empty it first, as "
+                        "docs/guides/cold-tier.md describes",
+                        meshsync_space_name(user));
+    }
+    (void)cold_location_read(ctx->dir, old, &(meshsync_error){0}); /* The option replaces it. */
+    if (status == MESHSYNC_E_END) {
+        status = cold_location_write(ctx->node, ctx->dir, is_off ? "" : url, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!is_off && old[0] != '\0' && strcmp(old, url) != 0) {
+        cli_warn(ctx, "the cold tier was %s; the new URL must lead to the same objects", old);
+    }
+    if (!is_off && !cold_backup_is_current(ctx->node, ctx->dir)) {
+        cli_warn(ctx, "only this node's key can read its cold tier; run 'meshnode backup FILE', "
+                      "and keep the file on another machine");
+    }
+    return CLI_EXIT_DONE;
+}
+
+bool cold_tier_is_needed(const struct cli_context *ctx)
+{
+    const uint32_t flags = ctx->command->flags;
+    return ((flags & CLI_CONTENTS) != 0 || cli_given(&ctx->args, CLI_OPT_CONTENT) ||
+            ((flags & CLI_WRITES) != 0 && cli_given(&ctx->args, CLI_OPT_FILE))) &&
+           cold_location_exists(ctx->dir);
+}
+
+int cold_tier_attach(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char url[COLD_URL_BYTES];
+    meshsync_status status = cold_location_read(ctx->dir, url, &error);
+    if (status == MESHSYNC_OK && url[0] != '\0') {
+        status = bucket_open(url, &ctx->bucket, &error);
+    }
+    if (ctx->bucket != NULL) {
+        const meshsync_cold_tier tier = {.size = sizeof tier,
+                                         .user = ctx->bucket,
+                                         .put = tier_put,
+                                         .get = tier_get,
+                                         .remove = tier_remove,
+                                         .list = tier_list,
+                                         .cancel = tier_cancel};
+        status = meshsync_cold_attach(ctx->node, &tier, &error);
+        /* A repair loses the store's copy of the URL. It is only a hint, so a full disk must not
+         * stop the command. */
+        (void)cold_location_write(ctx->node, ctx->dir, url, &(meshsync_error){0});
+    }
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+void cold_tier_after_backup(struct cli_context *ctx)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    if (cold_location_exists(ctx->dir) &&
+        cold_backup_note(ctx->node, ctx->dir, &error) != MESHSYNC_OK) {
+        cli_warn(ctx, "the backup is complete, but 'meshnode doctor' will not know of it: %s",
+                 error.message);
+    }
+}
+
+bool cold_tier_after_restore(struct cli_context *ctx, meshsync_node *node)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    char url[COLD_URL_BYTES];
+    meshsync_status status = cold_location_recall(node, url, &error);
+    if (url[0] != '\0') {
+        cli_warn(ctx,
+                 "the node kept its files in a cold tier; once the original node has stopped for "
+                 "good, get them back with \"meshnode init --cold-tier '%s'\"",
+                 url);
+        status = cold_backup_note(node, ctx->dir, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        cli_warn(ctx, "cannot restore the record of the cold tier: %s", error.message);
+    }
+    return url[0] != '\0';
+}
