@@ -344,7 +344,18 @@ def kills(**numbers):
 def lifecycle(seeds, *options):
     """Random sequences of features and events on real nodes, from the plan's seed on."""
     return script("lifecycle", "tests/lifecycle/test_lifecycle.py", f"--seeds={seeds}", *options,
-                  timeout_s=3600, targets=plain("meshnode", "python"))
+                  timeout_s=3600, targets=plain("meshnode", "drivers", "python"))
+
+
+def cold_hub(server):
+    return script(f"cold/test_hub {server}", "tests/cold/test_hub.py", python=tested_python(),
+                  env={"MESHSYNC_S3_SERVER": server}, targets=plain("meshnode", "drivers", "python"))
+
+
+def cold_guide(make):
+    return script("cold/test_guide", "tests/cold/test_guide.py", needs=[venv(make, "new")],
+                  python=os.path.abspath(f"{BUILD}/venv-new/bin/python"),
+                  targets=plain("meshnode", "drivers", "python"))
 
 
 def e2e_encrypted(names):
@@ -458,6 +469,7 @@ def compatibility(make):
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
     jobs += [with_release(f"{name}_with_release", "0.3") for name in ("dialects", "profiles")]
+    jobs.append(with_release("cold_with_release", "0.3", goals=["drivers"]))
     jobs.append(with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800))
     return jobs
 
@@ -713,6 +725,7 @@ def campaign(make):
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
             *bindings(), *connectors_sample(), *swarm(4, 900), *arm(),
+            cold_hub("Minio"), cold_guide(make),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
             # Seeds that the check has not reached.

@@ -26,6 +26,9 @@ from sequence import play
 from shell import Mismatch, Shell
 from world import World
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "support"))
+from s3_servers import Minio  # noqa: E402
+
 LOG_LINES = 8  # Of each node, after a failure.
 
 
@@ -97,8 +100,8 @@ def parse_arguments() -> argparse.Namespace:
     add("--verbose", action="store_true", help="print the commands of passing seeds too")
     add("--in-namespace", action="store_true", help=argparse.SUPPRESS)
     args = parser.parse_args()
-    if not all((args.build / name).exists() for name in ("meshnode", "python/meshsync")):
-        parser.error(f"{args.build} is incomplete; run 'make meshnode python'")
+    if not all((args.build / name).exists() for name in ("meshnode-s3", "python/meshsync")):
+        parser.error(f"{args.build} is incomplete; run 'make meshnode drivers python'")
     if args.seeds < 1 or args.jobs < 1:
         parser.error("--seeds and --jobs must be at least 1")
     return args
@@ -112,7 +115,8 @@ def main() -> int:
         args.keep.mkdir(parents=True, exist_ok=True)
     counts: Counter[tuple[str, str]] = Counter()
     failed = []
-    with ProcessPoolExecutor(min(args.jobs, args.seeds)) as pool:
+    with Minio() as server, ProcessPoolExecutor(min(args.jobs, args.seeds)) as pool:
+        os.environ.update(server.environment())  # For the cold tiers.
         seeds = {pool.submit(run_seed, seed, args): seed
                  for seed in range(args.seed, args.seed + args.seeds)}
         try:

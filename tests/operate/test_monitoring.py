@@ -159,10 +159,15 @@ def lasting_faults(place):
                       "unix:" + place.path("nobody")).one()["ticket"]
     start(hub)
     must(*mesh(place, "stranded"), "relay", "add", "s", ticket)
+    endpoint = url_of(hub)  # It is no S3 server.
+    os.environ.update(AWS_ACCESS_KEY_ID="key", AWS_SECRET_ACCESS_KEY="secret")
+    must(*mesh(place, "frozen", options=["--cold-tier", f"s3://lake/x?endpoint={endpoint}"]),
+         "put", "s", "c", "file", "--content", "--file", place.path("big"))
     return {("NodeDown", "dead"), ("Isolated", "alone"), ("ClockSkew", "ahead"),
             ("ClockSkew", "holding"), ("PeerStuck", "ahead"), ("Errors", "damaged"),
             ("FilesStalled", "cramped"), ("FolderBlocked", "source"), ("MailboxFull", "hub"),
-            ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge"), ("RelayFailed", "stranded")}
+            ("ConnectorStalled", "bridge"), ("DeadLetters", "bridge"), ("RelayFailed", "stranded"),
+            ("ColdTierFailing", "frozen")}
 
 
 def diverging_pair(place):

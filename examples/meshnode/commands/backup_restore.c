@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "audit/tokens.h"
+#include "cold/tier.h"
 #include "commands.h"
 #include "files/archive_report.h"
 #include "print.h"
@@ -50,6 +51,7 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     const uint64_t size = name == argv[0] ? (uint64_t)about.st_size : streams.out_bytes;
     char bytes[32];
     backup_warn_of_rules(ctx);
+    cold_tier_after_backup(ctx);
     archive_warn(ctx, info.files_omitted, "left out; add --content to include the bytes of files");
     archive_warn(
         ctx, info.files_missing,
@@ -73,8 +75,9 @@ int cmd_backup(struct cli_context *ctx, int argc, char **argv)
     return archive_print_json(ctx, &info, line);
 }
 
-/* A token that was revoked after the backup is valid again. */
-static void restore_warn_of_tokens(struct cli_context *ctx)
+/* Warns of the local state that has returned, such as a token that was revoked after the backup.
+ * Returns true if the node had a cold tier. */
+static bool restore_warn_of_state(struct cli_context *ctx)
 {
     meshsync_options options;
     meshsync_node *node = NULL;
@@ -88,7 +91,9 @@ static void restore_warn_of_tokens(struct cli_context *ctx)
                       "since; check them with 'meshnode token list'");
     }
     free(tokens);
+    const bool had_tier = node != NULL && cold_tier_after_restore(ctx, node);
     (void)meshsync_node_close(node); /* Nothing was written. */
+    return had_tier;
 }
 
 int cmd_restore(struct cli_context *ctx, int argc, char **argv)
@@ -110,7 +115,7 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    restore_warn_of_tokens(ctx);
+    const bool had_tier = restore_warn_of_state(ctx);
     (void)unlock_check(ctx); /* Warns if a secret was given for a plain backup. */
     if (meshsync_known_peers_with(&target, &peers, NULL) == MESHSYNC_OK && peers == 0) {
         cli_warn(ctx,
@@ -126,7 +131,7 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
             "folder add' resumes each");
     }
     archive_warn(ctx, info.files_omitted + info.files_missing,
-                 "not in the backup; run the node to fetch those that it wants from its peers");
+                 had_tier ? "not in the backup; they return from the cold tier or from peers" : "not in the backup; run the node to fetch those that it wants from its peers");
     if (ctx->json) {
         return archive_print_json(
             ctx, &info, json_pack("{s:o}", "path", json_of_bytes(meshsync_bytes_of(ctx->dir))));

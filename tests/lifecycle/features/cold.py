@@ -1,0 +1,53 @@
+# SPDX-License-Identifier: Apache-2.0
+"""A cold tier on about half of the devices. Its check drops their local copies, so that the later
+features read their files from the bucket. It makes no random choice."""
+
+import os
+import urllib.parse
+import zlib
+
+from device import Device
+from feature import Feature
+from s3_servers import Client
+from shell import expect
+
+
+class Cold(Feature):
+    weight = 0
+
+    def set_up(self, founder: Device) -> None:
+        port = urllib.parse.urlsplit(os.environ["AWS_ENDPOINT_URL"]).port
+        self.bucket = Client(port or 0, "bucket")
+        for device in filter(self.has_state, self.world.devices):
+            was_running = bool(device.process)
+            device.stop()
+            self.attach(device)
+            if was_running:
+                self.world.start(device)
+
+    def has_state(self, device: Device) -> bool:
+        return zlib.crc32(f"{self.world.seed} {device}".encode()) % 5 < 3
+
+    def prefix(self, device: Device) -> str:
+        return f"{self.world.seed}/{device}/"
+
+    def attach(self, device: Device) -> None:
+        device.cli(f"init --cold-tier s3://bucket/{self.prefix(device)}")
+
+    def after(self, step: str, device: Device) -> None:
+        if self.has_state(device) and step in ("newcomer", "restore"):
+            self.attach(device)
+        elif step == "leave --erase":
+            expect("the objects of an erased space", self.bucket.list(self.prefix(device)), {})
+
+    def check(self, device: Device) -> None:
+        if not self.has_state(device):
+            return
+        self.world.eventually(lambda: device.http("wait?content&timeout=0.2"))
+        cold = device.cli("content flush lab")["cold"]
+        expect("the state", (cold["state"], cold["damaged"]), ("ready", 0))
+        device.cli("content clean lab --cache")
+        device.cli("content verify lab")
+        self.shell.until(lambda: expect(
+            "the size of the objects", sum(self.bucket.list(self.prefix(device)).values()),
+            device.http("content")["cold"]["object_bytes"]))
