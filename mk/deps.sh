@@ -10,7 +10,8 @@ purpose=${2:-${1:-build}}
 build="gcc libc6-dev make pkg-config libuv1-dev liblmdb-dev libmsgpack-dev libsodium-dev
     libzstd-dev libjansson-dev libinih-dev libminiupnpc-dev libnatpmp-dev libmicrohttpd-dev
     libpcre2-dev libsqlite3-dev"
-drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev libavro-dev"
+drivers="libcurl4-openssl-dev libpq-dev librdkafka-dev libnats-dev libmosquitto-dev libavro-dev
+    libexpat1-dev libssl-dev"
 servers="postgresql-15 kcat nats-server mosquitto mosquitto-clients maven python3-venv openssl
     pgbouncer"
 bench="$build $drivers python3 python3-dev python3-venv wrk libsqlcipher0

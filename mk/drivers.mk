@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The connectors' drivers: examples/drivers/NAME becomes the program meshnode-NAME.
+# The connectors' drivers and the S3 client: examples/drivers/NAME becomes the program meshnode-NAME.
 
 # Each driver's client libraries: their names for pkg-config, and their Debian packages.
 CLIENT_webhook := libcurl libcurl4-openssl-dev
@@ -8,6 +8,7 @@ CLIENT_kafka := rdkafka librdkafka-dev
 CLIENT_nats := libnats libnats-dev
 CLIENT_mqtt := libmosquitto libmosquitto-dev
 CLIENT_decode := avro-c libcurl libavro-dev libcurl4-openssl-dev
+CLIENT_s3 := libcurl expat libcrypto libcurl4-openssl-dev libexpat1-dev libssl-dev
 client = $(filter-out %-dev,$(CLIENT_$(1)))
 client_flags = $(foreach library,$(call client,$(2)),$(CLIENT_$(1)_$(library)))
 client_missing = pkg-config does not find $(call client,$(1))
@@ -36,15 +37,21 @@ $(O)/libdriver-common.a: $(call driver_objects,common) \
     $(call objects,$(addprefix lib/base/,bytes.c calendar.c date.c duration.c error.c \
         json_scan.c)) \
     $(call objects,$(addprefix lib/reader/,json_read.c json_write.c))
-# For the fuzz targets of the drivers' parsers. Only the decoder's may call a client library.
+# For the fuzz targets of the drivers' parsers. Only these may call a client library.
 $(O)/tests/%/fuzz_decode: private MESHNODE_LIBS += $(call client_flags,LIBS,decode)
+$(O)/tests/%/fuzz_s3: private MESHNODE_LIBS += $(call client_flags,LIBS,s3)
 $(O)/libdrivers.a: $(filter-out %/main.o,$(DRIVER_OBJECTS))
+
+# Both ends of meshnode-s3's protocol.
+S3_SHARED := $(call objects,$(addprefix examples/meshnode/bucket/,protocol.c url.c))
+$(O)/meshnode-s3: $(S3_SHARED)
 
 define driver_rules
 $(O)/obj/examples/drivers/$(1)/%.o: private DEP_CFLAGS += $(call client_flags,CFLAGS,$(1))
 $(O)/meshnode-$(1): $(call driver_objects,$(1)) $(O)/libdriver-common.a
-	$$(call say,LD)$$(LINK) $$^ -Wl,--as-needed $(call client_flags,LIBS,$(1)) \
-	    $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm $(THREAD_STACKS) -o $$(PUBLISH)
+	$$(call say,LD)$$(LINK) $$(filter %.o,$$^) $$(filter %.a,$$^) -Wl,--as-needed \
+	    $(call client_flags,LIBS,$(1)) $$(JANSSON_LIBS) $$(SODIUM_LIBS) -lm $(THREAD_STACKS) \
+	    -o $$(PUBLISH)
 endef
 $(foreach name,$(DRIVERS_BUILT),$(eval $(call driver_rules,$(name))))
 
@@ -58,3 +65,11 @@ $(O)/meshnode-pulsar: $(PULSAR_SOURCE) examples/drivers/pulsar/meshnode_driver.p
 	    -e '/^from meshnode_driver import (/,/)/d' $<; } >$@.new && chmod 755 $@.new && mv $@.new $@
 
 -include $(DRIVER_OBJECTS:.o=.d)
+
+# The tests' way to meshnode's client for buckets. It finds meshnode-s3 beside itself.
+$(O)/s3-client: $(O)/obj/tests/s3/client.o $(S3_SHARED) \
+    $(addprefix $(O)/obj/examples/,meshnode/bucket/unity.o meshnode/children/unity.o \
+        drivers/s3/profile.o drivers/s3/settings.o drivers/s3/sign.o) \
+    $(O)/libdriver-common.a | $(O)/meshnode-s3
+	$(call say,LD)$(LINK) $^ $(JANSSON_LIBS) $(SODIUM_LIBS) -lm -o $(PUBLISH)
+-include $(O)/obj/tests/s3/client.d

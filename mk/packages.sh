@@ -23,6 +23,8 @@ for package in "$@"; do
     libmsgpack-dev) add msgpack-devel msgpack-c-dev ;;
     libzstd-dev) add libzstd-devel zstd-dev ;;
     libcurl4-openssl-dev) add libcurl-devel curl-dev ;;
+    libexpat1-dev) add expat-devel expat-dev ;;
+    libssl-dev) add openssl-devel openssl-dev ;;
     libsodium-dev | libmicrohttpd-dev | libnatpmp-dev | libpq-dev | librdkafka-dev | python3-dev)
         add "${package}el" "$package" ;;
     liblmdb-dev | libjansson-dev | libpcre2-dev | libinih-dev | libminiupnpc-dev | libmosquitto-dev)

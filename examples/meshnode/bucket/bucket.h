@@ -11,6 +11,7 @@
  *   E_REFUSED         the credentials are missing, expired or wrong, or lack a permission
  *   E_BUSY            the server throttles requests
  *   E_TIMEOUT, E_IO   the server or the bucket cannot be reached, or its answer is unusable
+ *   E_CONFLICT        the object was replaced during a read
  *   E_INVALID         a name or a setting is wrong
  *   E_RESOURCE        meshnode-s3 is not installed, or memory or descriptors ran out
  *   E_CANCELLED       bucket_cancel() was called

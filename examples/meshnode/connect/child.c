@@ -14,11 +14,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "children/programs.h"
 #include "connect/section.h"
 #include "fs/kernel.h"
 #include "values/values.h"
-
-#define CHILD_NODE "MESHNODE_DIR="
 
 enum {
     CHILD_PIPE_BYTES = 256 * 1024, /* All connectors together stay within a user's pipe quota. */
@@ -26,58 +25,12 @@ enum {
     CHILD_LOG_WINDOW_MS = 60 * 1000
 };
 
-static bool child_is_in(const char *dir, size_t len, const char *driver, char path[PATH_MAX])
-{
-    return dir[0] == '/' &&
-           snprintf(path, PATH_MAX, "%.*s/meshnode-%s", (int)len, dir, driver) < PATH_MAX &&
-           access(path, X_OK) == 0;
-}
-
-static bool child_locate(const char *driver, char path[PATH_MAX])
-{
-    char self[PATH_MAX] = "";
-    if (driver[0] == '/') {
-        return snprintf(path, PATH_MAX, "%s", driver) < PATH_MAX;
-    }
-    const char *slash =
-        readlink("/proc/self/exe", self, sizeof self - 1) > 0 ? strrchr(self, '/') : NULL;
-    bool found = slash != NULL && child_is_in(self, (size_t)(slash - self), driver, path);
-    for (const char *at = getenv("PATH"); !found && at != NULL && *at != '\0';) {
-        const size_t len = strcspn(at, ":");
-        found = child_is_in(at, len, driver, path);
-        at += len + (at[len] == ':');
-    }
-    return found;
-}
-
 static void child_close(int *fd)
 {
     if (*fd >= 0) {
         (void)close(*fd);
     }
     *fd = -1;
-}
-
-/* Returns the node's environment without the socket on which it reports to systemd. `node`
- * replaces the entry for the node's directory, unless it is NULL. */
-static char **child_environment(char *node)
-{
-    size_t count = 0;
-    while (environ[count] != NULL) {
-        count++;
-    }
-    char **copy = calloc(count + 2, sizeof *copy);
-    size_t kept = 0;
-    if (copy != NULL && node != NULL) {
-        copy[kept++] = node;
-    }
-    for (size_t i = 0; copy != NULL && i < count; i++) {
-        if (strncmp(environ[i], "NOTIFY_SOCKET=", strlen("NOTIFY_SOCKET=")) != 0 &&
-            strncmp(environ[i], CHILD_NODE, strlen(CHILD_NODE)) != 0) {
-            copy[kept++] = environ[i];
-        }
-    }
-    return copy;
 }
 
 /* Runs after fork(), so it may only make system calls. posix_spawn() cannot tie the life of a
@@ -112,11 +65,11 @@ static _Noreturn void child_execute(char *path, char **environment, const char *
 static int child_fork(struct child *child, char *path, const char *directory, const char *node_dir)
 {
     int ends[CHILD_FDS] = {-1, -1, -1, -1};
-    char node[sizeof CHILD_NODE + PATH_MAX] = CHILD_NODE;
-    if (node_dir != NULL && msy_fs_realpath(node_dir, node + strlen(CHILD_NODE)) == NULL) {
+    char node[sizeof PROGRAM_NODE + PATH_MAX] = PROGRAM_NODE;
+    if (node_dir != NULL && msy_fs_realpath(node_dir, node + strlen(PROGRAM_NODE)) == NULL) {
         return errno;
     }
-    char **environment = child_environment(node_dir != NULL ? node : NULL);
+    char **environment = program_environment(node_dir != NULL ? node : NULL);
     int number = environment != NULL ? 0 : ENOMEM;
     for (int i = 0; number == 0 && i < CHILD_FDS; i++) {
         int pair[2] = {-1, -1};
@@ -190,7 +143,7 @@ bool child_start(struct child *child, const struct connector_settings *settings,
 {
     const char *space_id = connector != NULL ? connector->space_id : NULL;
     char path[PATH_MAX];
-    if (!child_locate(settings->driver, path)) {
+    if (!program_locate(settings->driver, path)) {
         (void)daemon_fail(error, MESHSYNC_E_NOT_FOUND,
                           "the driver meshnode-%.64s is neither beside meshnode nor in PATH; "
                           "install it, or give a path such as ./my-driver",

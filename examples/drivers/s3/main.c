@@ -1,0 +1,108 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* meshnode-s3, which makes S3 requests for meshnode, one at a time. See bucket/protocol.h. */
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <sodium.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "drivers/common/driver.h"
+#include "drivers/s3/client.h"
+#include "drivers/s3/parent.h"
+#include "fs/kernel.h"
+
+static meshsync_status (*const operations[BUCKET_OPERATIONS])(struct s3_client *) = {
+    [BUCKET_PUT] = s3_put,           [BUCKET_GET] = s3_get,     [BUCKET_REMOVE] = s3_remove,
+    [BUCKET_LIST] = s3_list,         [BUCKET_BEGIN] = s3_begin, [BUCKET_PART] = s3_part,
+    [BUCKET_COMPLETE] = s3_complete, [BUCKET_ABORT] = s3_abort};
+
+/* Undoes what the process has inherited, and returns the descriptor of the shared memory. */
+static int prepare_process(void)
+{
+    int type = 0;
+    socklen_t len = sizeof type;
+    sigset_t none;
+    if (getsockopt(STDIN_FILENO, SOL_SOCKET, SO_TYPE, &type, &len) != 0 || type != SOCK_SEQPACKET) {
+        driver_fail(DRIVER_FATAL, "meshnode-s3 is started by meshnode; give that an s3:// URL");
+    }
+    if (syscall(MSY_SYS_CLOSE_RANGE, STDERR_FILENO + 1, ~0U, 0) != 0) {
+        for (long fd = sysconf(_SC_OPEN_MAX); fd > STDERR_FILENO; fd--) {
+            (void)close((int)fd);
+        }
+    }
+    /* A terminal's signals are meant for meshnode, whose end then ends this process. */
+    (void)signal(SIGINT, SIG_IGN);
+    (void)signal(SIGHUP, SIG_IGN);
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)signal(SIGCHLD, SIG_DFL);
+    (void)signal(SIGALRM, SIG_DFL);
+    (void)sigemptyset(&none);
+    (void)sigprocmask(SIG_SETMASK, &none, NULL);
+    const int memory_fd = fcntl(STDOUT_FILENO, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
+    if (memory_fd < 0 || dup2(STDERR_FILENO, STDOUT_FILENO) < 0) {
+        driver_fail(DRIVER_RETRY, "meshnode-s3: cannot take its memory: %s", strerror(errno));
+    }
+    return memory_fd;
+}
+
+static void map_memory(struct s3_client *client, int fd)
+{
+    static size_t mapped;
+    struct stat about;
+    if (client->memory != NULL && client->request.len <= mapped) {
+        return;
+    }
+    if (client->memory != NULL) {
+        (void)munmap(client->memory, mapped);
+    }
+    mapped = fstat(fd, &about) == 0 ? (size_t)about.st_size : 0;
+    client->memory = mmap(NULL, mapped, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (client->memory == MAP_FAILED || mapped < client->request.len) {
+        driver_fail(DRIVER_RETRY, "meshnode-s3: cannot map its memory: %s", strerror(errno));
+    }
+}
+
+/* Aborts the upload that meshnode left behind, whose parts would take space forever. */
+static void abort_orphan(struct s3_client *client)
+{
+    struct bucket_request *request = &client->request;
+    if (request->operation == BUCKET_BEGIN && client->reply.token[0] != '\0') {
+        memcpy(request->token, client->reply.token, sizeof request->token);
+    } else if (request->operation != BUCKET_PART && request->operation != BUCKET_COMPLETE) {
+        return;
+    }
+    s3_outlive_parent();
+    request->patient = 0;
+    (void)s3_abort(client); /* Nobody is left to tell. */
+}
+
+int main(void)
+{
+    static struct s3_client client;
+    static char message[sizeof client.request + 1];
+    const int memory_fd = prepare_process();
+    if (sodium_init() < 0 || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK ||
+        (client.curl = curl_easy_init()) == NULL) {
+        driver_fail(DRIVER_RETRY, "meshnode-s3: cannot set up libcurl");
+    }
+    ssize_t len = 0;
+    while ((len = recv(STDIN_FILENO, message, sizeof message, 0)) > 0) {
+        if (!bucket_request_read(message, (size_t)len, &client.request)) {
+            driver_fail(DRIVER_FATAL, "meshnode-s3 belongs to another release than meshnode; "
+                                      "install matching ones");
+        }
+        map_memory(&client, memory_fd);
+        client.reply = (struct bucket_reply){.protocol = BUCKET_PROTOCOL};
+        client.reply.error.status = operations[client.request.operation](&client);
+        if (send(STDIN_FILENO, &client.reply, sizeof client.reply, MSG_NOSIGNAL) < 0) {
+            break;
+        }
+    }
+    abort_orphan(&client);
+    _exit(0); /* A name lookup may still be running. */
+}

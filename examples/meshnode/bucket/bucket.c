@@ -1,0 +1,242 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lends each call on a bucket a worker, and turns the call into its requests. */
+#include "bucket/bucket.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <unistd.h>
+
+#include "base/error.h"
+#include "bucket/worker.h"
+
+struct bucket {
+    char prefix[BUCKET_KEY_BYTES + 1]; /* Empty, or ends with a slash. */
+    int cancel_fd;                     /* Stays readable once it is cancelled. */
+    pthread_mutex_t lock;              /* Guards the next three members and `taken`. */
+    pthread_cond_t released;
+    bool cancelled;
+    struct bucket_counters counters;
+    bool taken[BUCKET_CALLS_MAX];
+    struct worker workers[BUCKET_CALLS_MAX];
+};
+
+bool bucket_is_url(const char *text)
+{
+    return strncmp(text, BUCKET_SCHEME, strlen(BUCKET_SCHEME)) == 0;
+}
+
+meshsync_status bucket_open(const char *url, struct bucket **bucket, meshsync_error *error)
+{
+    struct bucket_url parsed;
+    *bucket = NULL;
+    const meshsync_status status = bucket_url_parse(url, &parsed, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct bucket *opened = calloc(1, sizeof *opened);
+    if (opened == NULL || (opened->cancel_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) < 0) {
+        const int number = errno;
+        free(opened);
+        return msy_fail_errno(error, MESHSYNC_E_RESOURCE, number, "cannot open the bucket");
+    }
+    const size_t len = strlen(parsed.path);
+    (void)snprintf(opened->prefix, sizeof opened->prefix, "%s%s", parsed.path,
+                   len > 0 && parsed.path[len - 1] != '/' ? "/" : "");
+    opened->lock = (pthread_mutex_t)PTHREAD_MUTEX_INITIALIZER;
+    opened->released = (pthread_cond_t)PTHREAD_COND_INITIALIZER;
+    for (size_t i = 0; i < BUCKET_CALLS_MAX; i++) {
+        worker_init(&opened->workers[i], &parsed);
+    }
+    *bucket = opened;
+    return MESHSYNC_OK;
+}
+
+void bucket_cancel(struct bucket *bucket)
+{
+    (void)pthread_mutex_lock(&bucket->lock);
+    bucket->cancelled = true;
+    (void)eventfd_write(bucket->cancel_fd, 1); /* It fails only if it is readable already. */
+    (void)pthread_cond_broadcast(&bucket->released);
+    (void)pthread_mutex_unlock(&bucket->lock);
+}
+
+void bucket_close(struct bucket *bucket)
+{
+    if (bucket == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < BUCKET_CALLS_MAX; i++) {
+        worker_fini(&bucket->workers[i]);
+    }
+    (void)close(bucket->cancel_fd);
+    (void)pthread_cond_destroy(&bucket->released);
+    (void)pthread_mutex_destroy(&bucket->lock);
+    free(bucket);
+}
+
+struct bucket_counters bucket_counters(struct bucket *bucket)
+{
+    (void)pthread_mutex_lock(&bucket->lock);
+    const struct bucket_counters counters = bucket->counters;
+    (void)pthread_mutex_unlock(&bucket->lock);
+    return counters;
+}
+
+/* Takes the first free worker, so that no more processes start than calls overlap. Returns NULL
+ * once the bucket is cancelled. */
+static struct worker *bucket_take(struct bucket *bucket)
+{
+    struct worker *worker = NULL;
+    (void)pthread_mutex_lock(&bucket->lock);
+    while (worker == NULL && !bucket->cancelled) {
+        for (size_t i = 0; worker == NULL && i < BUCKET_CALLS_MAX; i++) {
+            worker = bucket->taken[i] ? NULL : &bucket->workers[i];
+            bucket->taken[i] = true;
+        }
+        if (worker == NULL) {
+            (void)pthread_cond_wait(&bucket->released, &bucket->lock);
+        }
+    }
+    (void)pthread_mutex_unlock(&bucket->lock);
+    return worker;
+}
+
+static void bucket_release(struct bucket *bucket, struct worker *worker)
+{
+    (void)pthread_mutex_lock(&bucket->lock);
+    bucket->counters.requests += worker->reply.requests;
+    bucket->counters.retries += worker->reply.retries;
+    bucket->counters.throttled += worker->reply.throttled;
+    worker->reply = (struct bucket_reply){.len = 0};
+    bucket->taken[worker - bucket->workers] = false;
+    (void)pthread_cond_signal(&bucket->released);
+    (void)pthread_mutex_unlock(&bucket->lock);
+}
+
+struct bucket_call {
+    enum bucket_operation operation;
+    const char *name;
+    uint64_t offset;
+    const void *input; /* One of these two has `len` bytes, unless `len` is 0. */
+    void *output;
+    size_t len;  /* Becomes the length of the output. */
+    char *token; /* BUCKET_TOKEN_BYTES that are sent, and replaced by the reply's; or NULL. */
+};
+
+static meshsync_status bucket_call_on(struct bucket *bucket, struct worker *worker,
+                                      struct bucket_call *call, meshsync_error *error)
+{
+    struct bucket_request *request = &worker->request;
+    if ((call->name[0] == '\0' && call->operation != BUCKET_LIST) ||
+        snprintf(request->key, sizeof request->key, "%s%s", bucket->prefix, call->name) >=
+            (int)sizeof request->key) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "an object needs a name, of at most 1,024 bytes with the URL's prefix");
+    }
+    if (call->offset > INT64_MAX / 2) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the offset is beyond any object");
+    }
+    meshsync_status status = worker_reserve(worker, call->len, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    request->operation = call->operation;
+    request->offset = call->offset;
+    request->len = call->len;
+    (void)snprintf(request->token, sizeof request->token, "%s",
+                   call->token != NULL ? call->token : "");
+    if (call->input != NULL) {
+        memcpy(worker->memory, call->input, call->len);
+    }
+    status = worker_finish(worker, bucket->cancel_fd, error);
+    if (status == MESHSYNC_OK && call->output != NULL) {
+        call->len = (size_t)worker->reply.len;
+        memcpy(call->output, worker->memory, call->len);
+    }
+    if (status == MESHSYNC_OK && call->token != NULL) {
+        memcpy(call->token, worker->reply.token, BUCKET_TOKEN_BYTES);
+    }
+    return status;
+}
+
+static meshsync_status bucket_call(struct bucket *bucket, struct bucket_call *call,
+                                   meshsync_error *error)
+{
+    struct worker *worker = bucket_take(bucket);
+    if (worker == NULL) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the bucket is being closed");
+    }
+    const meshsync_status status = bucket_call_on(bucket, worker, call, error);
+    bucket_release(bucket, worker);
+    return status;
+}
+
+meshsync_status bucket_put(struct bucket *bucket, const char *name, const void *bytes, size_t len,
+                           meshsync_error *error)
+{
+    struct bucket_call call = {.operation = BUCKET_PUT, .name = name, .input = bytes, .len = len};
+    return bucket_call(bucket, &call, error);
+}
+
+meshsync_status bucket_get(struct bucket *bucket, const char *name, uint64_t offset, void *buffer,
+                           size_t len, size_t *got, meshsync_error *error)
+{
+    struct bucket_call call = {
+        .operation = BUCKET_GET, .name = name, .offset = offset, .output = buffer, .len = len};
+    const meshsync_status status = bucket_call(bucket, &call, error);
+    *got = status == MESHSYNC_OK ? call.len : 0;
+    return status;
+}
+
+meshsync_status bucket_remove(struct bucket *bucket, const char *name, meshsync_error *error)
+{
+    struct bucket_call call = {.operation = BUCKET_REMOVE, .name = name};
+    return bucket_call(bucket, &call, error);
+}
+
+static meshsync_status bucket_visit(const struct bucket *bucket, const struct bucket_call *page,
+                                    bucket_visitor visit, void *user, meshsync_error *error)
+{
+    const size_t skipped = strlen(bucket->prefix);
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t at = 0; status == MESHSYNC_OK && at < page->len;) {
+        uint64_t size = 0;
+        const char *key = bucket_entry_read(page->output, page->len, &at, &size);
+        if (key == NULL || strncmp(key, bucket->prefix, skipped) != 0 ||
+            strncmp(key + skipped, page->name, strlen(page->name)) != 0) {
+            return msy_fail(error, MESHSYNC_E_IO,
+                            "the listing has an object that was not asked for; check that the "
+                            "endpoint is an S3 server");
+        }
+        /* Consoles create an object without a name to show the prefix as a folder. */
+        status = key[skipped] != '\0' ? visit(user, key + skipped, size) : MESHSYNC_OK;
+    }
+    return status;
+}
+
+meshsync_status bucket_list(struct bucket *bucket, const char *prefix, bucket_visitor visit,
+                            void *user, meshsync_error *error)
+{
+    char token[BUCKET_TOKEN_BYTES] = "";
+    struct bucket_call call = {.operation = BUCKET_LIST,
+                               .name = prefix,
+                               .output = malloc(BUCKET_PAGE_BYTES),
+                               .token = token};
+    if (call.output == NULL) {
+        return msy_fail(error, MESHSYNC_E_RESOURCE, "out of memory for a listing");
+    }
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        call.len = BUCKET_PAGE_BYTES;
+        status = bucket_call(bucket, &call, error);
+        if (status == MESHSYNC_OK) {
+            status = bucket_visit(bucket, &call, visit, user, error);
+        }
+    } while (status == MESHSYNC_OK && token[0] != '\0');
+    free(call.output);
+    return status;
+}
