@@ -349,7 +349,8 @@ def lifecycle(seeds, *options):
 
 def cold_hub(server):
     return script(f"cold/test_hub {server}", "tests/cold/test_hub.py", python=tested_python(),
-                  env={"MESHSYNC_S3_SERVER": server}, targets=plain("meshnode", "drivers", "python"))
+                  env={"MESHSYNC_S3_SERVER": server},
+                  targets=plain("meshnode", "drivers", "python"))
 
 
 def cold_guide(make):

@@ -196,7 +196,8 @@ static meshsync_status dispatch_open(struct cli_context *ctx, meshsync_error *er
     const bool reads = dispatch_reads(ctx);
     meshsync_status status = dispatch_try_open(ctx, reads, 0, error);
     if (status == MESHSYNC_E_NOT_FOUND && (ctx->command->flags & CLI_CREATES) != 0) {
-        status = dispatch_try_open(ctx, reads, cli_given(&ctx->args, CLI_OPT_ANYWAY) ? 2 : 1, error);
+        status =
+            dispatch_try_open(ctx, reads, cli_given(&ctx->args, CLI_OPT_ANYWAY) ? 2 : 1, error);
     }
     return status;
 }

@@ -67,8 +67,9 @@ class Tier(Scene):
     def reads(self, node, when, keys=None):
         wanted = {key: self.hashes[key] for key in keys or self.hashes}
         answers = {key: node.run("get", "s", "c", key) for key in wanted}
-        self.checks.equal({key: answer.err if answer.code else hashlib.sha256(answer.raw).hexdigest()
-                           for key, answer in answers.items()}, wanted, f"the files {when}")
+        found = {key: answer.err if answer.code else hashlib.sha256(answer.raw).hexdigest()
+                 for key, answer in answers.items()}
+        self.checks.equal(found, wanted, f"the files {when}")
 
     def cold(self, node=None):
         info = do(node or self.hub, "content", "info", "s")

@@ -89,8 +89,8 @@ def test(checks):
                 shell.expect(line, expected, mark)
                 checks.passed += 1
         checks.equal(server.list("hub/"), {}, "the bucket is empty in the end")
-        shell.expect("for name in $(ls frames | grep -vx east-1); do meshnode -d lab get lab frames "
-                     "$name | cmp - frames/$name && echo same; done | uniq -c", "39 same")
+        shell.expect("for name in $(ls frames | grep -vx east-1); do meshnode -d lab get lab "
+                     "frames $name | cmp - frames/$name && echo same; done | uniq -c", "39 same")
 
 
 if __name__ == "__main__":

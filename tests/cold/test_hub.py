@@ -88,7 +88,7 @@ def hand_over(tier):
     do(hub, "content", "clean", "s", "--replaced")
     hub.stop()
     do(hub, "space", "leave", "s", "--erase")
-    checks.equal({key: server.get(key) for key in tier.objects()}, foreign, "only foreign ones stay")
+    checks.equal({key: server.get(key) for key in tier.objects()}, foreign, "foreign ones stay")
     do(hub, "init", "--cold-tier", "off")
     checks.that(not os.path.exists(f"{hub.folder}/cold.url"), "an empty tier can be removed")
 

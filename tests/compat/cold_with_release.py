@@ -29,7 +29,7 @@ def test(checks):
         tier.evict()
         do(old, "content", "clean", "s", "--cache")
         tier.reads(old, "on the release")
-        checks.that(tier.metric("cold_downloaded_bytes_total") >= 2 * BUDGET_BYTES, "from the bucket")
+        checks.that(tier.metric("cold_downloaded_bytes_total") >= 2 * BUDGET_BYTES, "cold reads")
 
         hub.stop()
         hub.program = old.program

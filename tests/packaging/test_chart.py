@@ -144,6 +144,7 @@ def pod_settings(checks, api):
               "podSecurityContext": {"runAsUser": 1000660000, "fsGroup": "auto"},
               "securityContext": {"readOnlyRootFilesystem": False},
               "extraEnv": [{"name": "N", "value": 0}], "extraVolumes": [volume],
+              "coldTier": {"url": "s3://lake/hub?region=a&profile=b", "existingSecret": "lake"},
               "extraEnvFrom": [{"secretRef": {"name": "e"}}], "extraVolumeMounts": [mount],
               "topologySpreadConstraints": [{"maxSkew": 1, "topologyKey": "zone",
                                              "whenUnsatisfiable": "DoNotSchedule"}]}
@@ -151,7 +152,7 @@ def pod_settings(checks, api):
     found = {one["kind"]: one for one in json.loads(run(
         *api.kubectl, "apply", "--dry-run=server", "-o", "json", "-f", "-", data=text))["items"]}
     checks.equal({'name = "rack #2"', "command = 'sh -c \"a ; b\"'", 'prefix = "#"',
-                  'collections = "a b", c'} -
+                  'collections = "a b", c', "cold_tier = s3://lake/hub?region=a&profile=b"} -
                  set(found["ConfigMap"]["data"]["meshnode.conf"].splitlines()), set(), "quotes")
     spec = found["StatefulSet"]["spec"]
     pod = spec["template"]["spec"]
@@ -162,7 +163,9 @@ def pod_settings(checks, api):
                   container["securityContext"]["readOnlyRootFilesystem"]],
                  [1000660000, None, True, False], "the security contexts")
     checks.equal((container["env"], container["envFrom"]),
-                 ([{"name": "N", "value": "0"}], values["extraEnvFrom"]), "the environment")
+                 ([{"name": "AWS_SHARED_CREDENTIALS_FILE", "value": "/run/meshnode/s3.credentials"},
+                   {"name": "N", "value": "0"}], values["extraEnvFrom"]), "the environment")
+    checks.that('"path": "s3.credentials"' in json.dumps(pod["volumes"]), "the bucket's Secret")
     checks.that(volume in pod["volumes"] and mount in container["volumeMounts"], "a volume")
     checks.equal(pod["topologySpreadConstraints"][0]["labelSelector"], spec["selector"], "spread")
     checks.that("--content" in container["lifecycle"]["preStop"]["exec"]["command"], "handover")

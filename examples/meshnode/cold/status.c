@@ -28,19 +28,18 @@ static const char *cold_state_name(int32_t state)
 static json_t *cold_json(const meshsync_cold_status *cold, const char *url, const char *cause)
 {
     json_t *object = json_object();
-    const bool good =
-        json_put(object, "url", json_of_bytes(meshsync_bytes_of(url))) &&
-        json_put(object, "state", json_string(cold_state_name(cold->state))) &&
-        json_put(object, "reason", json_of_bytes(meshsync_bytes_of(cause))) &&
-        json_put(object, "count", json_of_u64(cold->count)) &&
-        json_put(object, "bytes", json_of_u64(cold->bytes)) &&
-        json_put(object, "pending", json_of_u64(cold->pending_count)) &&
-        json_put(object, "pending_bytes", json_of_u64(cold->pending_bytes)) &&
-        json_put(object, "damaged", json_of_u64(cold->damaged_count)) &&
-        json_put(object, "unreferenced", json_of_u64(cold->unreferenced_count)) &&
-        json_put(object, "objects", json_of_u64(cold->object_count)) &&
-        json_put(object, "object_bytes", json_of_u64(cold->object_bytes)) &&
-        json_put(object, "erasure_pending", json_boolean(cold->erasure_pending));
+    const bool good = json_put(object, "url", json_of_bytes(meshsync_bytes_of(url))) &&
+                      json_put(object, "state", json_string(cold_state_name(cold->state))) &&
+                      json_put(object, "reason", json_of_bytes(meshsync_bytes_of(cause))) &&
+                      json_put(object, "count", json_of_u64(cold->count)) &&
+                      json_put(object, "bytes", json_of_u64(cold->bytes)) &&
+                      json_put(object, "pending", json_of_u64(cold->pending_count)) &&
+                      json_put(object, "pending_bytes", json_of_u64(cold->pending_bytes)) &&
+                      json_put(object, "damaged", json_of_u64(cold->damaged_count)) &&
+                      json_put(object, "unreferenced", json_of_u64(cold->unreferenced_count)) &&
+                      json_put(object, "objects", json_of_u64(cold->object_count)) &&
+                      json_put(object, "object_bytes", json_of_u64(cold->object_bytes)) &&
+                      json_put(object, "erasure_pending", json_boolean(cold->erasure_pending));
     if (!good) {
         json_decref(object);
         return NULL;

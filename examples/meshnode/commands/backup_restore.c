@@ -130,8 +130,10 @@ int cmd_restore(struct cli_context *ctx, int argc, char **argv)
             "the synced folders are paused; 'meshnode folder status' lists them, and 'meshnode "
             "folder add' resumes each");
     }
-    archive_warn(ctx, info.files_omitted + info.files_missing,
-                 had_tier ? "not in the backup; they return from the cold tier or from peers" : "not in the backup; run the node to fetch those that it wants from its peers");
+    archive_warn(
+        ctx, info.files_omitted + info.files_missing,
+        had_tier ? "not in the backup; they return from the cold tier or from peers"
+                 : "not in the backup; run the node to fetch those that it wants from its peers");
     if (ctx->json) {
         return archive_print_json(
             ctx, &info, json_pack("{s:o}", "path", json_of_bytes(meshsync_bytes_of(ctx->dir))));

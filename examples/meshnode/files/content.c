@@ -45,7 +45,8 @@ static int info_of_space(struct cli_context *ctx)
         return cli_error(ctx, status, &error);
     }
     json_t *line = json_object();
-    bool good = summary_of_contents(ctx, &totals, line) && cold_summary(ctx, ctx->space, "", line) &&
+    bool good = summary_of_contents(ctx, &totals, line) &&
+                cold_summary(ctx, ctx->space, "", line) &&
                 json_put(line, "directory", json_of_bytes(meshsync_bytes_of(totals.directory))) &&
                 json_put(line, "pins", json_array());
     if (!ctx->json && totals.bytes_max > 0) {

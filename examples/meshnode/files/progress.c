@@ -159,7 +159,8 @@ int progress_end(struct progress *progress, meshsync_status status, const meshsy
     if (status == MESHSYNC_E_CANCELLED) {
         return cli_fail(ctx, status, "the node is stopping; start it and repeat the command");
     }
-    if (!ctx->running && progress->stall != MESHSYNC_STALL_COLD_TIER && (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_READ_ONLY)) {
+    if (!ctx->running && progress->stall != MESHSYNC_STALL_COLD_TIER &&
+        (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_READ_ONLY)) {
         char owner[64];
         return ctx->beside
                    ? cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
