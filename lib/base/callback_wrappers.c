@@ -100,3 +100,28 @@ int32_t msy_call_rules_unlisted(const meshsync_validator *validator, void *check
 {
     return validator->unlisted != NULL ? validator->unlisted(checker, device) : 0;
 }
+
+meshsync_status msy_call_cold_put(const meshsync_cold_tier *tier, const char *name,
+                                  meshsync_bytes bytes, meshsync_error *error)
+{
+    return tier->put(tier->user, name, bytes, error);
+}
+
+meshsync_status msy_call_cold_get(const meshsync_cold_tier *tier, const char *name, uint64_t offset,
+                                  void *buffer, size_t *len, meshsync_error *error)
+{
+    return tier->get(tier->user, name, offset, buffer, len, error);
+}
+
+meshsync_status msy_call_cold_remove(const meshsync_cold_tier *tier, const char *name,
+                                     meshsync_error *error)
+{
+    return tier->remove(tier->user, name, error);
+}
+
+meshsync_status msy_call_cold_list(const meshsync_cold_tier *tier, const char *prefix,
+                                   meshsync_cold_listed_fn listed, void *listing,
+                                   meshsync_error *error)
+{
+    return tier->list(tier->user, prefix, listed, listing, error);
+}

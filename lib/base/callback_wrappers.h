@@ -10,6 +10,7 @@
 
 #include <meshsync/arrow.h>
 #include <meshsync/cache.h>
+#include <meshsync/cold.h>
 #include <meshsync/content.h>
 #include <meshsync/folder.h>
 #include <meshsync/merge.h>
@@ -48,5 +49,14 @@ int32_t msy_call_rules_compare(const meshsync_validator *validator, void *checke
                                const meshsync_candidate *a, const meshsync_candidate *b);
 int32_t msy_call_rules_unlisted(const meshsync_validator *validator, void *checker,
                                 const uint8_t *device);
+meshsync_status msy_call_cold_put(const meshsync_cold_tier *tier, const char *name,
+                                  meshsync_bytes bytes, meshsync_error *error);
+meshsync_status msy_call_cold_get(const meshsync_cold_tier *tier, const char *name, uint64_t offset,
+                                  void *buffer, size_t *len, meshsync_error *error);
+meshsync_status msy_call_cold_remove(const meshsync_cold_tier *tier, const char *name,
+                                     meshsync_error *error);
+meshsync_status msy_call_cold_list(const meshsync_cold_tier *tier, const char *prefix,
+                                   meshsync_cold_listed_fn listed, void *listing,
+                                   meshsync_error *error);
 
 #endif

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "content_store/extents.h"
 #include "content_store/uses.h"
 
 enum {
@@ -55,6 +56,7 @@ meshsync_status msy_cstore_totals(struct msy_cstore *store, struct msy_cstore_to
     }
     const int64_t spare = msy_cs_disk_spare(&store->disk);
     *totals = (struct msy_cstore_totals){
+        .cold = meta->cold,
         .complete_count = meta->complete_count,
         .complete_bytes = meta->complete_bytes,
         .queued_count = meta->queued_count,
@@ -242,7 +244,8 @@ static void budget_drop(struct msy_cstore *store, struct msy_cs_record *record)
 {
     msy_cs_drop_bytes(store, record);
     msy_cs_dequeue(store, record);
-    if (record->is.copies + record->is.stale_copies == 0) {
+    if (record->is.copies + record->is.stale_copies == 0 &&
+        (record->is.flags & MSY_CS_HAS_EXTENTS) == 0) {
         msy_cs_drop_lists(store, record);
         const bool is_recent = msy_cs_now(store) < record->is.added_ms + MSY_CSTORE_ADDED_SAFE_MS;
         record->is.flags &= is_recent ? MSY_CS_LOST_ADD : 0u;
@@ -407,7 +410,7 @@ meshsync_status msy_cstore_drop_partial(struct msy_cstore *store,
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if (!msy_cs_is_complete(&record)) {
+    if (!msy_cs_is_local(&record)) {
         msy_cs_drop_bytes(store, &record);
         msy_cs_save(store, &record);
     }
@@ -427,6 +430,7 @@ meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_con
             msy_cs_delete_all(store, msy_cs_bytes(&copies));
             record.is.stale_copies = 0;
         }
+        msy_cs_drop_extents(store, &record);
         budget_drop(store, &record);
     }
     return msy_cs_end(store);

@@ -32,6 +32,10 @@ struct msy_clock;
 struct msy_cstore;      /* Opaque. */
 struct msy_cstore_disk; /* Opaque: files and an index in memory, which outlive a store. */
 
+struct msy_cstore_range {
+    uint64_t first, end;
+};
+
 /* Opening and syncing. */
 
 struct msy_cstore_options {
@@ -49,6 +53,11 @@ struct msy_cstore_options {
      * writing process has already dropped them, and has queued the content if it is kept. A
      * read-only process should ask the writing one to call msy_cstore_verify(). */
     void (*on_damage)(void *user, const struct msy_content_root *root);
+    /* Optional. Reads bytes that have extents (cold_index.h), on any thread and without a lock. If
+     * `waits`, it may wait for a moment. Returns E_TIMEOUT while the bytes are on their way,
+     * E_UNREACHABLE if the tier fails, and E_NOT_FOUND if it lacks them. */
+    meshsync_status (*read_cold)(void *user, const struct msy_content_root *root,
+                                 struct msy_cstore_range range, void *buffer, bool waits);
     void *user;
 };
 /* If the index is lost or corrupt, this rebuilds it from the files. Uses, pins, in-place copies and
@@ -83,7 +92,26 @@ meshsync_status msy_cstore_disk_clone(const struct msy_cstore_disk *disk, bool w
 /* A frozen disk accepts no sync, so closing its store loses what a crash would. */
 void msy_cstore_disk_freeze(struct msy_cstore_disk *disk, bool is_frozen);
 
+/* While LISTING, contents from before the cold tier may be missing from the list of uploads. */
+enum { MSY_CSTORE_COLD_OFF, MSY_CSTORE_COLD_LISTING, MSY_CSTORE_COLD_ON };
+/* The totals of the cold tier. Stored as varints in this order. */
+struct msy_cstore_cold {
+    uint64_t state;
+    uint64_t count, bytes;               /* Cold contents. */
+    uint64_t unsent_count, unsent_bytes; /* Contents that await their upload. */
+    uint64_t damaged_count, found_count; /* Contents with bad extents, and with `is_found`. */
+    uint64_t object_count, object_bytes;
+    uint64_t purges, purged; /* The latest purge that was requested, and that has finished. */
+    uint64_t erasing_purge;  /* The latest that an erasure has requested. */
+    /* These only increase: bytes ever listed for upload, updates of objects with garbage or damage,
+     * and objects that were found. */
+    uint64_t offered_bytes, waste_changes, found_objects;
+};
+#define MSY_CSTORE_COLD_FAILURE                                                                    \
+    "a file is only in the cold tier, which fails or is not attached: check its status"
+
 struct msy_cstore_totals {
+    struct msy_cstore_cold cold;
     uint64_t complete_count, complete_bytes; /* Including in-place copies. */
     uint64_t queued_count, queued_bytes;     /* The fetch queue, and the bytes that it lacks. */
     uint64_t missing_count, missing_bytes;   /* The part of the queue that has MSY_CSTORE_KEEP. */
@@ -123,12 +151,18 @@ enum msy_cstore_flag {
 struct msy_cstore_info {
     struct msy_content_root root;
     uint64_t present_bytes; /* Readable here. */
+    uint64_t local_bytes;   /* The same without the cold tier. */
     uint64_t disk_bytes;    /* In the store's own files, without holes. */
     uint64_t added_ms;      /* Unix time of the last local add, or 0 once a live use followed. */
     uint64_t touched_ms;    /* Unix time when it was last stored or read. */
     uint32_t flags;
     uint8_t priority;  /* If queued. */
-    bool is_complete;  /* In the store, or in a user's file. */
+    bool is_complete;  /* In the store, in a user's file or in the cold tier. */
+    bool is_local;     /* Complete without the cold tier. */
+    bool is_cold;      /* Complete in the cold tier. */
+    bool has_extents;  /* At least a part is, or was, in the cold tier. */
+    bool is_unsent;    /* It, or a window of it, awaits its upload. */
+    bool is_found;     /* It was found in the cold tier, and no reference to it has been seen. */
     bool is_stored;    /* Complete in the store's own files. */
     bool has_copies;   /* In users' files, even ones that have changed or gone. */
     bool is_tentative; /* All adds that await a commit are tentative. */
@@ -184,18 +218,16 @@ void msy_cstore_tree_init(struct msy_cstore_tree *tree, struct msy_cstore *store
 meshsync_status msy_cstore_write(struct msy_cstore *store, const struct msy_content_root *root,
                                  uint64_t offset, meshsync_bytes chunks, uint64_t repeats,
                                  bool *is_complete);
-struct msy_cstore_range {
-    uint64_t first, end;
-};
 /* Gets the first maximal range of present bytes that ends after `offset`, or returns E_END. */
 meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_content_root *root,
                                    uint64_t offset, struct msy_cstore_range *range);
-/* Reads exactly `len` bytes without hashing them, for a peer or caller that verifies them. */
+/* Reads exactly `len` bytes without hashing them, for a peer or caller that verifies them. It never
+ * waits for the cold tier, so it can fail like `read_cold`. */
 meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_content_root *root,
                                     uint64_t offset, void *buffer, size_t len);
 /* Counts those reads, for all contents if `root` is NULL. Contents may share a counter. */
 uint32_t msy_cstore_raw_reads(struct msy_cstore *store, const struct msy_content_root *root);
-/* Hashes the present chunks that overlap `range` (NULL for all), and drops the damaged ones. */
+/* Hashes the local chunks that overlap `range` (NULL for all), and drops the damaged ones. */
 meshsync_status msy_cstore_verify(struct msy_cstore *store, const struct msy_content_root *root,
                                   const struct msy_cstore_range *range, uint64_t *damaged_bytes);
 
@@ -206,6 +238,9 @@ meshsync_status msy_cstore_verify(struct msy_cstore *store, const struct msy_con
 struct msy_cstore_progress {
     meshsync_status (*report)(void *user, uint64_t done_bytes, uint64_t total_bytes);
     void *user;
+    /* Optional. Gets each E_TIMEOUT and E_UNREACHABLE of `read_cold`, and returns OK to wait on.
+     * Without it, a read fails with E_UNREACHABLE, at the latest after half a minute. */
+    meshsync_status (*stalled)(void *user, meshsync_status cause);
 };
 /* A user's file is trusted only while these stay the same. */
 struct msy_cstore_stamp {
@@ -259,6 +294,9 @@ struct msy_cstore_reader; /* Holds its content, which need not be present yet. *
 meshsync_status msy_cstore_reader_new(struct msy_cstore *store, const struct msy_content_root *root,
                                       struct msy_cstore_reader **reader);
 void msy_cstore_reader_free(struct msy_cstore_reader *reader);
+/* Sets how the reader waits for the cold tier. With NULL, it reads only local bytes. */
+void msy_cstore_reader_await(struct msy_cstore_reader *reader,
+                             const struct msy_cstore_progress *progress);
 /* Reads `len` bytes, or fewer at the end. On E_NOT_FOUND, *got bytes precede the first absent
  * chunk. */
 meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offset, void *buffer,
@@ -299,7 +337,8 @@ meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_c
  * saved file is durable and registered. */
 meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
                                           const struct msy_content_root *root);
-/* Reflinks or copies a content that is only in place into the store, and sets OWN_COPY. */
+/* Reflinks or copies a content that is only in place into the store, and sets OWN_COPY. A cold
+ * content needs no copy. */
 meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_content_root *root,
                                    const struct msy_cstore_progress *progress,
                                    meshsync_error *error);
@@ -340,8 +379,8 @@ struct msy_cstore_queued {
     uint64_t position;            /* Increases in the order of queueing, across all queues. */
     uint8_t priority;
 };
-/* Queues a content unless it is complete, and sets `flags` in any case. A queued content only moves
- * to a more urgent priority. `base` may be NULL. */
+/* Queues a content unless it is complete, and sets `flags` in any case. A pinned content must also
+ * be local. A queued content only moves to a more urgent priority. `base` may be NULL. */
 meshsync_status msy_cstore_enqueue(struct msy_cstore *store, const struct msy_content_root *root,
                                    uint8_t priority, const struct msy_content_root *base,
                                    uint32_t flags);
@@ -356,7 +395,7 @@ meshsync_status msy_cstore_queue_next(struct msy_cstore *store, uint8_t priority
 enum { MSY_CSTORE_ADDED_SAFE_MS = 24 * 3600 * 1000 };
 /* Marks a content as expendable, unless it is live or newly added. */
 meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_content_root *root);
-/* Drops a content's bytes, unless it is newly added, pinned, held, or live and kept. */
+/* Drops a content's bytes and extents, unless it is newly added, pinned, held, or live and kept. */
 meshsync_status msy_cstore_remove(struct msy_cstore *store, const struct msy_content_root *root);
 /* Drops the chunks of an incomplete content, even if it is held. It stays in the fetch queue. */
 meshsync_status msy_cstore_drop_partial(struct msy_cstore *store,
@@ -393,8 +432,8 @@ meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_ro
 meshsync_status msy_cstore_join(struct msy_cstore *store, const struct msy_content_root *root);
 
 /* Ordered rows for upper layers, batched with all other updates. A key starts with its owner's
- * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers and 'c' for garbage
- * collection. The getters replace what their buffers hold. */
+ * byte: 'w' for the worker, 'f' and 's' for folders, 't' for transfers, 'k' for the cold tier and
+ * 'c' for garbage collection. The getters replace what their buffers hold. */
 
 meshsync_status msy_cstore_row_get(struct msy_cstore *store, meshsync_bytes key,
                                    struct msy_buf *value);

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Copies a store into one with another key. Partial downloads, uses, pins and the order of eviction
  * are kept, and the garbage in packs is left behind. */
+#include "content_store/format.h"
 #include "content_store/pieces.h"
 #include "content_store/placement.h"
 #include "system/thread.h"
@@ -123,6 +124,9 @@ meshsync_status msy_cstore_convert(struct msy_cstore *from, struct msy_cstore *t
         }
     }
     status = status == MESHSYNC_OK ? convert_table(&convert, MSY_CS_ENTRIES) : status;
+    if (status == MESHSYNC_OK && from->has_cold_format) {
+        status = msy_cs_status(msy_cs_format_mark_cold(to));
+    }
     status = status == MESHSYNC_OK ? msy_cstore_sync(to, NULL) : status;
     msy_thread_unguard(&guard);
     msy_buf_fini(&convert.key);

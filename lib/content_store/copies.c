@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "content_store/extents.h"
 #include "fs/fs.h"
 
 enum {
@@ -336,6 +337,7 @@ meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_cont
     if (!msy_cs_is_new(store, &record) || record.is.added_ms <= replaced_ms) {
         const bool is_awaited = !msy_cs_is_stored(&record) || msy_cs_is_held(store, root);
         msy_cs_drop_bytes(store, &record);
+        msy_cs_drop_extents(store, &record);
         msy_cs_drop_lists(store, &record);
         msy_cs_dequeue(store, &record);
         msy_cs_delete_all(store, msy_cs_bytes(&copies));

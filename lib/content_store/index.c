@@ -38,6 +38,8 @@ enum {
 };
 
 static const uint8_t index_meta_key[] = {MSY_CS_META};
+static const uint8_t index_cold_key[] = {MSY_CS_COLD_META};
+enum { INDEX_META_BYTES = offsetof(struct msy_cs_meta, cold) };
 
 bool msy_cs_check(struct msy_cstore *store, meshsync_status status)
 {
@@ -71,6 +73,8 @@ meshsync_status msy_cs_explain(const struct msy_cstore *store, meshsync_status s
         text = "its index is damaged; restart the node to rebuild it";
     } else if (status == MESHSYNC_E_IO) {
         text = "reading or writing failed; check the disk, and restart the node if this persists";
+    } else if (status == MESHSYNC_E_UNREACHABLE) {
+        text = MSY_CSTORE_COLD_FAILURE;
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         text = "this node has no complete, intact copy of the content; fetch it from a peer";
     }
@@ -410,8 +414,9 @@ bool msy_cs_get_numbers(struct msy_cstore *store, meshsync_bytes key, void *numb
 
 bool msy_cs_load_meta(struct msy_cstore *store)
 {
-    return msy_cs_get_numbers(store, msy_bytes(index_meta_key, 1), &store->meta,
-                              sizeof store->meta);
+    struct msy_cs_meta *meta = &store->meta;
+    (void)msy_cs_get_numbers(store, msy_bytes(index_cold_key, 1), &meta->cold, sizeof meta->cold);
+    return msy_cs_get_numbers(store, msy_bytes(index_meta_key, 1), meta, INDEX_META_BYTES);
 }
 
 /* ---- Operations ---- */
@@ -543,12 +548,16 @@ static meshsync_status index_write_batch(struct msy_cstore *store, struct msy_st
     if (msy_memtable_bytes(store->batch) >= INDEX_DIRECT_BYTES) {
         msy_store_expect_many(txn);
     }
-    const meshsync_status status = msy_cs_synced_write(store, txn);
+    const struct msy_cstore_cold *cold = &store->meta.cold;
+    meshsync_status status = msy_cs_synced_write(store, txn);
+    if (status == MESHSYNC_OK && cold->state != MSY_CSTORE_COLD_OFF) {
+        status = msy_store_put(txn, MSY_CS_TABLE, msy_bytes(index_cold_key, 1),
+                               index_encode(cold, sizeof *cold, encoded), MSY_PUT_ANY);
+    }
     return status != MESHSYNC_OK
                ? status
                : msy_store_put(txn, MSY_CS_TABLE, msy_bytes(index_meta_key, 1),
-                               index_encode(&store->meta, sizeof store->meta, encoded),
-                               MSY_PUT_ANY);
+                               index_encode(&store->meta, INDEX_META_BYTES, encoded), MSY_PUT_ANY);
 }
 
 /* After a failure, the batch remains for the next attempt. */

@@ -20,10 +20,15 @@ enum { MSY_CS_ROOT_BYTES = MSY_CONTENT_ID_BYTES + 9, MSY_CS_HASH_BYTES = 16 };
 
 /* The first byte of each key. docs/internals/content-store.md describes the rows. */
 enum msy_cs_table {
+    MSY_CS_OBJECTS = 'B',
     MSY_CS_CONTENTS = 'C',
     MSY_CS_CLUSTERS = 'D',
     MSY_CS_ENTRIES = 'E',
+    MSY_CS_OBJECT_EXTENTS = 'F',
     MSY_CS_UNSWEPT = 'G',
+    MSY_CS_UPLOADS = 'H',
+    MSY_CS_OBJECT_VERSIONS = 'I',
+    MSY_CS_WASTE = 'J',
     MSY_CS_PACKS = 'K',
     MSY_CS_LISTS = 'L',
     MSY_CS_META = 'M',
@@ -35,13 +40,17 @@ enum msy_cs_table {
     MSY_CS_UNFINISHED = 'T',
     MSY_CS_PLACES = 'U',
     MSY_CS_SPLITS = 'V',
+    MSY_CS_COLD_META = 'W',
     MSY_CS_PIECE_HASHES = 'X',
     MSY_CS_PIECES = 'Y'
 };
 /* Follows the root in MSY_CS_CONTENTS, so that the rows of one content share a page. */
 enum msy_cs_part {
     MSY_CS_RECORD = 0,
+    MSY_CS_BAD_EXTENT = 'b',
     MSY_CS_COPY = 'c',
+    MSY_CS_EXTENT = 'e',
+    MSY_CS_COLD_PREFIX = 'g',
     MSY_CS_PIN = 'p',
     MSY_CS_RANGE = 'r',
     MSY_CS_USE = 'u',
@@ -57,6 +66,7 @@ struct msy_cs_meta {
     uint64_t complete_count, complete_bytes, queued_count, queued_bytes;
     uint64_t missing_count, missing_bytes, cached_bytes, unread_bytes, evictable_bytes;
     uint64_t used_bytes, garbage_bytes, queue_changes;
+    struct msy_cstore_cold cold; /* In a row of its own, unless it is off. */
 };
 
 enum { MSY_CS_HOLD_BUCKETS = 64 }; /* Transfers hold thousands of contents at a time. */
@@ -69,6 +79,7 @@ struct msy_cstore {
     struct msy_cstore_options options; /* Its path points into `path`. */
     struct msy_buf path;
     int dir_fd;
+    bool has_cold_format;
     struct msy_cs_disk disk;
     uint8_t *key, *index_key; /* Of the data files and the index, or NULL. One allocation. */
 

@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "content_store/budget.h"
 #include "content_store/copies.h"
+#include "content_store/read.h"
 #include "fs/fs.h"
 #include "system/thread.h"
 
@@ -635,10 +636,10 @@ meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_co
     status = status == MESHSYNC_OK ? msy_cstore_info(store, root, &info) : status;
     const bool verifies = status == MESHSYNC_OK && (info.flags & MSY_CSTORE_VERIFY) != 0;
     if (verifies && info.is_stored) {
-        status = msy_cstore_check(store, root, progress);
+        status = msy_cs_check_local(store, root, progress);
         status = status == MESHSYNC_OK ? msy_cstore_info(store, root, &info) : status;
     }
-    if (status == MESHSYNC_OK && !info.is_stored) {
+    if (status == MESHSYNC_OK && !info.is_stored && !info.is_cold) {
         msy_cs_copy_init(&copy, store, root);
         status = ingest_copy_in(&copy, progress);
         msy_cs_copy_fini(&copy);

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "content_store/clusters.h"
+#include "content_store/format.h"
 #include "content_store/recover.h"
 #include "content_store/unshare.h"
 #include "fs/fs.h"
@@ -15,10 +16,6 @@
 #include "secure/aead.h"
 #include "store/memtable.h"
 #include "system/thread.h"
-
-/* The file "format" versions the index and the data files together. */
-#define OPEN_FORMAT "meshsync contents 1\n"
-#define OPEN_FORMAT_ENCRYPTED "meshsync contents 2\n"
 
 enum open_creation { OPEN_EXISTING, OPEN_CREATE, OPEN_CREATE_FOR_OWNER };
 
@@ -80,34 +77,6 @@ static int open_path(char *path, bool creates)
     return fd;
 }
 
-/* Checks the format file, or writes it if a crash or a new store left it incomplete. Returns EPROTO
- * for an unknown format, and ENOKEY for the other known one. */
-static int open_format(const struct msy_cstore *store)
-{
-    const meshsync_bytes format =
-        msy_key_name(store->key != NULL ? OPEN_FORMAT_ENCRYPTED : OPEN_FORMAT);
-    const int flags = store->options.read_only ? O_RDONLY : O_RDWR | O_CREAT;
-    char text[sizeof OPEN_FORMAT] = "";
-    struct msy_cs_file file = {.fd = openat(store->dir_fd, "format", flags | O_CLOEXEC, 0600)};
-    int result = file.fd >= 0 && read(file.fd, text, format.len) >= 0 ? 0 : errno;
-    /* A power loss can leave any bytes in a new file. "data" is created only after its sync. */
-    if (strncmp(text, OPEN_FORMAT, strlen("meshsync")) != 0 &&
-        msy_fs_access(store->dir_fd, "data", F_OK) != 0 && errno == ENOENT) {
-        text[0] = '\0';
-    }
-    if (result == 0 && memcmp(text, format.data, strlen(text)) != 0) {
-        result = strcmp(text, OPEN_FORMAT) == 0 || strcmp(text, OPEN_FORMAT_ENCRYPTED) == 0
-                     ? ENOKEY
-                     : EPROTO;
-    } else if (result == 0 && strlen(text) < format.len && !store->options.read_only) {
-        msy_fs_match_owner(store->dir_fd, "format");
-        result = msy_cs_file_write(&file, 0, format);
-        result = result == 0 ? msy_fs_sync_data(file.fd) : result;
-    }
-    msy_cs_file_close(&file);
-    return result;
-}
-
 /* Makes the path absolute, since other processes are given paths of files. */
 static int open_set_path(struct msy_cstore *store)
 {
@@ -136,7 +105,7 @@ static meshsync_status open_directories(struct msy_cstore *store, meshsync_error
     int result = open_set_path(store);
     if (result == 0) {
         store->dir_fd = open_path((char *)store->path.data, creates);
-        result = store->dir_fd >= 0 ? open_format(store) : errno;
+        result = store->dir_fd >= 0 ? msy_cs_format_open(store) : errno;
     }
     if (result == 0) {
         store->disk.fd =
@@ -175,6 +144,9 @@ static meshsync_status open_load(struct msy_cstore *store)
     }
     msy_cs_begin(store);
     const bool is_new = !msy_cs_load_meta(store);
+    if (store->has_cold_format && store->meta.cold.state == MSY_CSTORE_COLD_OFF) {
+        store->meta.cold.state = MSY_CSTORE_COLD_LISTING; /* The index is new, or behind. */
+    }
     meshsync_status status = msy_cs_end(store);
     if (status == MESHSYNC_OK && !store->options.read_only) {
         status = msy_cs_recover(store, is_new);

@@ -233,12 +233,35 @@ void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record)
     if (msy_cs_has_bytes(&record->is)) {
         (void)msy_cs_range_set(store, record, (struct msy_cstore_range){0, record->root.size},
                                false);
-        record->is.flags &= ~(uint64_t)(MSY_CS_WAS_READ | MSY_CS_TRANSIENT | MSY_CS_DAMAGED);
+        record->is.flags &=
+            ~(uint64_t)(MSY_CS_WAS_READ | MSY_CS_TRANSIENT | MSY_CS_DAMAGED | MSY_CS_WINDOW);
     }
     if (record->is.file != 0) {
         msy_cs_detach(store, record);
     }
     msy_cs_drop_pieces(store, record);
+}
+
+meshsync_bytes msy_cs_list_key(const struct msy_cs_record *record,
+                               const uint8_t hash[MSY_CONTENT_ID_BYTES], struct msy_cs_key *key)
+{
+    msy_cs_key_numbered(key, MSY_CS_LISTS, record->is.lists);
+    msy_cs_key_add(key, hash, MSY_CONTENT_ID_BYTES);
+    return msy_cs_bytes(key);
+}
+
+void msy_cs_put_list(struct msy_cstore *store, struct msy_cs_record *record,
+                     const uint8_t hash[MSY_CONTENT_ID_BYTES], meshsync_bytes node)
+{
+    struct msy_cs_key key;
+    if (record->is.lists == 0) {
+        record->is.lists = ++store->meta.counter;
+        msy_cs_refresh(store, record);
+    }
+    if (!msy_cs_get(store, msy_cs_list_key(record, hash, &key), NULL)) {
+        msy_cs_put(store, msy_cs_bytes(&key), node);
+        record->is.list_bytes += node.len;
+    }
 }
 
 void msy_cs_drop_lists(struct msy_cstore *store, struct msy_cs_record *record)

@@ -43,6 +43,11 @@ void msy_cs_detach(struct msy_cstore *store, struct msy_cs_record *record);
 /* Likewise for the pieces. */
 void msy_cs_drop_pieces(struct msy_cstore *store, struct msy_cs_record *record);
 void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record);
+/* Stores a list node, unless the content has it. */
+void msy_cs_put_list(struct msy_cstore *store, struct msy_cs_record *record,
+                     const uint8_t hash[MSY_CONTENT_ID_BYTES], meshsync_bytes node);
+meshsync_bytes msy_cs_list_key(const struct msy_cs_record *record,
+                               const uint8_t hash[MSY_CONTENT_ID_BYTES], struct msy_cs_key *key);
 void msy_cs_drop_lists(struct msy_cstore *store, struct msy_cs_record *record);
 
 /* Gets the first stored range that ends after `offset`. */

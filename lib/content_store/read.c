@@ -1,21 +1,24 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads contents from the store's files or from in-place copies, and drops what proves damaged. No
- * lock is held while bytes are read or hashed. */
+/* Reads contents from the store's files, in-place copies or the cold tier, and drops what proves
+ * damaged. No lock is held while bytes are read or hashed. */
+#include "content_store/read.h"
+
 #include <errno.h>
-#include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/interrupt.h"
+#include "content_store/cold_index.h"
 #include "content_store/copies.h"
 #include "content_store/pieces.h"
 #include "fs/fs.h"
+#include "system/clock.h"
 #include "system/thread.h"
 
 enum {
     READ_CHUNKS_MAX = 16,  /* Hashed together, and still within the processor's cache. */
     READ_LOOKUPS_MAX = 16, /* Another process repeats a lookup if compaction has moved the bytes. */
-    READ_WRITE_BACK_BYTES = 8 << 20
+    READ_WRITE_BACK_BYTES = 8 << 20,
+    READ_COLD_MS = 30000 /* The longest wait for one span, unless the caller decides. */
 };
 
 /* Adjacent bytes to read, with the chunks that they must consist of. */
@@ -28,6 +31,7 @@ struct read_span {
     uint8_t hashes[READ_CHUNKS_MAX][MSY_CONTENT_ID_BYTES];
     bool is_damaged[READ_CHUNKS_MAX];
     uint64_t damaged_bytes; /* Accumulates over reads. */
+    bool has_extents;       /* The cold tier may have what the last read lacked. */
 };
 
 struct msy_cstore_reader {
@@ -37,6 +41,8 @@ struct msy_cstore_reader {
     struct read_span span;
     struct msy_buf verified; /* The bytes of `span`, or empty. */
     uint64_t repeats;        /* How often the span occurs in a row. */
+    struct msy_cstore_progress progress;
+    bool stays_local;
 };
 
 /* Takes the result of reading the span. Returns EBADMSG if a hash differs. */
@@ -232,9 +238,44 @@ static meshsync_status read_span(struct msy_cstore *store, const struct msy_cont
         status = read_salvage(store, &record, span);
     }
     msy_cs_file_close(&file);
+    span->has_extents = (record.is.flags & MSY_CS_HAS_EXTENTS) != 0;
     return status == MESHSYNC_E_NOT_FOUND && record.is.copies + record.is.stale_copies > 0
                ? read_copies(store, root, span)
                : status;
+}
+
+static meshsync_status read_cold(const struct msy_cstore *store,
+                                 const struct msy_content_root *root, struct read_span *span,
+                                 bool waits)
+{
+    const struct msy_cstore_options *options = &store->options;
+    const struct msy_cstore_range range = {span->offset, span->offset + span->len};
+    const meshsync_status status =
+        options->read_cold != NULL
+            ? options->read_cold(options->user, root, range, span->data, waits)
+            : MESHSYNC_E_UNREACHABLE;
+    return status == MESHSYNC_OK && read_check(span, 0) != 0 ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+static meshsync_status read_present(struct msy_cstore *store, const struct msy_content_root *root,
+                                    uint64_t offset, bool is_local, struct msy_cstore_range *range)
+{
+    struct msy_cs_record record;
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    if ((is_local ? msy_cs_is_local(&record) : msy_cs_is_complete(&record)) &&
+        offset < root->size) {
+        *range = (struct msy_cstore_range){0, root->size};
+    } else if (!msy_cs_range_find(store, &record, offset, range)) {
+        (void)msy_cs_check(store, MESHSYNC_E_END);
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_content_root *root,
+                                   uint64_t offset, struct msy_cstore_range *range)
+{
+    return read_present(store, root, offset, false, range);
 }
 
 uint32_t msy_cstore_raw_reads(struct msy_cstore *store, const struct msy_content_root *root)
@@ -257,7 +298,8 @@ meshsync_status msy_cstore_read_raw(struct msy_cstore *store, const struct msy_c
         status = msy_cstore_verify(store, root, &range, NULL);
         status = status == MESHSYNC_OK ? read_span(store, root, &span) : status;
     }
-    return status;
+    return status == MESHSYNC_E_NOT_FOUND && span.has_extents ? read_cold(store, root, &span, false)
+                                                              : status;
 }
 
 /* ---- Verified reading ---- */
@@ -288,6 +330,44 @@ void msy_cstore_reader_free(struct msy_cstore_reader *reader)
         msy_buf_fini(&reader->verified);
         msy_free(reader->store->options.alloc, reader, sizeof *reader);
     }
+}
+
+void msy_cstore_reader_await(struct msy_cstore_reader *reader,
+                             const struct msy_cstore_progress *progress)
+{
+    reader->stays_local = progress == NULL;
+    reader->progress = progress != NULL ? *progress : (struct msy_cstore_progress){.user = NULL};
+}
+
+/* Returns OK if the reader should ask the cold tier again. */
+static meshsync_status read_stall(const struct msy_cstore_reader *reader, meshsync_status cause,
+                                  uint64_t since_ms)
+{
+    const struct msy_cstore_progress *progress = &reader->progress;
+    if (progress->stalled != NULL) {
+        return progress->stalled(progress->user, cause);
+    }
+    if (cause == MESHSYNC_E_UNREACHABLE || msy_clock_mono_ms() - since_ms >= READ_COLD_MS) {
+        return MESHSYNC_E_UNREACHABLE;
+    }
+    return progress->report != NULL
+               ? progress->report(progress->user, reader->span.offset, reader->root.size)
+               : msy_interrupt_poll(NULL);
+}
+
+/* Reads the planned span from any source. */
+static meshsync_status read_planned(struct msy_cstore_reader *reader)
+{
+    meshsync_status status = read_span(reader->store, &reader->root, &reader->span);
+    if (status != MESHSYNC_E_NOT_FOUND || !reader->span.has_extents || reader->stays_local) {
+        return status;
+    }
+    const uint64_t since_ms = msy_clock_mono_ms();
+    do {
+        status = read_cold(reader->store, &reader->root, &reader->span, true);
+    } while ((status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE) &&
+             (status = read_stall(reader, status, since_ms)) == MESHSYNC_OK);
+    return status;
 }
 
 /* Chooses the first chunks that overlap a range. A repeated chunk is a span of its own. */
@@ -325,12 +405,12 @@ static meshsync_status read_load(struct msy_cstore_reader *reader, uint64_t offs
     status = status == MESHSYNC_OK ? msy_buf_reserve(&reader->verified, span->len) : status;
     if (status == MESHSYNC_OK) {
         span->data = reader->verified.data;
-        status = read_span(reader->store, &reader->root, span);
+        status = read_planned(reader);
     }
     if (status == MESHSYNC_E_NOT_FOUND && span->count > 1) { /* The first chunk may be here. */
         span->count = 1;
         span->len = span->lengths[0];
-        status = read_span(reader->store, &reader->root, span);
+        status = read_planned(reader);
     }
     reader->verified.len = status == MESHSYNC_OK ? span->len : 0;
     return status;
@@ -399,6 +479,12 @@ static uint64_t read_checked_repeats(struct msy_cstore_reader *reader)
     }
     const uint64_t end = span->offset + span->len;
     struct msy_cs_file file = {.fd = -1};
+    struct msy_cstore_extent extent;
+    if (span->has_extents && !reader->stays_local &&
+        msy_cstore_extent_at(reader->store, &reader->root, end, &extent) == MESHSYNC_OK &&
+        extent.offset == MSY_CSTORE_HOLE) {
+        return msy_cs_min(reader->repeats, (extent.range.end - span->offset) / span->len);
+    }
     struct msy_cs_region region = {.file = &file};
     file.fd = read_open_whole(reader, (struct msy_cstore_range){span->offset, end}, &region.key);
     const uint64_t data = msy_cs_region_hole_end(&region, end);
@@ -409,10 +495,11 @@ static uint64_t read_checked_repeats(struct msy_cstore_reader *reader)
 static meshsync_status read_verify(struct msy_cstore_reader *reader, struct msy_cstore_range range)
 {
     struct read_span *span = &reader->span;
+    reader->stays_local = true;
     while (range.first < range.end) {
         struct msy_cstore_range present;
         meshsync_status status =
-            msy_cstore_present(reader->store, &reader->root, range.first, &present);
+            read_present(reader->store, &reader->root, range.first, true, &present);
         if (status != MESHSYNC_OK || present.first >= range.end) {
             return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
@@ -452,6 +539,7 @@ struct read_saving {
     struct msy_cs_file out;
     bool has_holes; /* The output is an empty regular file. */
     bool is_clone;  /* It shares the blocks of the source, which only needs verifying. */
+    bool is_fetch;  /* The output is the store. */
     int result;     /* The errno value of a failed write. */
 };
 
@@ -463,6 +551,11 @@ static meshsync_status save_step(struct read_saving *saving, uint64_t *offset)
     const meshsync_bytes bytes = msy_buf_bytes(&reader->verified);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (saving->is_fetch) {
+        *offset += bytes.len * reader->repeats;
+        return msy_cstore_write(reader->store, &reader->root, reader->span.offset, bytes,
+                                reader->repeats, NULL);
     }
     if (saving->is_clone) {
         *offset += bytes.len * read_checked_repeats(reader);
@@ -488,6 +581,9 @@ static meshsync_status save_all(struct read_saving *saving,
 {
     const uint64_t size = saving->reader->root.size;
     meshsync_status status = MESHSYNC_OK;
+    if (progress != NULL) {
+        saving->reader->progress = *progress;
+    }
     for (uint64_t offset = 0; offset < size && status == MESHSYNC_OK;) {
         status = save_step(saving, &offset);
         if (status == MESHSYNC_OK && progress != NULL && progress->report != NULL) {
@@ -497,14 +593,35 @@ static meshsync_status save_all(struct read_saving *saving,
     return status;
 }
 
+static meshsync_status save_nowhere(struct msy_cstore *store, const struct msy_content_root *root,
+                                    struct read_saving saving, bool stays_local,
+                                    const struct msy_cstore_progress *progress)
+{
+    meshsync_status status = msy_cstore_reader_new(store, root, &saving.reader);
+    if (status == MESHSYNC_OK) {
+        saving.reader->stays_local = stays_local;
+        status = save_all(&saving, progress);
+    }
+    msy_cstore_reader_free(saving.reader);
+    return status;
+}
+
 meshsync_status msy_cstore_check(struct msy_cstore *store, const struct msy_content_root *root,
                                  const struct msy_cstore_progress *progress)
 {
-    struct read_saving saving = {.is_clone = true};
-    meshsync_status status = msy_cstore_reader_new(store, root, &saving.reader);
-    status = status == MESHSYNC_OK ? save_all(&saving, progress) : status;
-    msy_cstore_reader_free(saving.reader);
-    return status;
+    return save_nowhere(store, root, (struct read_saving){.is_clone = true}, false, progress);
+}
+
+meshsync_status msy_cs_check_local(struct msy_cstore *store, const struct msy_content_root *root,
+                                   const struct msy_cstore_progress *progress)
+{
+    return save_nowhere(store, root, (struct read_saving){.is_clone = true}, true, progress);
+}
+
+meshsync_status msy_cstore_cold_fetch(struct msy_cstore *store, const struct msy_content_root *root,
+                                      const struct msy_cstore_progress *progress)
+{
+    return save_nowhere(store, root, (struct read_saving){.is_fetch = true}, false, progress);
 }
 
 static meshsync_status save_run(struct read_saving *saving,
@@ -552,82 +669,8 @@ meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_conte
                               status == MESHSYNC_E_STORE_FULL ? MESHSYNC_E_DISK_FULL : status,
                               saving.result, "cannot write the file");
     }
-    return msy_cs_explain(store, status, error);
-}
-
-/* ---- Paths ---- */
-
-/* Permissions do not stop root. A file whose path is given out therefore gets a modification time
- * that is a past multiple of this, and any process can see that a write has replaced it. */
-enum { READ_MARK_SECONDS = 1024 };
-
-static meshsync_status path_find(struct msy_cstore *store, const struct msy_content_root *root,
-                                 char name[MSY_CS_NAME_BYTES])
-{
-    struct msy_cs_record record;
-    if (store->dir_fd < 0 || store->key != NULL) {
-        return MESHSYNC_E_NOT_FOUND;
-    }
-    msy_cs_begin(store);
-    msy_cs_load(store, root, &record);
-    if (msy_cs_is_stored(&record) && !msy_cs_is_pack(record.is.file) && record.is.file != 0) {
-        msy_cs_file_name(&store->disk, record.is.file, name);
-    } else {
-        (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
-    }
-    return msy_cs_end(store);
-}
-
-/* A process that may not mark the file cannot write to it either. */
-static void path_mark(const struct msy_cstore *store, const char *name, const struct stat *found)
-{
-    const struct timespec times[] = {
-        {.tv_nsec = UTIME_OMIT},
-        {.tv_sec = (found->st_mtim.tv_sec / READ_MARK_SECONDS - 1) * READ_MARK_SECONDS}};
-    if (found->st_nlink == 1 && utimensat(store->disk.fd, name, times, 0) == 0) {
-        (void)fchmodat(store->disk.fd, name, MSY_CS_WATCHED, 0);
-    }
-}
-
-meshsync_status msy_cstore_recheck(struct msy_cstore *store, const struct msy_content_root *root)
-{
-    char name[MSY_CS_NAME_BYTES] = "";
-    struct stat before = {0};
-    struct stat after;
-    uint64_t damaged = 0;
-    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || path_find(store, root, name) != MESHSYNC_OK ||
-        (fstatat(store->disk.fd, name, &before, 0) == 0 &&
-         ((before.st_mode & 0777) == MSY_CS_SEALED ||
-          (before.st_mtim.tv_nsec == 0 && before.st_mtim.tv_sec % READ_MARK_SECONDS == 0)))) {
-        return MESHSYNC_OK;
-    }
-    const meshsync_status status = msy_cstore_verify(store, root, NULL, &damaged);
-    if (status == MESHSYNC_OK && damaged == 0 && fstatat(store->disk.fd, name, &after, 0) == 0 &&
-        after.st_mtim.tv_sec == before.st_mtim.tv_sec &&
-        after.st_mtim.tv_nsec == before.st_mtim.tv_nsec) {
-        path_mark(store, name, &after);
-    }
-    return damaged > 0 ? MESHSYNC_E_STORE_CORRUPT : status;
-}
-
-meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_content_root *root,
-                                struct msy_buf *path)
-{
-    char name[MSY_CS_NAME_BYTES] = "";
-    struct stat found;
-    const meshsync_status status = path_find(store, root, name);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (fstatat(store->disk.fd, name, &found, 0) != 0 || (uint64_t)found.st_size != root->size) {
-        return MESHSYNC_E_NOT_FOUND;
-    }
-    if ((found.st_mode & 0777) == MSY_CS_SEALED) {
-        path_mark(store, name, &found);
-    }
-    const size_t start = msy_buf_begin(path);
-    (void)msy_buf_append(path, store->options.path, strlen(store->options.path));
-    (void)msy_buf_append(path, "/data/", strlen("/data/"));
-    (void)msy_buf_append(path, name, strlen(name) + 1);
-    return msy_buf_end(path, start);
+    /* A caller that has ended a wait for the cold tier has its own message. */
+    return error != NULL && error->status == status && progress != NULL && progress->stalled != NULL
+               ? status
+               : msy_cs_explain(store, status, error);
 }

@@ -11,14 +11,6 @@ enum { RECEIVE_WRITE_BACK_BYTES = 4 << 20 };
 /* Smaller contents share one sync, because the disk would flush its cache for each file. */
 enum { RECEIVE_FLUSHED_BYTES_MIN = 16 << 20 };
 
-static meshsync_bytes receive_list_key(const struct msy_cs_record *record, const uint8_t *hash,
-                                       struct msy_cs_key *key)
-{
-    msy_cs_key_numbered(key, MSY_CS_LISTS, record->is.lists);
-    msy_cs_key_add(key, hash, MSY_CONTENT_ID_BYTES);
-    return msy_cs_bytes(key);
-}
-
 meshsync_status msy_cstore_list_get(struct msy_cstore *store, const struct msy_content_root *root,
                                     const uint8_t hash[MSY_CONTENT_ID_BYTES], struct msy_buf *node)
 {
@@ -27,7 +19,7 @@ meshsync_status msy_cstore_list_get(struct msy_cstore *store, const struct msy_c
     meshsync_bytes found;
     msy_cs_begin(store);
     msy_cs_load(store, root, &record);
-    (void)msy_cs_check(store, msy_cs_get(store, receive_list_key(&record, hash, &key), &found)
+    (void)msy_cs_check(store, msy_cs_get(store, msy_cs_list_key(&record, hash, &key), &found)
                                   ? msy_buf_append(node, found.data, found.len)
                                   : MESHSYNC_E_NOT_FOUND);
     return msy_cs_end(store);
@@ -73,18 +65,10 @@ meshsync_status msy_cstore_list_put(struct msy_cstore *store, const struct msy_c
                                     const uint8_t hash[MSY_CONTENT_ID_BYTES], meshsync_bytes node)
 {
     struct msy_cs_record record;
-    struct msy_cs_key key;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
     receive_make_room(store, &record, node.len);
-    if (record.is.lists == 0) {
-        record.is.lists = ++store->meta.counter;
-        msy_cs_refresh(store, &record);
-    }
-    if (!msy_cs_get(store, receive_list_key(&record, hash, &key), NULL)) {
-        msy_cs_put(store, msy_cs_bytes(&key), node);
-        record.is.list_bytes += node.len;
-    }
+    msy_cs_put_list(store, &record, hash, node);
     msy_cs_save(store, &record);
     return msy_cs_end(store);
 }
@@ -228,18 +212,4 @@ meshsync_status msy_cstore_write(struct msy_cstore *store, const struct msy_cont
         status = receive_range(store, root, range, chunks, is_complete);
     }
     return status;
-}
-
-meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_content_root *root,
-                                   uint64_t offset, struct msy_cstore_range *range)
-{
-    struct msy_cs_record record;
-    msy_cs_begin(store);
-    msy_cs_load(store, root, &record);
-    if (record.is.copies > 0 && offset < root->size) {
-        *range = (struct msy_cstore_range){0, root->size};
-    } else if (!msy_cs_range_find(store, &record, offset, range)) {
-        (void)msy_cs_check(store, MESHSYNC_E_END);
-    }
-    return msy_cs_end(store);
 }

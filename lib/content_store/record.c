@@ -32,10 +32,28 @@ static enum msy_cs_tier record_tier(const struct msy_cs_fields *fields)
         msy_cs_is_passing(fields)) {
         return MSY_CS_TIERS;
     }
-    if ((fields->flags & MSY_CSTORE_KEEP) != 0) {
+    if ((fields->flags & (MSY_CSTORE_KEEP | MSY_CS_COLD)) == MSY_CSTORE_KEEP) {
         return (fields->flags & MSY_CSTORE_EXPENDABLE) != 0 ? MSY_CS_TIER_REPLACED : MSY_CS_TIERS;
     }
     return (fields->flags & transient) == transient ? MSY_CS_TIER_TRANSIENT : MSY_CS_TIER_CACHE;
+}
+
+static uint64_t record_unsent_bytes(const struct msy_cs_fields *fields, uint64_t size)
+{
+    return (fields->flags & MSY_CS_UNSENT) == 0 ? 0
+           : fields->copies > 0                 ? size
+                                                : fields->stored_bytes;
+}
+
+static void record_count_cold(struct msy_cstore_cold *cold, const struct msy_cs_fields *fields,
+                              uint64_t size, uint64_t sign)
+{
+    cold->count += (fields->flags & MSY_CS_COLD) != 0 ? sign : 0;
+    cold->bytes += (fields->flags & MSY_CS_COLD) != 0 ? sign * size : 0;
+    cold->unsent_count += (fields->flags & MSY_CS_UNSENT) != 0 ? sign : 0;
+    cold->unsent_bytes += sign * record_unsent_bytes(fields, size);
+    cold->damaged_count += (fields->flags & MSY_CS_HAS_BAD_EXTENTS) != 0 ? sign : 0;
+    cold->found_count += (fields->flags & MSY_CS_FOUND) != 0 ? sign : 0;
 }
 
 /* Adds a record to the totals, or subtracts it if `sign` is -1 modulo 2^64. */
@@ -44,7 +62,8 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
 {
     const bool is_kept = (fields->flags & MSY_CSTORE_KEEP) != 0;
     const uint64_t disk_bytes = msy_cs_is_passing(fields) ? 0 : sign * fields->disk_bytes;
-    if ((msy_cs_has_bytes(fields) && fields->stored_bytes == size) || fields->copies > 0) {
+    if ((msy_cs_has_bytes(fields) && fields->stored_bytes == size) || fields->copies > 0 ||
+        (fields->flags & MSY_CS_COLD) != 0) {
         meta->complete_count += sign;
         meta->complete_bytes += sign * size;
     }
@@ -60,7 +79,10 @@ static void record_count(struct msy_cs_meta *meta, const struct msy_cs_fields *f
         meta->unread_bytes += (fields->flags & MSY_CS_WAS_READ) == 0 ? disk_bytes : 0;
     }
     meta->evictable_bytes += record_tier(fields) != MSY_CS_TIERS ? disk_bytes : 0;
-    meta->used_bytes += disk_bytes + sign * fields->list_bytes;
+    /* The lists of a cold tier would fill any budget, so they count as a part of the index. */
+    meta->used_bytes +=
+        disk_bytes + ((fields->flags & MSY_CS_HAS_EXTENTS) == 0 ? sign * fields->list_bytes : 0);
+    record_count_cold(&meta->cold, fields, size, sign);
 }
 
 bool msy_cs_eviction_key(const struct msy_cs_fields *fields, struct msy_cs_key *key)
@@ -78,7 +100,7 @@ bool msy_cs_may_split(const struct msy_cs_fields *fields, uint64_t size)
     const uint64_t flags = fields->flags;
     const bool is_stored = fields->file != 0 && fields->stored_bytes == size;
     if (size < MSY_CSTORE_SPLIT_BYTES_MIN || size > RECORD_SPLIT_BYTES_MAX || fields->uses == 0 ||
-        fields->pins > 0 || (flags & (MSY_CS_SPLIT | MSY_CS_JOINED)) != 0 ||
+        fields->pins > 0 || (flags & (MSY_CS_SPLIT | MSY_CS_JOINED | MSY_CS_COLD)) != 0 ||
         msy_cs_is_passing(fields)) {
         return false;
     }
@@ -95,12 +117,50 @@ void msy_cs_propose_split(struct msy_cstore *store, const struct msy_content_roo
     msy_cs_put(store, msy_cs_key_rooted(&key, MSY_CS_CANDIDATES, root), msy_bytes(NULL, 0));
 }
 
+meshsync_bytes msy_cs_unsent_key(uint64_t order, const struct msy_content_root *root,
+                                 struct msy_cs_key *key)
+{
+    msy_cs_key_numbered(key, MSY_CS_UPLOADS, order);
+    msy_cs_key_add_root(key, root);
+    return msy_cs_bytes(key);
+}
+
+/* Keeps the list of uploads in step. A user's file is uploaded only once it is committed. */
+static void record_list_upload(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    struct msy_cs_fields *is = &record->is;
+    const uint64_t state = is->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_EXPENDABLE | MSY_CS_COLD);
+    const bool was_unsent = (record->was.flags & MSY_CS_UNSENT) != 0;
+    const bool is_unsent =
+        state == MSY_CSTORE_KEEP && (msy_cs_is_stored(record) || (is->copies > 0 && is->uses > 0) ||
+                                     ((is->flags & MSY_CS_WINDOW) != 0 && is->stored_bytes > 0));
+    const bool moves = is_unsent != was_unsent || is->recency != record->was.recency;
+    struct msy_cs_key key;
+    is->flags = is_unsent ? is->flags | MSY_CS_UNSENT : is->flags & ~(uint64_t)MSY_CS_UNSENT;
+    if (moves && was_unsent) {
+        msy_cs_delete(store, msy_cs_unsent_key(record->was.recency, &record->root, &key));
+    }
+    if (moves && is_unsent) {
+        msy_cs_put(store, msy_cs_unsent_key(is->recency, &record->root, &key), msy_bytes(NULL, 0));
+        store->meta.cold.offered_bytes += record_unsent_bytes(is, record->root.size);
+    }
+}
+
+/* True if the content needs no fetch. A pin promises that it can be read offline. */
+static bool record_is_fetched(const struct msy_cs_record *record)
+{
+    return record->is.pins > 0 ? msy_cs_is_local(record) : msy_cs_is_complete(record);
+}
+
 void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
 {
     const struct msy_cs_fields *is = &record->is;
     struct msy_cs_key key;
-    if (msy_cs_is_complete(record)) {
+    if (record_is_fetched(record)) {
         msy_cs_dequeue(store, record);
+    }
+    if (store->meta.cold.state != MSY_CSTORE_COLD_OFF) {
+        record_list_upload(store, record);
     }
     if (memcmp(is, &record->was, sizeof *is) == 0) {
         return;
@@ -285,13 +345,19 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
     const struct msy_cs_fields *is = &record->is;
     *info = (struct msy_cstore_info){
         .root = record->root,
-        .present_bytes = is->copies > 0 ? record->root.size : is->stored_bytes,
+        .present_bytes = msy_cs_is_complete(record) ? record->root.size : is->stored_bytes,
+        .local_bytes = is->copies > 0 ? record->root.size : is->stored_bytes,
         .disk_bytes = msy_cs_is_split(is) ? record->root.size : is->disk_bytes,
         .added_ms = is->adds > 0 ? is->added_ms : 0,
         .touched_ms = is->touched_ms,
         .flags = (uint32_t)is->flags & MSY_CS_PUBLIC_FLAGS,
         .priority = (uint8_t)is->priority,
         .is_complete = msy_cs_is_complete(record),
+        .is_local = msy_cs_is_local(record),
+        .is_cold = (is->flags & MSY_CS_COLD) != 0,
+        .has_extents = (is->flags & MSY_CS_HAS_EXTENTS) != 0,
+        .is_unsent = (is->flags & MSY_CS_UNSENT) != 0,
+        .is_found = (is->flags & MSY_CS_FOUND) != 0,
         .is_stored = msy_cs_is_stored(record),
         .has_copies = is->copies + is->stale_copies > 0,
         .is_tentative = (is->flags & MSY_CS_TENTATIVE) != 0,
@@ -319,8 +385,7 @@ meshsync_status msy_cstore_info(struct msy_cstore *store, const struct msy_conte
     return msy_cs_end(store);
 }
 
-/* Loads the record after record->root, among those whose ids share its first `id_bytes`. */
-static bool record_next(struct msy_cstore *store, size_t id_bytes, struct msy_cs_record *record)
+bool msy_cs_record_next(struct msy_cstore *store, size_t id_bytes, struct msy_cs_record *record)
 {
     struct msy_cs_key after;
     struct msy_content_root root;
@@ -339,7 +404,7 @@ meshsync_status msy_cstore_next(struct msy_cstore *store, struct msy_cstore_info
 {
     struct msy_cs_record record = {.root = info->root};
     msy_cs_begin(store);
-    if (msy_cs_check(store, record_next(store, 0, &record) ? MESHSYNC_OK : MESHSYNC_E_END)) {
+    if (msy_cs_check(store, msy_cs_record_next(store, 0, &record) ? MESHSYNC_OK : MESHSYNC_E_END)) {
         record_describe(store, &record, info);
     }
     return msy_cs_end(store);
@@ -353,7 +418,7 @@ meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_C
     bool confirmed = false;
     memcpy(record.root.id, id, sizeof record.root.id);
     msy_cs_begin(store);
-    while (!confirmed && record_next(store, MSY_CONTENT_ID_BYTES, &record)) {
+    while (!confirmed && msy_cs_record_next(store, MSY_CONTENT_ID_BYTES, &record)) {
         if (record.is.uses > 0) {
             record_describe(store, &record, info);
             found = true;
@@ -427,7 +492,7 @@ static void queue_add(struct msy_cstore *store, struct msy_cs_record *record, ui
     struct msy_cs_key key;
     struct msy_cs_key roots = {0};
     meshsync_bytes old = {0};
-    if (msy_cs_is_complete(record)) {
+    if (record_is_fetched(record)) {
         return;
     }
     const bool is_queued =

@@ -22,7 +22,13 @@ enum {
     MSY_CS_ALL_PIECES = 1 << 22,
     MSY_CS_JOINED = 1 << 23,
     MSY_CS_OLD = 1 << 24, /* See enum msy_cstore_mark for these two. */
-    MSY_CS_SNAPSHOT = 1 << 25
+    MSY_CS_SNAPSHOT = 1 << 25,
+    MSY_CS_HAS_EXTENTS = 1 << 14, /* See content_store/cold_index.h. */
+    MSY_CS_COLD = 1 << 15,
+    MSY_CS_HAS_BAD_EXTENTS = 1 << 16, /* Or had, and is not cold again yet. */
+    MSY_CS_FOUND = 1 << 17,
+    MSY_CS_WINDOW = 1 << 26, /* Its present bytes are uploaded although it is incomplete. */
+    MSY_CS_UNSENT = 1 << 27  /* Listed for upload. Saving the record sets and clears this. */
 };
 /* The order of eviction. */
 enum msy_cs_tier { MSY_CS_TIER_TRANSIENT, MSY_CS_TIER_CACHE, MSY_CS_TIER_REPLACED, MSY_CS_TIERS };
@@ -49,6 +55,10 @@ struct msy_cs_record {
 void msy_cs_load(struct msy_cstore *store, const struct msy_content_root *root,
                  struct msy_cs_record *record);
 void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record);
+/* Loads the record after record->root, among those whose ids share its first `id_bytes`. */
+bool msy_cs_record_next(struct msy_cstore *store, size_t id_bytes, struct msy_cs_record *record);
+meshsync_bytes msy_cs_unsent_key(uint64_t order, const struct msy_content_root *root,
+                                 struct msy_cs_key *key);
 void msy_cs_refresh(struct msy_cstore *store, struct msy_cs_record *record);
 static inline bool msy_cs_is_passing(const struct msy_cs_fields *fields)
 {
@@ -80,9 +90,13 @@ static inline bool msy_cs_is_stored(const struct msy_cs_record *record)
 {
     return msy_cs_has_bytes(&record->is) && record->is.stored_bytes == record->root.size;
 }
-static inline bool msy_cs_is_complete(const struct msy_cs_record *record)
+static inline bool msy_cs_is_local(const struct msy_cs_record *record)
 {
     return msy_cs_is_stored(record) || record->is.copies > 0;
+}
+static inline bool msy_cs_is_complete(const struct msy_cs_record *record)
+{
+    return msy_cs_is_local(record) || (record->is.flags & MSY_CS_COLD) != 0;
 }
 
 #endif

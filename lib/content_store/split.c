@@ -188,6 +188,9 @@ static meshsync_status split_write(struct split_job *job, uint64_t offset)
     msy_put_be64(segment->file, head.file);
     msy_put_be64(segment->first, offset);
     meshsync_status status = msy_cstore_reader_new(store, &job->root, &job->reader);
+    if (status == MESHSYNC_OK) {
+        msy_cstore_reader_await(job->reader, NULL);
+    }
     while (status == MESHSYNC_OK) {
         status = split_chunk(job, &offset);
     }

@@ -68,7 +68,8 @@ static void uses_put(struct msy_cstore *store, const struct uses_place *at, mesh
                msy_bytes(NULL, 0));
     record->is.uses++;
     record->is.live_uses += replaced_ms == 0;
-    record->is.flags &= ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED | MSY_CS_LOST_ADD);
+    record->is.flags &=
+        ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED | MSY_CS_LOST_ADD | MSY_CS_FOUND);
 }
 
 /* Editing a user's file replaces the content in that folder's collection, but must not take it from
@@ -105,8 +106,10 @@ static void uses_change(struct msy_cstore *store, const struct uses_place *at,
         return;
     }
     msy_cs_load(store, root, &record);
-    /* A known use is renewed only if the content was added and committed again. */
-    if (exists && change == USES_NOTE && (record.is.adds == 0 || record.is.added_ms < old_ms)) {
+    /* A known use is renewed only if the content was added and committed again, or if the use came
+     * from the cold tier's catalog. */
+    if (exists && change == USES_NOTE && (record.is.flags & MSY_CS_FOUND) == 0 &&
+        (record.is.adds == 0 || record.is.added_ms < old_ms)) {
         return;
     }
     if (exists) {
@@ -176,6 +179,14 @@ meshsync_status msy_cstore_uses_set(struct msy_cstore *store, const struct msy_c
         uses_find_base(store, &at, previous);
     }
     return msy_cs_end(store);
+}
+
+void msy_cs_use_note(struct msy_cstore *store, const struct msy_cstore_place *place,
+                     const struct msy_content_root *root)
+{
+    struct uses_place at;
+    uses_locate(place, &at);
+    uses_change(store, &at, root, USES_NOTE);
 }
 
 meshsync_status msy_cstore_use_add(struct msy_cstore *store, const struct msy_cstore_place *place,

@@ -12,4 +12,8 @@ size_t msy_cs_relatives(struct msy_cstore *store, const struct msy_content_root 
 /* True if the content is the last complete version of a place that has no live one. */
 bool msy_cs_is_last_version(struct msy_cstore *store, const struct msy_content_root *root);
 
+/* Like msy_cstore_use_add(), for a place that is within the limits. */
+void msy_cs_use_note(struct msy_cstore *store, const struct msy_cstore_place *place,
+                     const struct msy_content_root *root);
+
 #endif

@@ -186,10 +186,12 @@ static bool fetch_from_base(struct msy_blobs *blobs, struct msy_tree_cursor *bas
         blobs->base = base->root;
         msy_base_chunks_list(&blobs->base_chunks, base);
     }
-    const bool found =
-        msy_base_chunks_find(&blobs->base_chunks, base, chunk, &offset) &&
-        msy_cstore_reader_new(blobs->own->store, &base->root, &reader) == MESHSYNC_OK &&
-        msy_cstore_read(reader, offset, blobs->buffer, chunk->size, &got) == MESHSYNC_OK;
+    bool found = msy_base_chunks_find(&blobs->base_chunks, base, chunk, &offset) &&
+                 msy_cstore_reader_new(blobs->own->store, &base->root, &reader) == MESHSYNC_OK;
+    if (found) {
+        msy_cstore_reader_await(reader, NULL);
+        found = msy_cstore_read(reader, offset, blobs->buffer, chunk->size, &got) == MESHSYNC_OK;
+    }
     msy_cstore_reader_free(reader);
     return found && got == chunk->size;
 }

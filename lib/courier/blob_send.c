@@ -62,6 +62,13 @@ static meshsync_status send_gather(struct msy_blobs *blobs)
     return status;
 }
 
+/* A round does not wait for the cold tier. */
+static meshsync_status send_stall(void *user, meshsync_status cause)
+{
+    (void)user;
+    return cause;
+}
+
 static meshsync_status send_seal(struct msy_blobs *blobs, const struct msy_blob_item *blob,
                                  meshsync_bytes *sealed)
 {
@@ -75,6 +82,7 @@ static meshsync_status send_seal(struct msy_blobs *blobs, const struct msy_blob_
         part->levels > 0 ? msy_cstore_list_get(blobs->own->store, &blob->content, part->id, &node)
                          : msy_cstore_reader_new(blobs->own->store, &blob->content, &reader);
     if (status == MESHSYNC_OK && reader != NULL) {
+        msy_cstore_reader_await(reader, &(struct msy_cstore_progress){.stalled = send_stall});
         status = msy_cstore_read(reader, blob->item.offset, chunk,
                                  msy_files_min(part->size, MSY_CHUNK_BYTES_MAX), &len);
     }
@@ -113,6 +121,11 @@ static meshsync_status send_batch(struct msy_blobs *blobs, uint32_t *done)
     for (bool goes_on = true; goes_on && *done < blobs->count && status == MESHSYNC_OK; ++*done) {
         meshsync_bytes sealed = {NULL, 0};
         status = present[*done] == 0 ? send_seal(blobs, &blobs->batch[*done], &sealed) : status;
+        if (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_UNREACHABLE) {
+            blobs->lacks_tier = status == MESHSYNC_E_UNREACHABLE;
+            status = MESHSYNC_OK;
+            break;
+        }
         /* Bytes that are gone are offered again when they are back. */
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         if (sealed.len > 0 && (status = msy_courier_spend(courier, sealed.len)) == MESHSYNC_OK) {

@@ -68,7 +68,8 @@ struct msy_blobs {
     } saved;
 
     bool is_sending, has_oversized;
-    bool has_sent;                   /* In this step. */
+    bool lacks_tier; /* The last batch has stopped at a file that the cold tier fails to give. */
+    bool has_sent;   /* In this step. */
     struct msy_content_root sending; /* Where the pass over the unsent contents has come to. */
     uint64_t sending_offset;
     struct msy_backoff send;

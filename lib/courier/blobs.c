@@ -202,7 +202,11 @@ static meshsync_status blobs_send(struct msy_blobs *blobs)
     if (blobs->has_oversized) { /* Any reply may bring a higher quota, which must not be missed. */
         blobs->refused_room = msy_files_min(blobs->refused_room, room);
     }
-    if (msy_files_is_full(status)) {
+    if (status == MESHSYNC_OK && blobs->lacks_tier) {
+        status = msy_fail(blobs->error, MESHSYNC_E_UNREACHABLE, MSY_CSTORE_COLD_FAILURE);
+    }
+    if (msy_files_is_full(status) || blobs->lacks_tier) {
+        blobs->lacks_tier = false;
         (void)msy_fail(&blobs->refusal, status, "%s",
                        blobs->error->status == status ? blobs->error->message
                                                       : meshsync_strerror(status));

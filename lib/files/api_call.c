@@ -11,6 +11,7 @@
 #include "base/callback_wrappers.h"
 #include "base/interrupt.h"
 #include "files/spaces.h"
+#include "files/worker.h"
 #include "fs/fs.h"
 
 enum {
@@ -35,6 +36,7 @@ const char *msy_content_stall_text(int32_t stall)
     case MESHSYNC_STALL_METERED: return "this node is metered: run a sync round with a budget";
     case MESHSYNC_STALL_DAMAGED: return "the copies of the connected peers are damaged";
     case MESHSYNC_STALL_INDEXING: return "this node is still looking for missing files";
+    case MESHSYNC_STALL_COLD_TIER: return "the cold tier has not answered";
     default: return "";
     }
 }
@@ -188,9 +190,42 @@ static meshsync_status call_report_work(void *user, uint64_t done_bytes, uint64_
     return msy_content_call_tick(call);
 }
 
+meshsync_status msy_content_cold_status(meshsync_space *space, meshsync_cold_status *status,
+                                        meshsync_error *error)
+{
+    static const struct msy_files_request request = {.op = MSY_FILES_COLD_STATUS};
+    struct msy_cstore_totals totals = {.bytes_max = 0};
+    struct msy_files_space *own = NULL;
+    *status = (meshsync_cold_status){.state = MESHSYNC_COLD_NONE};
+    meshsync_status result = msy_files_acquire(space, false, &own, error);
+    result = result == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : result;
+    msy_files_release(own);
+    if (result == MESHSYNC_OK && totals.cold.state != MSY_CSTORE_COLD_OFF) {
+        result = msy_requests_call(space, &request, status, sizeof *status, error);
+    }
+    status->size = sizeof *status;
+    return result == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : msy_files_ended(result);
+}
+
+static meshsync_status call_await_cold(void *user, meshsync_status cause)
+{
+    const struct msy_files_state state = {.stall = MESHSYNC_STALL_COLD_TIER};
+    struct msy_content_call *call = (struct msy_content_call *)user;
+    meshsync_cold_status cold;
+    if (cause == MESHSYNC_E_UNREACHABLE &&
+        msy_content_cold_status(call->space, &cold, NULL) == MESHSYNC_OK &&
+        cold.state == MESHSYNC_COLD_DETACHED) {
+        return msy_fail(&call->error, MESHSYNC_E_STATE, "cannot read the file: %s",
+                        cold.error.message);
+    }
+    const meshsync_status status = msy_content_call_waited(call, &state);
+    call->progress.stall = MESHSYNC_STALL_NONE;
+    return status;
+}
+
 struct msy_cstore_progress msy_content_call_work(struct msy_content_call *call)
 {
-    return (struct msy_cstore_progress){call_report_work, call};
+    return (struct msy_cstore_progress){call_report_work, call, call_await_cold};
 }
 
 uint64_t msy_content_stall_ms(const meshsync_content_options *options)
@@ -221,8 +256,15 @@ static meshsync_status call_time_out(struct msy_content_call *call, const char *
 }
 
 /* To a revoked device, peers that refuse it look like absent ones. */
-static const char *call_stall_reason(const struct msy_content_call *call, int32_t stall)
+static const char *call_stall_reason(const struct msy_content_call *call, int32_t stall,
+                                     meshsync_cold_status *cold)
 {
+    if (stall == MESHSYNC_STALL_COLD_TIER) {
+        return msy_content_cold_status(call->space, cold, NULL) == MESHSYNC_OK &&
+                       cold->error.status != MESHSYNC_OK
+                   ? cold->error.message
+                   : msy_content_stall_text(stall);
+    }
     const meshsync_access_question question = {
         .size = sizeof question, .device = call->space->node->id, .action = MESHSYNC_ACTION_READ};
     meshsync_access own = {.size = sizeof own};
@@ -255,9 +297,10 @@ meshsync_status msy_content_call_waited(struct msy_content_call *call,
         return MESHSYNC_E_STORE_FULL;
     }
     if (is_late || state->stall == MESHSYNC_STALL_OFFLINE) {
+        meshsync_cold_status cold;
         return call_time_out(call,
                              state->stall != MESHSYNC_STALL_NONE
-                                 ? call_stall_reason(call, state->stall)
+                                 ? call_stall_reason(call, state->stall, &cold)
                                  : "the transfer is not finished; repeat the call to resume it");
     }
     const meshsync_status status = msy_node_may_block(node, true, &call->error);
@@ -284,7 +327,7 @@ meshsync_status msy_content_call_await(struct msy_content_call *call,
     const uint64_t deadline_ms = call_deadline_ms(call);
     request->wait_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
     request->until_ms = deadline_ms;
-    request->progress = (struct msy_cstore_progress){call_report_wait, call};
+    request->progress = (struct msy_cstore_progress){.report = call_report_wait, .user = call};
     return msy_requests_call(call->space, request, result, result_size, &call->error);
 }
 

@@ -4,6 +4,8 @@
 #ifndef MSY_FILES_API_CALL_H
 #define MSY_FILES_API_CALL_H
 
+#include <meshsync/cold.h>
+
 #include "api/check_arguments.h"
 #include "files/requests.h"
 
@@ -44,6 +46,15 @@ meshsync_status msy_content_call_waited(struct msy_content_call *call,
                                         const struct msy_files_state *state);
 /* For local work, which ticks with the bytes that it has done. */
 struct msy_cstore_progress msy_content_call_work(struct msy_content_call *call);
+/* What is no longer left counts as done, and what is newly left raises the total. */
+static inline void msy_content_advance(uint64_t *done, uint64_t *total, uint64_t left)
+{
+    *total = *total - *done < left ? *done + left : *total;
+    *done = *total - left;
+}
+/* Asks the owner only if this process sees that the space has a cold tier. */
+meshsync_status msy_content_cold_status(meshsync_space *space, meshsync_cold_status *status,
+                                        meshsync_error *error);
 /* Makes a request that waits for peers, for one slice of time. */
 meshsync_status msy_content_call_await(struct msy_content_call *call,
                                        struct msy_files_request *request, void *result,

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "files/api_call.h"
+#include "files/api_cold.h"
 #include "files/pins.h"
 #include "files/references.h"
 #include "files/rules.h"
@@ -91,11 +91,11 @@ static meshsync_status fetch_refill(struct msy_content_call *call, struct batch 
            (batch->bytes < MANAGE_WINDOW_BYTES ||
             batch->roots.len / MSY_ROOT_BYTES < MANAGE_WINDOW_COUNT_MIN)) {
         status = msy_content_decode(&batch->values[batch->next++], &reference, &call->error);
-        info.is_complete = msy_reference_is_inline(&reference);
+        info = (struct msy_cstore_info){.is_complete = msy_reference_is_inline(&reference)};
         if (status == MESHSYNC_OK && !info.is_complete && own != NULL) {
             status = msy_cstore_info(own->store, &reference.root, &info);
         }
-        if (info.is_complete) {
+        if (info.is_complete && !info.is_queued) {
             call->progress.done_count += 1;
             batch->done_bytes += reference.root.size;
         } else {
@@ -216,13 +216,6 @@ static meshsync_status wait_version(struct msy_content_call *call, const meshsyn
     return status;
 }
 
-/* What is no longer missing counts as done, and what is newly missing raises the total. */
-static void wait_advance(uint64_t *done, uint64_t *total, uint64_t left)
-{
-    *total = *total - *done < left ? *done + left : *total;
-    *done = *total - left;
-}
-
 static meshsync_status wait_until_done(struct msy_content_call *call,
                                        struct msy_files_request request)
 {
@@ -235,8 +228,8 @@ static meshsync_status wait_until_done(struct msy_content_call *call,
            (status = msy_content_call_await(call, &request, &state, sizeof state)) == MESHSYNC_OK &&
            !state.is_done) {
         if (state.left_count > 0) {
-            wait_advance(&progress->done_bytes, &progress->total_bytes, state.left_bytes);
-            wait_advance(&progress->done_count, &progress->total_count, state.left_count);
+            msy_content_advance(&progress->done_bytes, &progress->total_bytes, state.left_bytes);
+            msy_content_advance(&progress->done_count, &progress->total_count, state.left_count);
         }
         if (state.position.size != 0) {
             request.data = msy_root_write(&state.position, position);
@@ -437,6 +430,14 @@ static meshsync_status manage_maintain(struct msy_content_call *call, enum msy_f
         request.data = msy_root_write(&state.position, position);
         request.data.len = state.position.size != 0 ? request.data.len : 0;
         request.number = state.resume;
+    }
+    if (status == MESHSYNC_OK) {
+        status = op == MSY_FILES_VERIFY
+                     ? msy_cold_verify(call, &full)
+                     : msy_cold_await_purge(call->space,
+                                            "cleaned on this node, but not yet in its "
+                                            "cold tier",
+                                            &call->error);
     }
     return msy_files_ended(status) == MESHSYNC_OK
                ? msy_check_write_sized(report, &full, sizeof full, "report", &call->error)

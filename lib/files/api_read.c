@@ -82,9 +82,16 @@ static meshsync_status read_attach(struct msy_content_call *call, meshsync_conte
     if (content->common.own == NULL) {
         status = msy_files_acquire(call->space, false, &content->common.own, &call->error);
     }
-    return status == MESHSYNC_OK && content->reader == NULL
-               ? msy_cstore_reader_new(content->common.own->store, &content->root, &content->reader)
-               : status;
+    if (status == MESHSYNC_OK && content->reader == NULL) {
+        status =
+            msy_cstore_reader_new(content->common.own->store, &content->root, &content->reader);
+    }
+    if (status == MESHSYNC_OK) {
+        const struct msy_cstore_progress progress = msy_content_call_work(call);
+        const bool is_local = (call->options.flags & MESHSYNC_CONTENT_LOCAL) != 0;
+        msy_cstore_reader_await(content->reader, is_local ? NULL : &progress);
+    }
+    return status;
 }
 
 /* Tells the cache of the read, and ends the lease. Without this, the lease expires. */
@@ -391,7 +398,9 @@ static meshsync_status save_attempt(struct save *save)
         status = msy_cstore_info(content->common.own->store, &content->root, &info);
     }
     save->is_missing = status == MESHSYNC_E_NOT_FOUND ||
-                       (status == MESHSYNC_OK && !info.is_complete && !save->streams);
+                       (status == MESHSYNC_OK && !save->streams &&
+                        (!info.is_complete || (info.is_cold && !info.is_local &&
+                                               save_has(save, MESHSYNC_CONTENT_LOCAL))));
     if (status != MESHSYNC_OK || save->is_missing) {
         return status;
     }
@@ -503,7 +512,7 @@ static meshsync_status info_look(struct msy_content_call *call, const struct msy
     const bool is_damaged = own != NULL && status == MESHSYNC_E_STORE_CORRUPT;
     status =
         status == MESHSYNC_OK || is_damaged ? msy_cstore_info(own->store, root, &stored) : status;
-    info->local_bytes = stored.present_bytes;
+    info->local_bytes = stored.local_bytes;
     /* Only the node's owner can record the damage. */
     info->complete = stored.is_complete && !(is_damaged && stored.is_stored) ? 1 : 0;
     status = status == MESHSYNC_OK && is_damaged ? MESHSYNC_E_NOT_FOUND : status;

@@ -313,5 +313,7 @@ meshsync_status msy_files_archive_put(struct msy_files_archive *archive, struct 
     }
     archive->counts.files += 1;
     archive->counts.bytes += info->root.size;
-    return status;
+    return status == MESHSYNC_E_UNREACHABLE
+               ? msy_fail(&archive->call.error, status, MSY_CSTORE_COLD_FAILURE)
+               : status;
 }

@@ -2,6 +2,9 @@
 /* Reviews contents: the noted ones at once, and all of them in an hourly pass. */
 #include "files/collect.h"
 
+#include <meshsync/catch_up.h>
+
+#include "content_store/cold_index.h"
 #include "files/collect_retention.h"
 #include "files/files.h"
 #include "files/follower.h"
@@ -39,6 +42,7 @@ struct collect_slice {
     struct msy_store_txn *txn;
     uint64_t flags;
     bool is_paused; /* The state or a tag is incomplete, so a replaced content may be needed. */
+    enum { COLLECT_UNASKED, COLLECT_BEHIND, COLLECT_CAUGHT_UP } history;
     uint64_t count, copied_bytes, removed_count, removed_bytes;
 };
 
@@ -82,7 +86,8 @@ static meshsync_status collect_copy_progress(void *user, uint64_t done_bytes, ui
 static void *collect_copy_main(void *user)
 {
     struct msy_collector *collector = user;
-    const struct msy_cstore_progress progress = {collect_copy_progress, collector};
+    const struct msy_cstore_progress progress = {.report = collect_copy_progress,
+                                                 .user = collector};
     collector->copy_status =
         msy_cstore_copy_in(collector->own->store, &collector->copied, &progress, NULL);
     atomic_store(&collector->has_copied, true);
@@ -228,18 +233,36 @@ meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_sto
 
 /* ---- Reviewing ---- */
 
+/* The cold tier may have the only copy, and a restored node may not know yet what needs it. */
+static bool collect_is_caught_up(struct collect_slice *slice)
+{
+    meshsync_catch_up state = {.size = sizeof state};
+    if (slice->history == COLLECT_UNASKED) {
+        const bool is_known =
+            meshsync_space_catch_up_get((meshsync_space *)slice->own->space->handle, &state,
+                                        NULL) == MESHSYNC_OK;
+        slice->history = is_known && state.caught_up != 0 && state.unheard[0] == '\0'
+                             ? COLLECT_CAUGHT_UP
+                             : COLLECT_BEHIND;
+    }
+    return slice->history == COLLECT_CAUGHT_UP;
+}
+
 static meshsync_status collect_remove(struct collect_slice *slice,
                                       const struct msy_cstore_info *before)
 {
     struct msy_files_space *own = slice->own;
     struct msy_cstore_info info;
     bool is_tagged = false;
+    if (before->has_extents && !collect_is_caught_up(slice)) {
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_cstore_remove(own->store, &before->root);
     status = status == MESHSYNC_OK ? msy_cstore_info(own->store, &before->root, &info) : status;
-    if (status != MESHSYNC_OK || info.disk_bytes > 0) {
+    if (status != MESHSYNC_OK || info.disk_bytes > 0 || info.has_extents) {
         return status;
     }
-    if (before->disk_bytes > 0) { /* Its uses expire at a later review. */
+    if (before->disk_bytes > 0 || before->has_extents) { /* Its uses expire at a later review. */
         slice->removed_count++;
         slice->removed_bytes += before->present_bytes;
         return MESHSYNC_OK;
@@ -260,6 +283,7 @@ static bool collect_salvage(struct collect_slice *slice, const struct msy_conten
     bool has_gained = false;
     meshsync_status status = msy_cstore_reader_new(store, root, &reader);
     while (status == MESHSYNC_OK && slice->copied_bytes < COLLECT_SLICE_BYTES) {
+        msy_cstore_reader_await(reader, NULL);
         struct msy_cstore_range range = {0, 0};
         uint8_t byte;
         size_t got = 0;
@@ -295,6 +319,10 @@ static meshsync_status collect_review(struct collect_slice *slice,
     if (status == MESHSYNC_OK && info->has_copies &&
         (!info->is_complete || retention == MSY_RETAIN_NOT)) {
         status = msy_cstore_check_copies(store, &info->root);
+    }
+    if (status == MESHSYNC_OK && info->is_cold && info->disk_bytes > 0 &&
+        (slice->flags & MESHSYNC_CONTENT_DROP_CACHE) != 0) {
+        status = msy_cstore_cold_evict(store, &info->root);
     }
     if (status != MESHSYNC_OK || retention == MSY_RETAIN_ANYWHERE) {
         return status;

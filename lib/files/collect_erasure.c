@@ -3,8 +3,11 @@
  * round is recorded only once its bytes are gone, so a crash repeats it. */
 #include "files/collect_erasure.h"
 
+#include <meshsync/sync.h>
+
 #include "api/feed.h"
 #include "base/path_encoding.h"
+#include "content_store/cold_index.h"
 #include "files/collect_retention.h"
 #include "files/commit_gate.h"
 #include "files/follower.h"
@@ -39,6 +42,7 @@ struct msy_eraser {
     struct msy_content_root unused; /* Such a content, or zeros. */
     bool has_more_unused, is_searching;
     uint64_t search_at_ms;
+    uint64_t spared_at_ms; /* When to look at the rows of MSY_ROW_SPARED. */
     struct msy_feed_reader feed;
     struct msy_cstore_use use; /* Too large for the stack. */
     struct msy_buf stamp;      /* See files/survivors.h. */
@@ -67,7 +71,7 @@ void msy_eraser_close(struct msy_files_space *own)
 bool msy_eraser_is_idle(const struct msy_files_space *own)
 {
     return own->eraser->round.phase == ERASER_CHECK && own->erasure_at_ms != 0 &&
-           !own->eraser->is_searching;
+           !own->eraser->is_searching && own->eraser->spared_at_ms != 0;
 }
 
 /* ---- Finding the uses of old versions ---- */
@@ -87,6 +91,14 @@ void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root 
         eraser->unused = *root;
         own->files->must_repeat = true;
     }
+}
+
+meshsync_status msy_eraser_repeat(struct msy_files_space *own)
+{
+    own->eraser->has_more_unused = true;
+    own->eraser->unused.size = MSY_CONTENT_BYTES_MAX; /* Stands for any content. */
+    own->erasure_at_ms = 0;
+    return msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
 }
 
 static meshsync_status eraser_read_log(struct msy_files_space *own)
@@ -139,6 +151,7 @@ static meshsync_status eraser_search_log(struct msy_files_space *own)
         eraser->search_at_ms =
             eraser_lacks_use(own, &eraser->unused) ? own->files->now_ms + ERASER_REST_MS : 0;
         eraser->unused.size = 0;
+        eraser->has_more_unused = false;
     }
     return msy_files_ended(status);
 }
@@ -320,6 +333,58 @@ static meshsync_status eraser_destroy(struct msy_files_space *own,
     return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;
 }
 
+/* A content that was found in the cold tier may have been written after the erasure of its place,
+ * in a change that has not arrived. Returns E_EXISTS until this node has had the version that it
+ * had at the upload. */
+static meshsync_status eraser_judge_found(struct msy_files_space *own,
+                                          const struct msy_content_root *root)
+{
+    uint8_t bytes[MSY_ROOT_BYTES];
+    const meshsync_bytes key = msy_root_write(root, bytes);
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_SPARED, key);
+    if (status == MESHSYNC_OK && own->row.len > 0) {
+        return status;
+    }
+    own->eraser->spared_at_ms = 0;
+    status = status == MESHSYNC_E_NOT_FOUND
+                 ? msy_files_row_put(own, MSY_ROW_SPARED, key, msy_bytes(NULL, 0))
+                 : status;
+    return status == MESHSYNC_OK ? MESHSYNC_E_EXISTS : status;
+}
+
+/* Marks the spared contents that can now be judged, and then repeats the erasures. */
+static meshsync_status eraser_review_spared(struct msy_files_space *own)
+{
+    struct msy_content_root root = {.size = 0};
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t waiting = 0;
+    bool repeats = false;
+    while (status == MESHSYNC_OK &&
+           (status = msy_files_root_next(own, MSY_ROW_SPARED, &root)) == MESHSYNC_OK) {
+        const bool was_ready = own->row.len > 0;
+        struct msy_cstore_info info;
+        meshsync_token version;
+        uint8_t bytes[MSY_ROOT_BYTES];
+        const meshsync_bytes key = msy_root_write(&root, bytes);
+        if ((status = msy_cstore_info(own->store, &root, &info)) != MESHSYNC_OK || !info.is_found) {
+            repeats = repeats || (info.has_extents && !was_ready);
+            status =
+                status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_SPARED, key) : status;
+        } else if (!was_ready &&
+                   msy_cstore_cold_version(own->store, &root, &version) == MESHSYNC_OK &&
+                   meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) ==
+                       MESHSYNC_OK) {
+            repeats = true;
+            status = msy_files_row_put(own, MSY_ROW_SPARED, key, msy_bytes("\1", 1));
+        } else {
+            waiting += !was_ready;
+        }
+    }
+    own->eraser->spared_at_ms =
+        waiting > 0 ? own->files->now_ms + ERASER_POLL_MS + waiting : UINT64_MAX;
+    return status == MESHSYNC_E_END && repeats ? msy_eraser_repeat(own) : msy_files_ended(status);
+}
+
 static meshsync_status eraser_review(struct msy_files_space *own, struct msy_store_txn *txn,
                                      const struct msy_cstore_info *info)
 {
@@ -328,13 +393,18 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
     uint64_t replaced_ms = info->is_tentative ? UINT64_MAX : 0;
     bool is_marked = false;
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
-        return info->disk_bytes > 0 ? msy_cstore_remove(own->store, root) : MESHSYNC_OK;
+        return (info->disk_bytes > 0 || info->has_extents) && !info->is_found
+                   ? msy_cstore_remove(own->store, root)
+                   : MESHSYNC_OK;
     }
     msy_buf_reset(&own->eraser->stamp);
     meshsync_status status = eraser_is_marked(own, root, &is_marked, &replaced_ms);
     /* Compaction also takes references from the history, so their absence alone proves nothing. */
     if (status != MESHSYNC_OK || !is_marked) {
         return status;
+    }
+    if (info->is_found && (status = eraser_judge_found(own, root)) != MESHSYNC_OK) {
+        return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
     }
     status = info->is_live ? MESHSYNC_E_EXISTS : eraser_search(own, txn, root);
     if (status != MESHSYNC_OK) {
@@ -370,7 +440,8 @@ static meshsync_status eraser_unmark(struct msy_files_space *own)
 {
     struct msy_eraser *eraser = own->eraser;
     struct msy_files_key key = {.len = 0};
-    meshsync_status status = msy_cstore_sync(own->store, NULL);
+    meshsync_status status = msy_cstore_purge_request(own->store, true);
+    status = status == MESHSYNC_OK ? msy_cstore_sync(own->store, NULL) : status;
     if (status == MESHSYNC_OK && eraser->round.is_deferred) {
         eraser->round.phase = ERASER_CHECK;
         own->erasure_at_ms = 0;
@@ -414,6 +485,11 @@ meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms)
     if (!msy_follower_is_idle(own)) {
         return MESHSYNC_OK;
     }
+    if (eraser->round.phase == ERASER_CHECK && own->files->now_ms >= eraser->spared_at_ms &&
+        (status = eraser_review_spared(own)) != MESHSYNC_OK) {
+        return status;
+    }
+    *due_ms = msy_files_min(*due_ms, eraser->spared_at_ms);
     if (eraser->unused.size != 0) {
         if (own->files->now_ms >= eraser->search_at_ms || own->erasure_at_ms == 0) {
             *due_ms = 0;

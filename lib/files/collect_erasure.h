@@ -16,5 +16,7 @@ bool msy_eraser_is_idle(const struct msy_files_space *own);
 /* Reports fetched bytes. If their content has no use, the log is searched for its reference while
  * that can still be read. */
 void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root *root);
+/* Searches the log for references and repeats all erasures, because contents have been found. */
+meshsync_status msy_eraser_repeat(struct msy_files_space *own);
 
 #endif

@@ -64,6 +64,8 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
     *retention = MSY_RETAIN_ANYWHERE;
     if (status != MESHSYNC_OK || info->is_pinned || (is_kept && is_tagged)) {
         *retention = MSY_RETAIN_COPY;
+    } else if (info->is_found) { /* Its reference may be in a change that this node has lost. */
+        *retention = (flags & MESHSYNC_CONTENT_DROP_REPLACED) != 0 ? MSY_RETAIN_NOT : *retention;
     } else if (is_kept && info->is_live) {
         *retention = (info->flags & MSY_CSTORE_OWN_COPY) != 0 ? MSY_RETAIN_COPY : *retention;
     } else if (!is_kept &&

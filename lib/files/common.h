@@ -42,6 +42,8 @@ enum msy_files_row {
     MSY_ROW_RELAYED = 'R',  /* Exists if the space has a relay. See courier/blob_state.h. */
     MSY_ROW_UNSENT = 'u',   /* Root that the relay may lack. */
     MSY_ROW_IGNORED = 'I',  /* Exists once the ignore patterns have matched a content. */
+    MSY_ROW_FOUND = 'F',    /* The number of objects found in the cold tier that were handled. */
+    MSY_ROW_SPARED = 'a',   /* Root that was found there, and that an erasure cannot judge yet. */
     MSY_ROW_PIN = 'n',      /* Name: count and bytes. */
     MSY_ROW_PINNED = 'm'    /* Name, a zero and root. */
 };
@@ -49,6 +51,7 @@ enum msy_files_row {
 /* The parts of the worker's step that can fail. */
 enum msy_files_part {
     MSY_FILES_FOLLOW,
+    MSY_FILES_COLD,
     MSY_FILES_FETCH,
     MSY_FILES_HAND_OVER,
     MSY_FILES_ERASURE,
@@ -114,6 +117,8 @@ struct msy_files_space {
     } relayed;
     /* A ring of the first bytes of destroyed ids. Guarded by files->gate. */
     uint64_t *barred, barred_count;
+    struct msy_cold_space *_Atomic cold; /* NULL without a tier. Usable without the turn. */
+    uint64_t found_objects;              /* As MSY_ROW_FOUND, once that was checked. */
     struct msy_follower *follower;
     struct msy_tag_scan *tags;
     struct msy_fetch_queue *queue;
@@ -134,6 +139,7 @@ struct msy_files {
     struct msy_buf path; /* Constant: the absolute path of `content`, zero-terminated. */
     struct msy_files_space *spaces;
     struct msy_transfer *transfer;
+    struct msy_cold *_Atomic cold; /* NULL until a tier is attached. Usable without the turn. */
     struct msy_prng prng;
     uint64_t now_ms;                /* When the turn began. */
     bool has_news;                  /* Waiting callers should look again. */

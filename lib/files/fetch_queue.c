@@ -2,6 +2,7 @@
 /* Starts background fetches, and paces them when the disk or the cache is full. */
 #include "files/fetch_queue.h"
 
+#include "cold/cold.h"
 #include "files/follower.h"
 #include "files/places.h"
 #include "files/policy.h"
@@ -29,6 +30,10 @@ struct msy_fetch_queue {
      * partial contents would fill the disk, and none would complete. */
     bool is_tight;
     uint64_t free_bytes, room_bytes, spare_bytes;
+    /* With a cold tier, a larger content passes through the store in windows of half this size. */
+    uint64_t whole_bytes_max;
+    uint64_t unsent_bytes;
+    uint64_t resume_at_ms; /* Unless 0, the pass has stopped until uploads make room. */
     /* One content that seems not to fit is tried anyway, because it may be sparse. No other is
      * tried unless that succeeds. */
     struct msy_content_root probe;
@@ -184,6 +189,18 @@ void msy_fetch_queue_rewind(struct msy_files_space *own)
     memset(own->queue->positions, 0, sizeof own->queue->positions);
     own->queue->is_drained = false;
     own->queue->is_tight = false;
+    own->queue->resume_at_ms = 0;
+}
+
+bool msy_fetch_queue_awaits_tier(const struct msy_files_space *own)
+{
+    return own->queue->unsent_bytes > 0 && own->queue->is_tight;
+}
+
+static bool queue_needs_windows(const struct msy_files_space *own,
+                                const struct msy_content_root *root)
+{
+    return own->cold != NULL && root->size > own->queue->whole_bytes_max;
 }
 
 static void queue_plan_retry(struct msy_files_space *own, meshsync_status failure)
@@ -202,6 +219,11 @@ void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_cont
     struct msy_fetch_queue *queue = own->queue;
     const bool is_probe = msy_root_compare(root, &queue->probe) == 0;
     struct msy_cstore_info info;
+    if (status == MESHSYNC_E_END && queue_needs_windows(own, root) &&
+        msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && info.is_queued &&
+        !info.is_pinned) {
+        status = msy_cstore_window_offer(own->store, root);
+    }
     if (status == MESHSYNC_OK) {
         queue->retry_ms = QUEUE_RETRY_FIRST_MS;
         queue->overflows = 0;
@@ -246,8 +268,27 @@ static void queue_update_gate(struct msy_files_space *own, const struct msy_csto
     }
 }
 
-static bool queue_admits(struct msy_files_space *own, const struct msy_content_root *root)
+/* Narrows a fetch to its next window if the content is too large to be stored whole. Returns E_END
+ * while a window awaits its upload. */
+static meshsync_status queue_choose_window(struct msy_files_space *own,
+                                           const struct msy_cstore_info *info,
+                                           struct msy_transfer_fetch *fetch)
 {
+    struct msy_cstore_range gap = {0, 0};
+    if (!queue_needs_windows(own, &fetch->root) || info->is_pinned ||
+        (info->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_PASSING)) != MSY_CSTORE_KEEP) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        info->is_unsent ? MESHSYNC_E_END : msy_cstore_gap(own->store, &fetch->root, 0, false, &gap);
+    fetch->first = gap.first;
+    fetch->count = msy_files_min(gap.end - gap.first, own->queue->whole_bytes_max / 2);
+    return status;
+}
+
+static bool queue_admits(struct msy_files_space *own, const struct msy_transfer_fetch *fetch)
+{
+    const struct msy_content_root *root = &fetch->root;
     struct msy_fetch_queue *queue = own->queue;
     struct msy_transfer_progress progress;
     struct msy_cstore_info info;
@@ -260,13 +301,18 @@ static bool queue_admits(struct msy_files_space *own, const struct msy_content_r
     }
     const bool is_started =
         msy_transfer_progress(own->files->transfer, own->space->number, root->id, &progress);
-    const uint64_t bytes = root->size - info.present_bytes;
+    const uint64_t wanted = fetch->count != 0 ? fetch->count : root->size;
+    const uint64_t bytes = wanted - msy_files_min(wanted, info.present_bytes);
     if (bytes <= queue->room_bytes ||
         ((info.flags & MSY_CSTORE_PASSING) != 0 && bytes <= queue->spare_bytes)) {
         const uint64_t taken = is_started && progress.reason == MSY_TRANSFER_NO_SOURCE ? 0 : bytes;
         queue->room_bytes -= msy_files_min(taken, queue->room_bytes);
         queue->spare_bytes -= msy_files_min(taken, queue->spare_bytes);
         return true;
+    }
+    if (own->cold != NULL && bytes <= queue->free_bytes + queue->unsent_bytes) {
+        queue->resume_at_ms = own->files->now_ms + QUEUE_FULL_POLL_MS;
+        return false;
     }
     if (queue->probe.size == 0 && bytes > queue->free_bytes &&
         root->size > MSY_CSTORE_PACKED_BYTES_MAX &&
@@ -276,6 +322,30 @@ static bool queue_admits(struct msy_files_space *own, const struct msy_content_r
     }
     queue_plan_retry(own, MESHSYNC_E_STORE_FULL);
     return false;
+}
+
+/* Returns E_LIMIT if this entry and the later ones must wait. */
+static meshsync_status queue_start(struct msy_files_space *own,
+                                   const struct msy_cstore_queued *queued,
+                                   enum msy_transfer_priority priority)
+{
+    struct msy_transfer_fetch fetch = {
+        .root = queued->root, .priority = priority, .has_base = queued->base.size != 0};
+    struct msy_cstore_info info = {.is_cold = false};
+    meshsync_status status =
+        own->cold != NULL ? msy_cstore_info(own->store, &fetch.root, &info) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && info.is_cold) {
+        return msy_cold_fetch(own->cold, &fetch.root);
+    }
+    status = status == MESHSYNC_OK ? queue_choose_window(own, &info, &fetch) : status;
+    if (status != MESHSYNC_OK || !queue_admits(own, &fetch)) {
+        return own->queue->resume_at_ms != 0 ? MESHSYNC_E_LIMIT : msy_files_ended(status);
+    }
+    memcpy(fetch.base, queued->base.id, sizeof fetch.base);
+    msy_places_hint(own, &fetch);
+    /* A base is held during the fetch, and there may be no room for both. */
+    fetch.has_base = fetch.has_base && own->queue->overflows == 0;
+    return msy_transfer_fetch(own->files->transfer, own->space->number, &fetch);
 }
 
 /* Returns E_END if the transfer has been offered the whole of this queue. */
@@ -290,17 +360,9 @@ static meshsync_status queue_feed(struct msy_files_space *own, uint8_t priority,
     meshsync_status status = MESHSYNC_OK;
     /* Small contents leave half of the room to the large ones, and vice versa. */
     for (uint32_t left = (msy_transfer_room(transfer, sent) + 1) / 2;
-         left > 0 && status == MESHSYNC_OK; left--) {
+         left > 0 && status == MESHSYNC_OK && own->queue->resume_at_ms == 0; left--) {
         status = msy_cstore_queue_next(own->store, priority, is_large, &queued);
-        if (status == MESHSYNC_OK && queue_admits(own, &queued.root)) {
-            struct msy_transfer_fetch fetch = {
-                .root = queued.root, .priority = sent, .has_base = queued.base.size != 0};
-            memcpy(fetch.base, queued.base.id, sizeof fetch.base);
-            msy_places_hint(own, &fetch);
-            /* A base is held during the fetch, and there may be no room for both. */
-            fetch.has_base = fetch.has_base && own->queue->overflows == 0;
-            status = msy_transfer_fetch(transfer, own->space->number, &fetch);
-        }
+        status = status == MESHSYNC_OK ? queue_start(own, &queued, sent) : status;
         if (status == MESHSYNC_OK) {
             *position = queued.position;
             own->queue->has_fetched = true;
@@ -345,6 +407,13 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     if (status != MESHSYNC_OK) {
         return status;
     }
+    queue->whole_bytes_max = totals.bytes_max / 2 > MSY_CSTORE_PACKED_BYTES_MAX
+                                 ? totals.bytes_max / 2
+                                 : MSY_CSTORE_PACKED_BYTES_MAX;
+    queue->unsent_bytes = own->cold != NULL ? totals.cold.unsent_bytes : 0;
+    if (queue->resume_at_ms != 0 && own->files->now_ms >= queue->resume_at_ms) {
+        msy_fetch_queue_rewind(own); /* Fetches without a source have given their room back. */
+    }
     queue_retry(own, &totals);
     queue_update_gate(own, &totals);
     if (queue->is_tight != (totals.queued_bytes > totals.free_bytes)) {
@@ -369,6 +438,7 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     if (queue->gate_state != 0 && own->files->peers_count > 0) {
         *due_ms = msy_files_min(*due_ms, own->files->now_ms + QUEUE_GATE_POLL_MS);
     }
+    *due_ms = queue->resume_at_ms != 0 ? msy_files_min(*due_ms, queue->resume_at_ms) : *due_ms;
     if (queue->retry_at_ms != 0) {
         *due_ms = msy_files_min(
             *due_ms, msy_files_min(queue->retry_at_ms, own->files->now_ms + QUEUE_FULL_POLL_MS));

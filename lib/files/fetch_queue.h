@@ -23,5 +23,7 @@ meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_b
                                          meshsync_error *error);
 /* A reader has overtaken the prefetch of this content. */
 void msy_fetch_queue_overtaken(struct msy_files_space *own, const struct msy_content_root *root);
+/* True if the queue waits for room that uploads to the cold tier will make. */
+bool msy_fetch_queue_awaits_tier(const struct msy_files_space *own);
 
 #endif

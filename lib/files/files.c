@@ -14,7 +14,9 @@
 
 #include "base/interrupt.h"
 #include "files/api_call.h"
+#include "files/api_cold.h"
 #include "files/availability.h"
+#include "files/cold_link.h"
 #include "files/commit_gate.h"
 #include "files/dead_letters.h"
 #include "files/references.h"
@@ -127,8 +129,10 @@ static meshsync_status files_settle(const meshsync_node *node, const char *name,
     char *suffix = strrchr(path, '.');
     *suffix = '\0';
     const bool exists = access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
-    const meshsync_status status =
-        is_erased && exists ? msy_cstore_destroy(path, error) : MESHSYNC_OK;
+    meshsync_status status =
+        is_erased && exists ? msy_cold_link_discard(node, path, error) : MESHSYNC_OK;
+    status =
+        status == MESHSYNC_OK && is_erased && exists ? msy_cstore_destroy(path, error) : status;
     if (status == MESHSYNC_OK) {
         *suffix = '.';
         (void)unlink(path); /* A leftover mark is settled again. */
@@ -216,6 +220,7 @@ static meshsync_status files_open(meshsync_node *node, meshsync_error *error)
 static void files_stop(meshsync_node *node)
 {
     if (node->files != NULL) {
+        msy_cold_stop(node->files->cold);
         msy_worker_stop(node->files); /* First, because the worker calls the folders. */
         if (!node->read_only) {
             msy_folder_hooks.close(node);
@@ -235,6 +240,7 @@ static void files_fini(meshsync_node *node)
         files->spaces = own->next;
         msy_files_release(own);
     }
+    msy_cold_free(files->cold);
     msy_free(&node->alloc, files->peers, files->peers_cap * sizeof *files->peers);
     msy_buf_fini(&files->path);
     (void)pthread_cond_destroy(&files->wake);
@@ -327,6 +333,7 @@ static meshsync_status files_left(meshsync_space *space, meshsync_error *error)
         msy_files_space_detach(own);
     }
     msy_files_end_turn(files);
+    msy_cold_space_stop(own != NULL ? own->cold : NULL);
     msy_files_release(own);
     char name[MSY_FILES_NAME_BYTES];
     msy_files_space_name(msy_node_store_key(space->node), space->id, name);
@@ -357,8 +364,12 @@ static meshsync_status files_erase_contents(meshsync_space *space, meshsync_erro
 
 static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
 {
-    const meshsync_status status = files_erase_contents(space, error);
-    return status == MESHSYNC_OK ? msy_dead_letters_erase(space, false, error) : status;
+    meshsync_status status = files_erase_contents(space, error);
+    status = status == MESHSYNC_OK ? msy_dead_letters_erase(space, false, error) : status;
+    return status == MESHSYNC_OK
+               ? msy_cold_await_purge(space, "erased on this node, but not yet in its cold tier",
+                                      error)
+               : status;
 }
 
 static meshsync_status files_commit_begin(struct msy_work *work, uint32_t space,
@@ -472,6 +483,7 @@ const struct msy_files_hooks msy_files_hooks = {.init = files_init,
                                                 .add_usage = files_add_usage,
                                                 .leaving = files_leaving,
                                                 .left = files_left,
+                                                .await_left = msy_cold_link_await_discard,
                                                 .erase = files_erase,
                                                 .commit_folders = files_commit_folders,
                                                 .tag = files_tag,

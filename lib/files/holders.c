@@ -7,6 +7,7 @@
 #include <meshsync/access.h>
 #include <meshsync/sync.h>
 
+#include "files/cold_link.h"
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
@@ -231,8 +232,9 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
          status == MESHSYNC_OK && i < sizeof kept->is_kept && msy_root_read(&in, &root); i++) {
         struct msy_cstore_info info;
         status = msy_cstore_info(own->store, &root, &info);
-        kept->is_kept[i] =
-            status == MESHSYNC_OK && info.is_stored && (info.flags & MSY_CSTORE_KEEP) != 0;
+        kept->is_kept[i] = status == MESHSYNC_OK &&
+                           (info.is_stored || msy_cold_link_holds(own, &info)) &&
+                           (info.flags & MSY_CSTORE_KEEP) != 0;
         asks = asks && survey_ask(own, survey, &root) == MESHSYNC_OK; /* The caller asks again. */
     }
     kept->has_sources = !msy_follower_is_idle(own) ||
@@ -288,15 +290,17 @@ static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_v
     const struct msy_cstore_info *info = &verdict->info;
     uint8_t last; /* The file may have been edited or deleted. */
     bool is_tagged = false;
+    const bool is_cold = msy_cold_link_holds(own, info);
     /* An edit in a folder would destroy a tagged version, so its copy must be in the store. */
-    if (!info->is_stored &&
+    if (!info->is_stored && !is_cold &&
         (msy_policy_is_tagged(own, &info->root, &is_tagged) != MESHSYNC_OK || is_tagged)) {
         return false;
     }
     return verdict->is_current && verdict->want == MESHSYNC_WANT_ALL &&
            (info->flags & MSY_CSTORE_KEEP) != 0 &&
-           msy_cstore_read_raw(own->store, &info->root, info->root.size - 1, &last, 1) ==
-               MESHSYNC_OK;
+           (is_cold ||
+            (info->is_local && msy_cstore_read_raw(own->store, &info->root, info->root.size - 1,
+                                                   &last, 1) == MESHSYNC_OK));
 }
 
 bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
@@ -325,9 +329,11 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
         return false;
     }
     if (question == MSY_TRANSFER_RETAINS) {
-        return info->is_stored;
+        return info->is_stored || msy_cold_link_holds(own, info);
     }
-    return msy_collect_secure(own, info);
+    /* With a cold tier, the last copy must outlive this node's disk. */
+    return own->files->cold != NULL || info->is_cold ? msy_cold_link_holds(own, info)
+                                                     : msy_collect_secure(own, info);
 }
 
 /* ---- Hand-over ---- */
@@ -426,12 +432,20 @@ meshsync_status msy_holders_step(struct msy_files_space *own, uint64_t *due_ms)
 
 /* ---- Waiting for room ---- */
 
+/* Changes whenever a hand-over or an upload has made room. It is never 0. */
+static uint64_t holders_releases(const struct msy_files_space *own)
+{
+    struct msy_cstore_totals totals = {.bytes_max = 0};
+    (void)msy_cstore_totals(own->store, &totals);
+    return 1 + own->holders->released_count + totals.cold.bytes;
+}
+
 /* Returns the longest wait without progress. Adds up the signs of progress. */
 static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t *activity)
 {
-    const struct msy_files_space *own = wait->own;
+    struct msy_files_space *own = wait->own;
     struct msy_transfer_peer peer;
-    uint64_t ms = 0;
+    uint64_t ms = msy_cold_link_unsent(own, activity) > 0 ? UINT64_MAX : 0;
     for (uint32_t i = 0; own->handover_count > 0 &&
                          msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
          i++) {
@@ -464,7 +478,7 @@ static meshsync_status holders_await_release(const struct msy_handover_wait *wai
         if ((status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {
             return status;
         }
-        const bool is_new = wait->seen <= own->holders->released_count;
+        const bool is_new = wait->seen != holders_releases(own);
         if ((is_new && totals.free_bytes >= needed_bytes) || needed_bytes > totals.bytes_max ||
             now_ms - advanced_ms >= stall_ms || now_ms >= wait->until_ms ||
             own->files->node->simulation != NULL) {
@@ -496,7 +510,7 @@ meshsync_status msy_holders_await_room(void *user, uint64_t needed_bytes)
     }
     const meshsync_status status =
         is_first && own->is_attached ? MESHSYNC_OK : holders_await_release(wait, needed_bytes);
-    wait->seen = status == MESHSYNC_OK ? own->holders->released_count + 1 : wait->seen;
+    wait->seen = status == MESHSYNC_OK ? holders_releases(own) : wait->seen;
     msy_files_end_turn(own->files);
     return status;
 }

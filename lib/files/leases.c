@@ -3,6 +3,7 @@
 #include "files/leases.h"
 
 #include "base/dynamic_array.h"
+#include "files/cold_link.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/places.h"
@@ -181,6 +182,7 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
     if (node->simulation == NULL && !msy_network_started(node->network)) {
         state->stall = MESHSYNC_STALL_OFFLINE;
     }
+    msy_cold_link_explain(own, id == NULL, state);
 }
 
 /* ---- Demands ---- */
@@ -212,7 +214,9 @@ static meshsync_status leases_measure(struct msy_files_space *own, const struct 
     if (wanted->end == 0) {
         status = msy_cstore_info(own->store, root, &info);
         *bytes = status == MESHSYNC_OK ? info.present_bytes : 0;
-        return status != MESHSYNC_OK || info.is_complete ? status : MESHSYNC_E_NOT_FOUND;
+        return status != MESHSYNC_OK || (info.is_complete && (demand->will_read || !info.is_queued))
+                   ? status
+                   : MESHSYNC_E_NOT_FOUND;
     }
     while (range.end < wanted->end &&
            (status = msy_cstore_present(own->store, root, range.end, &range)) == MESHSYNC_OK &&

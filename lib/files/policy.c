@@ -161,7 +161,9 @@ static meshsync_status policy_update(struct msy_files_space *own,
         return msy_cstore_enqueue(own->store, root, verdict.priority, NULL, MSY_CSTORE_KEEP);
     }
     if (info->is_complete) {
-        return MESHSYNC_OK;
+        return info->is_pinned && !info->is_local
+                   ? msy_cstore_enqueue(own->store, root, MSY_TRANSFER_NORMAL, NULL, 0)
+                   : MESHSYNC_OK;
     }
     if ((info->flags & MSY_CSTORE_KEEP) != 0) {
         status = policy_stop_keeping(own->store, root);

@@ -8,6 +8,7 @@
 
 #include "base/interrupt.h"
 #include "files/archive_import.h"
+#include "files/cold_link.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -27,6 +28,7 @@
 
 enum {
     REQUEST_VERIFY_BYTES = 64 << 20, /* About a tenth of a second of hashing. */
+    REQUEST_UPLOAD_MS = 30000,       /* The longest wait for room without progress. */
     REQUEST_NUMBERS = 7
 };
 
@@ -47,7 +49,9 @@ struct call {
         meshsync_content_pin_info pin;
         meshsync_content_status status;
         meshsync_content_peer peer;
+        meshsync_cold_status cold;
     } as;
+    struct msy_buf *reply; /* For a result that does not fit in `as`. */
     meshsync_error *error;
 };
 
@@ -417,6 +421,9 @@ static meshsync_status call_clean(struct call *call)
     meshsync_status status =
         msy_follower_catch_up(call->own, call->own->files->now_ms + MSY_FILES_SLICE_MS);
     status = status == MESHSYNC_OK ? msy_collect_clean(call->own, state->resume, state) : status;
+    status = status == MESHSYNC_OK && state->is_done
+                 ? msy_cstore_purge_request(call->own->store, false)
+                 : status;
     call->must_sync = state->is_done;
     return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }
@@ -512,14 +519,18 @@ static meshsync_status call_index(struct call *call)
 
 static meshsync_status call_import(struct call *call)
 {
-    const meshsync_status status =
-        msy_files_archive_import(call->own, call->request->data, &call->as.counts);
-    if (status != MESHSYNC_E_STORE_FULL) {
-        return status;
-    }
-    msy_collect_settle(call->own);
-    call->as.counts.omitted = 0;
-    return msy_files_archive_import(call->own, call->request->data, &call->as.counts);
+    /* Only uploads to a cold tier are awaited, because the bundle is here now. */
+    const struct msy_files_request limits = {.wait_ms =
+                                                 call->own->cold != NULL ? REQUEST_UPLOAD_MS : 0,
+                                             .progress = call->request->progress};
+    struct msy_handover_wait wait = {.own = call->own, .request = &limits};
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        call->as.counts.omitted = 0;
+        status = msy_files_archive_import(call->own, call->request->data, &call->as.counts);
+    } while (status == MESHSYNC_E_STORE_FULL &&
+             (status = msy_holders_await_room(&wait, call->request->data.len)) == MESHSYNC_OK);
+    return status;
 }
 
 static meshsync_status requests_bundled(struct call *call)
@@ -527,6 +538,34 @@ static meshsync_status requests_bundled(struct call *call)
     const struct msy_gap_report report = {.route = MESHSYNC_ROUTE_BUNDLE,
                                           .source = MSY_SOURCE_UNDATED};
     return msy_catch_up_report(call->space, &report, call->error);
+}
+
+/* ---- The cold tier ---- */
+
+static meshsync_status call_cold_read(struct call *call)
+{
+    return msy_cold_link_serve(call->own, &call->root, call->request->range, call->reply);
+}
+
+static meshsync_status call_cold_status(struct call *call)
+{
+    return msy_cold_link_status(call->own, &call->as.cold);
+}
+
+static meshsync_status call_cold_wait(struct call *call)
+{
+    const meshsync_status status = msy_cold_link_wait(call->own, call->request, call->deadline_ms,
+                                                      &call->as.state, call->error);
+    call->must_sync = call->as.state.is_done;
+    return status;
+}
+
+static meshsync_status call_cold_verify(struct call *call)
+{
+    const meshsync_status status =
+        msy_cold_link_verify(call->own, call->request, &call->as.state, call->error);
+    call->must_sync = call->as.state.is_done;
+    return status;
 }
 
 /* ---- Dispatch ---- */
@@ -569,6 +608,10 @@ static const struct request_type {
     [MSY_FILES_ABANDON] = {call_abandon, TURN | ROOTS, 0},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
+    [MSY_FILES_COLD_READ] = {call_cold_read, ROOTS | NOT_EMPTY | QUERY, 0},
+    [MSY_FILES_COLD_STATUS] = {call_cold_status, QUERY, sizeof(meshsync_cold_status)},
+    [MSY_FILES_COLD_WAIT] = {call_cold_wait, CREATES | TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_COLD_VERIFY] = {call_cold_verify, 0, sizeof(struct msy_files_state)},
 };
 
 static bool requests_read_roots(meshsync_bytes data, uint32_t traits,
@@ -632,6 +675,7 @@ static meshsync_status requests_execute(meshsync_space *space,
         msy_node_mono_ms(space->node) + msy_files_min(request->wait_ms, MSY_FILES_SLICE_MS);
     call->is_remote = is_remote;
     call->must_sync = (request->flags & MSY_FILES_DURABLE) != 0;
+    call->reply = reply;
     call->error = error;
     meshsync_status status = requests_read_roots(request->data, type->traits, &call->root)
                                  ? msy_files_acquire(space, creates, &call->own, error)
@@ -687,7 +731,8 @@ meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share
     }
     request.op = (enum msy_files_op)message->a;
     request.name = request.scope.collection = msy_bytes(in.at, msy_cursor_left(&in));
-    request.progress = (struct msy_cstore_progress){requests_report_remotely, &request};
+    request.progress =
+        (struct msy_cstore_progress){.report = requests_report_remotely, .user = &request};
     return requests_execute(space, &request, true, reply, error);
 }
 

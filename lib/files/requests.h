@@ -37,6 +37,10 @@ enum msy_files_op {
     MSY_FILES_BUNDLED, /* A client of release 0.3 has applied a bundle. */
     MSY_FILES_FOLDER,  /* number: 0 completes erasures, 1 commits, 2 also gives msy_tag_risks. */
     MSY_FILES_KEPT,    /* Roots, number (1 to ask peers too): struct msy_files_kept. */
+    MSY_FILES_COLD_READ,   /* Root, range: the bytes. */
+    MSY_FILES_COLD_STATUS, /* meshsync_cold_status. */
+    MSY_FILES_COLD_WAIT, /* flags, number (the tier's failures before the wait), wait_ms: state. */
+    MSY_FILES_COLD_VERIFY, /* flags, number (the last `resume`): state. */
     MSY_FILES_OPS
 };
 
@@ -45,7 +49,9 @@ enum msy_files_request_flag {
     MSY_FILES_LEASED = 2,  /* DEMAND: the caller will read, and then send TOUCH with this flag. */
     MSY_FILES_SUSPECT = 4, /* DEMAND: the caller could not read bytes that are said to be here. */
     MSY_FILES_PROBE = 8,   /* COPIES: ask only about the next content, which was short of copies. */
-    MSY_FILES_CHANGE = 16  /* HOLDERS: the root names a change, as for MSY_TRANSFER_HAS_CHANGE. */
+    MSY_FILES_CHANGE = 16, /* HOLDERS: the root names a change, as for MSY_TRANSFER_HAS_CHANGE. */
+    MSY_FILES_FIRST = 32,  /* COLD_WAIT, COLD_VERIFY: the first request of a series. */
+    MSY_FILES_UPLOADS = 64 /* COLD_WAIT: wait for the uploads too, and through failures. */
 };
 
 struct msy_files_added {

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "files/cold_link.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -58,6 +59,7 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
                                          .key = msy_node_store_key(node),
                                          .space = {own->space->id, sizeof own->space->id},
                                          .on_damage = spaces_on_damage,
+                                         .read_cold = msy_cold_link_read,
                                          .user = own};
     msy_files_path(own->space, "", path);
     if (node->simulation != NULL) {
@@ -114,6 +116,9 @@ static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error
     }
     if (status == MESHSYNC_OK) {
         status = msy_transfer_space_add(own->files->transfer, own->space->number, own->store);
+    }
+    if (status == MESHSYNC_OK) {
+        (void)msy_cold_link_open(own); /* The worker tries again, and reports a failure. */
     }
     own->opening = msy_prng_next(&own->files->prng) | 1;
     own->is_attached = status == MESHSYNC_OK;
@@ -214,6 +219,7 @@ void msy_files_release(struct msy_files_space *own)
     if (own == NULL || atomic_fetch_sub(&own->users, 1) > 1) {
         return;
     }
+    msy_cold_space_free(own->cold);
     msy_eraser_close(own);
     msy_collect_close(own);
     msy_holders_close(own);

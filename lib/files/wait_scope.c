@@ -60,7 +60,7 @@ static bool scope_needs_place(struct msy_files_space *own, struct msy_view *view
     while (status == MESHSYNC_OK &&
            (status = msy_references_next(view, &entry, &index, &reference)) == MESHSYNC_OK) {
         if (!is_local || msy_cstore_info(own->store, &reference.root, &info) != MESHSYNC_OK ||
-            !info.is_complete) {
+            !info.is_complete || info.is_queued) {
             return true;
         }
     }

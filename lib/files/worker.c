@@ -3,6 +3,7 @@
 #include "files/worker.h"
 
 #include "base/dynamic_array.h"
+#include "files/cold_link.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -61,13 +62,9 @@ static void worker_readable(void *user, uint32_t space, const struct msy_content
     }
 }
 
-static void worker_finished(void *user, uint32_t space, const struct msy_content_root *root,
-                            meshsync_status status)
+void msy_worker_finished(struct msy_files_space *own, const struct msy_content_root *root,
+                         meshsync_status status)
 {
-    struct msy_files_space *own = worker_space(user, space);
-    if (own == NULL) {
-        return;
-    }
     own->files->has_news = true;
     own->files->must_repeat = true;
     msy_eraser_note(own, root);
@@ -82,6 +79,15 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
     }
 }
 
+static void worker_finished(void *user, uint32_t space, const struct msy_content_root *root,
+                            meshsync_status status)
+{
+    struct msy_files_space *own = worker_space(user, space);
+    if (own != NULL) {
+        msy_worker_finished(own, root, status);
+    }
+}
+
 static void worker_guess(void *user, uint32_t space, const struct msy_content_root *root,
                          struct msy_transfer_guess *guess)
 {
@@ -91,18 +97,19 @@ static void worker_guess(void *user, uint32_t space, const struct msy_content_ro
         return;
     }
     msy_series_guess(own->store, own->alloc, root, guess);
-    if (guess->count == 0 ||
-        (msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
-         totals.free_bytes / 2 > totals.queued_bytes + root->size + guess->bases[0].size)) {
+    /* A base cannot be evicted during the fetch, so a full store may use only users' files. */
+    const bool has_room =
+        guess->count > 0 && msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
+        totals.free_bytes / 2 > totals.queued_bytes + root->size + guess->bases[0].size;
+    if (has_room && totals.cold.count == 0) {
         return;
     }
-    /* A base cannot be evicted during the fetch, so a full store may use only users' files. */
     const uint32_t count = guess->count;
     guess->count = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct msy_cstore_info info;
         if (msy_cstore_info(own->store, &guess->bases[i], &info) == MESHSYNC_OK &&
-            info.disk_bytes == 0) {
+            !(info.is_cold && !info.is_local) && (has_room || info.disk_bytes == 0)) {
             guess->bases[guess->count++] = guess->bases[i];
         }
     }
@@ -322,8 +329,8 @@ static meshsync_status worker_save_settings(struct msy_files_space *own, uint64_
 static void worker_run(struct msy_files *files, enum msy_files_part part, uint64_t *due_ms)
 {
     static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
-        msy_follower_step, msy_fetch_queue_step, msy_holders_step, msy_eraser_step,
-        msy_collect_step,  worker_save_settings, worker_sync};
+        msy_follower_step, msy_cold_link_step, msy_fetch_queue_step, msy_holders_step,
+        msy_eraser_step,   msy_collect_step,   worker_save_settings, worker_sync};
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
         struct msy_files_outcome *last = &own->outcomes[part];
         if (files->now_ms >= last->resume_at_ms) {
@@ -367,6 +374,7 @@ static uint64_t worker_step(struct msy_files *files)
     worker_run(files, MSY_FILES_COLLECT, &due_ms);
     worker_run(files, MSY_FILES_ERASURE, &due_ms);
     worker_drain(files);
+    worker_run(files, MSY_FILES_COLD, &due_ms);
     worker_run(files, MSY_FILES_FETCH, &due_ms);
     worker_run(files, MSY_FILES_HAND_OVER, &due_ms);
     const uint64_t now_us = msy_files_now_us(files);
@@ -567,7 +575,7 @@ void msy_files_gained(meshsync_space *space, const struct msy_content_root *root
         if (own->is_attached) {
             (void)msy_policy_apply(own, root); /* A failure only keeps the content longer. */
             msy_transfer_gained(files->transfer, space->number);
-            worker_finished(files, space->number, root, MESHSYNC_OK);
+            msy_worker_finished(own, root, MESHSYNC_OK);
         }
         msy_files_end_turn(files);
     }

@@ -191,7 +191,7 @@ struct msy_cstore_progress msy_folder_long_call(struct msy_folder *folder, uint6
     folder->has_shared = true;
     folder->work_start_bytes = atomic_fetch_add(&folder->work_total_bytes, size);
     atomic_store(&folder->work_done_bytes, folder->work_start_bytes);
-    return (struct msy_cstore_progress){folder_poll, folder};
+    return (struct msy_cstore_progress){.report = folder_poll, .user = folder};
 }
 
 /* ---- Paths and messages ---- */

@@ -42,6 +42,8 @@ struct msy_files_hooks {
     /* Called before an attempt to erase a space, and after it has succeeded. */
     void (*leaving)(meshsync_space *space);
     meshsync_status (*left)(meshsync_space *space, meshsync_error *error);
+    /* Waits until the cold tier has deleted the objects of an erased space. */
+    meshsync_status (*await_left)(meshsync_space *space, meshsync_error *error);
     /* Indexes all references so far, and removes the bytes of the values that were erased. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
     /* Commits what was saved in the space's folders so far, if this process and thread can. */

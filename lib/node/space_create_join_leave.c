@@ -284,5 +284,7 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
     atomic_store(&space->erased, true);
     status = space->local ? MESHSYNC_OK : msy_files_hooks.left(space, error);
     status = status == MESHSYNC_OK ? admin_sweep(space->node, &answer, error) : status;
-    return status == MESHSYNC_OK ? msy_derived_remove_space(space, true, error) : status;
+    status = status == MESHSYNC_OK ? msy_derived_remove_space(space, true, error) : status;
+    return status == MESHSYNC_OK && !space->local ? msy_files_hooks.await_left(space, error)
+                                                  : status;
 }

@@ -225,6 +225,7 @@ struct xfer_peer {
     struct xfer_slots jobs;
     struct msy_get_context received_roots;
     struct xfer_queue serving[XFER_LANES];
+    struct xfer_queue parked;    /* Jobs whose bytes are on their way from the cold tier. */
     struct xfer_queue reporting; /* Watches with unreported spans. */
     struct xfer_rate send_rate;
     struct msy_codec_choice small_choice;
@@ -499,6 +500,7 @@ bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root 
 /* Sends the unreported spans of a watch. */
 void msy_xfer_report(struct xfer_job *watch);
 void msy_xfer_serve(struct xfer_peer *peer);
+void msy_xfer_unpark(struct xfer_peer *peer);
 void msy_xfer_encodings_drop(struct xfer_space *space);
 
 /* holders.c: holder queries. */

@@ -212,7 +212,7 @@ static bool pieces_check(struct xfer_job *job)
     job->is_checked = true;
     job->is_cached = (info.flags & MSY_CSTORE_KEEP) == 0;
     /* A delta reveals its base, so the peer must be allowed to read that too. */
-    if (!msy_xfer_may_serve(space, &job->get.base, &info) || !info.is_complete) {
+    if (!msy_xfer_may_serve(space, &job->get.base, &info) || !info.is_local) {
         job->get.base = (struct msy_content_root){0};
     }
     return true;
@@ -226,7 +226,9 @@ static void pieces_serve_job(struct xfer_job *job)
     if (job->is_checked || pieces_check(job)) {
         status = job->get.kind == MSY_GET_BYTES ? pieces_send_bytes(job) : pieces_send_list(job);
     }
-    if (status != MESHSYNC_OK) {
+    if (status == MESHSYNC_E_TIMEOUT) {
+        msy_xfer_append(&job->peer->parked, &job->in_peer, job);
+    } else if (status != MESHSYNC_OK) {
         space->has_gained |= status == MESHSYNC_E_NO_MEMORY; /* The peer should ask again. */
         msy_xfer_job_end(job, MSY_HAVE_NOTHING);
     } else if (job->get.kind != MSY_GET_BYTES || job->spans.count == 0) {
@@ -234,6 +236,25 @@ static void pieces_serve_job(struct xfer_job *job)
             (void)msy_cstore_touch(space->store, &job->get.root);
         }
         msy_xfer_job_free(job);
+    }
+}
+
+/* Parked jobs are older than the others, so they go first. */
+void msy_xfer_unpark(struct xfer_peer *peer)
+{
+    struct xfer_job *first[XFER_LANES];
+    for (unsigned lane = 0; lane < XFER_LANES; lane++) {
+        first[lane] = msy_xfer_first(&peer->serving[lane]);
+        if (first[lane] != NULL) {
+            first[lane]->is_checked = first[lane]->is_checked && peer->parked.count == 0;
+        }
+    }
+    XFER_EACH (xfer_job, job, &peer->parked, in_peer) {
+        const uint8_t lane = xfer_lane(job->get.priority, &job->get.root);
+        job->is_checked = false;
+        msy_xfer_unlink(&job->in_peer);
+        msy_xfer_insert(&peer->serving[lane], first[lane] != NULL ? &first[lane]->in_peer : NULL,
+                        &job->in_peer, job);
     }
 }
 

@@ -595,6 +595,26 @@ void msy_transfer_gained(struct msy_transfer *transfer, uint32_t space)
     }
 }
 
+void msy_transfer_resume(struct msy_transfer *transfer, uint32_t space)
+{
+    struct xfer_space *found = transfer_space(transfer, space);
+    if (found != NULL) {
+        XFER_EACH (xfer_peer, peer, &found->peers, in_space) {
+            msy_xfer_unpark(peer);
+        }
+    }
+}
+
+void msy_transfer_remind(struct msy_transfer *transfer, uint32_t space)
+{
+    struct xfer_space *found = transfer_space(transfer, space);
+    if (found != NULL) {
+        XFER_EACH (xfer_peer, peer, &found->peers, in_space) {
+            peer->needs_summary = true;
+        }
+    }
+}
+
 void msy_transfer_summarize(struct msy_transfer *transfer, uint32_t space,
                             const struct msy_transfer_summary *summary)
 {
@@ -604,9 +624,7 @@ void msy_transfer_summarize(struct msy_transfer *transfer, uint32_t space,
                           found->summary.missing_bytes == summary->missing_bytes)) {
         return;
     }
-    XFER_EACH (xfer_peer, peer, &found->peers, in_space) {
-        peer->needs_summary = true;
-    }
+    msy_transfer_remind(transfer, space);
     found->summary = *summary;
     found->has_summary = true;
 }

@@ -190,6 +190,10 @@ bool msy_transfer_progress(const struct msy_transfer *transfer, uint32_t space, 
 
 /* Reports new uses or locally added contents, so that peers that were refused ask again. Cheap. */
 void msy_transfer_gained(struct msy_transfer *transfer, uint32_t space);
+/* Serves the requests again whose bytes were on their way from the cold tier. */
+void msy_transfer_resume(struct msy_transfer *transfer, uint32_t space);
+/* Sends the summary again, so that peers that wait to hand contents over ask again. */
+void msy_transfer_remind(struct msy_transfer *transfer, uint32_t space);
 /* Sets the summary for present and future peers. Cheap: changes are sent at a limited rate. */
 void msy_transfer_summarize(struct msy_transfer *transfer, uint32_t space,
                             const struct msy_transfer_summary *summary);

@@ -1,0 +1,142 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Deletes objects: those that the durable index no longer needs, and all of an erased space. */
+#include <errno.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "cold/tier.h"
+#include "fs/fs.h"
+
+struct sweep {
+    struct msy_cold_space *space;
+    bool purges;
+    uint64_t synced_changes;
+    meshsync_error *error;
+};
+
+/* After a crash, the index must not name a deleted object. */
+static meshsync_status sweep_delete(struct sweep *sweep, uint64_t number)
+{
+    struct msy_cold_space *space = sweep->space;
+    struct msy_cstore_totals totals;
+    char name[MSY_COLD_NAME_BYTES];
+    meshsync_status status = msy_cstore_totals(space->store, &totals);
+    if (status == MESHSYNC_OK && totals.cold.waste_changes != sweep->synced_changes) {
+        sweep->synced_changes = totals.cold.waste_changes;
+        status = msy_cstore_sync(space->store, sweep->error);
+    }
+    msy_cold_name(space->keys->names, number, name);
+    status = status == MESHSYNC_OK ? msy_cold_remove(space->cold, name, sweep->error) : status;
+    msy_cold_lock(space->cold);
+    msy_cold_slots_drop(space, number);
+    space->state.jobs += status == MESHSYNC_OK;
+    msy_cold_unlock(space->cold);
+    return status == MESHSYNC_OK ? msy_cstore_object_forget(space->store, number) : status;
+}
+
+/* A damaged object may hold erased bytes too. Its bad extents are given up if they fail again. */
+static meshsync_status sweep_give_up(struct sweep *sweep, uint64_t number)
+{
+    struct msy_cstore *store = sweep->space->store;
+    struct msy_cstore_extent extent = {.object = number};
+    struct msy_cstore_object object = {.flags = 0};
+    struct msy_cold_checked checked;
+    meshsync_status status = msy_cold_check(sweep->space, number, &checked, sweep->error);
+    status = status == MESHSYNC_OK ? msy_cstore_object_get(store, number, &object) : status;
+    while (status == MESHSYNC_OK && object.flags == MSY_CSTORE_OBJECT_DAMAGED &&
+           (status = msy_cstore_extent_next(store, &extent)) == MESHSYNC_OK) {
+        status = extent.is_bad ? msy_cstore_extent_drop(store, &extent) : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status sweep_object(struct sweep *sweep, uint64_t number,
+                                    struct msy_cstore_object object)
+{
+    struct msy_cstore *store = sweep->space->store;
+    const bool must_go = sweep->purges && object.garbage_bytes > 0;
+    meshsync_status status = MESHSYNC_OK;
+    if (object.extents > 0 && must_go && object.flags != 0) {
+        status = sweep_give_up(sweep, number);
+    }
+    if (status == MESHSYNC_OK && object.extents > 0 &&
+        (must_go || object.flags != 0 || 2 * object.garbage_bytes >= object.bytes)) {
+        status = msy_cold_rewrite(sweep->space, number, sweep->error);
+    }
+    status = status == MESHSYNC_OK ? msy_cstore_object_get(store, number, &object) : status;
+    if (status != MESHSYNC_OK || object.extents == 0) {
+        return status == MESHSYNC_OK ? sweep_delete(sweep, number) : status;
+    }
+    return must_go && object.flags != MSY_CSTORE_OBJECT_MISSING
+               ? msy_fail(sweep->error, MESHSYNC_E_STORE_CORRUPT,
+                          "cannot rewrite a damaged object of the cold tier: verify the files")
+               : MESHSYNC_OK;
+}
+
+meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsync_error *error)
+{
+    struct sweep sweep = {.space = space, .synced_changes = UINT64_MAX, .error = error};
+    struct msy_cstore_totals totals;
+    struct msy_cstore_object object;
+    uint64_t number = 0;
+    meshsync_status status = msy_cstore_totals(space->store, &totals);
+    msy_cold_lock(space->cold);
+    /* An upload that began before the request may still bring erased bytes. */
+    sweep.purges = status == MESHSYNC_OK && purges && space->uploads == 0;
+    space->wants_purge = false;
+    space->swept_changes = status == MESHSYNC_OK ? totals.cold.waste_changes : 0;
+    msy_cold_unlock(space->cold);
+    while (status == MESHSYNC_OK &&
+           (status = msy_cstore_object_next(space->store, true, &number, &object)) == MESHSYNC_OK) {
+        status = space->is_stopped ? MESHSYNC_E_CANCELLED : sweep_object(&sweep, number, object);
+    }
+    if (status != MESHSYNC_E_END || !sweep.purges) {
+        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+    }
+    return msy_cstore_purge_finish(space->store, totals.cold.purges);
+}
+
+/* ---- Erased spaces ---- */
+
+static meshsync_status discard_objects(struct msy_cold *cold, struct msy_cold_discard *discard,
+                                       const uint8_t *name_key, meshsync_error *error)
+{
+    char name[MSY_COLD_NAME_BYTES];
+    struct msy_buf listing;
+    msy_buf_init(&listing, cold->alloc, SIZE_MAX / 2);
+    meshsync_status status = msy_cold_list(cold, name_key, &listing, error);
+    const struct msy_cold_item *items = (const struct msy_cold_item *)(void *)listing.data;
+    for (size_t i = 0; status == MESHSYNC_OK && i < listing.len / sizeof *items; i++) {
+        msy_cold_name(name_key, items[i].number, name);
+        status = discard->is_cancelled || cold->is_stopped ? MESHSYNC_E_CANCELLED
+                                                           : msy_cold_remove(cold, name, error);
+    }
+    msy_buf_fini(&listing);
+    return status;
+}
+
+meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_discard *discard,
+                                     meshsync_error *error)
+{
+    uint8_t bytes[MSY_AEAD_KEY_BYTES + (1 + MSY_KEYRING_PREVIOUS_MAX) * MSY_COLD_ID_BYTES];
+    char name[MSY_COLD_NAME_BYTES];
+    size_t len = 0;
+    const int fd = open(discard->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    const int result = fd >= 0 ? msy_fs_read(fd, bytes, sizeof bytes, &len) : errno;
+    msy_fs_close(fd);
+    if (result != 0 || len < MSY_AEAD_KEY_BYTES) {
+        return result == ENOENT ? MESHSYNC_OK
+                                : msy_fs_fail(discard->path, result != 0 ? result : ENODATA,
+                                              "cannot read the file", error);
+    }
+    meshsync_status status = discard_objects(cold, discard, bytes, error);
+    for (size_t at = MSY_AEAD_KEY_BYTES; status == MESHSYNC_OK && at + MSY_COLD_ID_BYTES <= len;
+         at += MSY_COLD_ID_BYTES) {
+        msy_cold_key_name(bytes + at, name);
+        status = msy_cold_remove(cold, name, error);
+    }
+    if (status == MESHSYNC_OK && !discard->is_cancelled) {
+        (void)unlink(discard->path); /* Otherwise the next start repeats this. */
+    }
+    return status;
+}

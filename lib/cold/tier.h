@@ -1,0 +1,224 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state that the files of lib/cold share. `lock` guards all members that change, and is never
+ * held while a thread uses the storage or a content store. */
+#ifndef MSY_COLD_TIER_H
+#define MSY_COLD_TIER_H
+
+#include "base/error.h"
+#include "cold/cold.h"
+#include "cold/object.h"
+#include "system/clock.h"
+#include "system/thread.h"
+
+enum {
+    /* A connection to a cloud service carries less than a fast link, so several are used. Jobs may
+     * wait for loads, which therefore have threads of their own. */
+    MSY_COLD_JOB_THREADS = 4,
+    MSY_COLD_LOAD_THREADS = 4,
+    MSY_COLD_SLOTS = 256,
+    MSY_COLD_STREAMS = 16,
+    MSY_COLD_WAIT_MS = 100
+};
+
+/* The kinds of work that fail, and are retried, independently. */
+enum msy_cold_work {
+    MSY_COLD_SCAN,
+    MSY_COLD_UPLOAD,
+    MSY_COLD_SWEEP,
+    MSY_COLD_LOAD,
+    MSY_COLD_WORKS
+};
+struct msy_cold_failure {
+    meshsync_error error; /* OK while it works. */
+    uint64_t since_ms, retry_ms, delay_ms;
+};
+
+/* Each key of the device finds and decrypts one object that holds the store's key. */
+struct msy_cold_keys {
+    uint8_t store[MSY_AEAD_KEY_BYTES], data[MSY_AEAD_KEY_BYTES], names[MSY_AEAD_KEY_BYTES];
+    uint8_t initial[MSY_AEAD_KEY_BYTES]; /* The store's key if it has none yet. */
+    uint32_t wraps_count;                /* The current device key is first. */
+    struct msy_cold_wrap {
+        uint8_t id[MSY_AEAD_KEY_BYTES], key[MSY_AEAD_KEY_BYTES];
+    } wraps[1 + MSY_KEYRING_PREVIOUS_MAX];
+};
+
+/* An object that a scan must adopt or check. */
+struct msy_cold_item {
+    uint64_t number, bytes;
+};
+/* The next bytes to upload. */
+struct msy_cold_cursor {
+    struct msy_cstore_unsent unsent;
+    uint64_t offset;
+};
+
+struct msy_cold_space {
+    struct msy_cold_space *next;
+    struct msy_cold *cold;
+    struct msy_cstore *store;
+    struct msy_alloc *alloc;
+    meshsync_status (*version)(void *user, meshsync_token *version);
+    void *user;
+    struct msy_buf directory;   /* Zero-terminated. */
+    struct msy_cold_keys *keys; /* They change only while the store has no objects. */
+    _Atomic bool is_stopped;
+    uint32_t running; /* Jobs and loads. */
+    struct msy_cold_failure failures[MSY_COLD_WORKS];
+    struct msy_cold_state state;
+    struct msy_cold_news news;
+    struct msy_buf finished, fetches; /* Arrays of struct msy_cold_finished, and of roots. */
+    uint64_t resume_at_ms;            /* When reads that found no free slot try again, or 0. */
+
+    /* A scan runs alone, so that its listing agrees with the index. */
+    struct msy_buf items; /* struct msy_cold_item. */
+    uint32_t scanners;
+    bool wants_scan, is_scanning, has_scan_failed, writes_off, is_probing;
+    uint64_t scan_at_ms, probe_at_ms;
+
+    struct msy_cold_cursor cursor;
+    uint32_t uploads;
+    bool wants_upload, is_planning;
+    bool is_flushing; /* An object that is not full is uploaded too. */
+    bool is_overdue, is_draining;
+    uint64_t object_bytes;
+    uint64_t offered_bytes, full_at_bytes; /* An object is full at this total. */
+    uint64_t unsent_since_ms, offered_at_ms;
+
+    bool wants_sweep, wants_purge, is_sweeping;
+    uint64_t swept_changes, sweep_at_ms;
+};
+
+struct msy_cold_finished {
+    struct msy_content_root root;
+    meshsync_status status;
+};
+
+/* Decrypted blocks in memory. */
+struct msy_cold_slot {
+    struct msy_cold_space *space; /* NULL if unused. */
+    struct msy_cold_blocks blocks;
+    enum { MSY_COLD_QUEUED, MSY_COLD_LOADING, MSY_COLD_READY, MSY_COLD_FAILED } state;
+    uint32_t count;
+    uint64_t invalid; /* A bit for each block that is not authentic. */
+    uint64_t used_bytes, order;
+    uint64_t until_ms; /* It is not evicted before, or if it has failed, not tried again. */
+    bool is_ahead;     /* No reader waits for it yet. */
+    bool is_suspect;   /* Its object is checked instead of being loaded. */
+};
+/* A large content that is being read. */
+struct msy_cold_stream {
+    uint64_t id, offset, run_bytes, ahead_end;
+};
+
+struct msy_cold_discard {
+    struct msy_cold_discard *next;
+    struct msy_cold_failure failure;
+    _Atomic bool is_cancelled;
+    bool is_running;
+    char path[];
+};
+
+struct msy_cold {
+    struct msy_alloc *alloc;
+    meshsync_cold_tier tier;
+    void (*wake)(void *user);
+    void *user;
+    uint8_t zeros_id[MSY_CONTENT_ID_BYTES]; /* Of the chunks that a run of zeros consists of. */
+    _Atomic bool is_stopped;
+
+    pthread_mutex_t lock;
+    pthread_cond_t has_job, has_load, has_ended;
+    pthread_t threads[MSY_COLD_JOB_THREADS + MSY_COLD_LOAD_THREADS];
+    uint32_t threads_count, uploads;
+    struct msy_cold_space *spaces;
+    struct msy_cold_discard *discards;
+
+    struct msy_cold_slot slots[MSY_COLD_SLOTS];
+    struct msy_cold_stream streams[MSY_COLD_STREAMS];
+    uint64_t cached_bytes, cache_bytes_max, order;
+    _Atomic uint64_t loads; /* That have ended. */
+};
+
+static inline uint64_t msy_cold_min(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+static inline uint64_t msy_cold_max(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+static inline void msy_cold_lock(struct msy_cold *cold)
+{
+    (void)pthread_mutex_lock(&cold->lock);
+}
+static inline void msy_cold_unlock(struct msy_cold *cold)
+{
+    (void)pthread_mutex_unlock(&cold->lock);
+}
+
+/* storage.c. Calls of the storage, without the lock. A failure always has a message. */
+
+meshsync_status msy_cold_put(struct msy_cold_space *space, const char *name, meshsync_bytes bytes,
+                             meshsync_error *error);
+meshsync_status msy_cold_get(struct msy_cold_space *space, const char *name, uint64_t offset,
+                             void *buffer, size_t *len, meshsync_error *error);
+/* Downloads up to *len stored bytes, from the first of `blocks`. */
+meshsync_status msy_cold_get_blocks(struct msy_cold_space *space,
+                                    const struct msy_cold_blocks *blocks, size_t *len,
+                                    meshsync_error *error);
+meshsync_status msy_cold_remove(struct msy_cold *cold, const char *name, meshsync_error *error);
+/* Gets the objects that were named with this key, as items that are sorted by number. */
+meshsync_status msy_cold_list(struct msy_cold *cold, const uint8_t *name_key, struct msy_buf *items,
+                              meshsync_error *error);
+/* For the store's reads, which then end once the space is stopped. */
+struct msy_cstore_progress msy_cold_progress(struct msy_cold_space *space);
+
+/* The next two need the lock. */
+
+/* Records the outcome of some work, and plans the next attempt after a failure. */
+void msy_cold_note(struct msy_cold_space *space, enum msy_cold_work work, meshsync_status status,
+                   const meshsync_error *error);
+void msy_cold_back_off(struct msy_cold_failure *failure, meshsync_status status,
+                       const meshsync_error *error);
+void msy_cold_finish(struct msy_cold_space *space, const struct msy_content_root *root,
+                     meshsync_status status);
+
+/* The jobs, which run without the lock. */
+
+/* keys.c */
+meshsync_status msy_cold_keys_new(struct msy_cold_space *space,
+                                  const struct msy_cold_options *options);
+/* Settles the store's key. *is_wrapped says whether the storage has it under the current device
+ * key, and *is_known whether it has it at all. */
+meshsync_status msy_cold_keys_find(struct msy_cold_space *space, bool *is_wrapped, bool *is_known,
+                                   meshsync_error *error);
+/* Saves the key in the index and, unless it is there, in the storage. */
+meshsync_status msy_cold_keys_save(struct msy_cold_space *space, bool is_wrapped,
+                                   meshsync_error *error);
+/* Returns E_NOT_FOUND if the storage answers, but lacks the key. */
+meshsync_status msy_cold_keys_probe(struct msy_cold_space *space, meshsync_error *error);
+
+/* scan.c */
+meshsync_status msy_cold_scan(struct msy_cold_space *space, bool writes_off, struct msy_buf *items,
+                              meshsync_error *error);
+meshsync_status msy_cold_scan_item(struct msy_cold_space *space, const struct msy_cold_item *item,
+                                   meshsync_error *error);
+
+/* upload.c. The caller has set is_planning. Returns E_END if there was nothing to upload. */
+meshsync_status msy_cold_upload(struct msy_cold_space *space, meshsync_error *error);
+/* Moves the good extents of an object to new ones. */
+meshsync_status msy_cold_rewrite(struct msy_cold_space *space, uint64_t number,
+                                 meshsync_error *error);
+
+/* sweep.c */
+meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsync_error *error);
+meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_discard *discard,
+                                     meshsync_error *error);
+
+/* load.c */
+void *msy_cold_load_main(void *user);
+/* Needs the lock. Frees the slots of an object, or with 0 of all, that are not being loaded. */
+void msy_cold_slots_drop(struct msy_cold_space *space, uint64_t number);
+
+#endif

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The functions of meshsync/cold.h, and the waits for the cold tier in other calls. */
+#include "files/api_cold.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/interrupt.h"
+#include "files/cold_link.h"
+#include "files/spaces.h"
+#include "fs/tree.h"
+
+static void attach_wake(void *user)
+{
+    msy_files_wake((struct msy_files *)user);
+}
+
+/* Resumes deleting the objects of an erased space, unless the space was joined again. */
+static int attach_resume_discard(void *user, int dir_fd, const char *name)
+{
+    const struct msy_files *files = user;
+    const int len = (int)strspn(name, "0123456789abcdef");
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    (void)dir_fd;
+    if (len != MSY_FILES_NAME_BYTES - 1 || strcmp(name + len, MSY_COLD_DISCARD_SUFFIX) != 0 ||
+        snprintf(path, sizeof path, "%s/%s", (const char *)files->path.data, name) >=
+            (int)sizeof path) {
+        return 0;
+    }
+    char *suffix = strrchr(path, '.');
+    *suffix = '\0';
+    const bool is_joined = access(path, F_OK) == 0;
+    *suffix = '.';
+    return is_joined || msy_cold_discard(files->cold, path) == MESHSYNC_OK ? 0 : ENOMEM;
+}
+
+static meshsync_status attach_tier(struct msy_files *files, const meshsync_cold_tier *tier,
+                                   meshsync_error *error)
+{
+    struct msy_cold *cold = NULL;
+    if (files->cold != NULL) {
+        return msy_fail(error, MESHSYNC_E_EXISTS, "the node has a cold tier already");
+    }
+    meshsync_status status =
+        msy_cold_new(&files->node->alloc, tier, attach_wake, files, &cold, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    files->cold = cold;
+    /* A space that cannot use the tier yet, as on a full disk, is left to the worker. */
+    for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+        (void)msy_cold_link_open(own);
+    }
+    if (msy_fs_each(AT_FDCWD, (const char *)files->path.data, attach_resume_discard, files) != 0) {
+        msy_files_notice(files->node, 0, MESHSYNC_E_IO,
+                         "cannot look for erased spaces that still have objects in the cold tier");
+    }
+    msy_files_wake(files);
+    return MESHSYNC_OK;
+}
+
+meshsync_status meshsync_cold_attach(meshsync_node *node, const meshsync_cold_tier *tier,
+                                     meshsync_error *error)
+{
+    meshsync_cold_tier full = {.size = sizeof full};
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_given(tier, "tier", error) : status;
+    status = status == MESHSYNC_OK ? msy_check_read_sized(tier, &full, sizeof full, "tier", error)
+                                   : status;
+    status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "a real node", error) : status;
+    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (full.put == NULL || full.get == NULL || full.remove == NULL || full.list == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the tier needs put, get, remove and list");
+    }
+    if (node->read_only) {
+        return msy_fail(error, MESHSYNC_E_READ_ONLY,
+                        "only the node's owner attaches a cold tier, and its clients then use it");
+    }
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    msy_files_take_turn(node->files);
+    status = attach_tier(node->files, &full, error);
+    msy_files_end_turn(node->files);
+    msy_progress_leave(&node->progress);
+    return status;
+}
+
+meshsync_status meshsync_cold_get_status(meshsync_space *space, meshsync_cold_status *status,
+                                         meshsync_error *error)
+{
+    meshsync_cold_status full = {.size = sizeof full};
+    struct msy_content_call call;
+    meshsync_status result = msy_content_call_begin(&call, space, NULL, 0);
+    result = msy_content_given(&call, result, status, "status");
+    result =
+        result == MESHSYNC_OK ? msy_content_cold_status(call.space, &full, &call.error) : result;
+    result = result == MESHSYNC_OK
+                 ? msy_check_write_sized(status, &full, sizeof full, "status", &call.error)
+                 : result;
+    return msy_content_call_end(&call, result, "reading the status of the cold tier", error);
+}
+
+static meshsync_status flush_await(struct msy_content_call *call)
+{
+    struct msy_files_request request = {.op = MSY_FILES_COLD_WAIT,
+                                        .flags = MSY_FILES_UPLOADS | MSY_FILES_FIRST};
+    meshsync_content_progress *progress = &call->progress;
+    struct msy_files_state state = {.is_done = false};
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK &&
+           (status = msy_content_call_await(call, &request, &state, sizeof state)) == MESHSYNC_OK &&
+           !state.is_done) {
+        msy_content_advance(&progress->done_bytes, &progress->total_bytes, state.left_bytes);
+        msy_content_advance(&progress->done_count, &progress->total_count, state.left_count);
+        request.flags = MSY_FILES_UPLOADS;
+        status = msy_content_call_waited(call, &state);
+    }
+    return status;
+}
+
+meshsync_status meshsync_cold_flush(meshsync_space *space, const meshsync_content_options *options,
+                                    meshsync_error *error)
+{
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, options, 0);
+    status = status == MESHSYNC_OK ? flush_await(&call) : status;
+    return msy_content_call_end(&call, status, "waiting for the cold tier", error);
+}
+
+/* ---- In other calls ---- */
+
+meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
+                                     meshsync_error *error)
+{
+    struct msy_files_request request = {
+        .op = MSY_FILES_COLD_WAIT, .flags = MSY_FILES_FIRST, .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_state result = {.is_done = false};
+    meshsync_cold_status cold;
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    meshsync_status status = msy_content_cold_status(space, &cold, &cause);
+    result.is_done = cold.state == MESHSYNC_COLD_NONE;
+    request.number = cold.failures;
+    while (status == MESHSYNC_OK && !result.is_done &&
+           (status = msy_interrupt_poll(&cause)) == MESHSYNC_OK) {
+        status = msy_requests_call(space, &request, &result, sizeof result, &cause);
+        request.flags = 0;
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "%s: %s", state,
+                          cause.status == status ? cause.message : meshsync_strerror(status));
+}
+
+meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_report *report)
+{
+    struct msy_files_request request = {.op = MSY_FILES_COLD_VERIFY,
+                                        .flags = MSY_FILES_FIRST,
+                                        .progress = msy_content_call_work(call)};
+    struct msy_files_state state = {.is_done = false};
+    meshsync_cold_status cold;
+    meshsync_status status = msy_content_cold_status(call->space, &cold, &call->error);
+    state.is_done = cold.state == MESHSYNC_COLD_NONE;
+    const uint64_t local_bytes = call->progress.total_bytes;
+    while (status == MESHSYNC_OK && !state.is_done &&
+           (status = msy_content_call_tick(call)) == MESHSYNC_OK &&
+           (status = msy_requests_call(call->space, &request, &state, sizeof state,
+                                       &call->error)) == MESHSYNC_OK) {
+        call->progress.done_bytes += state.done_bytes;
+        call->progress.total_bytes = local_bytes + state.left_bytes;
+        report->damaged += state.damaged;
+        request.number = state.resume;
+        request.flags = 0;
+    }
+    return status;
+}

@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The parts that the cold tier has in other public calls. Call them without the turn. */
+#ifndef MSY_FILES_API_COLD_H
+#define MSY_FILES_API_COLD_H
+
+#include "files/api_call.h"
+
+/* Waits until the requested purges have finished. Fails as soon as an attempt does, with `state`
+ * before the cause in the message. */
+meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
+                                     meshsync_error *error);
+/* Checks every object, and counts the damage in `report`. */
+meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_report *report);
+
+#endif

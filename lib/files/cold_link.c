@@ -1,0 +1,369 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tells the cold tier what the store needs, and the rest of the worker what the tier has done. */
+#include "files/cold_link.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <meshsync/sync.h>
+
+#include "base/interrupt.h"
+#include "files/collect_erasure.h"
+#include "files/fetch_queue.h"
+#include "files/follower.h"
+#include "files/relayed.h"
+#include "files/worker.h"
+#include "fs/fs.h"
+
+#define COLD_DETACHED                                                                              \
+    "the cold tier is not attached: run the node with it, as meshnode does, and use it as a "      \
+    "client"
+enum { COLD_READ_BYTES_MAX = 4 << 20 }; /* More than any read of the store. */
+
+static meshsync_status cold_version(void *user, meshsync_token *version)
+{
+    const struct msy_files_space *own = user;
+    return meshsync_space_version((meshsync_space *)own->space->handle, version, NULL);
+}
+
+meshsync_status msy_cold_link_open(struct msy_files_space *own)
+{
+    char directory[MSY_FILES_PATH_BYTES_MAX];
+    struct msy_cold_space *cold = NULL;
+    if (own->files->cold == NULL || own->cold != NULL) {
+        return MESHSYNC_OK;
+    }
+    msy_files_path(own->space, "", directory);
+    const struct msy_cold_options options = {.store = own->store,
+                                             .directory = directory,
+                                             .id = {own->space->id, sizeof own->space->id},
+                                             .keyring = own->files->node->keyring,
+                                             .version = cold_version,
+                                             .user = own};
+    const meshsync_status status = msy_cold_space_new(own->files->cold, &options, &cold);
+    own->cold = cold;
+    return status;
+}
+
+/* ---- Steps ---- */
+
+/* Found objects may hold what was erased meanwhile, and what the rules say to hand over. */
+static meshsync_status cold_note_found(struct msy_files_space *own, uint64_t found_objects)
+{
+    uint8_t count[8];
+    msy_put_be64(count, found_objects);
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_FOUND, msy_bytes(NULL, 0));
+    if (status == MESHSYNC_E_NOT_FOUND ||
+        (status == MESHSYNC_OK &&
+         !msy_bytes_equal(msy_buf_bytes(&own->row), msy_bytes(count, sizeof count)))) {
+        status = msy_eraser_repeat(own);
+        status = status == MESHSYNC_OK ? msy_follower_rejudge(own) : status;
+        status = status == MESHSYNC_OK ? msy_files_row_put(own, MSY_ROW_FOUND, msy_bytes(NULL, 0),
+                                                           msy_bytes(count, sizeof count))
+                                       : status;
+        msy_folder_hooks.rules_changed(own->space);
+        own->files->must_repeat = true;
+    }
+    own->found_objects = status == MESHSYNC_OK ? found_objects : own->found_objects;
+    return status;
+}
+
+static void cold_pass_news(struct msy_files_space *own, const struct msy_cold_news *news)
+{
+    struct msy_files *files = own->files;
+    struct msy_content_root root;
+    meshsync_status status = MESHSYNC_OK;
+    files->has_news = files->has_news || news->has_progress;
+    if (news->has_loads) {
+        msy_transfer_resume(files->transfer, own->space->number);
+    }
+    if (news->has_recovered) {
+        msy_transfer_gained(files->transfer, own->space->number);
+    }
+    if (news->has_uploads) {
+        msy_transfer_remind(files->transfer, own->space->number);
+        msy_fetch_queue_rewind(own);
+        msy_relayed_wake(own);
+    }
+    if (news->failure.status != MESHSYNC_OK) {
+        msy_files_notice(files->node, own->space->number, news->failure.status,
+                         news->failure.message);
+    }
+    while (msy_cold_take_finished(own->cold, &root, &status)) {
+        msy_transfer_gained(files->transfer, own->space->number);
+        msy_worker_finished(own, &root, status);
+    }
+}
+
+meshsync_status msy_cold_link_step(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_cstore_totals totals;
+    struct msy_cold_state state;
+    struct msy_cold_news news;
+    meshsync_status status = msy_cold_link_open(own);
+    if (own->cold == NULL) {
+        return status;
+    }
+    msy_cold_describe(own->cold, &state);
+    if ((status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {
+        return status;
+    }
+    const bool is_tight = totals.queued_bytes > totals.free_bytes || totals.refused_bytes > 0;
+    *due_ms = msy_files_min(*due_ms, msy_cold_step(own->cold, &totals, is_tight, &news));
+    cold_pass_news(own, &news);
+    return !state.is_scanning && totals.cold.found_objects != own->found_objects
+               ? cold_note_found(own, totals.cold.found_objects)
+               : MESHSYNC_OK;
+}
+
+/* ---- Reading ---- */
+
+meshsync_status msy_cold_link_read(void *user, const struct msy_content_root *root,
+                                   struct msy_cstore_range range, void *buffer, bool waits)
+{
+    struct msy_files_space *own = user;
+    uint8_t encoded[MSY_ROOT_BYTES];
+    const struct msy_files_request request = {
+        .op = MSY_FILES_COLD_READ, .range = range, .data = msy_root_write(root, encoded)};
+    if (own->cold != NULL) {
+        return msy_cold_read(own->cold, root, range, buffer, waits);
+    }
+    return own->files->node->client != NULL && msy_requests_have_owner(own->files->node)
+               ? msy_requests_call(own->space, &request, buffer, range.end - range.first, NULL)
+               : MESHSYNC_E_UNREACHABLE;
+}
+
+meshsync_status msy_cold_link_serve(struct msy_files_space *own,
+                                    const struct msy_content_root *root,
+                                    struct msy_cstore_range range, struct msy_buf *reply)
+{
+    const uint64_t len = range.end - range.first;
+    if (range.first >= range.end || range.end > root->size || len > COLD_READ_BYTES_MAX) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    meshsync_status status = msy_buf_reserve(reply, len);
+    status = status == MESHSYNC_OK
+                 ? msy_cold_link_read(own, root, range, reply->data + reply->len, true)
+                 : status;
+    reply->len += status == MESHSYNC_OK ? len : 0;
+    return status;
+}
+
+/* ---- For the other parts ---- */
+
+bool msy_cold_link_holds(struct msy_files_space *own, const struct msy_cstore_info *info)
+{
+    struct msy_cold_state state;
+    if (!info->is_cold || own->cold == NULL) {
+        return false;
+    }
+    msy_cold_describe(own->cold, &state);
+    return state.is_scanned && !state.is_scanning;
+}
+
+static uint64_t cold_activity(const struct msy_cold_state *state)
+{
+    return state->error.status == MESHSYNC_OK ? state->jobs : 0;
+}
+
+uint64_t msy_cold_link_unsent(struct msy_files_space *own, uint64_t *activity)
+{
+    struct msy_cstore_totals totals;
+    struct msy_cold_state state;
+    if (own->cold == NULL || msy_cstore_totals(own->store, &totals) != MESHSYNC_OK) {
+        return 0;
+    }
+    msy_cold_describe(own->cold, &state);
+    *activity += cold_activity(&state);
+    return totals.cold.unsent_bytes;
+}
+
+void msy_cold_link_explain(struct msy_files_space *own, bool is_queue,
+                           struct msy_files_state *state)
+{
+    struct msy_cold_state cold;
+    if (own->cold == NULL) {
+        return;
+    }
+    msy_cold_describe(own->cold, &cold);
+    const bool is_failing = cold.error.status != MESHSYNC_OK;
+    if (cold.is_fetching || (is_queue && msy_fetch_queue_awaits_tier(own))) {
+        state->stall = is_failing ? MESHSYNC_STALL_COLD_TIER : MESHSYNC_STALL_NONE;
+    } else if (!cold.is_scanned && state->stall != MESHSYNC_STALL_NONE) {
+        state->stall = MESHSYNC_STALL_COLD_TIER;
+    } else {
+        return;
+    }
+    state->activity += cold_activity(&cold);
+}
+
+/* ---- Requests ---- */
+
+meshsync_status msy_cold_link_status(struct msy_files_space *own, meshsync_cold_status *status)
+{
+    struct msy_cold_state state = {.is_scanned = false};
+    struct msy_cstore_totals totals;
+    const meshsync_status result = msy_cstore_totals(own->store, &totals);
+    if (result != MESHSYNC_OK || totals.cold.state == MSY_CSTORE_COLD_OFF) {
+        return result;
+    }
+    if (own->cold != NULL) {
+        msy_cold_describe(own->cold, &state);
+    } else {
+        (void)msy_fail(&state.error, MESHSYNC_E_STATE, COLD_DETACHED);
+    }
+    *status =
+        (meshsync_cold_status){.count = totals.cold.count,
+                               .bytes = totals.cold.bytes,
+                               .pending_count = totals.cold.unsent_count,
+                               .pending_bytes = totals.cold.unsent_bytes,
+                               .damaged_count = totals.cold.damaged_count + state.unreadable,
+                               .unreferenced_count = totals.cold.found_count,
+                               .object_count = totals.cold.object_count,
+                               .object_bytes = totals.cold.object_bytes,
+                               .uploaded_bytes = state.uploaded_bytes,
+                               .downloaded_bytes = state.downloaded_bytes,
+                               .failures = state.failures,
+                               .failing_ms = state.failing_ms,
+                               .state = own->cold == NULL                   ? MESHSYNC_COLD_DETACHED
+                                        : state.error.status != MESHSYNC_OK ? MESHSYNC_COLD_FAILING
+                                        : state.is_scanned                  ? MESHSYNC_COLD_READY
+                                                           : MESHSYNC_COLD_STARTING,
+                               .erasure_pending = totals.cold.purged < totals.cold.erasing_purge,
+                               .error = state.error};
+    return MESHSYNC_OK;
+}
+
+/* Found objects make the worker repeat the erasures, which then ask for another purge. */
+static meshsync_status cold_check_done(struct msy_files_space *own, uint64_t flags,
+                                       struct msy_files_state *state, struct msy_cold_state *cold)
+{
+    struct msy_cstore_totals totals;
+    msy_cold_describe(own->cold, cold);
+    const meshsync_status status = msy_cstore_totals(own->store, &totals);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool is_purged = totals.cold.purged >= totals.cold.purges;
+    const bool is_settled =
+        cold->is_scanned && totals.cold.found_objects == own->found_objects &&
+        msy_follower_is_idle(own) &&
+        (msy_eraser_is_idle(own) || own->outcomes[MSY_FILES_ERASURE].status != MESHSYNC_OK);
+    state->left_count = totals.cold.unsent_count;
+    state->left_bytes = totals.cold.unsent_bytes;
+    state->is_done = (flags & MSY_FILES_UPLOADS) != 0
+                         ? is_settled && is_purged && totals.cold.unsent_count == 0
+                         : is_purged && (is_settled || totals.cold.found_objects == 0);
+    state->activity = cold_activity(cold);
+    state->stall =
+        cold->error.status != MESHSYNC_OK ? MESHSYNC_STALL_COLD_TIER : MESHSYNC_STALL_NONE;
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_cold_link_wait(struct msy_files_space *own,
+                                   const struct msy_files_request *request, uint64_t deadline_ms,
+                                   struct msy_files_state *state, meshsync_error *error)
+{
+    struct msy_cstore_totals totals;
+    struct msy_cold_state cold;
+    const bool uploads = (request->flags & MSY_FILES_UPLOADS) != 0;
+    meshsync_status status = msy_cstore_totals(own->store, &totals);
+    if (status != MESHSYNC_OK || own->cold == NULL) {
+        state->is_done =
+            status == MESHSYNC_OK && !uploads && totals.cold.purged >= totals.cold.purges;
+        return status != MESHSYNC_OK || state->is_done
+                   ? status
+                   : msy_fail(error, MESHSYNC_E_STATE, COLD_DETACHED);
+    }
+    if ((request->flags & MSY_FILES_FIRST) != 0) {
+        msy_cold_hurry(own->cold);
+        msy_files_wake(own->files);
+    }
+    while ((status = cold_check_done(own, request->flags, state, &cold)) == MESHSYNC_OK &&
+           !state->is_done && (status = msy_files_await(own, deadline_ms)) == MESHSYNC_OK) {
+    }
+    /* `number` has the failures from before the wait, so the attempt was a fresh one. */
+    if (!uploads && !state->is_done && cold.error.status != MESHSYNC_OK &&
+        cold.failures > request->number) {
+        return msy_fail(error, cold.error.status, "%s", cold.error.message);
+    }
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_cold_link_verify(struct msy_files_space *own,
+                                     const struct msy_files_request *request,
+                                     struct msy_files_state *state, meshsync_error *error)
+{
+    struct msy_cstore_totals totals;
+    struct msy_cstore_object object;
+    struct msy_cold_checked checked = {.bytes = 0};
+    struct msy_cold_state cold;
+    meshsync_status status = msy_cstore_totals(own->store, &totals);
+    if (status != MESHSYNC_OK || own->cold == NULL) {
+        state->is_done = status == MESHSYNC_OK && totals.cold.object_count == 0;
+        return status != MESHSYNC_OK || state->is_done
+                   ? status
+                   : msy_fail(error, MESHSYNC_E_STATE, COLD_DETACHED);
+    }
+    if ((request->flags & MSY_FILES_FIRST) != 0) {
+        msy_cold_rescan(own->cold);
+        msy_files_wake(own->files);
+    }
+    msy_cold_describe(own->cold, &cold);
+    state->resume = request->number;
+    state->left_bytes = totals.cold.object_bytes;
+    if (request->number == 0 && cold.is_scanning) {
+        (void)msy_progress_sleep(&own->files->node->progress, MSY_FILES_SLICE_MS / 10);
+        return cold.has_scan_failed ? msy_fail(error, cold.error.status, "%s", cold.error.message)
+                                    : MESHSYNC_OK;
+    }
+    status = msy_cstore_object_next(own->store, false, &state->resume, &object);
+    status =
+        status == MESHSYNC_OK ? msy_cold_check(own->cold, state->resume, &checked, error) : status;
+    state->is_done = status == MESHSYNC_E_END;
+    state->done_bytes = checked.bytes;
+    state->damaged = state->is_done ? cold.unreadable : checked.damaged;
+    return msy_files_ended(status);
+}
+
+/* ---- Erased spaces ---- */
+
+meshsync_status msy_cold_link_discard(const meshsync_node *node, const char *directory,
+                                      meshsync_error *error)
+{
+    char names[MSY_FILES_PATH_BYTES_MAX + sizeof "/" MSY_COLD_NAMES_FILE];
+    char kept[MSY_FILES_PATH_BYTES_MAX + sizeof MSY_COLD_DISCARD_SUFFIX];
+    (void)snprintf(names, sizeof names, "%s/" MSY_COLD_NAMES_FILE, directory);
+    (void)snprintf(kept, sizeof kept, "%s" MSY_COLD_DISCARD_SUFFIX, directory);
+    if (rename(names, kept) != 0) {
+        return errno == ENOENT ? MESHSYNC_OK : msy_files_fail_errno(error, "rename", names);
+    }
+    if (msy_fs_sync_parent(kept) != 0) {
+        return msy_files_fail_errno(error, "sync", kept);
+    }
+    return node->files->cold != NULL ? msy_cold_discard(node->files->cold, kept) : MESHSYNC_OK;
+}
+
+meshsync_status msy_cold_link_await_discard(meshsync_space *space, meshsync_error *error)
+{
+    struct msy_cold *cold = space->node->files->cold;
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    msy_files_path(space, MSY_COLD_DISCARD_SUFFIX, path);
+    if (space->node->read_only || path[0] == '\0' || access(path, F_OK) != 0) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status =
+        cold != NULL ? MESHSYNC_E_TIMEOUT : msy_fail(&cause, MESHSYNC_E_STATE, COLD_DETACHED);
+    while (status == MESHSYNC_E_TIMEOUT && !msy_progress_closing(&space->node->progress) &&
+           (status = msy_interrupt_poll(&cause)) == MESHSYNC_OK) {
+        status = msy_cold_await_discard(cold, path, &cause);
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status,
+                          "the space is erased here, and the running node keeps trying to delete "
+                          "its objects: %s",
+                          cause.status == status ? cause.message : meshsync_strerror(status));
+}
