@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-# The connectors' drivers and the S3 client: examples/drivers/NAME becomes the program meshnode-NAME.
+# The connectors' drivers and the S3 client: examples/drivers/NAME becomes meshnode-NAME.
 
 # Each driver's client libraries: their names for pkg-config, and their Debian packages.
 CLIENT_webhook := libcurl libcurl4-openssl-dev

@@ -370,6 +370,16 @@ def connectors_sample():
             *connectors(["test_kills"], "tsan", arguments=CONNECT_TSAN)]
 
 
+def s3(server, label=None):
+    """The client runs under ASan, and its backups with the plain meshnode."""
+    def job(name, flavour, *goals):
+        return dataclasses.replace(
+            scripts("s3", [name], flavour, label, MESHSYNC_S3_SERVER=server)[0],
+            targets=targets(flavour, "meshnode", "drivers", *goals))
+
+    return [job("test_client", "asan", f"{BUILD}/asan/s3-client"), job("test_backup", "plain")]
+
+
 def arm():
     """Test programs and a node under qemu, with the optimized library."""
     return [*tests("aarch64", programs(*ARM_PROGRAMS), wrapper=[f"{BUILD}/aarch64/qemu/run"],
@@ -712,7 +722,7 @@ def campaign(make):
             *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),
-            *bindings(), *connectors_sample(), *swarm(4, 900), *arm(),
+            *bindings(), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
             # Seeds that the check has not reached.

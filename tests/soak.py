@@ -66,6 +66,7 @@ def round_stages(share):
              *plan.encrypted_tests(plan.ENCRYPTED)],
             [plan.lifecycle(more("lifecycle")),
              *plan.connectors(connectors, MESHSYNC_PROFILE="long"),
+             *plan.s3("SeaweedFS", "seaweedfs"),
              *plan.python_tests(MESHSYNC_RANDOM=1, MESHSYNC_EXAMPLES=100, MESHSYNC_WRITERS=1000),
              *plan.scripts("e2e", ["test_sql_random"], MESHSYNC_RANDOM=1),
              *plan.e2e_encrypted(plan.E2E_ENCRYPTED),

@@ -28,30 +28,34 @@ cp -R "$root/deploy/debian" "$debian"
     cat "$debian/control.in"
 } >"$debian/control"
 
-# Adds a driver, if it was built. One that needs a client library gets a package of its own, which
-# also serves a meshnode from the Python package.
-# usage: driver NAME PURPOSE [DEPENDENCIES [ARCHITECTURE [SETTING]]]
-driver() {
+# Adds a program that meshnode starts, with its manual page. One that needs a client library gets a
+# package of its own, which also serves a meshnode from the Python package.
+# usage: program NAME SUMMARY USE [DEPENDENCIES [ARCHITECTURE]]
+program() {
     [ -x "$build/meshnode-$1" ] || return 0
-    package=meshnode${3:+-$1}
+    package=meshnode${4:+-$1}
     echo "usr/bin/meshnode-$1" >>"$debian/$package.install"
     echo "debian/meshnode-$1.1" >>"$debian/$package.manpages"
-    setting=${5:-driver = $1}
-    sed -e "s/@NAME@/$1/" -e "s/@PURPOSE@/$2/" -e "s/@SETTING@/$setting/" \
-        "$debian/driver.1.in" >"$debian/meshnode-$1.1"
-    [ $# -lt 3 ] || cat >>"$debian/control" <<END
+    [ -z "${4:-}" ] || cat >>"$debian/control" <<END
 
 Package: $package
-Architecture: ${4:-linux-any}
-Depends: $3, \${misc:Depends}
+Architecture: ${5:-linux-any}
+Depends: $4, \${misc:Depends}
 Recommends: ca-certificates, meshnode
-Description: meshnode connector driver for $2
+Description: meshnode $2
  With meshsync, each node reads and writes its own copy of the data, even
  offline. The copies converge without a central server.
  .
- This package lets a connector of meshnode use
- "$setting".
+ This package lets $3.
 END
+}
+# usage: driver NAME PURPOSE [DEPENDENCIES [ARCHITECTURE [SETTING]]]
+driver() {
+    setting=${5:-driver = $1}
+    sed -e "s/@NAME@/$1/" -e "s/@PURPOSE@/$2/" -e "s/@SETTING@/$setting/" \
+        "$debian/driver.1.in" >"$debian/meshnode-$1.1"
+    program "$1" "connector driver for $2" "a connector of meshnode use
+ \"$setting\"" "${3:-}" "${4:-}"
 }
 # shellcheck disable=SC2016
 linked='${shlibs:Depends}'
@@ -64,6 +68,7 @@ driver nats 'NATS JetStream' "$linked"
 driver mqtt MQTT "$linked"
 driver pulsar 'Apache Pulsar' python3 all
 driver decode 'Avro and Debezium' "$linked" linux-any 'key_field, envelope or registry_url'
+program s3 'client for S3 object storage' 'meshnode use s3:// URLs' "$linked"
 
 cat >"$debian/changelog" <<END
 meshsync ($version-${DEB_REVISION:-1}) unstable; urgency=medium

@@ -79,9 +79,14 @@ static const char sync_details[] =
 #define FILE_OUT_DETAILS                                                                           \
     "FILE is a new file, a pipe, or '-' for standard output. With '-', the report\n"               \
     "goes to standard error.\n"
+#define FILE_IN_DETAILS "FILE is a file, a pipe, or '-' for standard input.\n"
 
 static const char file_out_details[] = FILE_OUT_DETAILS;
-static const char file_in_details[] = "FILE is a file, a pipe, or '-' for standard input.\n";
+static const char file_in_details[] = FILE_IN_DETAILS;
+
+#define OBJECT_DETAILS "FILE may also be s3://BUCKET/NAME. See docs/reference/s3.md.\n"
+static const char backup_details[] = FILE_OUT_DETAILS OBJECT_DETAILS;
+static const char restore_details[] = FILE_IN_DETAILS OBJECT_DETAILS;
 
 static const char bundle_details[] = FILE_OUT_DETAILS
     "By default, the bundle contains all changes. To omit those that the receiver\n"
@@ -507,8 +512,8 @@ static const struct cli_command commands[] = {
     {"verify", "SPACE", "Check the stored state against the log, and check all signatures", NULL, 0,
      CLI_LONG_RUNNING, 1, 1, cmd_verify},
     {"backup", "FILE", "Write a consistent copy of the node, including its secret key",
-     file_out_details, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_VERBOSE), CLI_WRITES | CLI_FILE_0, 1, 1,
-     cmd_backup},
+     backup_details, CLI_OPTIONS(CLI_OPT_CONTENT, CLI_OPT_PLAINTEXT, CLI_OPT_VERBOSE),
+     CLI_WRITES | CLI_FILE_0, 1, 1, cmd_backup},
     {"bundle create", "SPACE FILE", "Write changes to a file for offline transfer to another node",
      bundle_details,
      CLI_OPTIONS(CLI_OPT_SINCE, CLI_OPT_ENCRYPT, CLI_OPT_PLAINTEXT, CLI_OPT_VERBOSE,
@@ -566,7 +571,7 @@ static const struct cli_command commands[] = {
      audit_verify_details,
      CLI_OPTIONS(CLI_OPT_SPACE, CLI_OPT_DIGEST, CLI_OPT_CHANGES, CLI_OPT_INTO, CLI_OPT_ALLOW_GAPS),
      CLI_LOCAL | CLI_ANY_ARGS | CLI_PRINTS, 1, 1, cmd_audit_verify},
-    {"restore", "FILE", "Restore a backup into an empty or new data directory", file_in_details,
+    {"restore", "FILE", "Restore a backup into an empty or new data directory", restore_details,
      CLI_OPTIONS(CLI_OPT_CONTENT_PATH, CLI_OPT_VERBOSE), CLI_LOCAL, 1, 1, cmd_restore},
     {"key status", "", "Show whether the key is protected and the data is encrypted", NULL, 0,
      CLI_LOCAL | CLI_PRINTS, 0, 0, cmd_key_status},

@@ -11,8 +11,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "bucket/bucket.h"
 #include "commands.h"
 #include "commands/space_relay.h"
+#include "files/bucket_file.h"
 #include "fs/kernel.h"
 #include "home_paths.h"
 #include "ml/federated.h"
@@ -56,6 +58,10 @@ static int files_is_directory(struct cli_context *ctx, meshsync_status status, c
 
 int files_output_failed(struct cli_context *ctx, int errno_value)
 {
+    const meshsync_error *cause = bucket_file_failure(ctx);
+    if (cause != NULL) {
+        return cli_fail(ctx, cause->status, "%s", cause->message);
+    }
     const bool full = errno_value == ENOSPC || errno_value == EDQUOT || errno_value == EFBIG;
     return cli_fail(ctx, full ? MESHSYNC_E_DISK_FULL : MESHSYNC_E_IO,
                     "the output is incomplete and must be discarded: %s", strerror(errno_value));
@@ -322,6 +328,17 @@ static int files_directory(struct cli_context *ctx, struct files *files)
     return code;
 }
 
+static int files_object(struct cli_context *ctx, struct files *files, const char **name)
+{
+    const cli_handler handler = ctx->command->handler;
+    if (handler != cmd_backup && handler != cmd_restore) {
+        return cli_usage(ctx,
+                         "only 'backup' and 'restore' take an s3:// URL; name a file or a pipe");
+    }
+    const int code = bucket_file_open(ctx, *name, handler == cmd_restore);
+    return code == CLI_EXIT_DONE ? files_rename(ctx, files, true, *name, name) : code;
+}
+
 static int files_argument(struct cli_context *ctx, struct files *files)
 {
     const cli_handler handler = ctx->command->handler;
@@ -339,7 +356,9 @@ static int files_argument(struct cli_context *ctx, struct files *files)
     if (name[0] == '\0') {
         return cli_usage(ctx, "the file name is empty; give a path, or '-' for a standard stream");
     }
-    int code = reads ? files_read(ctx, files, &name) : files_write(ctx, files, &name);
+    int code = bucket_is_url(name) ? files_object(ctx, files, &name)
+               : reads             ? files_read(ctx, files, &name)
+                                   : files_write(ctx, files, &name);
     if (code == CLI_EXIT_DONE) {
         *argument = files->names[files->names_count - 1];
     }
@@ -381,6 +400,7 @@ int files_open(struct cli_context *ctx, struct files *files)
 int files_close(struct cli_context *ctx, struct files *files, int code)
 {
     const struct io_process *process = ctx->io.self;
+    code = bucket_file_close(ctx, code);
     if (code == CLI_EXIT_DONE && files->output.path != NULL &&
         !output_file_finish(&files->output, process->data_fd)) {
         code = files_fail(ctx, files->output.path, errno);

@@ -78,6 +78,7 @@ struct io_process {
     int data_fd;      /* Destination of IO_DATA. */
     bool data_is_new; /* True if data_fd is a new file, in which zeros can be left as holes. */
     bool closed[3];   /* Which standard streams were closed at startup. */
+    struct bucket_file *bucket_file; /* See files/bucket_file.h. */
 };
 extern const struct io_ops io_process_ops;
 

@@ -44,6 +44,7 @@ static const struct {
      "count the changes and list the conflicts, but write nothing"},
     {CLI_OPT_WHY, ",rollout,", "TEXT", "the reason for --failed or --healthy"},
     {CLI_OPT_ENCRYPT, ",bundle create,", NULL, "encrypt the bundle for the current members"},
+    {CLI_OPT_PLAINTEXT, ",backup,", NULL, "upload to a bucket although no secret protects the key"},
     {CLI_OPT_LABEL, ",audit export,", "LABEL",
      "state that the recipient qualifies for the space's label"},
     {CLI_OPT_LABEL, ",relay add,", "LABEL", "state that the relay meets the space's label"},

@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "files/bucket_file.h"
+
 enum { STREAMS_PART_BYTES = 16 * 1024 };
 
 const char *streams_name(const char *name)
@@ -150,7 +152,9 @@ int streams_end(struct cli_context *ctx, struct streams *streams, meshsync_statu
         return files_output_failed(ctx, streams->out_errno);
     }
     if (status != MESHSYNC_OK && streams->in_failed) {
-        return cli_fail(ctx, MESHSYNC_E_IO, "the input could not be read");
+        const meshsync_error *cause = bucket_file_failure(ctx);
+        return cause != NULL ? cli_fail(ctx, cause->status, "%s", cause->message)
+                             : cli_fail(ctx, MESHSYNC_E_IO, "the input could not be read");
     }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, error);
 }

@@ -33,7 +33,8 @@ struct files {
  * IO_DATA output. Also rewrites the file names of backups and bundles. Returns an exit code. Call
  * files_close() even after a failure. */
 int files_open(struct cli_context *ctx, struct files *files);
-/* Publishes the file of 'get --file' if `code` means success. Returns the final exit code. */
+/* Publishes the file of 'get --file', or the object of a backup, if `code` means success. Returns
+ * the final exit code. */
 int files_close(struct cli_context *ctx, struct files *files, int code);
 /* Refuses a name from which no bundle can be read. Returns an exit code. */
 int files_check_input(struct cli_context *ctx, const char *name);

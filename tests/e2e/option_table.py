@@ -423,7 +423,9 @@ COMMANDS = {
         "timeout": replace(SECONDS, shown_by="tests/operate/test_diagnosis.py")}),
     "digest": Command("digest s"),
     "verify": Command("verify s"),
-    "backup": Command("backup out", {"content": ARCHIVED, "verbose": PROGRESS}),
+    "backup": Command("backup out", {
+        "content": ARCHIVED, "plaintext": Option(shown_by="tests/s3/test_backup.py"),
+        "verbose": PROGRESS}),
     "bundle create": Command("bundle create s out", {
         "encrypt": FLAG, "plaintext": Option(shown_by="tests/e2e/test_encrypted_bundles.py"),
         "since": Option("request", "five", "five"), "content": ARCHIVED, "verbose": PROGRESS}),

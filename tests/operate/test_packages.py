@@ -26,7 +26,7 @@ FILES = {
                  "usr/share/meshnode/prometheus/alerts.yml", "usr/share/meshnode/grafana/*.json",
                  *(f"usr/share/doc/meshnode/docs/runbooks/{page.name}"
                    for page in (ROOT / "docs/runbooks").iterdir())],
-    **{f"meshnode-{name}": [f"usr/bin/meshnode-{name}"] for name in CLIENTS},
+    **{f"meshnode-{name}": [f"usr/bin/meshnode-{name}"] for name in (*CLIENTS, "s3")},
 }
 
 
@@ -41,7 +41,8 @@ def test(checks):
         for name, client in CLIENTS.items():
             needing = [path.parts[-3] for path in Path(place.folder).glob("*/DEBIAN/control")
                        if re.search(f"Depends:.*{client}", path.read_text())]
-            wanted = ["meshnode-decode"] * (client == "libcurl") + [f"meshnode-{name}"]
+            wanted = ["meshnode-decode", "meshnode-s3"] * (client == "libcurl")
+            wanted += [f"meshnode-{name}"]
             checks.equal(sorted(needing), wanted, f"the packages that need {client}")
         root = Path(place.path("meshnode"))
         conf = "/etc/meshnode/meshnode.conf"

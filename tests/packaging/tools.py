@@ -13,7 +13,8 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build"))
 DOWNLOADS = BUILD / "packaging"
-DRIVERS = ("decode", "exec", "kafka", "mqtt", "nats", "postgres", "schedule", "webhook")  # In C.
+# Those in C.
+DRIVERS = ("decode", "exec", "kafka", "mqtt", "nats", "postgres", "s3", "schedule", "webhook")
 SECONDS = 90  # The bound on each wait for a condition.
 
 sys.path[:0] = [str(ROOT / "tests" / name) for name in ("e2e", "platforms")]

@@ -246,6 +246,6 @@ class SeaweedFS(Server):
         return ([program("seaweedfs", "weed"), "server", f"-dir={self.folder / 'data'}",
                  "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false",
                  "-master.volumeSizeLimitMB=64", "-volume.max=200", "-s3", f"-s3.port={self.port}",
-                 "-s3.port.iceberg=0", *self.ports],
+                 "-s3.port.iceberg=0", "-s3.domainName=localhost", *self.ports],
                 {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": SECRET_KEY,
                  "AWS_EC2_METADATA_DISABLED": "true", "TMPDIR": str(self.folder)})

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import logging
+import os
 from typing import NamedTuple
 
 CONTENT, TRUSTED, ENCRYPT, PLAINTEXT = 65536, 131072, 262144, 524288  # enum meshsync_archive_flag
@@ -45,3 +46,12 @@ def warn(count: int, text: str) -> None:
 def warn_left_out(report: BackupReport | BundleReport) -> None:
     warn(report.files_omitted, "left out; pass content=True to include the bytes of files")
     warn(report.files_missing, "left out, of which this node keeps no intact copy")
+
+
+def backup_path(file: str | os.PathLike[str], command: str) -> str:
+    """Return the local path of a backup. pathlib shortens s3:// to s3:/."""
+    path = os.path.expanduser(file)
+    if os.fsdecode(path).startswith("s3:/"):
+        raise ValueError(f"{command}() takes a local path; for an s3:// URL, run "
+                         f"'meshnode -d FOLDER {command} URL'")
+    return path

@@ -237,7 +237,7 @@ class NodeBase(_core.Node):
         flags = _archives.CONTENT if _arguments.flag("content", content) else 0
         with Meter(progress=progress) as meter:
             report = _archives.BackupReport(
-                *_core.backup(self, os.path.expanduser(file), meter.options(flags)))
+                *_core.backup(self, _archives.backup_path(file, "backup"), meter.options(flags)))
         _archives.warn_left_out(report)
         return report
 

@@ -329,7 +329,7 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
     source = Source(os.path.expanduser(folder), secret, secret_file, secret_command)
     with Meter(progress=progress) as meter:
         report = _archives.BackupReport(*_core.restore(
-            os.path.expanduser(file), os.path.expanduser(folder),
+            _archives.backup_path(file, "restore"), os.path.expanduser(folder),
             None if content_path is None else os.path.expanduser(content_path), meter.options(),
             source))
     _encryption.check(source, {}, False)

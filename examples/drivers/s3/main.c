@@ -14,12 +14,24 @@
 #include "drivers/common/driver.h"
 #include "drivers/s3/client.h"
 #include "drivers/s3/parent.h"
-#include "fs/kernel.h"
 
 static meshsync_status (*const operations[BUCKET_OPERATIONS])(struct s3_client *) = {
     [BUCKET_PUT] = s3_put,           [BUCKET_GET] = s3_get,     [BUCKET_REMOVE] = s3_remove,
     [BUCKET_LIST] = s3_list,         [BUCKET_BEGIN] = s3_begin, [BUCKET_PART] = s3_part,
     [BUCKET_COMPLETE] = s3_complete, [BUCKET_ABORT] = s3_abort};
+
+/* LMDB, for one, leaves its data file open across exec. */
+static void close_inherited(void)
+{
+#ifdef SYS_close_range
+    if (syscall(SYS_close_range, STDERR_FILENO + 1, ~0U, 0) == 0) {
+        return;
+    }
+#endif
+    for (long fd = sysconf(_SC_OPEN_MAX); fd > STDERR_FILENO; fd--) {
+        (void)close((int)fd);
+    }
+}
 
 /* Undoes what the process has inherited, and returns the descriptor of the shared memory. */
 static int prepare_process(void)
@@ -30,11 +42,7 @@ static int prepare_process(void)
     if (getsockopt(STDIN_FILENO, SOL_SOCKET, SO_TYPE, &type, &len) != 0 || type != SOCK_SEQPACKET) {
         driver_fail(DRIVER_FATAL, "meshnode-s3 is started by meshnode; give that an s3:// URL");
     }
-    if (syscall(MSY_SYS_CLOSE_RANGE, STDERR_FILENO + 1, ~0U, 0) != 0) {
-        for (long fd = sysconf(_SC_OPEN_MAX); fd > STDERR_FILENO; fd--) {
-            (void)close((int)fd);
-        }
-    }
+    close_inherited();
     /* A terminal's signals are meant for meshnode, whose end then ends this process. */
     (void)signal(SIGINT, SIG_IGN);
     (void)signal(SIGHUP, SIG_IGN);
