@@ -307,7 +307,8 @@ static int download_prepare(struct download *download, const meshsync_value *val
                         content_kind_name(about.kind));
     }
     download->now.total_bytes = about.bytes;
-    if (info.local_bytes == info.bytes || ctx->running || ctx->bucket != NULL) {
+    const bool is_on_disk = info.complete != 0 && info.local_bytes == info.bytes;
+    if (is_on_disk || ctx->running || ctx->bucket != NULL) {
         return CLI_EXIT_DONE;
     }
     meshsync_space *space = NULL;
