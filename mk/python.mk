@@ -39,6 +39,9 @@ PACKAGES_old := mypy tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' $(PYTHON_PACKAG
 # The second line has the independent implementations that test_oracle_*.py compare with.
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
     jsonschema pydantic scipy scikit-learn networkx dp-accounting
+PACKAGES_new += deltalake distributed
+# delta-spark chooses the release of pyspark that it supports.
+PACKAGES_spark := pytest pandas pyarrow deltalake delta-spark
 PACKAGES_feast := pytest feast
 PACKAGES_lint := ruff
 PACKAGES_tools := 'setuptools>=77' build wheel 'auditwheel>=6.5' patchelf

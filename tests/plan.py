@@ -133,7 +133,7 @@ SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("e
                   "operate/test_operating": ("lib", "ml"), "portability/test_systems": ("python",)}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
-                     "federated_models oracle_* round_trips")
+                     "federated_models oracle_* round_trips cluster_* spark")
 PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
@@ -509,14 +509,20 @@ def with_wheel(make, name):
                needs=[wheel(make), venv(make, name)])
 
 
+def cached_bytecode():
+    """For tests that start many interpreters, each of which would compile pandas and Dask."""
+    return {"PYTHONDONTWRITEBYTECODE": "",
+            "PYTHONPYCACHEPREFIX": os.path.abspath(f"{BUILD}/bytecode")}
+
+
 def python_campaign(make):
     """Types, the ways to install, and all tests on the wheel, where no compiler is in PATH."""
-    def on_wheel(name, part, files, *options):
+    def on_wheel(name, part, files, *options, **env):
         folder = os.path.abspath(f"{BUILD}/venv-{name}/bin")
         return pytest(f"wheel {name} {part}", f"{folder}/python", files, *options,
                       needs=[with_wheel(make, name)],
                       env={"PATH": folder, "MESHSYNC_WITH_ALL": 1, "MESHSYNC_ROWS": 300_000,
-                           "MESHSYNC_EXAMPLES": 100})
+                           "MESHSYNC_EXAMPLES": 100, **env})
 
     def typing(name, *arguments, **more):
         return script(f"python {name}", "-m", *arguments, python=f"{BUILD}/venv-old/bin/python",
@@ -528,13 +534,16 @@ def python_campaign(make):
         "sh", "-c", "echo this is not a full git clone; exit 77"]
     # The last four need a shell, a compiler or Git, and have their own jobs in the campaign.
     elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program "
-                             "text_merges")
+                             "text_merges") + python_files("cluster_* spark")
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
                        without(python_files(f"{letters}*"), elsewhere))
               for letters in ("[a-e]", "[f-k]", "[l-o]", "[!a-o]")),
             on_wheel("new", "python", python_files(PYTHON_NEW), "-k", "not resume"),
             on_wheel("new", "python/test_oracle_*", python_files("oracle_*")),
+            on_wheel("new", "python/test_cluster_*", python_files("cluster_*"),
+                     PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}",
+                     **cached_bytecode()),
             on_wheel("feast", "python", python_files("feast*")),
             script("operate/training_job", "tests/operate/training_job.py",
                    python=os.path.abspath(f"{BUILD}/venv-old/bin/python"),
@@ -545,6 +554,18 @@ def python_campaign(make):
             # Like the wheel, this writes metadata into the source tree, so they cannot overlap.
             Job("python sdist", make.argv("python-sdist"), 1800, needs=[wheel(make)]),
             Job("python from git", from_git, 900, targets=wheel(make).targets)]
+
+
+def clusters(make):
+    """Spark, and the tests of buckets on a second S3 server."""
+    def job(name, label, files, **env):
+        return pytest(f"{label} python", f"{BUILD}/venv-{name}/bin/python", python_files(files),
+                      env={"PYTHONPATH": os.path.abspath(f"{BUILD}/python"), **cached_bytecode(),
+                           **env},
+                      needs=[venv(make, name)], targets=plain("python", "meshnode"))
+
+    return [job("spark", "spark", "spark"),
+            job("new", "seaweedfs", "cluster_publish cluster_load", MESHSYNC_S3_SERVER="SeaweedFS")]
 
 
 # The other language bindings.
@@ -727,6 +748,7 @@ PLANS = {
     "check": Plan(30, check),
     "campaign": Plan(75, campaign),
     "packaging": Plan(150, packaging),
+    "clusters": Plan(30, clusters),
     "connectors": Plan(60, lambda _: connectors_sample()),
     "tests": Plan(30, lambda _: tests("plain", programs())),
     "asan": Plan(60, lambda _: asan_tests(programs(), 0.3)),

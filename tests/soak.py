@@ -4,7 +4,7 @@
 injection, kills of the real binary, connectors, the Python model and the fuzzers. A soak of two
 hours or more first runs in full everything that a campaign only samples. It stops when the time is
 up or on a signal, and exits with 1 if anything failed. Add any seed that finds a bug to its test as
-a fixed case. The packaging tests run once, before the clock starts."""
+a fixed case. The packaging and Spark tests run once, before the clock starts."""
 
 import argparse
 import math
@@ -81,6 +81,7 @@ def soak(scheduler, make, args):
     report = scheduler.report
     run(plan.packaging(make))
     run(plan.portability())
+    run(plan.clusters(make))
     begin = time.monotonic()
     end = begin + (args.hours * 3600 or math.inf)
     if args.hours == 0 or args.hours >= PROOFS_HOURS_MIN:

@@ -39,8 +39,8 @@ typedef struct meshsync_dependents_options {
 
 /**
  * List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys
- * the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter" and, if
- * the options name the folder, "damaged"; see docs/guides/erasure.md.
+ * the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter",
+ * "published" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
  *
  * If the collection is NULL, this lists the results of meshsync_erasure_survivors() as "copy".
  *

@@ -415,9 +415,10 @@ static meshsync_status schema_read_row(const struct msy_control_row *row, void *
 bool msy_collection_is_hidden(meshsync_bytes name)
 {
     /* Earlier releases did not reserve the prefix, so other names with it remain visible. */
-    static const char *const hidden[] = {
-        MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",    "meshsync.rollouts", "meshsync.tasks",
-        "meshsync.budgets",         "meshsync.branches", "meshsync.sources"};
+    static const char *const hidden[] = {MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",
+                                         "meshsync.rollouts",        "meshsync.tasks",
+                                         "meshsync.budgets",         "meshsync.branches",
+                                         "meshsync.sources",         "meshsync.publications"};
     const size_t dot = strlen("meshsync");
     if (name.len <= dot || name.data[dot] != '.') {
         return false;

@@ -64,6 +64,7 @@ from ._outlook import Outlook, SyncReport, Trend, Unusual
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
 from ._progress import Progress
+from ._publish import Published
 from ._query import Neighbor, Range
 from ._rollout import Rollout, Trial
 from ._rotation import discard_keys, rotate_key
@@ -94,11 +95,11 @@ __all__ = [
     "FolderItem", "FolderStatus", "Forgotten", "Forked", "Frozen", "Invalid", "Invitation", "Limit",
     "LineageStep", "LineageSteps", "List", "Lists", "LoadResult", "Locked", "Mailbox",
     "MailboxTicket", "Maps", "MergeMissing", "Merged", "Neighbor", "Node", "NotFound", "Op",
-    "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Quarantined",
-    "Range", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout", "Rule",
-    "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag", "Task",
-    "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend", "Trial",
-    "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState", "WrongType",
-    "clean", "discard_keys", "drift", "encrypt", "open", "protect", "protection", "restore",
-    "rotate_key", "salvage", "shrink", "unprotect",
+    "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Published",
+    "Quarantined", "Range", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout",
+    "Rule", "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag",
+    "Task", "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend",
+    "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
+    "WrongType", "clean", "discard_keys", "drift", "encrypt", "open", "protect", "protection",
+    "restore", "rotate_key", "salvage", "shrink", "unprotect",
 ]

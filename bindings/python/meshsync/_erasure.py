@@ -23,7 +23,7 @@ class Dependent(NamedTuple):
     """A copy that an erasure does not reach."""
 
     kind: str
-    """One of "branch", "copy", "dropped", "profile", "letter" and "damaged"."""
+    """One of "branch", "copy", "dropped", "profile", "letter", "published" and "damaged"."""
     space: str
     """The name of its space."""
     table: str
@@ -105,8 +105,8 @@ class ErasureMixin(_core.Space):
 
         The values also disappear from histories and tags. Without arguments, the call only reports
         whether an erasure is still waiting for an administrator. The result's `copies` lists the
-        branches, renamed files and profiles that still have the values. Without arguments, it lists
-        the copies of files that were made concurrently with an erasure.
+        branches, renamed files, profiles and published copies that still have the values. Without
+        arguments, it lists the copies of files that were made concurrently with an erasure.
 
         Args:
             table: The name of the table.

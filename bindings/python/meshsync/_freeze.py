@@ -9,11 +9,12 @@ import hashlib
 import json
 import os
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 
 from . import _core
 from ._buffers import DTYPES, Buffers
+from ._columns import Columns
 from ._temporary import check_destination
 from ._directories import sync_directory
 from ._errors import Error, Invalid, NotFound, Unsupported, WrongType
@@ -59,14 +60,19 @@ def _key_names(table: TableBase) -> list[str]:
     return [name for name, _ in table.key_kinds or ()] or ["key"]
 
 
+def _slice_of(columns: Columns) -> _Slice:
+    found = {name: columns._buffers(name) for name in columns}
+    if not columns._typed_key:  # As in keys(), even if they are not UTF-8.
+        found["key"] = found["key"]._replace(kind="str")
+    return found
+
+
 def _slices(table: TableBase) -> Iterator[_Slice]:
     """Read all rows. Each read starts at the last key of the previous one, and drops that row."""
     start, limit, skip = None, _FIRST_SLICE_ROWS, 0
     while True:
         columns = table.columns(start=start, limit=limit + skip)
-        found = {name: _after(columns._buffers(name), skip) for name in columns}
-        if not table.key_kinds:  # As in keys(), even if they are not UTF-8.
-            found["key"] = found["key"]._replace(kind="str")
+        found = {name: _after(column, skip) for name, column in _slice_of(columns).items()}
         if columns.rows > skip or not skip:
             yield found
         if columns.rows < limit + skip:
@@ -94,16 +100,16 @@ def _with_all_columns(table: TableBase) -> TableBase:
 class _Export:
     """Hashes the slices of a table, and writes them to a folder if there is one."""
 
-    def __init__(self, table: TableBase, folder: str | None) -> None:
+    def __init__(self, keys: list[str], slices: Iterable[_Slice], folder: str | None) -> None:
         self._folder = folder
-        self._keys = _key_names(table)
+        self._keys = keys
         self._files: dict[str, tuple[np.dtype[Any], tuple[int, ...]]] = {}
         self._hashes: dict[str, dict[str, Any]] = {}
         self._rows: Counter[str] = Counter()  # These count by the stem of the file names.
         self._missing: Counter[str] = Counter()
         self._ends: Counter[str] = Counter()
         self.kinds: dict[str, str] = {}
-        for part in _slices(table):
+        for part in slices:
             self._add(part)
 
     def _in_matrix(self, name: str) -> bool:
@@ -119,7 +125,7 @@ class _Export:
         matrices: dict[str, list[Any]] = {}
         for at, name in enumerate(self.kinds):
             self._add_column(name, str(at), part[name])
-            if self._in_matrix(name):
+            if self._folder is not None and self._in_matrix(name):
                 matrices.setdefault(kinds[name], []).append(part[name].values)
         for kind, columns in matrices.items():  # One row-major file per type makes batches fast.
             self._append(kind, np.stack(columns, axis=1))
@@ -171,9 +177,11 @@ class _Export:
     @property
     def digest(self) -> str:
         """The hash of the names, types and values of the columns, in whatever order."""
-        return _hash([self._keys, sorted(
-            [name, kind, sorted([of, one.hexdigest()] for of, one in self._hashes[name].items())]
-            for name, kind in self.kinds.items())])
+        return _hash([self._keys, sorted(map(self._column_hashes, self.kinds))])
+
+    def _column_hashes(self, name: str) -> list[Any]:
+        return [name, self.kinds[name],
+                sorted([of, one.hexdigest()] for of, one in self._hashes[name].items())]
 
     def finish(self, meta: dict[str, Any]) -> None:
         """Complete the files and make them durable."""
@@ -196,6 +204,31 @@ class _Export:
             file.write(start)
             file.flush()
             os.fsync(file.fileno())
+
+
+class RowDigest(_Export):
+    """The digest of a frozen table, for rows that are read elsewhere in batches of any size."""
+
+    def __init__(self) -> None:
+        super().__init__([], (), None)
+
+    def add(self, batch: Columns) -> None:
+        """Hash further rows, which have the same columns."""
+        self._keys = list(batch.key_names)
+        self._add(_slice_of(batch))
+
+    @property
+    def rows(self) -> int:
+        """The number of rows so far."""
+        return self._rows["0"]
+
+    def column_digests(self) -> dict[str, str]:
+        """Return the hash of the type and the values of each column."""
+        return {name: _hash(self._column_hashes(name)) for name in self.kinds}
+
+
+def _export(table: TableBase, folder: str | None) -> _Export:
+    return _Export(_key_names(table), _slices(table), folder)
 
 
 def _live_state(snapshot: SnapshotBase, table: TableBase) -> str | None:
@@ -249,7 +282,7 @@ def _known(base: str, table: str, source: str | None) -> Frozen | None:
 def _write(snapshot: SnapshotBase, table: TableBase, base: str) -> Frozen:
     with staging(base) as folder:
         sweep(base)
-        export = _Export(table, folder)
+        export = _export(table, folder)
         if not set(export.kinds) - set(_key_names(table)) and not table.key_kinds:
             raise _no_columns(table)
         plain = f"{base}/{prefix_of(table.name)}-{export.digest}"
@@ -355,9 +388,9 @@ def content_digest(of: Frozen | TableBase) -> str:
         try:
             if isinstance(table, TableBase):
                 known = _known(_default_folder(snapshot), table.name, _source(snapshot, table))
-                return (known or _Export(table, None)).digest
+                return (known or _export(table, None)).digest
         except _IrregularError:
-            return _Export(_with_all_columns(table), None).digest
+            return _export(_with_all_columns(table), None).digest
         except ImportError:
             pass
         except WrongType:

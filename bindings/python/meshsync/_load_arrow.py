@@ -8,29 +8,20 @@ times keep their nanoseconds if they have any.
 
 from __future__ import annotations
 
-import importlib
-import os
 import re
 from collections.abc import Callable, Iterator
-from contextlib import suppress
 from functools import partial
-from pathlib import Path
 from typing import Any
-from urllib.parse import unquote
 
 from ._errors import Invalid, Unsupported
 from ._load import Source, Target, slice_rows
 from ._load_column import is_number, key_text, key_value
-from ._local_files import open_local
+from ._optional import require
+from ._portable import restored_field
 
-
-def require(module: str, purpose: str) -> Any:
-    """Import an optional package, or say why it is needed."""
-    try:
-        return importlib.import_module(module)
-    except ImportError:
-        package = module.split(".")[0]
-        raise Unsupported(f"{purpose} needs {package}: run 'pip install {package}'") from None
+# pandas and Dask store an index without a name under these names. A DataFrame's is not loaded.
+_UNNAMED_INDEX = re.compile(r"__index_level_\d+__|__null_dask_index__")
+_READ_BYTES = 1 << 20  # Parquet columns are read in pieces, because a row group may be huge.
 
 
 def _keys(target: Target, rows: Any) -> dict[str, list[Any]]:
@@ -174,8 +165,8 @@ def _with_range_index(schema: Any, batches: Callable[[], Iterator[Any]], total: 
     return extended, indexed
 
 
-def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
-                  target: Target) -> Source:
+def from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int | None,
+                 target: Target) -> Source:
     """Read record batches. They are read twice if a type depends on the values."""
     pyarrow = require("pyarrow", "Arrow data")
     if len(set(schema.names)) < len(schema.names):
@@ -205,9 +196,8 @@ def _from_batches(schema: Any, batches: Callable[[], Iterator[Any]], total: int 
                 f"column {name!r} became a list, because pandas writes NaN as a missing item: to "
                 f"read such items as NaN, declare the column as f8[{-min(observed)}]")
     computed = {name: pyarrow.array(part) for name, part in keys.items()}
-    # pandas stores an index without a name under this name. A DataFrame's is not loaded either.
-    fields = [_annotated(field, seen.get(field.name, set())) for field in schema if
-              field.name in target.key or not re.fullmatch(r"__index_level_\d+__", field.name)]
+    fields = [restored_field(_annotated(field, seen.get(field.name, set()))) for field in schema
+              if field.name in target.key or not _UNNAMED_INDEX.fullmatch(field.name)]
     fields = [field.with_type(pyarrow.uint8()) if pyarrow.types.is_boolean(field.type) and
               is_number(target.columns.get(field.name, "")) else field for field in fields]
     # Without a total, the batches may be readable only once.
@@ -254,11 +244,11 @@ def from_arrow(data: Any, target: Target) -> Source:
         except pyarrow.ArrowTypeError:  # Some versions of pyarrow cannot measure view types.
             size = data.get_total_buffer_size()
         step = slice_rows(size // 8 // max(1, len(data)))
-        return _from_batches(data.schema, lambda: iter(data.to_batches(step)), len(data), target)
+        return from_batches(data.schema, lambda: iter(data.to_batches(step)), len(data), target)
     reader = (data if isinstance(data, pyarrow.RecordBatchReader) else
               pyarrow.RecordBatchReader.from_stream(data))
     if target.function is None and not _open_choices(reader.schema, target):
-        return _from_batches(reader.schema, lambda: iter(reader), None, target)
+        return from_batches(reader.schema, lambda: iter(reader), None, target)
     spool = target.spool()
     with pyarrow.ipc.new_stream(spool, reader.schema) as writer:
         for batch in reader:
@@ -267,10 +257,22 @@ def from_arrow(data: Any, target: Target) -> Source:
     def batches() -> Iterator[Any]:
         spool.seek(0)
         yield from pyarrow.ipc.open_stream(spool)
-    return _from_batches(reader.schema, batches, None, target)
+    return from_batches(reader.schema, batches, None, target)
 
 
-def _parquet_batches(parquet: Any) -> Any:
+def open_parquet(file: Any) -> Any:
+    """Open a Parquet file so that reading it takes little memory."""
+    parquet = require("pyarrow.parquet", "a Parquet file")
+    opened = parquet.ParquetFile(file, pre_buffer=False, buffer_size=_READ_BYTES)
+    if b"org.apache.spark.version" not in (opened.metadata.metadata or {}):
+        return opened
+    # Spark's times have microseconds. As nanoseconds, those outside 1677 to 2262 would wrap around.
+    return parquet.ParquetFile(file, metadata=opened.metadata, pre_buffer=False,
+                               buffer_size=_READ_BYTES, coerce_int96_timestamp_unit="us")
+
+
+def parquet_batches(parquet: Any) -> Any:
+    """Iterate over an open Parquet file."""
     size = sum(parquet.metadata.row_group(at).total_byte_size
                for at in range(parquet.num_row_groups))
     return parquet.iter_batches(slice_rows(size // 8 // max(1, parquet.metadata.num_rows)))
@@ -278,72 +280,10 @@ def _parquet_batches(parquet: Any) -> Any:
 
 def from_parquet(file: Any, target: Target) -> Source:
     """Read a Parquet file in batches."""
-    parquet = require("pyarrow.parquet", "a Parquet file").ParquetFile(file)
+    parquet = open_parquet(file)
     total = parquet.metadata.num_rows
-    return _from_batches(parquet.schema_arrow, partial(_parquet_batches, parquet), total,
-                         target)._replace(check=True)
-
-
-def _partitions(paths: list[Path], target: Target) -> dict[str, Any]:
-    """Return the columns that folders such as year=2024 stand for, with one value for each file."""
-    pyarrow = require("pyarrow", "a Parquet folder")
-    found = [{unquote(name): unquote(text) for name, text in
-              (part.split("=", 1) for part in path.parent.parts if "=" in part)} for path in paths]
-    kinds = target.columns | dict(zip(target.key, target.key_kinds))
-    columns = {}
-    for name in dict.fromkeys(name for parts in found for name in parts):
-        texts = [None if parts.get(name) == "__HIVE_DEFAULT_PARTITION__" else parts.get(name)
-                 for parts in found]
-        columns[name] = pyarrow.array(texts)
-        # pyarrow's own inference would turn 007 into 7.
-        for kind in ("int64", "date32", "bool") if any(texts) and kinds.get(name) != "str" else ():
-            with suppress(pyarrow.ArrowException):
-                if (typed := columns[name].cast(kind)).cast("string").equals(columns[name]):
-                    columns[name] = typed
-                    break
-    return columns
-
-
-def from_parquet_folder(folder: Path, target: Target) -> Source:
-    """Read all Parquet files below a folder, as Spark, DuckDB and pandas write a data set."""
-    def fail(error: OSError) -> None:
-        raise error
-
-    def read(function: Callable[[Any], Any], path: Path) -> Any:
-        with open_local(path) as local:
-            return function(local)
-
-    paths: list[Path] = []
-    for parent, folders, names in os.walk(folder, onerror=fail, followlinks=True):
-        folders[:] = sorted(name for name in folders if name[0] not in "._" or "=" in name)
-        paths += [Path(parent, name) for name in sorted(names) if name[0] not in "._"]
-    other = [path.name for path in paths if path.suffix not in (".parquet", ".parq", ".pq")]
-    if other or not paths:
-        raise IsADirectoryError(f"{folder} is a folder that holds {other[:3] or 'nothing'}: pass a "
-                                "file, or a folder that holds only Parquet files")
-    parquet = require("pyarrow.parquet", "a Parquet folder")
-    pyarrow = require("pyarrow", "a Parquet folder")
-    try:
-        schema = pyarrow.unify_schemas([read(parquet.read_schema, path) for path in paths])
-    except pyarrow.ArrowException as error:
-        raise Invalid(f"the files cannot be combined: {error}; load them one by one") from None
-    partitions = _partitions([path.relative_to(folder) for path in paths], target)
-    for name, values in partitions.items():
-        schema = schema if name in schema.names else schema.append(pyarrow.field(name, values.type))
-
-    def batches() -> Iterator[Any]:
-        for at, path in enumerate(paths):
-            with open_local(path) as local, parquet.ParquetFile(local) as file:
-                for batch in _parquet_batches(file):
-                    arrays = {name: pyarrow.repeat(values[at], len(batch))
-                              for name, values in partitions.items()}
-                    arrays.update(zip(batch.schema.names, batch.columns))
-                    yield pyarrow.RecordBatch.from_arrays(
-                        [arrays[field.name].cast(field.type) if field.name in arrays else
-                         pyarrow.nulls(len(batch), field.type) for field in schema], schema=schema)
-    total = sum(read(parquet.read_metadata, path).num_rows for path in paths)
-    # Partitioning reorders the rows, so they no longer match the range index in the metadata.
-    return _from_batches(schema, batches, None, target)._replace(total=total, check=True)
+    return from_batches(parquet.schema_arrow, partial(parquet_batches, parquet), total,
+                        target)._replace(check=True)
 
 
 def from_feather(file: Any, target: Target) -> Source:
@@ -353,4 +293,4 @@ def from_feather(file: Any, target: Target) -> Source:
     def batches() -> Iterator[Any]:
         return map(reader.get_batch, range(reader.num_record_batches))
     total = sum(map(len, batches())) if reader.schema.pandas_metadata else None
-    return _from_batches(reader.schema, batches, total, target)._replace(check=True)
+    return from_batches(reader.schema, batches, total, target)._replace(check=True)

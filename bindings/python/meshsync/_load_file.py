@@ -9,24 +9,25 @@ import os
 import re
 import zipfile
 import zlib
-from collections.abc import Sequence
-from pathlib import Path
+from collections.abc import Mapping, Sequence
 from typing import IO, Any, Literal, NamedTuple, TypedDict
 
 from . import _arguments
 from ._errors import Invalid
 from ._load import Source, Target
-from ._load_arrow import from_feather, from_parquet, from_parquet_folder
+from ._load_arrow import from_feather, from_parquet
 from ._load_column import key_text
+from ._load_dataset import DataSet, DeltaVersion, ParquetFiles
 from ._load_sheet import write_csv
 from ._local_files import open_local
+from ._places import DELTA_LOG, is_url, place_of
 from ._temporary import describe
 
 
 class FileOptions(TypedDict, total=False):
     """The keyword arguments of Table.load() that describe a file."""
 
-    format: Literal["csv", "json", "jsonl", "xlsx", "parquet", "arrow"] | None
+    format: Literal["csv", "json", "jsonl", "xlsx", "parquet", "arrow", "delta"] | None
     encoding: str | None
     separator: str | None
     decimal: Literal[".", ","] | None
@@ -39,6 +40,8 @@ class FileOptions(TypedDict, total=False):
     spreadsheet: bool
     list: str | None
     sheet: str | int | None
+    version: int | None
+    storage_options: Mapping[str, str] | None
 
 
 class TextFile(NamedTuple):
@@ -70,7 +73,8 @@ _OPTIONS = {  # The options of each format. The C reader numbers the first three
     "csv": _VALUES | {"encoding", "separator", "skip_lines", "comment", "quote", "short_rows",
                       "spreadsheet"},
     "json": _VALUES | {"encoding", "list"}, "jsonl": _VALUES | {"encoding"},
-    "xlsx": _VALUES | {"sheet", "skip_lines"}, "parquet": set(), "arrow": set()}
+    "xlsx": _VALUES | {"sheet", "skip_lines"}, "parquet": set(), "arrow": set(),
+    "delta": {"version"}}
 _EXTENSIONS = {"csv": "csv", "tsv": "csv", "tab": "csv", "json": "json", "jsonl": "jsonl",
                "ndjson": "jsonl"}
 _ZIP = b"PK\3\4"
@@ -90,6 +94,8 @@ def choice(name: str, value: Any, choices: Sequence[Any]) -> int:
 
 def name_of(source: Any) -> str:
     """Return the name of a path or an open file, or "" if it has none."""
+    if is_url(source) and {"@", "?"} & set(source):  # It may hold a credential.
+        return ""
     name = source if isinstance(source, (str, os.PathLike)) else getattr(source, "name", "")
     return os.fsdecode(name) if isinstance(name, (str, bytes, os.PathLike)) else ""
 
@@ -227,13 +233,35 @@ def _check_options(options: FileOptions, found: str) -> None:
             raise Invalid(f"{name} does not apply to the format {found}: leave it out")
 
 
+def open_data_set(source: Any, options: FileOptions) -> DataSet | None:
+    """Open a folder or a URL. Returns None for any other source."""
+    if not isinstance(source, (str, os.PathLike)) and not callable(getattr(source, "read", None)):
+        return None
+    asked = options.get("format")
+    choice("format", asked, (None, *_OPTIONS))
+    is_folder = isinstance(source, (str, os.PathLike)) and os.path.isdir(os.path.expanduser(source))
+    if not (is_url(source) or is_folder and asked in (None, "parquet", "delta")):
+        if asked == "delta":
+            raise Invalid("a Delta table is a folder, and this is none: check the path")
+        return None
+    if asked not in (None, "parquet", "delta"):
+        raise Invalid(f"a URL can hold only Parquet or Delta: download the {asked} file first")
+    place = place_of(source, options.get("storage_options"))
+    has_log = place.stamp("") is None and DELTA_LOG in place.names()
+    if has_log and asked == "parquet":
+        raise Invalid("this is a Delta table, whose Parquet files also hold deleted rows: leave "
+                      "format out")
+    found = asked or ("delta" if has_log else "parquet")
+    _check_options({**options, "storage_options": None}, found)
+    if found == "parquet":
+        return ParquetFiles(place)
+    version = options.get("version")
+    return DeltaVersion(place, None if version is None else
+                        _arguments.integer("version", version, 0))
+
+
 def from_file(source: Any, options: FileOptions, target: Target) -> Source:
     """Read a path or an open file."""
-    choice("format", options.get("format"), (None, *_OPTIONS))
-    if (isinstance(source, (str, os.PathLike)) and options.get("format") in (None, "parquet") and
-            os.path.isdir(path := os.path.expanduser(source))):
-        _check_options(options, "parquet")
-        return from_parquet_folder(Path(path), target)
     file, name = _unzip(_open(source, target), name_of(source), target)
     extension = re.sub(r"\.(gz|bz2|xz)$", "", name.lower()).rpartition(".")[2]
     found = options.get("format") or _format(_head(file, _COPY_BYTES), extension)

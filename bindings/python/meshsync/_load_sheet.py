@@ -13,7 +13,7 @@ from itertools import islice
 from typing import IO, Any
 
 from ._errors import Invalid
-from ._load_arrow import require
+from ._optional import require
 
 _HEAD_ROWS = 100  # How many rows of each sheet are searched for the name of the key.
 

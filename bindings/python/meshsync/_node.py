@@ -22,6 +22,7 @@ from . import _access, _archives, _arguments, _core, _diff, _schema, _tags
 from ._arguments import DEFAULT, flag, integer, warn
 from ._branch import BranchMixin
 from ._bundles import BundlesMixin
+from ._cluster import ClusterMixin
 from ._compaction import CompactionMixin
 from ._conflicts import Contested, Written
 from ._contents import Contents
@@ -51,7 +52,6 @@ from ._node_base import VIEWS, Merge, NodeBase
 from ._policy import PolicyMixin
 from ._profile import ProfileMixin, SnapshotProfileMixin
 from ._progress import Meter, Reporter
-from ._query import QueryMixin
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
@@ -102,6 +102,8 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
 
     _reopen_table: Callable[..., Table]
     """Unpickles a table. open() sets it, because this module cannot import open()."""
+    _open_reader: Callable[[Any], Node]
+    """Opens the replica of a Dask worker. open() sets it too."""
 
     def __init__(self, path: str, options: dict[str, str], supplier: object = None) -> None:
         super().__init__(path, options, supplier)
@@ -583,7 +585,7 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
                 + table(("peer", "state", "changes it lacks"), peers))
 
 
-class Table(QueryMixin):
+class Table(ClusterMixin):
     """A mutable mapping from keys to values, or to rows if the table has a schema.
 
     Get one from Space.table() to use the latest data, or from `snapshot[name]` to read a snapshot.

@@ -195,6 +195,7 @@ def _new_node(source: Source, options: dict[str, str], read_only: bool) -> Node:
     if source.key is not None:
         node._location = Location(source.folder, source.file, source.key)
     node._reopen_table, node._reopen_files = _reopen_table, _reopen_files
+    node._open_reader = _open_reader
     return node
 
 
@@ -292,10 +293,15 @@ def _pickled_space(node: Node, space: str | tuple[str, str]) -> Space:
                    "again, or open the table in another space")
 
 
+def _open_reader(path: str | Location) -> Node:
+    """Open a node read-only, because another process may be writing."""
+    return open(path, read_only=True)
+
+
 def _reopen_table(path: str | Location, space: str | tuple[str, str], name: str,
                   *args: Any) -> Table:
-    """Unpickle a table. The node is opened read-only, because another process may be writing."""
-    return _pickled_space(open(path, read_only=True), space).table(name, *args)
+    """Unpickle a table."""
+    return _pickled_space(_open_reader(path), space).table(name, *args)
 
 
 def _reopen_files(path: str | Location, name: str | tuple[str, str], table: str,

@@ -15,11 +15,13 @@ from ._errors import Error, Invalid, ReadOnly, WrongType
 from ._load import KeyFunction, Source, Target, from_columns, from_pandas, from_rows
 from ._load_arrow import from_arrow, from_polars
 from ._load_column import Overflow
-from ._load_file import FileOptions, choice, from_file, name_of
+from ._load_dataset import DataSet
+from ._load_file import FileOptions, choice, from_file, name_of, open_data_set
 from ._policy import Span
+from ._portable import typed_key
 from ._schema import Schema
 from ._space_base import SnapshotBase
-from ._txn import LineageArgs, TxnMixin
+from ._txn import LineageArgs, Txn, TxnMixin
 
 Progress = bool | Callable[[int, int | None], object]
 
@@ -160,6 +162,22 @@ class LoadMixin(_core.Table):
                       not generate and (key is None or names == tuple(name for name, _ in typed)),
                       [], table.space.node.path, table.space._forbids_nan(self.name))
 
+    def _keyed_like(self, data_set: DataSet) -> LoadMixin:
+        """Return this table, with the typed key of a published table if it is still blank."""
+        table, key = cast(Any, self), typed_key(data_set.schema)
+        if not key or table.key_kinds or table.columns_kinds or table:
+            return self
+        return cast(LoadMixin, table.space.table(self.name, key=key))
+
+    def _lineage(self, txn: Txn, data_set: DataSet | None) -> tuple[Any, ...]:
+        """Return the lineage of the commits. That of an enclosing transaction is already fixed."""
+        why, job, run, inputs, notes = txn._lineage
+        if data_set is not None and not self.space._in_txn():
+            inputs = tuple(dict.fromkeys([*inputs, data_set.place.url]))
+            notes = {**(notes or {}), **data_set.notes}
+        return (why, job, run, tuple(inputs),
+                tuple(text for pair in (notes or {}).items() for text in pair))
+
     def load(self, frame: Any, key: str | Sequence[str] | KeyFunction | None = None, *,
              mode: Literal["update", "replace"] = "update",
              duplicates: Literal["error", "first", "last"] = "error",
@@ -177,7 +195,8 @@ class LoadMixin(_core.Table):
 
         Args:
             frame: A pandas or polars frame, Arrow data, a dict of columns, an iterable of dicts, or
-                a CSV, JSON, xlsx or Parquet file, given as a path or as an open file.
+                a CSV, JSON, xlsx or Parquet file, given as a path or as an open file. A folder or
+                an s3:// URL is read as Parquet files or a Delta table, and is added to `inputs`.
             key: The name of the key column, a list of columns, or a function that returns the key
                 of a row. Without a typed key, several columns are joined with "/". The default is
                 the columns of the typed key, or the column "key". Key columns are stored as
@@ -196,7 +215,8 @@ class LoadMixin(_core.Table):
             **options: `why`, `job`, `run`, `inputs` and `notes` for each transaction, as in
                 Space.txn(). For files, also `format`, `encoding`, `separator`, `decimal`,
                 `date_order`, `missing`, `skip_lines`, `comment`, `quote`, `short_rows`,
-                `spreadsheet`, `list` and `sheet`, as in the guide to loading data.
+                `spreadsheet`, `list` and `sheet`, as in the guide to loading data. For a Delta
+                table, `version`. For an s3:// URL, `storage_options`, as in publish().
         """
         if self._snapshot is not None or self.space.node.read_only:
             raise ReadOnly("cannot load into a snapshot or a read-only node: use space.table(name) "
@@ -213,14 +233,15 @@ class LoadMixin(_core.Table):
                                      if name in FileOptions.__annotations__})
         self.space.txn(ttl=ttl, **said)._validate()
         txn = self.space.txn(ttl=ttl, **said)
-        why, job, run, inputs, notes = txn._lineage
-        lineage = (why, job, run, tuple(inputs),
-                   tuple(text for pair in (notes or {}).items() for text in pair))
         reports: list[tuple[int, int, str, str, int]] = []
         try:
             with ExitStack() as cleanup:
-                target = self._target(key, flag("generate_keys", generate_keys), cleanup)
-                source = _source(frame, of_file, target)
+                generate = flag("generate_keys", generate_keys)
+                data_set = open_data_set(frame, of_file)
+                lineage = self._lineage(txn, data_set)
+                into = self._keyed_like(data_set) if data_set and not (key or generate) else self
+                target = into._target(key, generate, cleanup)
+                source = data_set.source(target) if data_set else _source(frame, of_file, target)
                 report = cleanup.enter_context(_reporter(progress, source.total))
                 if self.space._in_txn():
                     cleanup.enter_context(txn)  # If the load fails, the outer block cannot commit.
@@ -230,7 +251,7 @@ class LoadMixin(_core.Table):
                 superseded = bytearray(source.total // 8 + 1 if marks and source.total else 0)
                 passes = (True, False) if source.check or superseded else (False,)
                 for check in () if source.total == 0 else passes:
-                    _core.load(self, source.open(), target.key, (*rules, check, txn._ttl_ms or 0),
+                    _core.load(into, source.open(), target.key, (*rules, check, txn._ttl_ms or 0),
                                lineage, bool if check else report, [] if check else reports,
                                [] if check else target.warnings, superseded)
                 result = LoadResult(*reports[0]) if reports else LoadResult()

@@ -10,6 +10,9 @@
 #include "base/error.h"
 #include "base/sized.h"
 
+/* The records of published tables, which lineage queries and erasures read. */
+#define MSY_PUBLICATIONS "meshsync.publications"
+
 static inline meshsync_status msy_ml_no_memory(meshsync_error *error)
 {
     (void)msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");

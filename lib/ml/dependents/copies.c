@@ -10,6 +10,7 @@
 #include <meshsync/profile.h>
 
 #include "ml/dependents/letters.h"
+#include "ml/dependents/published.h"
 #include "ml/dependents/versions.h"
 
 enum {
@@ -634,6 +635,9 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
         }
         if (status == MESHSYNC_OK) {
             status = msy_letters_report(&search->call, space, full.collection);
+        }
+        if (status == MESHSYNC_OK) {
+            status = msy_published_report(&search->call, space, full.collection);
         }
     }
     msy_ml_arena_fini(&search->arena);

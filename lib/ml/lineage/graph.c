@@ -111,7 +111,9 @@ static bool graph_key_add(struct msy_graph *graph, char role, const char *text)
 
 bool msy_graph_is_internal(const char *collection)
 {
-    return strncmp(collection, "meshsync.", strlen("meshsync.")) == 0;
+    /* The record of a published copy stands for that copy, which was made from a table. */
+    return strncmp(collection, "meshsync.", strlen("meshsync.")) == 0 &&
+           strcmp(collection, MSY_PUBLICATIONS) != 0;
 }
 
 /* The mark of an HTTP request differs in every commit, and would make each a step of its own. */

@@ -1,0 +1,174 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Reads the data sets that clusters write: folders of Parquet files, and Delta tables."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import PurePosixPath
+from typing import Any
+from urllib.parse import unquote
+
+from ._errors import Conflict, FileNotFound, Invalid
+from ._load import Source, Target
+from ._load_arrow import from_arrow, from_batches, open_parquet, parquet_batches
+from ._optional import require, require_release
+from ._places import Place
+
+_DELTALAKE_OLDEST = "1.7"  # It has scan(), which applies deletion vectors and column mappings.
+_SUFFIXES = (".parquet", ".parq", ".pq")
+_SPLIT_VALUE = re.compile(r"=[^/]*/[^/=]*/")  # Dask does not escape a / in a partition's value.
+
+
+def _partitions(names: list[str], target: Target) -> dict[str, Any]:
+    """Return the columns that folders such as year=2024 stand for, with one value for each file."""
+    pyarrow = require("pyarrow", "a Parquet folder")
+    found = [{unquote(name): unquote(text) for name, text in
+              (part.split("=", 1) for part in path.split("/")[:-1] if "=" in part)}
+             for path in names]
+    kinds = target.columns | dict(zip(target.key, target.key_kinds))
+    columns = {}
+    for name in dict.fromkeys(name for parts in found for name in parts):
+        texts = [None if parts.get(name) == "__HIVE_DEFAULT_PARTITION__" else parts.get(name)
+                 for parts in found]
+        columns[name] = pyarrow.array(texts)
+        # pyarrow's own inference would turn 007 into 7.
+        for kind in ("int64", "date32", "bool") if any(texts) and kinds.get(name) != "str" else ():
+            with suppress(pyarrow.ArrowException):
+                if (typed := columns[name].cast(kind)).cast("string").equals(columns[name]):
+                    columns[name] = typed
+                    break
+    return columns
+
+
+class ParquetFiles:
+    """All Parquet files below a place, as Spark, Dask, DuckDB and pandas write a data set."""
+
+    def __init__(self, place: Place) -> None:
+        self.place = place
+        self.notes: dict[str, str] = {}
+        is_file = place.stamp("") is not None
+        names = [""] if is_file else place.data_files()
+        other = [PurePosixPath(name).name for name in names if not name.endswith(_SUFFIXES)]
+        if not names and place.url.startswith("s3://"):
+            raise FileNotFound("there are no files at this URL: check the bucket and the prefix")
+        if not is_file and (other or not names):
+            raise IsADirectoryError(f"{place.url} is a folder that holds {other[:3] or 'nothing'}: "
+                                    "pass a file, or a folder that holds only Parquet files")
+        pyarrow = require("pyarrow", "a Parquet folder")
+        self._is_unfinished = not is_file and "_temporary" in place.names()
+        self._stamps = {name: place.stamp(name) for name in names}
+        schemas, self._total = [], 0
+        for name in names:
+            with self._open(name) as file:
+                schemas.append(file.schema_arrow)
+                self._total += file.metadata.num_rows
+        try:
+            self.schema = pyarrow.unify_schemas(schemas)
+        except pyarrow.ArrowException as error:
+            raise Invalid(f"the files cannot be combined: {error}; load them one by one") from None
+
+    @contextmanager
+    def _open(self, name: str) -> Iterator[Any]:
+        """Open a file, and fail if it changes. A load reads it in several passes."""
+        def check() -> None:
+            if self.place.stamp(name) != self._stamps[name]:
+                raise Conflict(f"{name or 'the file'} changed during the load: repeat the load "
+                               "after its writer has finished")
+
+        try:
+            with self.place.open(name) as raw:
+                check()
+                yield open_parquet(raw)
+        except (OSError, ValueError) as error:
+            check()
+            error.add_note(f"in {self.place.url}/{name}".rstrip("/"))
+            raise
+        check()
+
+    def source(self, target: Target) -> Source:
+        """Return the rows of all files."""
+        pyarrow = require("pyarrow", "a Parquet folder")
+        schema, partitions = self.schema, _partitions(list(self._stamps), target)
+        for name, values in partitions.items():
+            if name not in schema.names:
+                schema = schema.append(pyarrow.field(name, values.type))
+        if split := next(filter(_SPLIT_VALUE.search, self._stamps), None):
+            target.warnings.append(f"{split} has a plain folder below a partition, which is "
+                                   "ignored: if a value contains /, do not partition by its column")
+        if self._is_unfinished:
+            target.warnings.append("the folder has a _temporary folder, so a Spark job is writing "
+                                   "it or has failed, and rows may be missing")
+
+        def batches() -> Iterator[Any]:
+            for at, path in enumerate(self._stamps):
+                with self._open(path) as file:
+                    for batch in parquet_batches(file):
+                        arrays = {name: pyarrow.repeat(values[at], len(batch))
+                                  for name, values in partitions.items()}
+                        arrays.update(zip(batch.schema.names, batch.columns))
+                        yield pyarrow.RecordBatch.from_arrays(
+                            [arrays[field.name].cast(field.type) if field.name in arrays else
+                             pyarrow.nulls(len(batch), field.type) for field in schema],
+                            schema=schema)
+        # Partitioning reorders the rows, so they no longer match the range index in the metadata.
+        total = self._total if "" in self._stamps else None
+        return from_batches(schema, batches, total, target)._replace(total=self._total, check=True)
+
+
+def deltalake_for(place: Place) -> Any:
+    """Return the deltalake module, if it can work at this place."""
+    if found := re.search(r"%[0-9A-Fa-f]{2}", place.url):  # It decodes the paths of its log twice.
+        raise Invalid(f"deltalake cannot use a path that contains {found[0]}: choose another")
+    return require_release("deltalake", "a Delta table", _DELTALAKE_OLDEST)
+
+
+def open_delta(place: Place, version: int | None = None) -> Any:
+    """Return the Delta table at a place, or None if it has none."""
+    deltalake = deltalake_for(place)
+    uri, options = place.for_deltalake()
+    try:
+        table = deltalake.DeltaTable(uri, storage_options=options)
+    except deltalake.exceptions.TableNotFoundError:
+        return None
+    if version is not None and version > table.version():
+        raise Invalid(f"the Delta table has no version {version}: its latest is {table.version()}")
+    return table if version is None else deltalake.DeltaTable(uri, version, options)
+
+
+class DeltaVersion:
+    """One version of a Delta table. Later commits do not affect a running load."""
+
+    def __init__(self, place: Place, version: int | None) -> None:
+        self.place = place
+        self._pyarrow = require("pyarrow", "a Delta table")
+        self._table: Any = open_delta(place, version) if place.names() else None
+        if self._table is None:
+            raise FileNotFound("there is no Delta table here, or its first commit is missing: "
+                               "check the URL, or write the table again")
+        self.schema = self._pyarrow.schema(self._table.schema().to_arrow())
+        self.notes = {"delta.version": str(self._table.version())}
+
+    def _scan(self) -> Any:
+        return self._pyarrow.RecordBatchReader.from_stream(self._table.scan())
+
+    def source(self, target: Target) -> Source:
+        """Return the rows of the version."""
+        with self._scan() as first:
+            schema = self._pyarrow.schema(field.with_metadata(
+                self.schema.field(field.name).metadata or {}) for field in first.schema)
+
+        def batches() -> Iterator[Any]:
+            with self._scan() as reader:
+                for batch in reader:
+                    yield self._pyarrow.RecordBatch.from_arrays(batch.columns, schema=schema)
+        # Each scan may have another order. The keys of a function and a known total would both
+        # match the rows of two passes by position, so this spools the rows or omits the total.
+        if target.function is not None:
+            return from_arrow(self._pyarrow.RecordBatchReader.from_batches(schema, batches()),
+                              target)._replace(check=True)
+        return from_batches(schema, batches, None, target)._replace(check=True)
+
+
+DataSet = ParquetFiles | DeltaVersion

@@ -1,0 +1,236 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The place of a data set: a local directory, or a prefix in an S3 bucket."""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import fcntl
+import os
+import re
+import uuid
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote, unquote
+
+from ._directories import sync_directory
+from ._errors import Invalid
+from ._local_files import open_local
+from ._optional import require
+from ._s3_settings import s3_settings
+
+Url = str | os.PathLike[str]
+
+DELTA_LOG = "_delta_log"
+_SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://")
+_STAGED = re.compile(r"\.meshsync-[0-9a-f]{32}\.tmp")  # Dask reads even hidden *.parquet files.
+
+
+def _is_data(name: str, is_folder: bool) -> bool:
+    """Return false for markers, checksums and work folders, as Spark does."""
+    return name[0] not in "._" or is_folder and "=" in name
+
+
+class Place(ABC):
+    """Files are named relative to the place, and "" names the place itself."""
+
+    url: str
+    """The name in lineage and messages. It never contains a credential."""
+
+    @abstractmethod
+    def names(self) -> list[str]:
+        """List the files and folders directly inside. A missing place has none."""
+
+    @abstractmethod
+    def data_files(self) -> list[str]:
+        """List the files at any depth, except the hidden ones."""
+
+    @abstractmethod
+    def stamp(self, name: str) -> tuple[int, ...] | None:
+        """Return a file's size and numbers that change with its contents, or None for no file."""
+
+    @abstractmethod
+    def open(self, name: str) -> AbstractContextManager[Any]:
+        """Open a file for reading."""
+
+    @abstractmethod
+    def create(self, name: str) -> AbstractContextManager[Any]:
+        """Write a file, which appears in one step, and only if the block succeeds."""
+
+    @abstractmethod
+    def delete(self, name: str) -> None:
+        """Delete a file."""
+
+    @abstractmethod
+    def for_deltalake(self) -> tuple[str, dict[str, str] | None]:
+        """Return the URI and the storage options."""
+
+    def writing(self) -> AbstractContextManager[None]:
+        """Prepare for create(), and keep other publishers out if the storage can."""
+        return contextlib.nullcontext()
+
+    def sync(self, name: str) -> None:
+        """Make a file that another library wrote survive a power failure."""
+        return None
+
+
+class Directory(Place):
+    """A local directory."""
+
+    def __init__(self, path: str) -> None:
+        self.url = os.path.abspath(os.path.expanduser(path))
+
+    def _path(self, name: str) -> Path:
+        return Path(self.url, name)
+
+    def names(self) -> list[str]:
+        try:
+            return sorted(os.listdir(self.url))
+        except FileNotFoundError:
+            return []
+
+    def data_files(self) -> list[str]:
+        def fail(error: OSError) -> None:
+            raise error
+
+        found: list[str] = []
+        for parent, folders, names in os.walk(self.url, onerror=fail, followlinks=True):
+            folders[:] = sorted(name for name in folders if _is_data(name, True))
+            found += [os.path.relpath(Path(parent, name), self.url) for name in sorted(names)
+                      if _is_data(name, False)]
+        return found
+
+    def stamp(self, name: str) -> tuple[int, ...] | None:
+        if not self._path(name).is_file():
+            return None
+        found = self._path(name).stat()
+        return found.st_size, found.st_mtime_ns, found.st_ino
+
+    def open(self, name: str) -> AbstractContextManager[Any]:
+        return open_local(self._path(name))
+
+    @contextmanager
+    def create(self, name: str) -> Iterator[Any]:
+        staged = self._path(f".meshsync-{uuid.uuid4().hex}.tmp")
+        try:
+            with open(staged, "xb") as file:
+                yield file
+                file.flush()
+                os.fsync(file.fileno())
+            staged.replace(self._path(name))
+        finally:
+            staged.unlink(missing_ok=True)
+        sync_directory(self.url)
+
+    def delete(self, name: str) -> None:
+        self._path(name).unlink(missing_ok=True)
+
+    def for_deltalake(self) -> tuple[str, dict[str, str] | None]:
+        return Path(self.url).as_uri(), None
+
+    @contextmanager
+    def writing(self) -> Iterator[None]:
+        created = [path for path in (self._path(""), *self._path("").parents) if not path.exists()]
+        os.makedirs(self.url, exist_ok=True)
+        for path in created:
+            sync_directory(str(path.parent))
+        fd = os.open(self.url, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            for name in filter(_STAGED.fullmatch, self.names()):  # Their writers were killed.
+                self.delete(name)
+            yield
+        finally:
+            fcntl.flock(fd, fcntl.LOCK_UN)  # A forked child may share the descriptor.
+            os.close(fd)
+
+    def sync(self, name: str) -> None:
+        with open(self._path(name), "rb") as file:
+            os.fsync(file.fileno())
+        for folder in Path(name).parents:
+            sync_directory(str(self._path(str(folder))))
+
+
+class Bucket(Place):
+    """The objects below a prefix. As in the AWS command line, the prefix is not percent-encoded."""
+
+    def __init__(self, root: str, options: Mapping[str, str] | None) -> None:
+        self._root = root.rstrip("/")
+        bucket, *folders = self._root.split("/")
+        if not re.fullmatch(r"[\w.-]+", bucket) or "?" in root or {"", ".", ".."} & set(folders):
+            # The message omits the URL, which may hold a key or a signature.
+            raise Invalid("an S3 URL has the form s3://bucket/prefix, without a query or an empty "
+                          "folder: pass credentials as AWS variables or in storage_options")
+        self.url = f"s3://{self._root}"
+        self._settings = s3_settings(options)
+        self._module = require("pyarrow.fs", "an s3:// URL")
+        self._system = self._module.S3FileSystem(**self._settings.for_pyarrow())
+
+    def _path(self, name: str) -> str:
+        return f"{self._root}/{name}" if name else self._root
+
+    def _list(self, recursive: bool) -> dict[str, Any]:
+        selector = self._module.FileSelector(self._root, allow_not_found=True, recursive=recursive)
+        return {info.path[len(self._root) + 1:]: info
+                for info in self._system.get_file_info(selector)}
+
+    def names(self) -> list[str]:
+        return sorted(self._list(False))
+
+    def data_files(self) -> list[str]:
+        return sorted(name for name, info in self._list(True).items() if info.is_file and
+                      _is_data(info.base_name, False) and
+                      all(_is_data(folder, True) for folder in name.split("/")[:-1]))
+
+    def stamp(self, name: str) -> tuple[int, ...] | None:
+        info = self._system.get_file_info(self._path(name))
+        return (info.size, info.mtime_ns) if info.is_file else None
+
+    def open(self, name: str) -> AbstractContextManager[Any]:
+        return contextlib.closing(self._system.open_input_file(self._path(name)))
+
+    @contextmanager
+    def create(self, name: str) -> Iterator[Any]:
+        stream = self._system.open_output_stream(self._path(name), compression=None)
+        # pyarrow cannot abort an upload, and completes it when the stream is freed. A failed stream
+        # must therefore never be freed, not even at exit. Copying a staged object instead would
+        # limit a table to 5 GB.
+        ctypes.pythonapi.Py_IncRef(ctypes.py_object(stream))
+        yield stream
+        stream.close()
+        ctypes.pythonapi.Py_DecRef(ctypes.py_object(stream))
+
+    def delete(self, name: str) -> None:
+        self._system.delete_file(self._path(name))
+
+    def for_deltalake(self) -> tuple[str, dict[str, str] | None]:
+        return f"s3://{quote(self._root)}", self._settings.for_deltalake()
+
+
+def is_url(source: object) -> bool:
+    """Return whether a source is a URL. A path that exists is a path, whatever it looks like."""
+    return isinstance(source, str) and bool(_SCHEME.match(source)) and not os.path.exists(source)
+
+
+def place_of(url: Url, options: Mapping[str, str] | None) -> Place:
+    """Return the place for a path, a file:// URL or an s3:// URL."""
+    path = os.fsdecode(url)
+    if is_url(url):
+        scheme, _, rest = path.partition("://")
+        if scheme.lower() == "s3":
+            return Bucket(rest, options)
+        if scheme.lower() != "file" or not rest.startswith("/"):
+            raise Invalid(f"this {scheme}:// URL is not supported: pass a path, file:///path or "
+                          "s3://bucket/prefix")
+        path = unquote(rest)
+    elif re.match(r"s3:/", path) and not os.path.exists(path):
+        raise Invalid("the path starts with s3:/, which is what pathlib makes of a URL: pass "
+                      "s3://bucket/prefix as a str")
+    if not path:
+        raise Invalid('the URL is empty: pass "." for the working directory')
+    if options is not None:
+        raise Invalid("storage_options applies only to an s3:// URL: leave it out")
+    return Directory(path)

@@ -1,0 +1,117 @@
+# SPDX-License-Identifier: Apache-2.0
+"""load() reads the Parquet folders and Delta tables that other programs write."""
+
+from datetime import UTC, datetime
+
+import dask.dataframe as dd
+import pandas as pd
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from cluster_kit import numbers
+
+import meshsync as ms
+
+pytest_plugins = ["cluster_kit"]
+ROWS = [{"id": at, "site": ("007", "b c", None)[at % 3], "year": 2020 + at % 2, "x": at / 4}
+        for at in range(30)]
+
+
+def assert_loaded(table):
+    assert [{"id": key, **row} for key, row in table.items()] == ROWS
+
+
+def results(space):
+    return space.table("results", key={"id": "i8"})
+
+
+def test_partitions_that_dask_wrote(space, site, tmp_path):
+    frame = dd.from_pandas(pd.DataFrame(ROWS), npartitions=3)
+    frame.to_parquet(tmp_path / "dask", partition_on=["year", "site"], write_metadata_file=True)
+    for path in (tmp_path / "dask").rglob("*"):
+        if path.is_file():
+            site.put(path.relative_to(tmp_path / "dask"), path.read_bytes())
+    site.put("_SUCCESS", b"")
+    table = results(space)
+    table.load(site.url, inputs=["lab/numbers@v1", site.url])
+    assert_loaded(table)
+    assert sorted(step.input for step in space.upstream("results")) == sorted(
+        ["numbers@v1", site.url])
+    assert [step.table for step in space.downstream(site.url)] == ["results"]
+
+
+def test_versions_of_a_partitioned_delta_table(space, site):
+    site.write_delta(ROWS + [{"id": 99, "site": "x", "year": 1, "x": 0.0}],
+                     partition_by=["site", "year"])
+    site.delta().delete("id = 99")
+    assert results(space).load(site.url) == 30
+    assert_loaded(results(space))
+    assert space.table("old").load(site.url, key="id", version=0) == 31
+    with pytest.raises(ms.Invalid, match="no version 2: its latest is 1"):
+        results(space).load(site.url, version=2)
+    with pytest.raises(ms.Invalid, match="deleted rows"):
+        results(space).load(site.url, format="parquet")
+    keyed = space.table("keyed")
+    keyed.load(site.url, key=lambda row: f"row {row['id']}")
+    assert dict(keyed) == {f"row {row['id']}": row for row in ROWS}
+
+
+def test_one_file_and_urls_without_data(space, site):
+    sink = pa.BufferOutputStream()
+    pq.write_table(pa.Table.from_pylist(ROWS), sink)
+    site.put("one.pq", sink.getvalue())
+    url = site.url if site.server else f"file://{site.url}"
+    with space.txn(job="outer"):
+        results(space).load(f"{url}/one.pq")
+    assert_loaded(results(space))
+    for format in (None, "delta"):
+        with pytest.raises(FileNotFoundError):
+            results(space).load(f"{url}/missing", format=format)
+    with pytest.raises(ms.Invalid, match="version does not apply"):
+        results(space).load(url, version=0)
+    site.put("_temporary/0/part-1.parquet", b"unfinished")
+    with pytest.warns(ms.ArgumentWarning, match="rows may be missing"):
+        results(space).load(url)
+    site.put("site=a/b/two.parquet", sink.getvalue())
+    with pytest.warns(ms.ArgumentWarning) as warned:
+        results(space).load(url, duplicates="first")
+    assert "site=a/b/two.parquet has a plain folder" in str(warned[0].message)
+    site.put("two.parquet", b"damaged")
+    with pytest.raises(ValueError) as caught:
+        results(space).load(url)
+    assert caught.value.__notes__ == [f"in {site.url}/two.parquet"]
+
+
+def test_a_file_that_is_replaced_during_the_load(space, site, monkeypatch):
+    table = numbers(space, "v1", 10, 1)
+    numbers(space, "v2", 20, 2)
+    table.publish(site.url, tag="v1")
+    load = ms._core.load
+
+    def replacing(*arguments):
+        table.publish(site.url, tag="v2", replace=True)
+        return load(*arguments)
+    monkeypatch.setattr(ms._core, "load", replacing)
+    with pytest.raises(ms.Conflict, match="changed during the load"):
+        results(space).load(site.url)
+    assert not results(space)
+
+
+def test_sparks_legacy_times_do_not_wrap_around(space, tmp_path):
+    times = [datetime(1600, 1, 1, tzinfo=UTC), datetime(9999, 1, 1, 0, 0, 0, 1, UTC)]
+    rows = pa.table({"id": [0, 1], "at": times})
+    with pq.ParquetWriter(tmp_path / "spark.parquet", rows.schema, store_schema=False,
+                          use_deprecated_int96_timestamps=True) as writer:
+        writer.write_table(rows)
+        writer.add_key_value_metadata({"org.apache.spark.version": "4.0.0"})
+    results(space).load(tmp_path / "spark.parquet")
+    assert [row["at"] for row in results(space).values()] == times
+
+
+def test_a_changed_column_is_checked_against_its_original_type(space, directory):
+    directory.put("x", b"")
+    field = pa.field("x", pa.int16(), metadata={"meshsync.type": "u1"})
+    pq.write_table(pa.table([[0], [256]], pa.schema([("id", pa.int64()), field])),
+                   f"{directory.path}/changed.parquet")
+    with pytest.raises((ValueError, OverflowError), match="256"):
+        results(space).load(f"{directory.path}/changed.parquet")
