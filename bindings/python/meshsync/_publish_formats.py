@@ -35,7 +35,8 @@ class Publication(NamedTuple):
 def _write(place: Place, name: str, rows: Publication) -> None:
     pyarrow, parquet = require("pyarrow", "publish()"), require("pyarrow.parquet", "publish()")
     schema = rows.schema.with_metadata({RECORD_KEY: json.dumps(rows.record)})
-    with place.create(name) as file, parquet.ParquetWriter(file, schema) as writer:
+    with (place.create(name) as file,
+          parquet.ParquetWriter(file, schema, compression="zstd") as writer):
         group: list[Any] = []
         for batch in rows.batches():
             group.append(batch)

@@ -120,9 +120,10 @@ def test_a_replica_that_lags_or_differs_is_an_error(space, replicas, exchange, c
     before = table.to_dask(tag="v0", replica=replica, rows=40)
     space.erase("numbers", 99)
     after = table.to_dask(tag="v0", replica=replica, rows=40, timeout=0)
-    with pytest.raises((ms.Timeout, ms.Conflict), match="erasure"):
+    with pytest.raises(ms.Timeout, match="has not received an erasure"):
         on_worker(client, after, 0)
-    exchange(space, current)
+    space.create_bundle(tmp_path / "erased", encrypt=False)
+    current.node.apply_bundle(tmp_path / "erased", trust=True)
     assert on_worker(client, table.to_dask(tag="v0", replica=replica), 0) == rows_of(99, 0)
     with pytest.raises(ms.Conflict, match="differs from the caller's"):
         on_worker(client, before, 0)

@@ -50,6 +50,9 @@ def spark(tmp_path_factory):
     os.environ.update(SPARK_LOCAL_IP="127.0.0.1", PYSPARK_PYTHON=sys.executable)
     session = SparkSession.builder.master("local[1]").config(map={
         "spark.driver.extraClassPath": delta_jars(), "spark.driver.host": "127.0.0.1",
+        "spark.driver.extraJavaOptions": "-XX:TieredStopAtLevel=1",  # It starts faster.
+        # Spark's Snappy library picks the wrong binary on a glibc machine that also has musl.
+        "spark.sql.parquet.compression.codec": "zstd",
         "spark.ui.enabled": "false", "spark.sql.session.timeZone": "UTC",
         "spark.sql.shuffle.partitions": "2", "spark.databricks.delta.snapshotPartitions": "1",
         "spark.sql.warehouse.dir": str(tmp_path_factory.mktemp("warehouse")),
