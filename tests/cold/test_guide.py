@@ -13,8 +13,9 @@ import sys
 import threading
 from pathlib import Path
 
-from cold_kit import BUDGET_BYTES, Proxy, Response, s3_server, s3_servers
+from cold_kit import BUDGET_BYTES, data_objects, s3_server, s3_servers
 from guide_shell import COMMAND, STEP, Shell
+from s3_proxy import Proxy, Response
 from support import MESHNODE, ROOT, Place, main
 
 UPLOADS = 40  # The fewest objects into which the guide's files fit.
@@ -88,7 +89,7 @@ def test(checks):
                     line += " hub=$!"
                 shell.expect(line, expected, mark)
                 checks.passed += 1
-        checks.equal(server.list("hub/"), {}, "the bucket is empty in the end")
+        checks.equal(data_objects(server, "hub/"), {}, "the bucket has no files in the end")
         shell.expect("for name in $(ls frames | grep -vx east-1); do meshnode -d lab get lab "
                      "frames $name | cmp - frames/$name && echo same; done | uniq -c", "39 same")
 

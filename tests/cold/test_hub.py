@@ -88,7 +88,8 @@ def hand_over(tier):
     do(hub, "content", "clean", "s", "--replaced")
     hub.stop()
     do(hub, "space", "leave", "s", "--erase")
-    checks.equal({key: server.get(key) for key in tier.objects()}, foreign, "foreign ones stay")
+    checks.equal({key: server.get(key) for key in server.list(tier.prefix)}, foreign,
+                 "only the foreign objects stay")
     do(hub, "init", "--cold-tier", "off")
     checks.that(not os.path.exists(f"{hub.folder}/cold.url"), "an empty tier can be removed")
 
@@ -108,7 +109,7 @@ def fault(response, cause, tier):
     checks.equal(tier.metric("cold_throttled_total") > 0, response.status == 503, "throttling")
     tier.fails(hub.run("content", "flush", "s", "--timeout", "0.3"), cause, "a flush says why")
     tier.fails(hub.run("get", "s", "c", "before", "--timeout", "0.3"), "cold tier", "and a read")
-    do(hub, "content", "clean", "s", "--cache")
+    tier.fails(hub.run("content", "clean", "s", "--cache"), cause, "and a clean")
     tier.reads(hub, "that await their upload", ["during"])
     tier.proxy.rule = lambda _: None
     checks.equal(tier.evict()["count"], 2, "the node recovers by itself")
