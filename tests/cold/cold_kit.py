@@ -19,12 +19,11 @@ from support import Place, until  # noqa: E402
 MIB = 1 << 20
 BUDGET_BYTES = 4 * MIB
 MARKER = b"plaintext-of-a-file"
-KEY_OBJECT_BYTES = 72  # See docs/internals/cold-tier.md.
 
 
 def data_objects(server, prefix):
     """The size of each object, except those that hold the tier's key."""
-    return {key: size for key, size in server.list(prefix).items() if size != KEY_OBJECT_BYTES}
+    return {key: size for key, size in server.list(prefix).items() if "/keys/" not in key}
 
 
 @contextlib.contextmanager

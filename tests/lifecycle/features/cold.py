@@ -11,8 +11,6 @@ from feature import Feature
 from s3_servers import Client
 from shell import expect
 
-KEY_OBJECT_BYTES = 72  # The status does not count the objects that hold the tier's key.
-
 
 class Cold(Feature):
     weight = 0
@@ -51,6 +49,6 @@ class Cold(Feature):
         device.cli("content clean lab --cache")
         device.cli("content verify lab")
         self.shell.until(lambda: expect(
-            "the size of the objects", sum(size for size in self.bucket.list(
-                self.prefix(device)).values() if size != KEY_OBJECT_BYTES),
+            "the size of the objects", sum(self.bucket.list(self.prefix(device)).values())
+            - sum(self.bucket.list(self.prefix(device) + "keys/").values()),
             device.http("content")["cold"]["object_bytes"]))
