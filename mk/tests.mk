@@ -176,6 +176,8 @@ TESTS := \
     tests/unit/couple/test_couple.c \
     tests/unit/files/test_archive.c \
     tests/unit/files/test_clients.c \
+    tests/unit/files/test_cold.c \
+    tests/unit/files/test_cold_recovery.c \
     tests/unit/files/test_collect.c \
     tests/unit/files/test_erasure.c \
     tests/unit/files/test_one_node.c \
@@ -338,6 +340,7 @@ TEST_SUPPORT := \
     tests/unit/api/api_kit.c \
     tests/unit/api/vault_kit.c \
     tests/unit/content_store/store_kit.c \
+    tests/unit/files/objects.c \
     tests/unit/files/sites.c \
     tests/unit/folder/folder_kit.c \
     tests/unit/folder/folder_shim.c \

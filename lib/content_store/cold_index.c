@@ -302,7 +302,23 @@ meshsync_status msy_cstore_cold_version(struct msy_cstore *store,
     return msy_cs_end(store);
 }
 
-/* ---- Damage ---- */
+/* ---- Extents ---- */
+
+meshsync_status msy_cstore_extent_at(struct msy_cstore *store, const struct msy_content_root *root,
+                                     uint64_t offset, struct msy_cstore_extent *extent)
+{
+    msy_cs_begin(store);
+    (void)msy_cs_check(store, msy_cs_extent_at(store, root, offset, extent) ? MESHSYNC_OK
+                                                                            : MESHSYNC_E_NOT_FOUND);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_extent_next(struct msy_cstore *store, struct msy_cstore_extent *extent)
+{
+    msy_cs_begin(store);
+    (void)msy_cs_check(store, msy_cs_extent_next(store, extent) ? MESHSYNC_OK : MESHSYNC_E_END);
+    return msy_cs_end(store);
+}
 
 meshsync_status msy_cstore_extent_mark(struct msy_cstore *store,
                                        const struct msy_cstore_extent *extent)

@@ -2,7 +2,7 @@
 /*
  * The second module header of lib/content_store: what the index records about a cold tier
  * (docs/internals/cold-tier.md). An *extent* is a run of whole chunks of one content in one
- * *object*. A content is *cold* if good extents cover all of it, and its local bytes are then cache.
+ * *object*. A content is *cold* if good extents cover all of it. Its local bytes are then cache.
  */
 #ifndef MSY_CONTENT_STORE_COLD_INDEX_H
 #define MSY_CONTENT_STORE_COLD_INDEX_H
@@ -103,8 +103,5 @@ meshsync_status msy_cstore_purge_finish(struct msy_cstore *store, uint64_t numbe
 /* Drops the local bytes of a cold content, unless it is pinned or held. */
 meshsync_status msy_cstore_cold_evict(struct msy_cstore *store,
                                       const struct msy_content_root *root);
-/* Copies a cold content into the store's own files. */
-meshsync_status msy_cstore_cold_fetch(struct msy_cstore *store, const struct msy_content_root *root,
-                                      const struct msy_cstore_progress *progress);
 
 #endif

@@ -36,6 +36,13 @@ struct msy_cstore_range {
     uint64_t first, end;
 };
 
+/* Reads bytes that have extents (cold_index.h), on any thread and without a lock. If `waits`, it
+ * may wait for a moment. Returns E_TIMEOUT while the bytes are on their way, E_UNREACHABLE if the
+ * tier fails, and E_NOT_FOUND if it lacks them. */
+typedef meshsync_status (*msy_cstore_cold_fn)(void *user, const struct msy_content_root *root,
+                                              struct msy_cstore_range range, void *buffer,
+                                              bool waits);
+
 /* Opening and syncing. */
 
 struct msy_cstore_options {
@@ -53,11 +60,7 @@ struct msy_cstore_options {
      * writing process has already dropped them, and has queued the content if it is kept. A
      * read-only process should ask the writing one to call msy_cstore_verify(). */
     void (*on_damage)(void *user, const struct msy_content_root *root);
-    /* Optional. Reads bytes that have extents (cold_index.h), on any thread and without a lock. If
-     * `waits`, it may wait for a moment. Returns E_TIMEOUT while the bytes are on their way,
-     * E_UNREACHABLE if the tier fails, and E_NOT_FOUND if it lacks them. */
-    meshsync_status (*read_cold)(void *user, const struct msy_content_root *root,
-                                 struct msy_cstore_range range, void *buffer, bool waits);
+    msy_cstore_cold_fn read_cold; /* Optional. */
     void *user;
 };
 /* If the index is lost or corrupt, this rebuilds it from the files. Uses, pins, in-place copies and
@@ -305,6 +308,9 @@ meshsync_status msy_cstore_read(struct msy_cstore_reader *reader, uint64_t offse
  * content is complete and intact. */
 meshsync_status msy_cstore_check(struct msy_cstore *store, const struct msy_content_root *root,
                                  const struct msy_cstore_progress *progress);
+/* Copies a cold content into the store's own files. */
+meshsync_status msy_cstore_cold_fetch(struct msy_cstore *store, const struct msy_content_root *root,
+                                      const struct msy_cstore_progress *progress);
 /* Writes a complete content to an empty file (with a reflink or holes) or a pipe. Does not sync. */
 meshsync_status msy_cstore_save(struct msy_cstore *store, const struct msy_content_root *root,
                                 int fd, const struct msy_cstore_progress *progress,

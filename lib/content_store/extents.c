@@ -200,27 +200,15 @@ void msy_cs_drop_extents(struct msy_cstore *store, struct msy_cs_record *record)
         ~(uint64_t)(MSY_CS_COLD | MSY_CS_HAS_EXTENTS | MSY_CS_HAS_BAD_EXTENTS | MSY_CS_FOUND);
 }
 
-meshsync_status msy_cstore_extent_at(struct msy_cstore *store, const struct msy_content_root *root,
-                                     uint64_t offset, struct msy_cstore_extent *extent)
-{
-    msy_cs_begin(store);
-    (void)msy_cs_check(store, msy_cs_extent_at(store, root, offset, extent) ? MESHSYNC_OK
-                                                                            : MESHSYNC_E_NOT_FOUND);
-    return msy_cs_end(store);
-}
-
-meshsync_status msy_cstore_extent_next(struct msy_cstore *store, struct msy_cstore_extent *extent)
+bool msy_cs_extent_next(struct msy_cstore *store, struct msy_cstore_extent *extent)
 {
     struct msy_cs_key after;
     struct msy_store_row row = {.key = extents_object_key(extent, &after)};
-    msy_cs_begin(store);
-    if (msy_cs_next(store, msy_bytes(after.data, 1 + 8), &row)) {
-        extent->range.end = msy_get_be64(msy_cs_tail(store, row.key, 8 + MSY_CS_ROOT_BYTES));
-        msy_cs_tail_root(store, row.key, &extent->root);
-        (void)msy_cs_check(store, msy_cs_extent_get(store, extent) ? MESHSYNC_OK
-                                                                   : MESHSYNC_E_STORE_CORRUPT);
-    } else {
-        (void)msy_cs_check(store, MESHSYNC_E_END);
+    if (!msy_cs_next(store, msy_bytes(after.data, 1 + 8), &row)) {
+        return false;
     }
-    return msy_cs_end(store);
+    extent->range.end = msy_get_be64(msy_cs_tail(store, row.key, 8 + MSY_CS_ROOT_BYTES));
+    msy_cs_tail_root(store, row.key, &extent->root);
+    return msy_cs_check(store,
+                        msy_cs_extent_get(store, extent) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT);
 }

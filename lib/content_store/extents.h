@@ -23,6 +23,8 @@ bool msy_cs_extent_at(struct msy_cstore *store, const struct msy_content_root *r
 /* Gets any extent of a content, a good one if possible. */
 bool msy_cs_extent_any(struct msy_cstore *store, const struct msy_content_root *root,
                        struct msy_cstore_extent *extent);
+/* Like msy_cstore_extent_next(). */
+bool msy_cs_extent_next(struct msy_cstore *store, struct msy_cstore_extent *extent);
 /* Returns the offset before which good extents cover the content. */
 uint64_t msy_cs_cold_prefix(struct msy_cstore *store, const struct msy_cs_record *record);
 

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/interrupt.h"
-#include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/spaces.h"
 #include "fs/tree.h"
 
@@ -51,7 +51,7 @@ static meshsync_status attach_tier(struct msy_files *files, const meshsync_cold_
     files->cold = cold;
     /* A space that cannot use the tier yet, as on a full disk, is left to the worker. */
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
-        (void)msy_cold_link_open(own);
+        (void)msy_cold_space_open(own);
     }
     if (msy_fs_each(AT_FDCWD, (const char *)files->path.data, attach_resume_discard, files) != 0) {
         msy_files_notice(files->node, 0, MESHSYNC_E_IO,
@@ -134,6 +134,21 @@ meshsync_status meshsync_cold_flush(meshsync_space *space, const meshsync_conten
 }
 
 /* ---- In other calls ---- */
+
+meshsync_status msy_cold_read_anywhere(void *user, const struct msy_content_root *root,
+                                       struct msy_cstore_range range, void *buffer, bool waits)
+{
+    struct msy_files_space *own = user;
+    uint8_t encoded[MSY_ROOT_BYTES];
+    const struct msy_files_request request = {
+        .op = MSY_FILES_COLD_READ, .range = range, .data = msy_root_write(root, encoded)};
+    if (own->cold != NULL) {
+        return msy_cold_read(own->cold, root, range, buffer, waits);
+    }
+    return own->files->node->client != NULL && msy_requests_have_owner(own->files->node)
+               ? msy_requests_call(own->space, &request, buffer, range.end - range.first, NULL)
+               : MESHSYNC_E_UNREACHABLE;
+}
 
 meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
                                      meshsync_error *error)

@@ -5,6 +5,9 @@
 
 #include "files/api_call.h"
 
+/* Implements `read_cold` of the content store, in the owner and in its clients. */
+meshsync_status msy_cold_read_anywhere(void *user, const struct msy_content_root *root,
+                                       struct msy_cstore_range range, void *buffer, bool waits);
 /* Waits until the requested purges have finished. Fails as soon as an attempt does, with `state`
  * before the cause in the message. */
 meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,

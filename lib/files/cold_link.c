@@ -6,45 +6,17 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include <meshsync/sync.h>
-
 #include "base/interrupt.h"
+#include "files/cold_space.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/relayed.h"
-#include "files/worker.h"
 #include "fs/fs.h"
 
 #define COLD_DETACHED                                                                              \
     "the cold tier is not attached: run the node with it, as meshnode does, and use it as a "      \
     "client"
-enum { COLD_READ_BYTES_MAX = 4 << 20 }; /* More than any read of the store. */
-
-static meshsync_status cold_version(void *user, meshsync_token *version)
-{
-    const struct msy_files_space *own = user;
-    return meshsync_space_version((meshsync_space *)own->space->handle, version, NULL);
-}
-
-meshsync_status msy_cold_link_open(struct msy_files_space *own)
-{
-    char directory[MSY_FILES_PATH_BYTES_MAX];
-    struct msy_cold_space *cold = NULL;
-    if (own->files->cold == NULL || own->cold != NULL) {
-        return MESHSYNC_OK;
-    }
-    msy_files_path(own->space, "", directory);
-    const struct msy_cold_options options = {.store = own->store,
-                                             .directory = directory,
-                                             .id = {own->space->id, sizeof own->space->id},
-                                             .keyring = own->files->node->keyring,
-                                             .version = cold_version,
-                                             .user = own};
-    const meshsync_status status = msy_cold_space_new(own->files->cold, &options, &cold);
-    own->cold = cold;
-    return status;
-}
 
 /* ---- Steps ---- */
 
@@ -72,8 +44,6 @@ static meshsync_status cold_note_found(struct msy_files_space *own, uint64_t fou
 static void cold_pass_news(struct msy_files_space *own, const struct msy_cold_news *news)
 {
     struct msy_files *files = own->files;
-    struct msy_content_root root;
-    meshsync_status status = MESHSYNC_OK;
     files->has_news = files->has_news || news->has_progress;
     if (news->has_loads) {
         msy_transfer_resume(files->transfer, own->space->number);
@@ -90,10 +60,6 @@ static void cold_pass_news(struct msy_files_space *own, const struct msy_cold_ne
         msy_files_notice(files->node, own->space->number, news->failure.status,
                          news->failure.message);
     }
-    while (msy_cold_take_finished(own->cold, &root, &status)) {
-        msy_transfer_gained(files->transfer, own->space->number);
-        msy_worker_finished(own, &root, status);
-    }
 }
 
 meshsync_status msy_cold_link_step(struct msy_files_space *own, uint64_t *due_ms)
@@ -101,7 +67,7 @@ meshsync_status msy_cold_link_step(struct msy_files_space *own, uint64_t *due_ms
     struct msy_cstore_totals totals;
     struct msy_cold_state state;
     struct msy_cold_news news;
-    meshsync_status status = msy_cold_link_open(own);
+    meshsync_status status = msy_cold_space_open(own);
     if (own->cold == NULL) {
         return status;
     }
@@ -115,87 +81,6 @@ meshsync_status msy_cold_link_step(struct msy_files_space *own, uint64_t *due_ms
     return !state.is_scanning && totals.cold.found_objects != own->found_objects
                ? cold_note_found(own, totals.cold.found_objects)
                : MESHSYNC_OK;
-}
-
-/* ---- Reading ---- */
-
-meshsync_status msy_cold_link_read(void *user, const struct msy_content_root *root,
-                                   struct msy_cstore_range range, void *buffer, bool waits)
-{
-    struct msy_files_space *own = user;
-    uint8_t encoded[MSY_ROOT_BYTES];
-    const struct msy_files_request request = {
-        .op = MSY_FILES_COLD_READ, .range = range, .data = msy_root_write(root, encoded)};
-    if (own->cold != NULL) {
-        return msy_cold_read(own->cold, root, range, buffer, waits);
-    }
-    return own->files->node->client != NULL && msy_requests_have_owner(own->files->node)
-               ? msy_requests_call(own->space, &request, buffer, range.end - range.first, NULL)
-               : MESHSYNC_E_UNREACHABLE;
-}
-
-meshsync_status msy_cold_link_serve(struct msy_files_space *own,
-                                    const struct msy_content_root *root,
-                                    struct msy_cstore_range range, struct msy_buf *reply)
-{
-    const uint64_t len = range.end - range.first;
-    if (range.first >= range.end || range.end > root->size || len > COLD_READ_BYTES_MAX) {
-        return MESHSYNC_E_PROTOCOL;
-    }
-    meshsync_status status = msy_buf_reserve(reply, len);
-    status = status == MESHSYNC_OK
-                 ? msy_cold_link_read(own, root, range, reply->data + reply->len, true)
-                 : status;
-    reply->len += status == MESHSYNC_OK ? len : 0;
-    return status;
-}
-
-/* ---- For the other parts ---- */
-
-bool msy_cold_link_holds(struct msy_files_space *own, const struct msy_cstore_info *info)
-{
-    struct msy_cold_state state;
-    if (!info->is_cold || own->cold == NULL) {
-        return false;
-    }
-    msy_cold_describe(own->cold, &state);
-    return state.is_scanned && !state.is_scanning;
-}
-
-static uint64_t cold_activity(const struct msy_cold_state *state)
-{
-    return state->error.status == MESHSYNC_OK ? state->jobs : 0;
-}
-
-uint64_t msy_cold_link_unsent(struct msy_files_space *own, uint64_t *activity)
-{
-    struct msy_cstore_totals totals;
-    struct msy_cold_state state;
-    if (own->cold == NULL || msy_cstore_totals(own->store, &totals) != MESHSYNC_OK) {
-        return 0;
-    }
-    msy_cold_describe(own->cold, &state);
-    *activity += cold_activity(&state);
-    return totals.cold.unsent_bytes;
-}
-
-void msy_cold_link_explain(struct msy_files_space *own, bool is_queue,
-                           struct msy_files_state *state)
-{
-    struct msy_cold_state cold;
-    if (own->cold == NULL) {
-        return;
-    }
-    msy_cold_describe(own->cold, &cold);
-    const bool is_failing = cold.error.status != MESHSYNC_OK;
-    if (cold.is_fetching || (is_queue && msy_fetch_queue_awaits_tier(own))) {
-        state->stall = is_failing ? MESHSYNC_STALL_COLD_TIER : MESHSYNC_STALL_NONE;
-    } else if (!cold.is_scanned && state->stall != MESHSYNC_STALL_NONE) {
-        state->stall = MESHSYNC_STALL_COLD_TIER;
-    } else {
-        return;
-    }
-    state->activity += cold_activity(&cold);
 }
 
 /* ---- Requests ---- */
@@ -255,7 +140,7 @@ static meshsync_status cold_check_done(struct msy_files_space *own, uint64_t fla
     state->is_done = (flags & MSY_FILES_UPLOADS) != 0
                          ? is_settled && is_purged && totals.cold.unsent_count == 0
                          : is_purged && (is_settled || totals.cold.found_objects == 0);
-    state->activity = cold_activity(cold);
+    state->activity = msy_cold_space_activity(cold);
     state->stall =
         cold->error.status != MESHSYNC_OK ? MESHSYNC_STALL_COLD_TIER : MESHSYNC_STALL_NONE;
     return MESHSYNC_OK;

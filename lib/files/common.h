@@ -140,6 +140,7 @@ struct msy_files {
     struct msy_files_space *spaces;
     struct msy_transfer *transfer;
     struct msy_cold *_Atomic cold; /* NULL until a tier is attached. Usable without the turn. */
+    msy_cstore_cold_fn read_cold;  /* Constant. */
     struct msy_prng prng;
     uint64_t now_ms;                /* When the turn began. */
     bool has_news;                  /* Waiting callers should look again. */

@@ -17,6 +17,7 @@
 #include "files/api_cold.h"
 #include "files/availability.h"
 #include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/commit_gate.h"
 #include "files/dead_letters.h"
 #include "files/references.h"
@@ -91,6 +92,7 @@ static meshsync_status files_init(meshsync_node *node, meshsync_error *error)
     node->files = files;
     files->node = node;
     files->inbox_end = &files->inbox;
+    files->read_cold = msy_cold_read_anywhere;
     msy_buf_init(&files->path, &node->alloc, (size_t)2 * PATH_MAX);
     if (node->simulation != NULL) {
         return MESHSYNC_OK;

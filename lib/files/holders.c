@@ -7,7 +7,7 @@
 #include <meshsync/access.h>
 #include <meshsync/sync.h>
 
-#include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
@@ -233,7 +233,7 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
         struct msy_cstore_info info;
         status = msy_cstore_info(own->store, &root, &info);
         kept->is_kept[i] = status == MESHSYNC_OK &&
-                           (info.is_stored || msy_cold_link_holds(own, &info)) &&
+                           (info.is_stored || msy_cold_space_holds(own, &info)) &&
                            (info.flags & MSY_CSTORE_KEEP) != 0;
         asks = asks && survey_ask(own, survey, &root) == MESHSYNC_OK; /* The caller asks again. */
     }
@@ -290,7 +290,7 @@ static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_v
     const struct msy_cstore_info *info = &verdict->info;
     uint8_t last; /* The file may have been edited or deleted. */
     bool is_tagged = false;
-    const bool is_cold = msy_cold_link_holds(own, info);
+    const bool is_cold = msy_cold_space_holds(own, info);
     /* An edit in a folder would destroy a tagged version, so its copy must be in the store. */
     if (!info->is_stored && !is_cold &&
         (msy_policy_is_tagged(own, &info->root, &is_tagged) != MESHSYNC_OK || is_tagged)) {
@@ -329,10 +329,10 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
         return false;
     }
     if (question == MSY_TRANSFER_RETAINS) {
-        return info->is_stored || msy_cold_link_holds(own, info);
+        return info->is_stored || msy_cold_space_holds(own, info);
     }
     /* With a cold tier, the last copy must outlive this node's disk. */
-    return own->files->cold != NULL || info->is_cold ? msy_cold_link_holds(own, info)
+    return own->files->cold != NULL || info->is_cold ? msy_cold_space_holds(own, info)
                                                      : msy_collect_secure(own, info);
 }
 
@@ -445,7 +445,7 @@ static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t 
 {
     struct msy_files_space *own = wait->own;
     struct msy_transfer_peer peer;
-    uint64_t ms = msy_cold_link_unsent(own, activity) > 0 ? UINT64_MAX : 0;
+    uint64_t ms = msy_cold_space_unsent(own, activity) > 0 ? UINT64_MAX : 0;
     for (uint32_t i = 0; own->handover_count > 0 &&
                          msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
          i++) {

@@ -35,11 +35,11 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
 struct msy_handover_wait {
     struct msy_files_space *own;
     const struct msy_files_request *request; /* Has the progress and the time limits of an add. */
-    uint64_t seen; /* Identifies the hand-overs and uploads before the last attempt, or is 0. */
+    uint64_t seen; /* Stands for the room made before the last attempt, or is 0. */
     uint64_t until_ms;
 };
-/* A msy_cstore_wait_fn for that struct, called without the turn. Returns OK if collection or
- * hand-overs or uploads may have made room since the last attempt, and E_STORE_FULL if they cannot. */
+/* A msy_cstore_wait_fn for that struct, called without the turn. Returns OK if collection,
+ * hand-overs or uploads may have made room since the last attempt, or else E_STORE_FULL. */
 meshsync_status msy_holders_await_room(void *user, uint64_t needed_bytes);
 
 #endif

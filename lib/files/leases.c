@@ -3,7 +3,7 @@
 #include "files/leases.h"
 
 #include "base/dynamic_array.h"
-#include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/places.h"
@@ -182,7 +182,7 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
     if (node->simulation == NULL && !msy_network_started(node->network)) {
         state->stall = MESHSYNC_STALL_OFFLINE;
     }
-    msy_cold_link_explain(own, id == NULL, state);
+    msy_cold_space_explain(own, id == NULL, state);
 }
 
 /* ---- Demands ---- */

@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "files/archive_import.h"
 #include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -544,7 +545,7 @@ static meshsync_status requests_bundled(struct call *call)
 
 static meshsync_status call_cold_read(struct call *call)
 {
-    return msy_cold_link_serve(call->own, &call->root, call->request->range, call->reply);
+    return msy_cold_space_serve(call->own, &call->root, call->request->range, call->reply);
 }
 
 static meshsync_status call_cold_status(struct call *call)

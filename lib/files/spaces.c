@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -59,7 +59,7 @@ static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_e
                                          .key = msy_node_store_key(node),
                                          .space = {own->space->id, sizeof own->space->id},
                                          .on_damage = spaces_on_damage,
-                                         .read_cold = msy_cold_link_read,
+                                         .read_cold = own->files->read_cold,
                                          .user = own};
     msy_files_path(own->space, "", path);
     if (node->simulation != NULL) {
@@ -118,7 +118,7 @@ static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error
         status = msy_transfer_space_add(own->files->transfer, own->space->number, own->store);
     }
     if (status == MESHSYNC_OK) {
-        (void)msy_cold_link_open(own); /* The worker tries again, and reports a failure. */
+        (void)msy_cold_space_open(own); /* The worker tries again, and reports a failure. */
     }
     own->opening = msy_prng_next(&own->files->prng) | 1;
     own->is_attached = status == MESHSYNC_OK;

@@ -4,6 +4,7 @@
 
 #include "base/dynamic_array.h"
 #include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/collect_erasure.h"
 #include "files/fetch_queue.h"
@@ -62,8 +63,8 @@ static void worker_readable(void *user, uint32_t space, const struct msy_content
     }
 }
 
-void msy_worker_finished(struct msy_files_space *own, const struct msy_content_root *root,
-                         meshsync_status status)
+static void worker_finish(struct msy_files_space *own, const struct msy_content_root *root,
+                          meshsync_status status)
 {
     own->files->has_news = true;
     own->files->must_repeat = true;
@@ -84,7 +85,7 @@ static void worker_finished(void *user, uint32_t space, const struct msy_content
 {
     struct msy_files_space *own = worker_space(user, space);
     if (own != NULL) {
-        msy_worker_finished(own, root, status);
+        worker_finish(own, root, status);
     }
 }
 
@@ -324,13 +325,24 @@ static meshsync_status worker_save_settings(struct msy_files_space *own, uint64_
     return msy_settings_save(own);
 }
 
+static meshsync_status worker_cold(struct msy_files_space *own, uint64_t *due_ms)
+{
+    struct msy_content_root root;
+    meshsync_status status = MESHSYNC_OK;
+    while (own->cold != NULL && msy_cold_take_finished(own->cold, &root, &status)) {
+        msy_transfer_gained(own->files->transfer, own->space->number);
+        worker_finish(own, &root, status);
+    }
+    return msy_cold_link_step(own, due_ms);
+}
+
 /* Runs one part for all spaces. A part that has failed rests, so that the worker does not spin,
  * while the others continue: one of them may free the disk. */
 static void worker_run(struct msy_files *files, enum msy_files_part part, uint64_t *due_ms)
 {
     static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
-        msy_follower_step, msy_cold_link_step, msy_fetch_queue_step, msy_holders_step,
-        msy_eraser_step,   msy_collect_step,   worker_save_settings, worker_sync};
+        msy_follower_step, worker_cold,      msy_fetch_queue_step, msy_holders_step,
+        msy_eraser_step,   msy_collect_step, worker_save_settings, worker_sync};
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
         struct msy_files_outcome *last = &own->outcomes[part];
         if (files->now_ms >= last->resume_at_ms) {
@@ -575,7 +587,7 @@ void msy_files_gained(meshsync_space *space, const struct msy_content_root *root
         if (own->is_attached) {
             (void)msy_policy_apply(own, root); /* A failure only keeps the content longer. */
             msy_transfer_gained(files->transfer, space->number);
-            msy_worker_finished(own, root, MESHSYNC_OK);
+            worker_finish(own, root, MESHSYNC_OK);
         }
         msy_files_end_turn(files);
     }

@@ -14,8 +14,5 @@ meshsync_status msy_worker_post(meshsync_node *node, const struct msy_content_li
 void msy_worker_committed(meshsync_node *node);
 /* Ends the thread, and drops the inbox. */
 void msy_worker_stop(struct msy_files *files);
-/* Handles the end of a fetch, as the transfer reports it. Needs the turn. */
-void msy_worker_finished(struct msy_files_space *own, const struct msy_content_root *root,
-                         meshsync_status status);
 
 #endif

@@ -93,6 +93,8 @@ static void site_start(struct site *own)
 {
     API_OK(meshsync_node_id(own->node, own->id));
     if (own->options.mode == MESHSYNC_MODE_WRITE) {
+        API_OK(own->tier != NULL ? meshsync_cold_attach(own->node, own->tier, &error)
+                                 : MESHSYNC_OK);
         API_OK(meshsync_node_start(own->node, &error));
         API_OK(meshsync_node_listen(own->node, "127.0.0.1:0", own->address, &error));
     }

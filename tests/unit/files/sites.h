@@ -15,7 +15,8 @@ enum { SITES = 6, KIB = 1024, MIB = 1024 * 1024, LARGE = MIB + 200 * KIB };
 extern struct site {
     char path[API_PATH_BYTES_MAX], address[MESHSYNC_ADDRESS_BYTES_MAX];
     uint8_t id[MESHSYNC_NODE_ID_BYTES];
-    meshsync_options options; /* May be changed before opening. */
+    meshsync_options options;       /* May be changed before opening. */
+    const meshsync_cold_tier *tier; /* Likewise. */
     meshsync_node *node;
     meshsync_space *space;
 } sites[SITES];

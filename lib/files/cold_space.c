@@ -1,0 +1,97 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the cold tier of a space, and answers the questions of the worker's parts about it. */
+#include "files/cold_space.h"
+
+#include <meshsync/sync.h>
+
+#include "files/fetch_queue.h"
+
+enum { COLD_READ_BYTES_MAX = 4 << 20 }; /* More than any read of the store. */
+
+static meshsync_status cold_version(void *user, meshsync_token *version)
+{
+    const struct msy_files_space *own = user;
+    return meshsync_space_version((meshsync_space *)own->space->handle, version, NULL);
+}
+
+meshsync_status msy_cold_space_open(struct msy_files_space *own)
+{
+    char directory[MSY_FILES_PATH_BYTES_MAX];
+    struct msy_cold_space *cold = NULL;
+    if (own->files->cold == NULL || own->cold != NULL) {
+        return MESHSYNC_OK;
+    }
+    msy_files_path(own->space, "", directory);
+    const struct msy_cold_options options = {.store = own->store,
+                                             .directory = directory,
+                                             .id = {own->space->id, sizeof own->space->id},
+                                             .keyring = own->files->node->keyring,
+                                             .version = cold_version,
+                                             .user = own};
+    const meshsync_status status = msy_cold_space_new(own->files->cold, &options, &cold);
+    own->cold = cold;
+    return status;
+}
+
+meshsync_status msy_cold_space_serve(struct msy_files_space *own,
+                                     const struct msy_content_root *root,
+                                     struct msy_cstore_range range, struct msy_buf *reply)
+{
+    const uint64_t len = range.end - range.first;
+    if (range.first >= range.end || range.end > root->size || len > COLD_READ_BYTES_MAX) {
+        return MESHSYNC_E_PROTOCOL;
+    }
+    meshsync_status status = msy_buf_reserve(reply, len);
+    status = status == MESHSYNC_OK && own->cold == NULL ? MESHSYNC_E_UNREACHABLE : status;
+    status = status == MESHSYNC_OK
+                 ? msy_cold_read(own->cold, root, range, reply->data + reply->len, true)
+                 : status;
+    reply->len += status == MESHSYNC_OK ? len : 0;
+    return status;
+}
+
+bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_info *info)
+{
+    struct msy_cold_state state;
+    if (!info->is_cold || own->cold == NULL) {
+        return false;
+    }
+    msy_cold_describe(own->cold, &state);
+    return state.is_scanned && !state.is_scanning;
+}
+
+uint64_t msy_cold_space_activity(const struct msy_cold_state *state)
+{
+    return state->error.status == MESHSYNC_OK ? state->jobs : 0;
+}
+
+uint64_t msy_cold_space_unsent(struct msy_files_space *own, uint64_t *activity)
+{
+    struct msy_cstore_totals totals;
+    struct msy_cold_state state;
+    if (own->cold == NULL || msy_cstore_totals(own->store, &totals) != MESHSYNC_OK) {
+        return 0;
+    }
+    msy_cold_describe(own->cold, &state);
+    *activity += msy_cold_space_activity(&state);
+    return totals.cold.unsent_bytes;
+}
+
+void msy_cold_space_explain(struct msy_files_space *own, bool is_queue,
+                            struct msy_files_state *state)
+{
+    struct msy_cold_state cold;
+    if (own->cold == NULL) {
+        return;
+    }
+    msy_cold_describe(own->cold, &cold);
+    const bool is_failing = cold.error.status != MESHSYNC_OK;
+    if (cold.is_fetching || (is_queue && msy_fetch_queue_awaits_tier(own))) {
+        state->stall = is_failing ? MESHSYNC_STALL_COLD_TIER : MESHSYNC_STALL_NONE;
+    } else if (!cold.is_scanned && state->stall != MESHSYNC_STALL_NONE) {
+        state->stall = MESHSYNC_STALL_COLD_TIER;
+    } else {
+        return;
+    }
+    state->activity += msy_cold_space_activity(&cold);
+}

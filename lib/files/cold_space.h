@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The cold tier (lib/cold) of one space. */
+#ifndef MSY_FILES_COLD_SPACE_H
+#define MSY_FILES_COLD_SPACE_H
+
+#include "cold/cold.h"
+#include "files/common.h"
+
+/* Gives a space the node's tier, if it has one. */
+meshsync_status msy_cold_space_open(struct msy_files_space *own);
+/* Answers a COLD_READ request. Needs no turn. */
+meshsync_status msy_cold_space_serve(struct msy_files_space *own,
+                                     const struct msy_content_root *root,
+                                     struct msy_cstore_range range, struct msy_buf *reply);
+
+/* True if a peer may rely on the content's copy in the tier. */
+bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_info *info);
+/* Returns the bytes that uploads will free, and adds the signs of their progress to *activity. */
+uint64_t msy_cold_space_unsent(struct msy_files_space *own, uint64_t *activity);
+/* Says in `state` whether a wait for missing contents depends on the tier. */
+void msy_cold_space_explain(struct msy_files_space *own, bool is_queue,
+                            struct msy_files_state *state);
+/* Changes whenever the tier makes progress. */
+uint64_t msy_cold_space_activity(const struct msy_cold_state *state);
+
+#endif

@@ -1,0 +1,241 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Shows that a hub finds its cold files again after losing its disk or index, whatever happened to
+ * its keys and to the space meanwhile. */
+#include "unit/files/objects.h"
+
+#include <unistd.h>
+
+#include "unit/api/vault_kit.h"
+
+enum { FOUNDER = 1, SMALL = 3000 };
+
+static meshsync_error error;
+static meshsync_reference a, b, c;
+
+/* The hub is no administrator, so erasures complete without it. */
+static void start(void)
+{
+    site_open(FOUNDER);
+    site_want(FOUNDER, MESHSYNC_WANT_ASK, 1);
+    site_join(HUB, FOUNDER, MESHSYNC_WANT_ALL);
+}
+
+static void hand_over(const char *key, uint64_t seed, size_t len, meshsync_reference *out)
+{
+    site_put_random(FOUNDER, key, seed, len, out);
+    site_settle(FOUNDER, HUB);
+    EVENTUALLY(!site_has(FOUNDER, out));
+}
+
+static void back_up(void)
+{
+    API_OK(meshsync_node_backup(sites[HUB].node, sites_scratch("backup"), &error));
+}
+
+static void lose_disk(void)
+{
+    site_close(HUB);
+    api_remove(sites[HUB].path);
+    API_OK(meshsync_restore_into(sites_scratch("backup"), &sites[HUB].options, NULL, NULL, &error));
+}
+
+static void catch_up(void)
+{
+    site_connect(HUB, FOUNDER);
+    site_settle(FOUNDER, HUB);
+    API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+}
+
+static void a_backup_from_before_the_first_file_suffices(void **state)
+{
+    (void)state;
+    start();
+    back_up();
+    hand_over("large", 1, 5 * MIB, &a);
+    API_OK(meshsync_tag_create(sites[FOUNDER].space, "v1", NULL, NULL, NULL, &error));
+    hand_over("large", 2, LARGE, &b);
+    hand_over("small", 3, SMALL, &c);
+    const uint64_t bytes = objects_bytes();
+    lose_disk();
+    hub_open();
+
+    /* It knows no reference yet, and must not take that for evidence. */
+    API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+    assert_true(hub_status()->count == 3 && hub_status()->unreferenced_count == 3);
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED | MESHSYNC_CONTENT_DROP_CACHE);
+    assert_int_equal(objects_bytes(), bytes);
+
+    catch_up();
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    assert_true(hub_status()->unreferenced_count == 0 && objects_bytes() == bytes);
+    site_check(FOUNDER, &a, 1, 5 * MIB);
+    site_check(FOUNDER, &b, 2, LARGE);
+    site_check(HUB, &c, 3, SMALL);
+    assert_int_equal(hub_verify(), 0);
+}
+
+static void an_erasure_during_the_outage_reaches_the_tier(void **state)
+{
+    (void)state;
+    start();
+    hand_over("kept", 1, 100 * KIB, &a);
+    back_up();
+    hand_over("secret", 2, 500 * KIB, &b);
+    lose_disk();
+    API_OK(site_erase(FOUNDER, "secret", &error));
+    hub_open();
+    catch_up();
+    EVENTUALLY(objects_bytes() < 105 * KIB);
+    assert_false(site_has(HUB, &b));
+    site_check(HUB, &a, 1, 100 * KIB);
+}
+
+static void an_old_erasure_spares_a_later_file_of_its_key(void **state)
+{
+    (void)state;
+    start();
+    hand_over("f", 1, 100 * KIB, &a);
+    API_OK(site_erase(FOUNDER, "f", &error));
+    site_bring(FOUNDER, HUB);
+    EVENTUALLY(objects_count() == 0);
+    back_up();
+    hand_over("f", 2, 200 * KIB, &b);
+    lose_disk();
+    hub_open();
+    API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_true(site_has(HUB, &b));
+    catch_up();
+    site_check(FOUNDER, &b, 2, 200 * KIB);
+}
+
+static void a_lost_index_is_rebuilt(void **state)
+{
+    char index[API_PATH_BYTES_MAX];
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "cold", 1, LARGE, &a);
+    hub_freeze();
+    site_put_random(HUB, "both", 2, LARGE, &b);
+    API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+    const uint64_t bytes = objects_bytes();
+    api_join(index, site_status(HUB)->directory, "index");
+    site_close(HUB);
+    api_remove(index);
+    hub_open();
+    site_check(HUB, &a, 1, LARGE);
+    hub_freeze();
+    site_check(HUB, &b, 2, LARGE);
+    assert_true(objects_bytes() == bytes && hub_status()->unreferenced_count == 0);
+}
+
+static void rotate(void)
+{
+    site_close(HUB);
+    API_OK(meshsync_key_rotate(&sites[HUB].options, MESHSYNC_ROTATE_ANYWAY, &error));
+}
+
+static void keys_may_be_rotated_before_and_after_a_restore(void **state)
+{
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    back_up();
+    rotate();
+    hub_open();
+    site_check(HUB, &a, 1, SMALL);
+    site_put_random(HUB, "b", 2, SMALL, &b);
+    hub_freeze();
+    lose_disk();
+    rotate();
+    hub_open();
+    site_check(HUB, &a, 1, SMALL);
+    API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+    site_check(HUB, &b, 2, SMALL);
+}
+
+static void encrypting_the_node_keeps_its_tier(void **state)
+{
+    static struct vault_secrets secrets = {.existing = VAULT_FIRST, .next = VAULT_FIRST};
+    (void)state;
+    sites[HUB].options = vault_options(sites[HUB].path, &secrets);
+    hub_open();
+    site_put_random(HUB, "a", 1, LARGE, &a);
+    hub_freeze();
+    site_close(HUB);
+    API_OK(meshsync_encrypt(&sites[HUB].options, &error));
+    sites[HUB].tier = NULL;
+    hub_open();
+    assert_int_equal(hub_status()->state, MESHSYNC_COLD_DETACHED);
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    site_check(HUB, &a, 1, LARGE);
+    site_put_random(HUB, "b", 2, LARGE, &b);
+    hub_freeze();
+    back_up();
+    lose_disk();
+    hub_open();
+    site_check(HUB, &b, 2, LARGE);
+}
+
+static void a_wrong_location_changes_nothing(void **state)
+{
+    char right[API_PATH_BYTES_MAX];
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, LARGE, &a);
+    hub_freeze();
+    site_close(HUB);
+    memcpy(right, objects.path, sizeof right);
+    api_folder(objects.path);
+    hub_open();
+    site_put_random(HUB, "b", 2, SMALL, &b);
+    EVENTUALLY(hub_status()->state == MESHSYNC_COLD_FAILING);
+    assert_non_null(strstr(hub_status()->error.message, "correct its location"));
+    assert_true(hub_status()->damaged_count == 0 && hub_status()->count == 1);
+    site_close(HUB);
+    assert_int_equal(rmdir(objects.path), 0);
+    memcpy(objects.path, right, sizeof right);
+    hub_open();
+    hub_freeze();
+    site_check(HUB, &a, 1, LARGE);
+    site_check(HUB, &b, 2, SMALL);
+}
+
+static void a_backup_with_contents_needs_no_tier(void **state)
+{
+    const meshsync_content_options with_files = {.size = sizeof with_files,
+                                                 .flags = MESHSYNC_ARCHIVE_CONTENT};
+    meshsync_backup_info info = {.size = sizeof info};
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, LARGE, &a);
+    hub_freeze();
+    API_OK(meshsync_node_backup_with(sites[HUB].node, sites_scratch("backup"), &with_files, &info,
+                                     &error));
+    sites[HUB].tier = NULL;
+    hub_open();
+    SAYS(MESHSYNC_E_UNREACHABLE, "cold tier",
+         meshsync_node_backup_with(sites[HUB].node, sites_scratch("partial"), &with_files, &info,
+                                   &error));
+    lose_disk();
+    hub_open();
+    site_check(HUB, &a, 1, LARGE);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {COLD_TEST(a_backup_from_before_the_first_file_suffices),
+                                       COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
+                                       COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
+                                       COLD_TEST(a_lost_index_is_rebuilt),
+                                       COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
+                                       COLD_TEST(encrypting_the_node_keeps_its_tier),
+                                       COLD_TEST(a_wrong_location_changes_nothing),
+                                       COLD_TEST(a_backup_with_contents_needs_no_tier)};
+    if (argc > 1) {
+        cmocka_set_test_filter(argv[1]);
+    }
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
