@@ -84,13 +84,28 @@ meshsync_status msy_cstore_gap(struct msy_cstore *store, const struct msy_conten
     return msy_cs_end(store);
 }
 
+uint64_t msy_cstore_window_bytes(const struct msy_cstore *store, const struct msy_cstore_info *info)
+{
+    const uint64_t whole_max =
+        msy_cs_max(store->options.bytes_max / 2, MSY_CSTORE_PACKED_BYTES_MAX);
+    return info->root.size > whole_max && info->is_queued && !info->is_pinned &&
+                   (info->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_PASSING)) == MSY_CSTORE_KEEP
+               ? whole_max / 2
+               : 0;
+}
+
 meshsync_status msy_cstore_window_offer(struct msy_cstore *store,
                                         const struct msy_content_root *root)
 {
+    struct msy_cstore_info info;
     struct msy_cs_record record;
+    const meshsync_status status = msy_cstore_info(store, root, &info);
+    if (status != MESHSYNC_OK || msy_cstore_window_bytes(store, &info) == 0) {
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
+    }
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    record.is.flags |= MSY_CS_WINDOW;
+    record.is.flags |= record.is.stored_bytes > 0 ? MSY_CS_WINDOW : 0u;
     msy_cs_save(store, &record);
     return msy_cs_end(store);
 }

@@ -43,7 +43,11 @@ meshsync_status msy_cstore_unsent_next(struct msy_cstore *store, struct msy_csto
  * `is_local`, only bytes on this node count. */
 meshsync_status msy_cstore_gap(struct msy_cstore *store, const struct msy_content_root *root,
                                uint64_t offset, bool is_local, struct msy_cstore_range *gap);
-/* Lists the present bytes of an incomplete content for upload. */
+/* Returns the size of the windows in which a content passes through the store, because it is too
+ * large to wait there as a whole, or else 0. */
+uint64_t msy_cstore_window_bytes(const struct msy_cstore *store,
+                                 const struct msy_cstore_info *info);
+/* Lists the present bytes of such a content for upload. Returns E_END for any other. */
 meshsync_status msy_cstore_window_offer(struct msy_cstore *store,
                                         const struct msy_content_root *root);
 /* Frees those bytes if the tier has them all. Returns E_END if it has freed nothing. */

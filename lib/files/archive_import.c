@@ -2,6 +2,7 @@
 /* Checks list nodes and chunks against the root of their content, and stores them. */
 #include "files/archive_import.h"
 
+#include "content_store/cold_index.h"
 #include "files/policy.h"
 #include "wire/content_codec.h"
 
@@ -27,6 +28,9 @@ static void import_close(struct import *import)
     msy_tree_cursor_fini(&import->tree.cursor);
     msy_cstore_reader_free(import->base);
     msy_cstore_release(own->store, &import->root);
+    if (!import->is_complete && own->cold != NULL) { /* Without it, the import runs out of room. */
+        (void)msy_cstore_window_offer(own->store, &import->root);
+    }
     import->counts->files += import->is_complete ? 1 : 0;
     import->counts->bytes += import->is_complete ? import->root.size : 0;
     if (import->is_complete && own->space != NULL) {

@@ -30,9 +30,7 @@ struct msy_fetch_queue {
      * partial contents would fill the disk, and none would complete. */
     bool is_tight;
     uint64_t free_bytes, room_bytes, spare_bytes;
-    /* With a cold tier, a larger content passes through the store in windows of half this size. */
-    uint64_t whole_bytes_max;
-    uint64_t unsent_bytes;
+    uint64_t unsent_bytes; /* That uploads to the cold tier will free. */
     uint64_t resume_at_ms; /* Unless 0, the pass has stopped until uploads make room. */
     /* One content that seems not to fit is tried anyway, because it may be sparse. No other is
      * tried unless that succeeds. */
@@ -197,12 +195,6 @@ bool msy_fetch_queue_awaits_tier(const struct msy_files_space *own)
     return own->queue->unsent_bytes > 0 && own->queue->is_tight;
 }
 
-static bool queue_needs_windows(const struct msy_files_space *own,
-                                const struct msy_content_root *root)
-{
-    return own->cold != NULL && root->size > own->queue->whole_bytes_max;
-}
-
 static void queue_plan_retry(struct msy_files_space *own, meshsync_status failure)
 {
     struct msy_fetch_queue *queue = own->queue;
@@ -219,9 +211,7 @@ void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_cont
     struct msy_fetch_queue *queue = own->queue;
     const bool is_probe = msy_root_compare(root, &queue->probe) == 0;
     struct msy_cstore_info info;
-    if (status == MESHSYNC_E_END && queue_needs_windows(own, root) &&
-        msy_cstore_info(own->store, root, &info) == MESHSYNC_OK && info.is_queued &&
-        !info.is_pinned) {
+    if (status == MESHSYNC_E_END && own->cold != NULL) {
         status = msy_cstore_window_offer(own->store, root);
     }
     if (status == MESHSYNC_OK) {
@@ -275,14 +265,14 @@ static meshsync_status queue_choose_window(struct msy_files_space *own,
                                            struct msy_transfer_fetch *fetch)
 {
     struct msy_cstore_range gap = {0, 0};
-    if (!queue_needs_windows(own, &fetch->root) || info->is_pinned ||
-        (info->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_PASSING)) != MSY_CSTORE_KEEP) {
+    const uint64_t bytes = own->cold != NULL ? msy_cstore_window_bytes(own->store, info) : 0;
+    if (bytes == 0) {
         return MESHSYNC_OK;
     }
     const meshsync_status status =
         info->is_unsent ? MESHSYNC_E_END : msy_cstore_gap(own->store, &fetch->root, 0, false, &gap);
     fetch->first = gap.first;
-    fetch->count = msy_files_min(gap.end - gap.first, own->queue->whole_bytes_max / 2);
+    fetch->count = msy_files_min(gap.end - gap.first, bytes);
     return status;
 }
 
@@ -407,9 +397,6 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     if (status != MESHSYNC_OK) {
         return status;
     }
-    queue->whole_bytes_max = totals.bytes_max / 2 > MSY_CSTORE_PACKED_BYTES_MAX
-                                 ? totals.bytes_max / 2
-                                 : MSY_CSTORE_PACKED_BYTES_MAX;
     queue->unsent_bytes = own->cold != NULL ? totals.cold.unsent_bytes : 0;
     if (queue->resume_at_ms != 0 && own->files->now_ms >= queue->resume_at_ms) {
         msy_fetch_queue_rewind(own); /* Fetches without a source have given their room back. */

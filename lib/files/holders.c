@@ -17,7 +17,8 @@ enum {
     HOLDERS_FIRST_BATCH = 64,
     HOLDERS_RETRY_FIRST_MS = 100,
     HOLDERS_RETRY_LAST_MS = 30000,
-    HOLDERS_REPORT_MS = 3000 /* Time for a peer to report that it wants a new content. */
+    HOLDERS_IDLE_ATTEMPTS = 30, /* To add a content, while evictable ones are held. */
+    HOLDERS_REPORT_MS = 3000    /* Time for a peer to report that it wants a new content. */
 };
 
 /* A batch of queries, whose tokens are consecutive. */
@@ -437,7 +438,8 @@ static uint64_t holders_releases(const struct msy_files_space *own)
 {
     struct msy_cstore_totals totals = {.bytes_max = 0};
     (void)msy_cstore_totals(own->store, &totals);
-    return 1 + own->holders->released_count + totals.cold.bytes;
+    const uint64_t sent_bytes = totals.cold.offered_bytes - totals.cold.unsent_bytes;
+    return (own->holders->released_count + sent_bytes) << 1 | 1;
 }
 
 /* Returns the longest wait without progress. Adds up the signs of progress. */
@@ -459,8 +461,7 @@ static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t 
     return msy_files_min(ms, wait->request->wait_ms);
 }
 
-static meshsync_status holders_await_release(const struct msy_handover_wait *wait,
-                                             uint64_t needed_bytes)
+static meshsync_status holders_await_release(struct msy_handover_wait *wait, uint64_t needed_bytes)
 {
     struct msy_files_space *own = wait->own;
     uint64_t advanced_ms = own->files->now_ms;
@@ -479,6 +480,16 @@ static meshsync_status holders_await_release(const struct msy_handover_wait *wai
             return status;
         }
         const bool is_new = wait->seen != holders_releases(own);
+        /* An uploaded content cannot be evicted until the transfer or a reader has let it go. */
+        const bool is_held =
+            !is_new && own->cold != NULL && stall_ms == 0 && totals.free_bytes >= needed_bytes;
+        wait->idle_attempts = is_new ? 0 : wait->idle_attempts + is_held;
+        if (is_held && wait->idle_attempts <= HOLDERS_IDLE_ATTEMPTS) {
+            msy_files_end_turn(own->files);
+            (void)msy_progress_sleep(&own->files->node->progress, MSY_FILES_SLICE_MS);
+            msy_files_take_turn(own->files);
+            return MESHSYNC_OK;
+        }
         if ((is_new && totals.free_bytes >= needed_bytes) || needed_bytes > totals.bytes_max ||
             now_ms - advanced_ms >= stall_ms || now_ms >= wait->until_ms ||
             own->files->node->simulation != NULL) {

@@ -37,6 +37,7 @@ struct msy_handover_wait {
     const struct msy_files_request *request; /* Has the progress and the time limits of an add. */
     uint64_t seen; /* Stands for the room made before the last attempt, or is 0. */
     uint64_t until_ms;
+    uint32_t idle_attempts; /* Made since room was last made. */
 };
 /* A msy_cstore_wait_fn for that struct, called without the turn. Returns OK if collection,
  * hand-overs or uploads may have made room since the last attempt, or else E_STORE_FULL. */

@@ -530,7 +530,7 @@ static meshsync_status call_import(struct call *call)
         call->as.counts.omitted = 0;
         status = msy_files_archive_import(call->own, call->request->data, &call->as.counts);
     } while (status == MESHSYNC_E_STORE_FULL &&
-             (status = msy_holders_await_room(&wait, call->request->data.len)) == MESHSYNC_OK);
+             (status = msy_holders_await_room(&wait, MSY_CHUNK_BYTES_MAX)) == MESHSYNC_OK);
     return status;
 }
 

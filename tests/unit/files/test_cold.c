@@ -336,12 +336,14 @@ static void local_writes_and_bundles_wait_for_uploads(void **state)
     for (int i = 0; i < 16; i++) {
         site_put_random(i < 8 ? HUB : EDGE, key_of(i), (uint64_t)i, LARGE, &many[i]);
     }
+    site_put_random(EDGE, "larger than the budget", 98, 8 * MIB, &b);
     API_OK(meshsync_bundle_create_with(sites[EDGE].space, sites_scratch("bundle"), NULL,
                                        &with_files, NULL, &error));
     API_OK(
         meshsync_bundle_apply_with(sites[HUB].node, sites_scratch("bundle"), NULL, NULL, &error));
     hub_freeze();
     site_check(HUB, &a, 99, LARGE);
+    site_check(HUB, &b, 98, 8 * MIB);
     for (int i = 0; i < 16; i++) {
         site_check(HUB, &many[i], (uint64_t)i, LARGE);
     }
