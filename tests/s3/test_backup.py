@@ -42,7 +42,8 @@ class Source:
         self.case.proxy.inject(gate, when=lambda request: request.query.get("partNumber") == "2")
         process = subprocess.Popen(
             [support.MESHNODE, "-d", self.node.folder, "backup", self.url(name), "--content",
-             "--plaintext"], env=self.case.environment(**self.variables), stdout=subprocess.PIPE)
+             "--plaintext"], env=self.case.environment(**self.variables), stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL)
         self.case.callback(process.kill)
         gate.wait()
         return process, gate, children(process.pid)

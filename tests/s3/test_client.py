@@ -254,7 +254,7 @@ def streams(case):
     sizes = list(map(int, client.call("parts", 10_000)))
     case.equal((min(sizes) >= 5 * MIB, max(sizes) <= 5 << 30, sum(sizes) >= 5 << 40),
                (True, True, True), "parts are within S3's limits, and reach 5 TiB")
-    for size in (0, 16 * MIB, 64 * MIB + 1):
+    for size in (0, 16 * MIB, 48 * MIB + 1):
         data = noise(size)
         case.proxy.inject(lost, error(503, "SlowDown"), when=lambda r: r.method == "PUT")
         upload(size, data)
@@ -263,7 +263,7 @@ def streams(case):
         case.equal(download(size), data, "the downloaded stream")
         case.fails("EXISTS", "another name", upload, size, b"other")
     case.proxy.inject(lambda _: case.server.put(case.key(size), b"new" + data[3:]),
-                      when=lambda request: request.headers["range"].startswith("bytes=67108864"))
+                      when=lambda r: r.headers["range"].startswith(f"bytes={48 * MIB}"))
     case.fails("CONFLICT", "replaced", download, size)
 
     padded = changed(lambda response: setattr(response, "body", b" \n " + response.body))
