@@ -20,7 +20,7 @@ import s3_servers  # noqa: E402
 import support  # noqa: E402
 from s3_proxy import Proxy  # noqa: E402
 
-CLIENT = os.environ.get("MESHSYNC_S3_CLIENT") or Path(support.MESHNODE).with_name("s3-client")
+CLIENT = Path(support.MESHNODE).with_name("s3-client")
 SERVER = getattr(s3_servers, os.environ.get("MESHSYNC_S3_SERVER", "Minio"))
 WAIT_SECONDS = s3_servers.WAIT_SECONDS
 MIB = 1 << 20
