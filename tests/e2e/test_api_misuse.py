@@ -69,7 +69,7 @@ txn_text_write:base task_open:budget task_close:task budget_set:spent task_submi
 task_set_layout:json cache_expiries:key cache_select:columns
 query_open:options query_close:view query_purge:view query_find:query query_nearest:query
 quarantine_open:proposed profile_rows:profile branch_create:options branch_merge:options
-branch_next:related
+branch_next:related cold_flush:options
 """.split()
 
 

@@ -4,9 +4,12 @@
 
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <meshsync/spool.h>
+
+#include "unit/files/objects.h"
 
 #define THEN(call) (status = status == MESHSYNC_OK ? (call) : status)
 
@@ -126,4 +129,23 @@ meshsync_status api_case_spool(struct api_world *world)
     assert_string_equal(meshsync_folder_watch_text(MESHSYNC_FOLDER_WATCHED), "");
     (void)close(fd);
     return status;
+}
+
+meshsync_status api_case_cold(struct api_world *world)
+{
+    static meshsync_cold_status cold = {.size = sizeof cold};
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .timeout_ms = world->patience_ms};
+    meshsync_reference reference;
+    api_join(objects.path, world->folder, "objects");
+    (void)mkdir(objects.path, 0700);
+    objects.is_cancelled = false;
+    meshsync_status status = meshsync_cold_attach(world->nodes[0], &objects_tier, &world->error);
+    status = status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
+    THEN(content_new(world, &reference));
+    THEN(meshsync_content_pin(world->spaces[0], "cold", &reference.value, 1, &world->error));
+    THEN(meshsync_cold_flush(world->spaces[0], &options, &world->error));
+    THEN(meshsync_cold_get_status(world->spaces[0], &cold, &world->error));
+    assert_true(status != MESHSYNC_OK || (cold.count > 0 && cold.damaged_count == 0));
+    return THEN(content_check(world, 0, &reference.value));
 }

@@ -55,6 +55,7 @@ meshsync_status api_case_content_local(struct api_world *world);
 meshsync_status api_case_spool(struct api_world *world);
 meshsync_status api_case_content_manage(struct api_world *world);
 meshsync_status api_case_content_fetch(struct api_world *world);
+meshsync_status api_case_cold(struct api_world *world);
 
 /* api_cases_values.c */
 meshsync_status api_case_forms(struct api_world *world);

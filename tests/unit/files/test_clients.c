@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests contents in a client process. A child process owns site 1, and this one is its client. */
-#include "unit/files/sites.h"
+#include "unit/files/objects.h"
 
 #include <fcntl.h>
 #include <pthread.h>
@@ -8,6 +8,7 @@
 #include <spawn.h>
 #include <stdatomic.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -15,15 +16,19 @@
 
 static meshsync_error error;
 static meshsync_reference a, b, c;
-static char *program;
+static char *program, *tier_path;
 static pid_t owner;
 
-static int own(const char *path)
+static int own(const char *path, const char *tier)
 {
     meshsync_options options = api_options(path);
     meshsync_node *node = NULL;
     options.content_bytes_max = 8 * MIB;
     API_OK(meshsync_node_open(&options, &node, &error));
+    if (tier != NULL) {
+        (void)snprintf(objects.path, sizeof objects.path, "%s", tier);
+        API_OK(meshsync_cold_attach(node, &objects_tier, &error));
+    }
     assert_int_equal(prctl(PR_SET_PDEATHSIG, SIGKILL), 0);
     API_OK(meshsync_node_start(node, &error));
     API_OK(meshsync_node_share(node, 0, &error));
@@ -32,7 +37,7 @@ static int own(const char *path)
 
 static void owner_start(void)
 {
-    char *arguments[] = {program, sites[1].path, NULL};
+    char *arguments[] = {program, sites[1].path, tier_path, NULL};
     assert_int_equal(posix_spawn(&owner, program, NULL, NULL, arguments, environ), 0);
 }
 
@@ -48,6 +53,7 @@ static void owner_kill(void)
 static int setup(void **state)
 {
     (void)sites_setup(state);
+    tier_path = NULL;
     site_open(0);
     site_join(1, 0, MESHSYNC_WANT_ASK);
     site_close(1);
@@ -93,6 +99,33 @@ static void a_client_reads_fetches_and_writes(void **state)
         site_check(i, &c, 5, LARGE);
         assert_int_equal(site_status(i)->count, 5);
     }
+}
+
+static void a_client_uses_the_cold_tier_of_its_owner(void **state)
+{
+    meshsync_cold_status cold = {.size = sizeof cold};
+    meshsync_reference files[6];
+    (void)state;
+    owner_kill();
+    (void)snprintf(objects.path, sizeof objects.path, "%s", sites_scratch("objects"));
+    assert_int_equal(mkdir(objects.path, 0700), 0);
+    tier_path = objects.path;
+    owner_start();
+    EVENTUALLY(meshsync_cold_flush(sites[1].space, &patient, NULL) == MESHSYNC_OK);
+    for (uint64_t i = 0; i < 6; i++) {
+        site_put_random(1, (char[]){(char)('a' + i), '\0'}, i, 3 * MIB, &files[i]);
+    }
+    API_OK(meshsync_cold_flush(sites[1].space, &patient, &error));
+    API_OK(meshsync_cold_get_status(sites[1].space, &cold, &error));
+    assert_true(cold.state == MESHSYNC_COLD_READY && cold.bytes == 18 * MIB);
+    for (uint64_t i = 0; i < 6; i++) {
+        site_check(1, &files[i], i, 3 * MIB);
+    }
+    site_connect(1, 0);
+    site_bring(1, 0);
+    API_OK(site_erase(1, "a", &error));
+    API_OK(meshsync_cold_flush(sites[1].space, &patient, &error));
+    assert_true(objects_bytes() < 16 * MIB);
 }
 
 static int32_t kill_while_waiting(void *user, const meshsync_content_progress *progress)
@@ -270,11 +303,12 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(a_client_reads_fetches_and_writes, setup, teardown),
         cmocka_unit_test_setup_teardown(a_waiting_client_notices_that_the_owner_has_died, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_client_uses_the_cold_tier_of_its_owner, setup, teardown),
         cmocka_unit_test_setup_teardown(a_sync_fails_if_the_owner_lost_the_files, setup, teardown),
         cmocka_unit_test_setup_teardown(eight_readers_share_a_cache_of_half_the_data, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(closing_a_node_ends_its_waits, setup, teardown),
     };
     program = argv[0];
-    return argc > 1 ? own(argv[1]) : cmocka_run_group_tests(tests, NULL, NULL);
+    return argc > 1 ? own(argv[1], argv[2]) : cmocka_run_group_tests(tests, NULL, NULL);
 }

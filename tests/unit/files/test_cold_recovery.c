@@ -3,6 +3,7 @@
  * its keys and to the space meanwhile. */
 #include "unit/files/objects.h"
 
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "unit/api/vault_kit.h"
@@ -224,6 +225,29 @@ static void a_backup_with_contents_needs_no_tier(void **state)
     site_check(HUB, &a, 1, LARGE);
 }
 
+/* The archive has a hub, its backup and its objects. Never write it again. */
+static void the_kept_store_and_objects_open(void **state)
+{
+    static uint8_t sparse[MIB + 70 * KIB];
+    char command[1000];
+    (void)state;
+    memcpy(sparse + MIB, sites_bytes(1, 70 * KIB), 70 * KIB);
+    (void)snprintf(command, sizeof command, "tar -xzf tests/vectors/cold-1.tar.gz -C '%s'",
+                   sites_scratch(""));
+    assert_int_equal(system(command), 0); /* NOLINT(cert-env33-c): the test's own paths. */
+    site_open(FOUNDER);
+    site_put(FOUNDER, NULL, sparse, sizeof sparse, &a);
+    site_put_random(FOUNDER, NULL, 2, SMALL, &b);
+    for (int i = 0; i < 2; i++) {
+        hub_open();
+        API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+        assert_true(hub_status()->count == 2 && site_has(HUB, &a));
+        site_check(HUB, &b, 2, SMALL);
+        assert_int_equal(hub_verify(), 0);
+        lose_disk();
+    }
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {COLD_TEST(a_backup_from_before_the_first_file_suffices),
@@ -233,7 +257,8 @@ int main(int argc, char **argv)
                                        COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
                                        COLD_TEST(encrypting_the_node_keeps_its_tier),
                                        COLD_TEST(a_wrong_location_changes_nothing),
-                                       COLD_TEST(a_backup_with_contents_needs_no_tier)};
+                                       COLD_TEST(a_backup_with_contents_needs_no_tier),
+                                       COLD_TEST(the_kept_store_and_objects_open)};
     if (argc > 1) {
         cmocka_set_test_filter(argv[1]);
     }
