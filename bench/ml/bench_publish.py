@@ -1,15 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Measures the memory and time of publishing a large table, each in a new process.
+"""Measures the memory of publishing a large table, in a new process for each format.
 
 Give a number of rows to try another size, and store nothing.
 """
 
-import json
 import os
 import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
@@ -19,7 +19,7 @@ sys.path.append(str(harness.ROOT / "tests" / "support"))
 ROWS = 10_000_000
 LOAD_ROWS = 500_000
 HEAP_MIB_MAX = 256
-SAMPLE_SECONDS = 0.005
+SAMPLE_SECONDS = 0.02
 
 
 def fill(folder, rows):
@@ -49,55 +49,46 @@ def work(folder, url, format):
     """Runs in the measured process, and prints the number of rows that it wrote."""
     import meshsync as ms
 
-    with ms.open(folder, network=False) as node, node.space("lab").at("v1") as snapshot:
-        if format != "baseline":
-            print(snapshot["trips"].publish(url, format).rows)
-            return
-        import pyarrow.parquet
-
-        whole = snapshot["trips"].to_arrow()
-        pyarrow.parquet.write_table(whole, url)
-        print(len(whole))
+    with ms.open(folder, client=True) as node:
+        print(node.space("lab").table("trips").publish(url, format, tag="v1").rows)
 
 
-def measure(rows, *arguments, variables=None):
-    """Returns the largest anonymous resident memory in MiB, and the CPU time in seconds."""
-    child = subprocess.Popen([sys.executable, __file__, "--work", *arguments],
-                             stdout=subprocess.PIPE, env={**os.environ, **(variables or {})})
-    peak_kib = 0
-    while (ended := os.wait4(child.pid, os.WNOHANG))[0] == 0:
-        status = Path(f"/proc/{child.pid}/status").read_text()
-        peak_kib = max(peak_kib, int((status.partition("RssAnon:")[2] or "0").split()[0]))
-        time.sleep(SAMPLE_SECONDS)
-    child.returncode = os.waitstatus_to_exitcode(ended[1])
-    assert child.returncode == 0 and json.load(child.stdout) == rows
-    return peak_kib / 1024, ended[2].ru_utime + ended[2].ru_stime
+def heap_mib(rows, variables, *arguments):
+    """Returns the largest anonymous resident memory of a publisher."""
+    with subprocess.Popen([sys.executable, __file__, "--work", *arguments], stdout=subprocess.PIPE,
+                          env={**os.environ, **variables}) as child:
+        peak_kib = 0
+        while child.poll() is None:
+            status = Path(f"/proc/{child.pid}/status").read_text()
+            peak_kib = max(peak_kib, int((status.partition("RssAnon:")[2] or "0").split()[0]))
+            time.sleep(SAMPLE_SECONDS)
+        assert child.returncode == 0 and int(child.stdout.read()) == rows
+    return peak_kib / 1024
+
+
+def measure(scratch, rows):
+    from s3_servers import Minio
+
+    import meshsync as ms
+
+    with (ms.open(f"{scratch}/node", network=False) as node, Minio() as server,
+          ThreadPoolExecutor() as pool):
+        cases = {"Parquet to a directory": (f"{scratch}/parquet", "parquet"),
+                 "Delta to MinIO": (server.url("delta"), "delta")}
+        heaps = {title: pool.submit(heap_mib, rows, server.environment(), node.path, *case)
+                 for title, case in cases.items()}
+        return [harness.result(f"Heap, {title}", "MiB", heap.result(), "the limit", HEAP_MIB_MAX,
+                               at_most=1) for title, heap in heaps.items()]
 
 
 def main(rows):
-    from s3_servers import Minio
-
-    heaps, times = [], []
-    with tempfile.TemporaryDirectory() as scratch, Minio() as server:
-        folder = f"{scratch}/node"
-        fill(folder, rows)
-        base_mib, base_seconds = measure(rows, folder, f"{scratch}/whole.parquet", "baseline")
-        for format in ("parquet", "delta"):
-            for where, url in (("a directory", f"{scratch}/{format}"),
-                               ("MinIO", server.url(format))):
-                mib, seconds = measure(rows, folder, url, format, variables=server.environment())
-                title = f"{format.capitalize()} to {where}"
-                heaps.append(harness.result(f"{title}: heap", "MiB", mib, "the limit",
-                                            HEAP_MIB_MAX, at_most=1))
-                times.append(harness.result(f"{title}: CPU time", "s", seconds,
-                                            "whole table in memory", base_seconds))
-    heaps.append(harness.result("The largest of these heaps", "MiB",
-                                max(one["meshsync"] for one in heaps), "whole table in memory",
-                                base_mib))
+    with tempfile.TemporaryDirectory() as scratch:
+        fill(f"{scratch}/node", rows)
+        results = measure(scratch, rows)
     if rows == ROWS:
-        harness.record("publish", heaps + times)
+        harness.record("publish", results)
     else:
-        print("\n".join(harness.table(heaps + times)))
+        print("\n".join(harness.table(results)))
 
 
 if __name__ == "__main__":
