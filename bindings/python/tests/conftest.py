@@ -17,7 +17,7 @@ for name in os.environ.get("MESHSYNC_WITHOUT", "").split():
 import meshsync as ms  # noqa: E402
 
 # These compare with large packages, and run only when named: see `make python-campaign`.
-collect_ignore_glob = ["test_oracle_*.py"]
+collect_ignore_glob = ["test_oracle_*.py", "test_cluster_*.py", "test_spark.py"]
 
 
 def pytest_sessionfinish(session):
