@@ -73,7 +73,7 @@ CORE_LAYERS = (
     ("load_stream", "scan", "table_write"),
     ("load", "query"),
     ("access", "columns", "compact", "content", "diff", "erase", "folder", "history",
-     "profile", "rules", "space_relay", "catch_up",
+     "profile", "rules", "space_relay", "catch_up", "local_files",
      "mailbox", "branch", "rollout", "federated", "node",
      "space", "table", "tags", "text", "undo", "watch_queue", "zero_copy"),
     ("module",),
