@@ -2,7 +2,7 @@
 /*
  * The second module header of lib/content_store: what the index records about a cold tier
  * (docs/internals/cold-tier.md). An *extent* is a run of whole chunks of one content in one
- * *object*. A content is *cold* if good extents cover all of it, and its local bytes are then cache.
+ * *object*. A content is *cold* if good extents cover all of it. Its local bytes are then cache.
  */
 #ifndef MSY_CONTENT_STORE_COLD_INDEX_H
 #define MSY_CONTENT_STORE_COLD_INDEX_H
@@ -43,7 +43,11 @@ meshsync_status msy_cstore_unsent_next(struct msy_cstore *store, struct msy_csto
  * `is_local`, only bytes on this node count. */
 meshsync_status msy_cstore_gap(struct msy_cstore *store, const struct msy_content_root *root,
                                uint64_t offset, bool is_local, struct msy_cstore_range *gap);
-/* Lists the present bytes of an incomplete content for upload. */
+/* Returns the size of the windows in which a content passes through the store, because it is too
+ * large to wait there as a whole, or else 0. */
+uint64_t msy_cstore_window_bytes(const struct msy_cstore *store,
+                                 const struct msy_cstore_info *info);
+/* Lists the present bytes of such a content for upload. Returns E_END for any other. */
 meshsync_status msy_cstore_window_offer(struct msy_cstore *store,
                                         const struct msy_content_root *root);
 /* Frees those bytes if the tier has them all. Returns E_END if it has freed nothing. */
@@ -103,8 +107,5 @@ meshsync_status msy_cstore_purge_finish(struct msy_cstore *store, uint64_t numbe
 /* Drops the local bytes of a cold content, unless it is pinned or held. */
 meshsync_status msy_cstore_cold_evict(struct msy_cstore *store,
                                       const struct msy_content_root *root);
-/* Copies a cold content into the store's own files. */
-meshsync_status msy_cstore_cold_fetch(struct msy_cstore *store, const struct msy_content_root *root,
-                                      const struct msy_cstore_progress *progress);
 
 #endif

@@ -7,7 +7,7 @@
 #include <meshsync/access.h>
 #include <meshsync/sync.h>
 
-#include "files/cold_link.h"
+#include "files/cold_space.h"
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
@@ -17,7 +17,8 @@ enum {
     HOLDERS_FIRST_BATCH = 64,
     HOLDERS_RETRY_FIRST_MS = 100,
     HOLDERS_RETRY_LAST_MS = 30000,
-    HOLDERS_REPORT_MS = 3000 /* Time for a peer to report that it wants a new content. */
+    HOLDERS_IDLE_ATTEMPTS = 30, /* To add a content, while evictable ones are held. */
+    HOLDERS_REPORT_MS = 3000    /* Time for a peer to report that it wants a new content. */
 };
 
 /* A batch of queries, whose tokens are consecutive. */
@@ -233,7 +234,7 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
         struct msy_cstore_info info;
         status = msy_cstore_info(own->store, &root, &info);
         kept->is_kept[i] = status == MESHSYNC_OK &&
-                           (info.is_stored || msy_cold_link_holds(own, &info)) &&
+                           (info.is_stored || msy_cold_space_holds(own, &info)) &&
                            (info.flags & MSY_CSTORE_KEEP) != 0;
         asks = asks && survey_ask(own, survey, &root) == MESHSYNC_OK; /* The caller asks again. */
     }
@@ -290,7 +291,7 @@ static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_v
     const struct msy_cstore_info *info = &verdict->info;
     uint8_t last; /* The file may have been edited or deleted. */
     bool is_tagged = false;
-    const bool is_cold = msy_cold_link_holds(own, info);
+    const bool is_cold = msy_cold_space_holds(own, info);
     /* An edit in a folder would destroy a tagged version, so its copy must be in the store. */
     if (!info->is_stored && !is_cold &&
         (msy_policy_is_tagged(own, &info->root, &is_tagged) != MESHSYNC_OK || is_tagged)) {
@@ -329,10 +330,10 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
         return false;
     }
     if (question == MSY_TRANSFER_RETAINS) {
-        return info->is_stored || msy_cold_link_holds(own, info);
+        return info->is_stored || msy_cold_space_holds(own, info);
     }
     /* With a cold tier, the last copy must outlive this node's disk. */
-    return own->files->cold != NULL || info->is_cold ? msy_cold_link_holds(own, info)
+    return own->files->cold != NULL || info->is_cold ? msy_cold_space_holds(own, info)
                                                      : msy_collect_secure(own, info);
 }
 
@@ -437,7 +438,8 @@ static uint64_t holders_releases(const struct msy_files_space *own)
 {
     struct msy_cstore_totals totals = {.bytes_max = 0};
     (void)msy_cstore_totals(own->store, &totals);
-    return 1 + own->holders->released_count + totals.cold.bytes;
+    const uint64_t sent_bytes = totals.cold.offered_bytes - totals.cold.unsent_bytes;
+    return (own->holders->released_count + sent_bytes) << 1 | 1;
 }
 
 /* Returns the longest wait without progress. Adds up the signs of progress. */
@@ -445,7 +447,7 @@ static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t 
 {
     struct msy_files_space *own = wait->own;
     struct msy_transfer_peer peer;
-    uint64_t ms = msy_cold_link_unsent(own, activity) > 0 ? UINT64_MAX : 0;
+    uint64_t ms = msy_cold_space_unsent(own, activity) > 0 ? UINT64_MAX : 0;
     for (uint32_t i = 0; own->handover_count > 0 &&
                          msy_transfer_peer(own->files->transfer, own->space->number, i, &peer);
          i++) {
@@ -459,8 +461,7 @@ static uint64_t holders_stall_ms(const struct msy_handover_wait *wait, uint64_t 
     return msy_files_min(ms, wait->request->wait_ms);
 }
 
-static meshsync_status holders_await_release(const struct msy_handover_wait *wait,
-                                             uint64_t needed_bytes)
+static meshsync_status holders_await_release(struct msy_handover_wait *wait, uint64_t needed_bytes)
 {
     struct msy_files_space *own = wait->own;
     uint64_t advanced_ms = own->files->now_ms;
@@ -479,6 +480,16 @@ static meshsync_status holders_await_release(const struct msy_handover_wait *wai
             return status;
         }
         const bool is_new = wait->seen != holders_releases(own);
+        /* An uploaded content cannot be evicted until the transfer or a reader has let it go. */
+        const bool is_held =
+            !is_new && own->cold != NULL && stall_ms == 0 && totals.free_bytes >= needed_bytes;
+        wait->idle_attempts = is_new ? 0 : wait->idle_attempts + is_held;
+        if (is_held && wait->idle_attempts <= HOLDERS_IDLE_ATTEMPTS) {
+            msy_files_end_turn(own->files);
+            (void)msy_progress_sleep(&own->files->node->progress, MSY_FILES_SLICE_MS);
+            msy_files_take_turn(own->files);
+            return MESHSYNC_OK;
+        }
         if ((is_new && totals.free_bytes >= needed_bytes) || needed_bytes > totals.bytes_max ||
             now_ms - advanced_ms >= stall_ms || now_ms >= wait->until_ms ||
             own->files->node->simulation != NULL) {
