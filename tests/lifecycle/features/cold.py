@@ -1,10 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""A cold tier on about half of the devices. Its check drops their local copies, so that the later
+"""A cold tier on each device that writes. Its check drops the local copies, so that the later
 features read their files from the bucket. It makes no random choice."""
 
 import os
 import urllib.parse
-import zlib
 
 from device import Device
 from feature import Feature
@@ -26,7 +25,7 @@ class Cold(Feature):
                 self.world.start(device)
 
     def has_state(self, device: Device) -> bool:
-        return zlib.crc32(f"{self.world.seed} {device}".encode()) % 5 < 3
+        return device.writes
 
     def prefix(self, device: Device) -> str:
         return f"{self.world.seed}/{device}/"

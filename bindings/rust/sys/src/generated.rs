@@ -8,6 +8,7 @@ pub const MESHSYNC_ARRAY_DIMS_MAX: usize = 16;
 pub const MESHSYNC_ARRAY_HEAD_BYTES_MAX: usize = 130;
 pub const MESHSYNC_BRANCH_NAME_BYTES_MAX: usize = 59;
 pub const MESHSYNC_CACHE_COLUMNS_MAX: usize = 1024;
+pub const MESHSYNC_COLD_OBJECT_BYTES_MAX: usize = 17825792;
 pub const MESHSYNC_COLUMN_NAME_BYTES_MAX: usize = 4096;
 pub const MESHSYNC_CONTENT_HOLDERS_MAX: usize = 32;
 pub const MESHSYNC_CONTENT_ID_BYTES: usize = 32;
@@ -234,6 +235,7 @@ pub const MESHSYNC_STALL_COPIES: meshsync_stall = 7;
 pub const MESHSYNC_STALL_METERED: meshsync_stall = 8;
 pub const MESHSYNC_STALL_DAMAGED: meshsync_stall = 9;
 pub const MESHSYNC_STALL_INDEXING: meshsync_stall = 10;
+pub const MESHSYNC_STALL_COLD_TIER: meshsync_stall = 11;
 pub type meshsync_content_flag = i32;
 pub const MESHSYNC_CONTENT_NO_METADATA: meshsync_content_flag = 1;
 pub const MESHSYNC_CONTENT_NO_SYNC: meshsync_content_flag = 2;
@@ -293,6 +295,12 @@ pub const MESHSYNC_KIND_TIME_OF_DAY: meshsync_kind = 22;
 pub const MESHSYNC_KIND_DURATION: meshsync_kind = 23;
 pub const MESHSYNC_KIND_DURATION_NS: meshsync_kind = 24;
 pub const MESHSYNC_KIND_DECIMAL: meshsync_kind = 25;
+pub type meshsync_cold_state = i32;
+pub const MESHSYNC_COLD_NONE: meshsync_cold_state = 0;
+pub const MESHSYNC_COLD_DETACHED: meshsync_cold_state = 1;
+pub const MESHSYNC_COLD_STARTING: meshsync_cold_state = 2;
+pub const MESHSYNC_COLD_READY: meshsync_cold_state = 3;
+pub const MESHSYNC_COLD_FAILING: meshsync_cold_state = 4;
 pub type meshsync_held_by = i32;
 pub const MESHSYNC_HELD_BY_NOTHING: meshsync_held_by = 0;
 pub const MESHSYNC_HELD_BY_HISTORY: meshsync_held_by = 1;
@@ -539,6 +547,18 @@ pub type meshsync_progress_fn = Option<unsafe extern "C" fn(*mut c_void, u32) ->
 pub type meshsync_commit_fn = Option<unsafe extern "C" fn(*mut c_void, meshsync_status, *const meshsync_token, *const meshsync_error)>;
 /// Receives the progress of a call on the calling thread, about ten times a second and once more on success. It returns 0 to continue, or any other value to cancel the call.
 pub type meshsync_content_progress_fn = Option<unsafe extern "C" fn(*mut c_void, *const meshsync_content_progress) -> i32>;
+/// Receives one object of a listing. A result other than MESHSYNC_OK must end the listing.
+pub type meshsync_cold_listed_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, u64) -> meshsync_status>;
+/// Store an object atomically. Return MESHSYNC_OK only once it is durable.
+pub type meshsync_cold_put_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, meshsync_bytes, *mut meshsync_error) -> meshsync_status>;
+/// Read `*len` bytes of an object into `buffer`. Lower `*len` only if the object ends earlier. Return MESHSYNC_E_NOT_FOUND only if the object certainly does not exist.
+pub type meshsync_cold_get_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, u64, *mut c_void, *mut usize, *mut meshsync_error) -> meshsync_status>;
+/// Delete an object and all its versions. Return MESHSYNC_OK also if it does not exist.
+pub type meshsync_cold_remove_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, *mut meshsync_error) -> meshsync_status>;
+/// Call `listed` for every object whose name starts with `prefix`, in any order, or fail.
+pub type meshsync_cold_list_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, meshsync_cold_listed_fn, *mut c_void, *mut meshsync_error) -> meshsync_status>;
+/// Make all running and later calls fail soon, because the node is closing.
+pub type meshsync_cold_cancel_fn = Option<unsafe extern "C" fn(*mut c_void)>;
 /// Receives log messages. Any of the node's threads may call this function, and calls may be concurrent. The function must not call the library. The strings component and message are zero-terminated, contain no user data, and are valid only during the call.
 pub type meshsync_log_fn = Option<unsafe extern "C" fn(*mut c_void, i32, *const c_char, *const c_char)>;
 /// Replaces the C library's allocator for one node. If ptr is NULL, the function allocates a new block. If new_size is 0, it frees the block and returns NULL. Otherwise it resizes the block. old_size is the exact size of the existing block. Any thread may call this function.
@@ -1476,6 +1496,66 @@ pub struct meshsync_cell {
 }
 default!(meshsync_cell);
 layout!(meshsync_cell 80: name 0, type_ 8, integer 32, real 40, bytes 48, items 64, items_count 72);
+/// Object storage. Several threads call its functions at once. They may block, must end within a time limit of their own, and must not call the library. Names consist of hexadecimal digits, lower-case letters and slashes.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_cold_tier {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Passed to each function, until the node has closed.
+    pub user: *mut c_void,
+    /// Required.
+    pub put: meshsync_cold_put_fn,
+    /// Required.
+    pub get: meshsync_cold_get_fn,
+    /// Required.
+    pub remove: meshsync_cold_remove_fn,
+    /// Required.
+    pub list: meshsync_cold_list_fn,
+    /// Optional.
+    pub cancel: meshsync_cold_cancel_fn,
+}
+default!(meshsync_cold_tier, size);
+layout!(meshsync_cold_tier 56: size 0, user 8, put 16, get 24, remove 32, list 40, cancel 48);
+/// The result of meshsync_cold_get_status().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_cold_status {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Contents that are completely in the tier.
+    pub count: u64,
+    /// Their total length.
+    pub bytes: u64,
+    /// Contents on this node that await their upload.
+    pub pending_count: u64,
+    /// Their bytes on this node.
+    pub pending_bytes: u64,
+    /// Contents that are incomplete in the tier, because an object is missing or damaged.
+    pub damaged_count: u64,
+    /// Contents that were found in the tier, and to which this node has seen no reference. Only meshsync_content_clean() with MESHSYNC_CONTENT_DROP_REPLACED removes them.
+    pub unreferenced_count: u64,
+    /// Objects of the space.
+    pub object_count: u64,
+    /// Their total size.
+    pub object_bytes: u64,
+    /// Bytes uploaded since the tier was attached.
+    pub uploaded_bytes: u64,
+    /// Bytes downloaded since then.
+    pub downloaded_bytes: u64,
+    /// Operations that have failed since then.
+    pub failures: u64,
+    /// How long the state has been MESHSYNC_COLD_FAILING, or 0.
+    pub failing_ms: u64,
+    /// enum meshsync_cold_state.
+    pub state: i32,
+    /// 1 if the tier may still hold erased bytes.
+    pub erasure_pending: i32,
+    /// The cause of MESHSYNC_COLD_FAILING or _DETACHED.
+    pub error: meshsync_error,
+}
+default!(meshsync_cold_status, size);
+layout!(meshsync_cold_status 368: size 0, count 8, bytes 16, pending_count 24, pending_bytes 32, damaged_count 40, unreferenced_count 48, object_count 56, object_bytes 64, uploaded_bytes 72, downloaded_bytes 80, failures 88, failing_ms 96, state 104, erasure_pending 108, error 112);
 /// Options for meshsync_space_compact(). Set unused members to zero.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3740,6 +3820,12 @@ unsafe extern "C" {
     pub fn meshsync_cell_text(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC.
     pub fn meshsync_cell_parse(text: meshsync_bytes, type_: *const meshsync_type, digits: *mut u8, cell: *mut meshsync_cell, error: *mut meshsync_error) -> meshsync_status;
+    /// Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before starting the node. Without it, files that are only in the tier cannot be read or erased.
+    pub fn meshsync_cold_attach(node: *mut meshsync_node, tier: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
+    /// Describe a space's cold tier, without contacting it.
+    pub fn meshsync_cold_get_status(space: *mut meshsync_space, status: *mut meshsync_cold_status, error: *mut meshsync_error) -> meshsync_status;
+    /// Wait until the cold tier has every complete content that this node keeps, and no erased bytes. To include the contents that are still on other nodes, call meshsync_content_wait() first.
+    pub fn meshsync_cold_flush(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Discard the obsolete changes of a space, except those still needed for a tag, a peer, a collection's policy or options-\>keep_ms. Reads and writes continue during compaction.
     pub fn meshsync_space_compact(space: *mut meshsync_space, options: *const meshsync_compact_options, report: *mut meshsync_compact_report, error: *mut meshsync_error) -> meshsync_status;
     /// Return the free space inside a store file to the file system, for example after compacting or erasing a space. No node may have the folder open. The disk must have enough free space for a copy of the data in use. Data, versions and cursors are unaffected, even after a failure or a crash.
@@ -4062,7 +4148,7 @@ unsafe extern "C" {
     pub fn meshsync_cache_uncommitted(snapshot: *mut meshsync_snapshot, collection: *const c_char, since: u64, callback: meshsync_cache_key_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Name the columns that a cache keeps, to fill it faster. meshsync_table_next() on this handle may then omit a row's context, its other cells, and declared cells that it does not store. Find cells by name. Omitted cells are not checked.
     pub fn meshsync_cache_select(table: *mut meshsync_table, columns: *const *const c_char, columns_count: usize, error: *mut meshsync_error) -> meshsync_status;
-    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
+    /// List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter", "published" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
     pub fn meshsync_erasure_copies(space: *mut meshsync_space, erasure: *const meshsync_erasure, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
     /// List the state that refers to a collection by name, and stays when the collection is dropped. The kinds are "branch", "rules", "policy", "folder" and "content_rule".
     pub fn meshsync_collection_dependents(space: *mut meshsync_space, collection: *const c_char, options: *const meshsync_dependents_options, error: *mut meshsync_error) -> meshsync_status;
