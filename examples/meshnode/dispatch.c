@@ -10,7 +10,6 @@
 
 #include "audit/audit.h"
 #include "bucket/bucket.h"
-#include "cold/tier.h"
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "connect/letters_erase.h"
@@ -26,6 +25,7 @@
 #include "scratch_node.h"
 #include "secret/unlock.h"
 #include "streams.h"
+#include "tier/setup.h"
 
 enum {
     DISPATCH_SLICE_MS = 250,               /* Time to wait for the writer lock in each attempt. */

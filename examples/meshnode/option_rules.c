@@ -6,10 +6,10 @@
 
 #include "admission_warnings.h"
 #include "base/byte_size.h"
-#include "cold/tier.h"
 #include "commands.h"
 #include "secret/unlock.h"
 #include "streams.h"
+#include "tier/setup.h"
 
 #define TICKET_OPTIONS CLI_OPT_EXPIRES, CLI_OPT_ROLE, CLI_OPT_USES, CLI_OPT_MINE
 #define COLLECTION_SETTINGS                                                                        \

@@ -4,12 +4,12 @@
 #include <unistd.h>
 
 #include "audit/tokens.h"
-#include "cold/tier.h"
 #include "commands.h"
 #include "files/archive_report.h"
 #include "print.h"
 #include "secret/unlock.h"
 #include "streams.h"
+#include "tier/setup.h"
 #include "values/values.h"
 
 static void backup_warn_of_rules(struct cli_context *ctx)

@@ -5,12 +5,12 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cold/tier.h"
 #include "commands.h"
 #include "home_paths.h"
 #include "init_rollback.h"
 #include "lookup.h"
 #include "print.h"
+#include "tier/setup.h"
 #include "values/values.h"
 
 /* Prints the JSON object {"id","path"} with one additional member, whose value is `more`. Takes

@@ -13,7 +13,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "cold/tier.h"
 #include "commands.h"
 #include "commands/rotation.h"
 #include "config/reload.h"
@@ -32,6 +31,7 @@
 #include "init_rollback.h"
 #include "output_queue.h"
 #include "secret/unlock.h"
+#include "tier/setup.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
 enum { RUN_CONNECT_MS = 10000 }; /* Lets nodes that start together connect without a warning. */

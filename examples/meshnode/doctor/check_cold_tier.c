@@ -2,9 +2,9 @@
 /* Checks a space's cold tier, without contacting it. */
 #include <inttypes.h>
 
-#include "cold/location.h"
-#include "cold/status.h"
 #include "doctor/checks.h"
+#include "tier/location.h"
+#include "tier/status.h"
 
 static void check_cold_state(struct probe *probe, const meshsync_cold_status *cold)
 {

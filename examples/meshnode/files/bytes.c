@@ -6,13 +6,13 @@
 #include <poll.h>
 #include <stdlib.h>
 
-#include "cold/location.h"
 #include "commands/read_snapshot.h"
 #include "commit.h"
 #include "files/links.h"
 #include "files/progress.h"
 #include "lookup.h"
 #include "streams.h"
+#include "tier/location.h"
 
 enum {
     BYTES_PART = 1 << 20,

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cold/status.h"
 #include "commands.h"
 #include "commands/read_snapshot.h"
 #include "files/bytes.h"
@@ -12,6 +11,7 @@
 #include "files/summary.h"
 #include "lookup.h"
 #include "print.h"
+#include "tier/status.h"
 
 /* Prints `line` if --json was given, and releases it. `good` is false if memory ran out. */
 static int content_finish(struct cli_context *ctx, json_t *line, bool good)

@@ -4,8 +4,8 @@
 
 #include <string.h>
 
-#include "cold/status.h"
 #include "files/folder.h"
+#include "tier/status.h"
 #include "values/values.h"
 
 static void summary_print_missing(struct io *io, uint64_t count, uint64_t bytes)

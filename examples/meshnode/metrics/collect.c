@@ -10,7 +10,6 @@
 
 #include "audit/audit.h"
 #include "bucket/bucket.h"
-#include "cold/status.h"
 #include "commands/space_relay.h"
 #include "connect/service.h"
 #include "health/expiries.h"
@@ -19,6 +18,7 @@
 #include "ml/rules.h"
 #include "output_queue.h"
 #include "secret/unlock.h"
+#include "tier/status.h"
 
 /* Maximum number of values of the metric label `peer`. The last, "other", stands for all further
  * peers. */

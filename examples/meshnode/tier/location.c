@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the files cold.url and cold.backup, and the local space _cold; see
  * docs/internals/storage.md. */
-#include "cold/location.h"
+#include "tier/location.h"
 
 #include <errno.h>
 #include <fcntl.h>

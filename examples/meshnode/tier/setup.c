@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Sets, removes and attaches a node's cold tier. */
-#include "cold/tier.h"
+#include "tier/setup.h"
 
 #include <string.h>
 
 #include "bucket/bucket.h"
-#include "cold/location.h"
+#include "tier/location.h"
 
 #define TIER_OFF "off"
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The cold tier's part of 'status' and 'content info', and the command 'content flush'. */
-#include "cold/status.h"
+#include "tier/status.h"
 
-#include "cold/location.h"
 #include "commands.h"
 #include "files/progress.h"
 #include "lookup.h"
 #include "print.h"
+#include "tier/location.h"
 #include "values/values.h"
 
 bool cold_is_in_use(const meshsync_cold_status *cold, const char *dir)

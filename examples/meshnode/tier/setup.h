@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Gives a node that this process owns the bucket that its folder names as a cold tier. The
  * functions that return an int return an exit code. */
-#ifndef MESHNODE_COLD_TIER_H
-#define MESHNODE_COLD_TIER_H
+#ifndef MESHNODE_TIER_SETUP_H
+#define MESHNODE_TIER_SETUP_H
 
 #include "cli.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* What a node remembers about its cold tier: the URL, and whether a backup can read the objects. */
-#ifndef MESHNODE_COLD_LOCATION_H
-#define MESHNODE_COLD_LOCATION_H
+#ifndef MESHNODE_TIER_LOCATION_H
+#define MESHNODE_TIER_LOCATION_H
 
 #include "cli.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Reports the state of a space's cold tier. */
-#ifndef MESHNODE_COLD_STATUS_H
-#define MESHNODE_COLD_STATUS_H
+#ifndef MESHNODE_TIER_STATUS_H
+#define MESHNODE_TIER_STATUS_H
 
 #include <jansson.h>
 
