@@ -101,8 +101,8 @@ def durations(checks, node, uses):
             for text in DURATIONS if name == "collection" else [DURATIONS[index % len(DURATIONS)]]:
                 answer = ask(node, name, option, text)
                 shown = name != "collection" or re.search("5400000|90min", answer.out)
-                # These find that the node is not running, or that there is no such task.
-                code = 1 if name.startswith(("doctor", "task")) else 0
+                # These find that the node is not running, or has no such task or no cold tier.
+                code = 1 if name.startswith(("doctor", "task")) else 5 * (name == "content flush")
                 checks.that(answer.code == code and shown, f"{name} {option} {text}", answer)
             if name == "collection":
                 ask(node, name, option, "off")
