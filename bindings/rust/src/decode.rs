@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Converts the cells of the C API to serde values, without changing any number.
 
+use serde::Serialize;
 use serde::de::value::{MapDeserializer, SeqDeserializer};
 use serde::de::{DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
 
+use crate::buffered::verified;
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::error::MISSING;
 use crate::exact::{WideIntegers, exact, visitor};
@@ -84,9 +86,9 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
 }
 
 /// `#[serde(default)]` applies only to absent fields, so this omits each null that a field refuses.
-pub fn convert<T: DeserializeOwned>(mut row: Cell) -> Result<T> {
+pub fn convert<T: Serialize + DeserializeOwned>(mut row: Cell) -> Result<T> {
     loop {
-        let result = T::deserialize(&row);
+        let result = verified(|| T::deserialize(&row));
         let (Err(error), Cell::Map(cells)) = (&result, &mut row) else { return result };
         let refused = cells.iter().position(|cell| match cell {
             (Cell::Str(name), Cell::Null) => Error::missing(name).to_string() == error.to_string(),

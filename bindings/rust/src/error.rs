@@ -3,7 +3,9 @@
 
 use std::{fmt, io, mem::MaybeUninit};
 
-use crate::{ErrorKind, ffi::text_at, sys};
+use serde::de::{Expected, Unexpected};
+
+use crate::{ErrorKind, buffered, ffi::text_at, sys};
 
 pub(crate) const MISSING: &str = "it is missing; use an Option";
 
@@ -69,6 +71,11 @@ impl std::error::Error for Error {}
 impl serde::de::Error for Error {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self::mismatch(message)
+    }
+
+    fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {
+        buffered::report_mismatch(found);
+        Self::mismatch(format_args!("invalid type: {found}, expected {wanted}"))
     }
 
     fn missing_field(name: &'static str) -> Self {

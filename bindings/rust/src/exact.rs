@@ -3,7 +3,10 @@
 
 use std::{any::type_name, collections::BTreeMap, fmt};
 
+use serde::de::value::UnitDeserializer;
 use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
+
+use crate::buffered::{self, Action, LOST, Number, Route, Watched};
 
 const ROUNDED: &str = "the number would be rounded; use a wider type";
 
@@ -35,7 +38,15 @@ impl WideIntegers {
 enum Wanted {
     F32,
     F64,
+    Any,
+    Ignored,
     Other,
+}
+
+impl Wanted {
+    fn is_float(self) -> bool {
+        matches!(self, Self::F32 | Self::F64)
+    }
 }
 
 /// Wraps a deserializer, and in turn each visitor, seed and accessor below it.
@@ -54,6 +65,8 @@ pub fn visitor<'a, V>(method: &str, inner: V, json: Option<&'a WideIntegers>) ->
     let wanted = match method {
         "deserialize_f32" => Wanted::F32,
         "deserialize_f64" => Wanted::F64,
+        "deserialize_any" => Wanted::Any,
+        "deserialize_ignored_any" => Wanted::Ignored,
         _ => Wanted::Other,
     };
     Exact { inner, json, wanted }
@@ -70,26 +83,52 @@ impl<T> Exact<'_, T> {
 
     fn keeps_integer(&self, n: i128) -> bool {
         let x = n as f64;
-        self.wanted == Wanted::Other
+        !self.wanted.is_float()
             || (x as i128 == n || self.json.is_some() && x.to_string().parse() == Ok(n))
                 && self.keeps_float(x)
     }
 }
 
+impl<'de, T: Visitor<'de>> Exact<'_, T> {
+    /// Passes a number on. `survives` tells whether a cast to `f32` would keep it.
+    fn deliver<E: de::Error>(
+        self,
+        number: Number,
+        survives: impl FnOnce(Exact<'_, ()>) -> bool,
+        visit: impl FnOnce(T) -> Result<T::Value, E>,
+    ) -> Result<T::Value, E> {
+        // The buffers of serde and its helper crates are private types, whose paths change.
+        let name = type_name::<T::Value>();
+        let is_buffer = || name.starts_with("serde") && name != type_name::<serde_json::Value>();
+        let narrowest = Exact { inner: (), json: self.json, wanted: Wanted::F32 };
+        let route = match self.wanted {
+            Wanted::Any if is_buffer() && !survives(narrowest) => Route::Unchecked,
+            Wanted::Ignored => Route::Ignored,
+            _ => Route::Checked,
+        };
+        match buffered::report(number, route) {
+            Action::Pass => visit(self.inner),
+            Action::Mark => self.inner.visit_newtype_struct(UnitDeserializer::new()),
+            Action::Replace(x) => self.inner.visit_f64(x),
+            Action::Refuse => Err(E::custom(LOST)),
+        }
+    }
+}
+
 macro_rules! pass_visitor {
     ($($method:ident($($name:ident: $type:ty),*),)*) => {$(
-        fn $method<V: Visitor<'de>>(self, $($name: $type,)* to: V) -> Result<V::Value, T::Error> {
-            self.inner.$method($($name,)* visitor(stringify!($method), to, self.json))
+        fn $method<V: Visitor<'de>>(self, $($name: $type,)* to: V) -> Result<V::Value, Self::Error> {
+            self.inner.$method($($name,)* visitor(stringify!($method), to, self.json)).map_err(Watched)
         }
     )*};
 }
 
 impl<'de, T: Deserializer<'de>> Deserializer<'de> for Exact<'_, T> {
-    type Error = T::Error;
+    type Error = Watched<T::Error>;
 
     /// Asked for an `f32`, serde_json would round before the check.
-    fn deserialize_f32<V: Visitor<'de>>(self, to: V) -> Result<V::Value, T::Error> {
-        self.inner.deserialize_f64(visitor("deserialize_f32", to, self.json))
+    fn deserialize_f32<V: Visitor<'de>>(self, to: V) -> Result<V::Value, Self::Error> {
+        self.inner.deserialize_f64(visitor("deserialize_f32", to, self.json)).map_err(Watched)
     }
 
     pass_visitor! {
@@ -116,15 +155,16 @@ macro_rules! visits {
     )*};
     (integers: $($method:ident($type:ty),)*) => {$(
         fn $method<E: de::Error>(self, n: $type) -> Result<T::Value, E> {
-            if self.keeps_integer(n.into()) {
-                return self.inner.$method(n);
+            let wide = n.into();
+            if !self.keeps_integer(wide) {
+                return Err(E::custom(ROUNDED));
             }
-            Err(E::custom(ROUNDED))
+            self.deliver(Number::Whole(wide), |to| to.keeps_integer(wide), |to| to.$method(n))
         }
     )*};
     (nested: $($method:ident($access:ident),)*) => {$(
         fn $method<A: de::$access<'de>>(self, from: A) -> Result<T::Value, A::Error> {
-            self.inner.$method(exact(from, self.json))
+            self.inner.$method(exact(from, self.json)).map_err(|error| error.0)
         }
     )*};
 }
@@ -138,13 +178,14 @@ impl<'de, T: Visitor<'de>> Visitor<'de> for Exact<'_, T> {
 
     fn visit_f64<E: de::Error>(self, x: f64) -> Result<T::Value, E> {
         let wide = self.json.and_then(|wide| wide.0.get(&x.to_bits()));
-        if wide.is_some_and(|same_digits| !same_digits || self.wanted == Wanted::Other) {
+        if wide.is_some_and(|same_digits| !same_digits || !self.wanted.is_float()) {
             Err(E::custom("the integer has more than 64 bits; use an i128, a u128 or a RawValue"))
         } else if !x.is_finite() && type_name::<T::Value>() == type_name::<serde_json::Value>() {
             // Its visitor would return null. A TypeId would need a 'static type.
             Err(E::custom("a serde_json::Value cannot hold NaN or infinity; use an f64"))
         } else if self.keeps_float(x) {
-            self.inner.visit_f64(x)
+            // A buffered NaN or infinity would become null in a serde_json::Value.
+            self.deliver(x.into(), |to| x.is_finite() && to.keeps_float(x), |to| to.visit_f64(x))
         } else {
             Err(E::custom(ROUNDED))
         }
@@ -171,14 +212,14 @@ impl<'de, T: DeserializeSeed<'de>> DeserializeSeed<'de> for Exact<'_, T> {
     type Value = T::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<T::Value, D::Error> {
-        self.inner.deserialize(exact(from, self.json))
+        self.inner.deserialize(exact(from, self.json)).map_err(|error| error.0)
     }
 }
 
 macro_rules! pass_seed {
     ($($method:ident -> $result:ty,)*) => {
-        $(fn $method<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<$result, T::Error> {
-            self.inner.$method(exact(seed, self.json))
+        $(fn $method<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<$result, Self::Error> {
+            self.inner.$method(exact(seed, self.json)).map_err(Watched)
         })*
 
         fn size_hint(&self) -> Option<usize> {
@@ -188,37 +229,40 @@ macro_rules! pass_seed {
 }
 
 impl<'de, T: de::SeqAccess<'de>> de::SeqAccess<'de> for Exact<'_, T> {
-    type Error = T::Error;
+    type Error = Watched<T::Error>;
     pass_seed! { next_element_seed -> Option<S::Value>, }
 }
 
 impl<'de, T: de::MapAccess<'de>> de::MapAccess<'de> for Exact<'_, T> {
-    type Error = T::Error;
+    type Error = Watched<T::Error>;
     pass_seed! { next_key_seed -> Option<S::Value>, next_value_seed -> S::Value, }
 }
 
 impl<'a, 'de, T: de::EnumAccess<'de>> de::EnumAccess<'de> for Exact<'a, T> {
-    type Error = T::Error;
+    type Error = Watched<T::Error>;
     type Variant = Exact<'a, T::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'de>>(
         self,
         seed: S,
-    ) -> Result<(S::Value, Self::Variant), T::Error> {
-        let (name, content) = self.inner.variant_seed(seed)?;
+    ) -> Result<(S::Value, Self::Variant), Self::Error> {
+        let (name, content) = self.inner.variant_seed(seed).map_err(Watched)?;
         Ok((name, exact(content, self.json)))
     }
 }
 
 impl<'de, T: de::VariantAccess<'de>> de::VariantAccess<'de> for Exact<'_, T> {
-    type Error = T::Error;
+    type Error = Watched<T::Error>;
 
-    fn unit_variant(self) -> Result<(), T::Error> {
-        self.inner.unit_variant()
+    fn unit_variant(self) -> Result<(), Self::Error> {
+        self.inner.unit_variant().map_err(Watched)
     }
 
-    fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, T::Error> {
-        self.inner.newtype_variant_seed(exact(seed, self.json))
+    fn newtype_variant_seed<S: DeserializeSeed<'de>>(
+        self,
+        seed: S,
+    ) -> Result<S::Value, Self::Error> {
+        self.inner.newtype_variant_seed(exact(seed, self.json)).map_err(Watched)
     }
 
     pass_visitor! { tuple_variant(len: usize), struct_variant(fields: &'static [&'static str]), }

@@ -14,6 +14,7 @@
 
 #[macro_use]
 mod ffi;
+mod buffered;
 mod cell;
 mod collection;
 mod decode;

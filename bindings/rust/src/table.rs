@@ -182,7 +182,11 @@ impl Handle {
         error.within(format_args!("key {text}"))
     }
 
-    fn convert<T: DeserializeOwned>(&self, key: &[u8], cell: Result<Cell>) -> Result<T> {
+    fn convert<T: Serialize + DeserializeOwned>(
+        &self,
+        key: &[u8],
+        cell: Result<Cell>,
+    ) -> Result<T> {
         cell.and_then(decode::convert).map_err(|error| self.name_key(key, error))
     }
 
@@ -263,7 +267,7 @@ impl<K, R, T> Table<'_, K, R, T> {
     }
 }
 
-impl<K: Serialize + DeserializeOwned, R: DeserializeOwned, T> Table<'_, K, R, T> {
+impl<K: Serialize + DeserializeOwned, R: Serialize + DeserializeOwned, T> Table<'_, K, R, T> {
     /// Reads a row.
     pub fn get<Q: Serialize + ?Sized>(&self, key: &Q) -> Result<Option<R>>
     where

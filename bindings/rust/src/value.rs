@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
 
+use crate::buffered::verified;
 use crate::error::checked;
 use crate::exact::{WideIntegers, exact};
 use crate::ffi::{bytes, list, slice, text_at};
@@ -189,7 +190,8 @@ pub(crate) fn from_msgpack<'a, T: Deserialize<'a>>(packed: &'a [u8]) -> Result<T
 
 fn from_json<'a, T: Deserialize<'a>>(text: &'a str) -> serde_json::Result<T> {
     let mut from = serde_json::Deserializer::from_str(text);
-    let value = T::deserialize(exact(&mut from, Some(&WideIntegers::of(text.as_bytes()))))?;
+    let wide = WideIntegers::of(text.as_bytes());
+    let value = T::deserialize(exact(&mut from, Some(&wide))).map_err(|error| error.0)?;
     from.end().map(|()| value)
 }
 
@@ -212,10 +214,11 @@ impl Value<'_> {
     }
 
     /// Decodes MessagePack or JSON. A number that does not fit causes [`ErrorKind::Type`].
-    pub fn unpack<'v, T: Deserialize<'v>>(&'v self) -> Result<T> {
+    /// `Serialize` is needed to check the numbers in flattened structs and in enums.
+    pub fn unpack<'v, T: Serialize + Deserialize<'v>>(&'v self) -> Result<T> {
         match self {
-            Self::Msgpack(packed) => from_msgpack(packed),
-            Self::Json(text) => from_json(text).map_err(Error::mismatch),
+            Self::Msgpack(packed) => verified(|| from_msgpack(packed)),
+            Self::Json(text) => verified(|| from_json(text).map_err(Error::mismatch)),
             _ => Err(Error::mismatch("expected a Value::Msgpack or a Value::Json")),
         }
     }

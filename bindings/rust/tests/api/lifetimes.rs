@@ -89,6 +89,7 @@ fn a_commit_combines_rows_after_its_table_was_dropped() -> Outcome {
 thread_local!(static HOOK: RefCell<Option<Box<dyn FnOnce()>>> = RefCell::default());
 
 /// Runs the hook in the middle of a row's conversion.
+#[derive(serde::Serialize)]
 struct Hooked(String);
 
 impl<'de> serde::Deserialize<'de> for Hooked {

@@ -2,6 +2,7 @@
 //! Tests the safe API on real nodes. One program links faster than several.
 #![forbid(unsafe_code)]
 
+mod buffered;
 mod collections;
 mod lifetimes;
 mod mesh;

@@ -20,7 +20,10 @@ enum Shape {
 }
 
 /// Writes a value to a column of the given type, and reads it.
-fn through<R: DeserializeOwned>(space: &Space, kind: &str, x: impl Serialize) -> Result<R> {
+pub fn through<R>(space: &Space, kind: &str, x: impl Serialize) -> Result<R>
+where
+    R: Serialize + DeserializeOwned,
+{
     let txn = space.begin_write()?;
     txn.open_table(TableDefinition::<String, _>::new(kind).columns(&[("x", kind)]))?
         .insert("k", &One { x })?;
