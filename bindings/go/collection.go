@@ -62,6 +62,7 @@ type Collection struct {
 	name   string
 	below  []string
 	exists bool
+	cName  *byte // The name with a final zero, in Go memory. The first read sets it.
 }
 
 // Collection returns a collection. If it is missing, its methods return [ErrNoCollection].
@@ -117,6 +118,14 @@ func (b *Collection) missing(c *raw.Call) bool {
 }
 
 func (b *Collection) find(c *raw.Call, snapshot raw.Snapshot, key string) *raw.Entry {
+	if len(b.below) == 0 {
+		if b.cName == nil {
+			if c.CString(b.name); c.OK() { // This refuses a zero within the name.
+				b.cName = unsafe.StringData(b.name + "\x00")
+			}
+		}
+		return c.GetKey(snapshot, b.cName, key)
+	}
 	entry := &raw.Make[raw.Entry](c, 1)[0]
 	c.Get(snapshot, c.CString(b.name), joinPath(c, b.below, key), entry)
 	return entry
@@ -138,32 +147,45 @@ func viewed(c *raw.Call, entry *raw.Entry) any {
 // Get reads a register, a counter or a map field, or returns [ErrNotFound]. [As] lists the types of
 // the result, and converts it.
 func (b *Collection) Get(key string) (value any, err error) {
-	err = b.read(key, func(c *raw.Call, entry *raw.Entry) { value = viewed(c, entry) })
-	return value, err
+	c := b.tx.lock()
+	defer b.tx.unlock()
+	if c == nil {
+		return nil, ErrClosed
+	}
+	if entry := b.read(c, key); c.OK() {
+		value = viewed(c, entry)
+	}
+	return value, failure(c)
 }
 
 // AppendBytes appends a []byte value to out. With a reused buffer, it allocates no memory.
 func (b *Collection) AppendBytes(out []byte, key string) ([]byte, error) {
-	err := b.read(key, func(c *raw.Call, entry *raw.Entry) {
-		if entry.Value.Type == raw.VALUE_BYTES && entry.SiblingsCount == 1 {
-			out = append(out, entry.Value.Bytes.Borrow()...)
-		} else if data, ok := viewed(c, entry).([]byte); ok {
-			out = append(out, data...)
-		} else {
-			c.Failf(raw.E_TYPE, "the key %q holds no []byte; read it with Get", key)
-		}
-	})
-	return out, err
+	c := b.tx.lock()
+	defer b.tx.unlock()
+	if c == nil {
+		return out, ErrClosed
+	}
+	entry := b.read(c, key)
+	if !c.OK() {
+		return out, failure(c)
+	}
+	if entry.Value.Type == raw.VALUE_BYTES && entry.SiblingsCount == 1 {
+		return append(out, entry.Value.Bytes.Borrow()...), nil
+	}
+	data, ok := viewed(c, entry).([]byte)
+	if !ok {
+		c.Failf(raw.E_TYPE, "the key %q holds no []byte; read it with Get", key)
+	}
+	return append(out, data...), failure(c)
 }
 
-func (b *Collection) read(key string, found func(*raw.Call, *raw.Entry)) error {
-	return b.tx.do(func(c *raw.Call) {
-		if entry := b.find(c, b.tx.reader(c), key); c.OK() {
-			found(c, entry)
-		} else if b.missing(c) {
-			c.Failf(raw.E_NOT_FOUND, "no key %q in %q", key, b.name)
-		}
-	})
+// read finds a key that must exist.
+func (b *Collection) read(c *raw.Call, key string) *raw.Entry {
+	entry := b.find(c, b.tx.reader(c), key)
+	if !c.OK() && b.missing(c) {
+		c.Failf(raw.E_NOT_FOUND, "no key %q in %q", key, b.name)
+	}
+	return entry
 }
 
 // HasElement reports whether a set has an element.

@@ -56,17 +56,30 @@ func (n *node) guard(free func(*raw.Call), after func()) *guard {
 	return g
 }
 
-func (g *guard) do(fn func(*raw.Call)) error {
+// lock takes both locks, which unlock must release. It returns nil if the handle is closed.
+func (g *guard) lock() *raw.Call {
 	g.mu.Lock()
-	defer g.mu.Unlock()
 	g.node.mu.RLock()
-	defer g.node.mu.RUnlock()
 	if g.closed || g.node.handle == 0 {
-		return ErrClosed
+		return nil
 	}
 	g.call.Reset()
-	fn(&g.call)
-	return failure(&g.call)
+	return &g.call
+}
+
+func (g *guard) unlock() {
+	g.node.mu.RUnlock()
+	g.mu.Unlock()
+}
+
+func (g *guard) do(fn func(*raw.Call)) error {
+	c := g.lock()
+	defer g.unlock()
+	if c == nil {
+		return ErrClosed
+	}
+	fn(c)
+	return failure(c)
 }
 
 // end makes the last call, which must free the handle.

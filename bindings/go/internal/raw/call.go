@@ -27,6 +27,14 @@ meshsync_status meshsync_go_secret(void *user, int32_t purpose, uint8_t *out, si
     *len = secret->len;
     return MESHSYNC_OK;
 }
+
+static meshsync_status meshsync_go_get_key(uintptr_t snapshot, char *collection, _GoString_ key,
+                                           uintptr_t entry, char *error)
+{
+    const meshsync_bytes part = {(const uint8_t *)_GoStringPtr(key), _GoStringLen(key)};
+    return meshsync_get((meshsync_snapshot *)snapshot, collection, &(meshsync_path){&part, 1},
+                        (meshsync_entry *)entry, (meshsync_error *)error);
+}
 */
 import "C"
 
@@ -153,6 +161,17 @@ func (c *Call) OrNull(text string) *byte {
 	return c.CString(text)
 }
 
+// GetKey is Get for a path of one part. C builds the path on its stack, so the name and the key may
+// stay in Go memory, and cgo has no pointers to check.
+func (c *Call) GetKey(snapshot Snapshot, collection *byte, key string) *Entry {
+	entry := c.alloc(int(unsafe.Sizeof(Entry{})))
+	if c.OK() {
+		c.check(int32(C.meshsync_go_get_key(C.uintptr_t(snapshot), (*C.char)(unsafe.Pointer(collection)),
+			key, C.uintptr_t(uintptr(entry)), (*C.char)(unsafe.Pointer(&c.failure)))))
+	}
+	return (*Entry)(entry)
+}
+
 // GoString copies a zero-terminated text, which may be NULL.
 func GoString(text *byte) string { return C.GoString((*C.char)(unsafe.Pointer(text))) }
 
@@ -165,6 +184,23 @@ func (b Bytes) Clone() []byte {
 	copied := make([]byte, len(borrowed))
 	copy(copied, borrowed)
 	return copied
+}
+
+// Boxed is any(b.Clone()) with one allocation instead of two. The slice's header, to which the
+// interface points, precedes the bytes. The collector does not scan the header, which is harmless:
+// it never changes, and points only into its own allocation.
+func (b Bytes) Boxed() any {
+	if b.Len == 0 {
+		return []byte{}
+	}
+	const headerBytes = int(unsafe.Sizeof([]byte{}))
+	block := make([]byte, headerBytes+b.Len)
+	copy(block[headerBytes:], b.Borrow())
+	header := (*[]byte)(unsafe.Pointer(&block[0]))
+	*header = block[headerBytes:]
+	var boxed any = []byte(nil) // Only a nil slice is boxed without an allocation.
+	(*[2]unsafe.Pointer)(unsafe.Pointer(&boxed))[1] = unsafe.Pointer(header)
+	return boxed
 }
 
 // String copies the bytes to Go memory.
