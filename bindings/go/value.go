@@ -131,7 +131,7 @@ func copyValue(c *raw.Call, v *raw.Value) any {
 	case raw.VALUE_STRING:
 		return v.Bytes.String()
 	case raw.VALUE_BYTES:
-		return v.Bytes.Boxed()
+		return v.Bytes.Clone()
 	case raw.VALUE_JSON:
 		return json.RawMessage(v.Bytes.Clone())
 	case raw.VALUE_MSGPACK:

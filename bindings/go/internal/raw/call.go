@@ -186,22 +186,5 @@ func (b Bytes) Clone() []byte {
 	return copied
 }
 
-// Boxed is any(b.Clone()) with one allocation instead of two. The slice's header, to which the
-// interface points, precedes the bytes. The collector does not scan the header, which is harmless:
-// it never changes, and points only into its own allocation.
-func (b Bytes) Boxed() any {
-	if b.Len == 0 {
-		return []byte{}
-	}
-	const headerBytes = int(unsafe.Sizeof([]byte{}))
-	block := make([]byte, headerBytes+b.Len)
-	copy(block[headerBytes:], b.Borrow())
-	header := (*[]byte)(unsafe.Pointer(&block[0]))
-	*header = block[headerBytes:]
-	var boxed any = []byte(nil) // Only a nil slice is boxed without an allocation.
-	(*[2]unsafe.Pointer)(unsafe.Pointer(&boxed))[1] = unsafe.Pointer(header)
-	return boxed
-}
-
 // String copies the bytes to Go memory.
 func (b Bytes) String() string { return string(b.Borrow()) }
