@@ -117,3 +117,19 @@ func TestAbandonedHandlesAreFreed(t *testing.T) {
 	}
 	fails(t, errOf(get(space, "a")), ErrNotFound)
 }
+
+func TestReadsAllocateOnlyTheirResult(t *testing.T) {
+	space, buffer := lab(newNode(t)), make([]byte, 100)
+	must(put(space, "a", buffer))
+	tx := must(space.Begin(ctx, false))
+	notes := tx.Collection("notes")
+	equal(t, testing.AllocsPerRun(100, func() { must(notes.Get("a")) }), 2.0) // Bytes and interface.
+	equal(t, testing.AllocsPerRun(100, func() { must(notes.AppendBytes(buffer[:0], "a")) }), 0.0)
+	truncated := tx.Collection("notes\x00more")
+	for range 2 {
+		fails(t, errOf(truncated.Get("a")), ErrInvalid)
+	}
+	check(tx.Rollback())
+	fails(t, errOf(notes.Get("a")), ErrClosed)
+	fails(t, errOf(notes.AppendBytes(nil, "a")), ErrClosed)
+}

@@ -27,6 +27,14 @@ meshsync_status meshsync_go_secret(void *user, int32_t purpose, uint8_t *out, si
     *len = secret->len;
     return MESHSYNC_OK;
 }
+
+static meshsync_status meshsync_go_get_key(uintptr_t snapshot, char *collection, _GoString_ key,
+                                           uintptr_t entry, char *error)
+{
+    const meshsync_bytes part = {(const uint8_t *)_GoStringPtr(key), _GoStringLen(key)};
+    return meshsync_get((meshsync_snapshot *)snapshot, collection, &(meshsync_path){&part, 1},
+                        (meshsync_entry *)entry, (meshsync_error *)error);
+}
 */
 import "C"
 
@@ -151,6 +159,17 @@ func (c *Call) OrNull(text string) *byte {
 		return nil
 	}
 	return c.CString(text)
+}
+
+// GetKey is Get for a path of one part. C builds the path on its stack, so the name and the key may
+// stay in Go memory, and cgo has no pointers to check.
+func (c *Call) GetKey(snapshot Snapshot, collection *byte, key string) *Entry {
+	entry := c.alloc(int(unsafe.Sizeof(Entry{})))
+	if c.OK() {
+		c.check(int32(C.meshsync_go_get_key(C.uintptr_t(snapshot), (*C.char)(unsafe.Pointer(collection)),
+			key, C.uintptr_t(uintptr(entry)), (*C.char)(unsafe.Pointer(&c.failure)))))
+	}
+	return (*Entry)(entry)
 }
 
 // GoString copies a zero-terminated text, which may be NULL.
