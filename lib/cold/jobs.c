@@ -241,8 +241,10 @@ struct msy_cold_discard **msy_cold_discard_find(struct msy_cold *cold, const cha
 void msy_cold_discard_free(struct msy_cold *cold, struct msy_cold_discard **link)
 {
     struct msy_cold_discard *discard = *link;
-    *link = discard->next;
-    msy_free(cold->alloc, discard, sizeof *discard + strlen(discard->path) + 1);
+    if (discard != NULL) {
+        *link = discard->next;
+        msy_free(cold->alloc, discard, sizeof *discard + strlen(discard->path) + 1);
+    }
 }
 
 static bool jobs_run_discard(struct msy_cold *cold)

@@ -184,7 +184,7 @@ def test_a_plan_runs_every_test_file(monkeypatch):
     make = Make("make", 1, [])
     jobs = [*plan.check(make), *plan.campaign(make)]
     assert len({job.name for job in jobs}) == len(jobs)
-    jobs += plan.packaging(make)  # These need virtual machines, so only a soak runs them.
+    jobs += [*plan.packaging(make), *plan.clusters(make)]  # Only a soak runs these.
     words = {word.removeprefix("build/").removesuffix(".py") for job in jobs for word in job.argv}
     files = {str(path.with_suffix("")) for root in ("tests", "bindings")
              for pattern in ("test_*", "root_*", "*_with_release.*")
