@@ -15,8 +15,8 @@
 #include "fs/fs.h"
 
 #define COLD_DETACHED                                                                              \
-    "the cold tier is not attached: run the node with it, as meshnode does, and use it as a "      \
-    "client"
+    "the cold tier is not attached: "                                                              \
+    "run the node with it, as meshnode does, and use it as a client"
 
 /* ---- Steps ---- */
 
