@@ -228,6 +228,10 @@ static int dispatch_on_store(struct cli_context *ctx)
     dispatch_warn_of_loss(ctx);
     int code = !ctx->beside && cold_tier_is_needed(ctx) ? cold_tier_attach(ctx) : CLI_EXIT_DONE;
     code = code == CLI_EXIT_DONE ? cli_run(ctx) : code;
+    meshsync_error cause = {.status = MESHSYNC_OK};
+    if (code != CLI_EXIT_DONE && cold_tier_is_unready(ctx, &cause) && cause.status != MESHSYNC_OK) {
+        cli_warn(ctx, "the cold tier fails: %s", cause.message); /* No status shows it later. */
+    }
     audit_direct(ctx, code);
     if (ctx->node != NULL && !dispatch_reads(ctx) && code == CLI_EXIT_DONE) {
         letters_erase(ctx); /* A sync or a bundle may have brought an erasure. */

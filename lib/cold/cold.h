@@ -10,7 +10,7 @@
 #include <meshsync/cold.h>
 
 #include "content_store/cold_index.h"
-#include "secure/keyring.h"
+#include "secure/tier_secrets.h"
 
 /* This file in a store's directory names its objects. It outlives the directory of an erased space,
  * under the directory's name and this suffix, until they are deleted. */
@@ -32,7 +32,7 @@ struct msy_cold_options {
     struct msy_cstore *store;
     const char *directory; /* Of the store. */
     meshsync_bytes id;     /* Of the space. */
-    const struct msy_keyring *keyring;
+    const struct msy_tier_secrets *secrets;
     /* Gets the current version of the space, on a thread of this module. */
     meshsync_status (*version)(void *user, meshsync_token *version);
     void *user;
@@ -40,6 +40,9 @@ struct msy_cold_options {
 /* Borrows the store. Cancels the discarding of the space's earlier objects. */
 meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_options *options,
                                    struct msy_cold_space **space);
+/* Makes sure that the file with the names of the objects exists. Waits for the storage if that
+ * has yet to tell the key. */
+void msy_cold_space_name_objects(struct msy_cold_space *space);
 /* Waits for the space's running jobs. Later reads fail. Both accept NULL. */
 void msy_cold_space_stop(struct msy_cold_space *space);
 void msy_cold_space_free(struct msy_cold_space *space);

@@ -3,9 +3,12 @@
  * has had, so any backup of the node leads to it. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
 
 #include "cold/tier.h"
 #include "fs/fs.h"
+#include "secure/crypto.h"
 
 #define KEYS_ROW "k"
 enum { KEYS_WRAPPED_BYTES = MSY_AEAD_KEY_BYTES + MSY_AEAD_EXTRA_BYTES };
@@ -20,19 +23,19 @@ static void keys_use(struct msy_cold_keys *keys, const uint8_t *key)
 meshsync_status msy_cold_keys_new(struct msy_cold_space *space,
                                   const struct msy_cold_options *options)
 {
-    const struct msy_keyring *ring = options->keyring;
+    const struct msy_tier_secrets *secrets = options->secrets;
     struct msy_cold_keys *keys = space->keys = msy_guarded_new(sizeof *keys);
     struct msy_buf row;
     if (keys == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    keys->wraps_count = 1u + ring->keys.previous_count;
+    keys->wraps_count = secrets->count;
     for (uint32_t i = 0; i < keys->wraps_count; i++) {
-        const uint8_t *seed = i == 0 ? ring->keys.seed : ring->keys.previous[i - 1];
-        msy_derive_key(keys->wraps[i].id, seed, "meshsync cold key name", options->id);
-        msy_derive_key(keys->wraps[i].key, seed, "meshsync cold key wrap", options->id);
+        const uint8_t *secret = secrets->newest_first[i];
+        msy_derive_key(keys->wraps[i].id, secret, "meshsync cold key name", options->id);
+        msy_derive_key(keys->wraps[i].key, secret, "meshsync cold key wrap", options->id);
     }
-    msy_derive_key(keys->initial, ring->keys.seed, "meshsync cold key", options->id);
+    msy_derive_key(keys->initial, secrets->newest_first[0], "meshsync cold key", options->id);
     msy_buf_init(&row, space->alloc, MSY_AEAD_KEY_BYTES);
     const meshsync_status status = msy_cstore_row_get(space->store, msy_key_name(KEYS_ROW), &row);
     keys_use(keys, row.len == MSY_AEAD_KEY_BYTES ? row.data : keys->initial);
@@ -92,7 +95,7 @@ static meshsync_status keys_save_names(const struct msy_cold_space *space, meshs
 {
     const struct msy_cold_keys *keys = space->keys;
     const char *directory = (const char *)space->directory.data;
-    uint8_t bytes[MSY_AEAD_KEY_BYTES + (1 + MSY_KEYRING_PREVIOUS_MAX) * MSY_COLD_ID_BYTES];
+    uint8_t bytes[MSY_AEAD_KEY_BYTES + MSY_TIER_SECRETS_MAX * MSY_COLD_ID_BYTES];
     size_t len = sizeof keys->names;
     memcpy(bytes, keys->names, len);
     for (uint32_t i = 0; i < keys->wraps_count; i++, len += MSY_COLD_ID_BYTES) {
@@ -115,6 +118,27 @@ static meshsync_status keys_save_names(const struct msy_cold_space *space, meshs
                        : msy_fs_fail(directory, result, "cannot set up the cold tier", error);
 }
 
+void msy_cold_space_name_objects(struct msy_cold_space *space)
+{
+    struct msy_cold *cold = space->cold;
+    char path[MSY_COLD_PATH_BYTES + sizeof MSY_COLD_NAMES_FILE];
+    (void)snprintf(path, sizeof path, "%s/" MSY_COLD_NAMES_FILE, (char *)space->directory.data);
+    if (access(path, F_OK) == 0) {
+        return;
+    }
+    msy_cold_lock(cold);
+    while (!space->is_named && !space->is_stopped &&
+           (space->is_scanning || !space->has_scan_failed)) {
+        const struct timespec until = msy_clock_timespec(msy_clock_mono_ms() + MSY_COLD_WAIT_MS);
+        (void)pthread_cond_timedwait(&cold->has_ended, &cold->lock, &until);
+    }
+    /* The presumed key is right unless the device key was rotated. The lock holds scans back. */
+    if (!space->is_named && !space->is_scanning) {
+        (void)keys_save_names(space, NULL);
+    }
+    msy_cold_unlock(cold);
+}
+
 meshsync_status msy_cold_keys_save(struct msy_cold_space *space, bool is_wrapped,
                                    meshsync_error *error)
 {
@@ -123,6 +147,7 @@ meshsync_status msy_cold_keys_save(struct msy_cold_space *space, bool is_wrapped
     uint8_t wrapped[KEYS_WRAPPED_BYTES];
     char name[MSY_COLD_NAME_BYTES];
     meshsync_status status = keys_save_names(space, error);
+    space->is_named = status == MESHSYNC_OK;
     status = status == MESHSYNC_OK ? msy_cstore_row_put(space->store, msy_key_name(KEYS_ROW), key)
                                    : status;
     if (status != MESHSYNC_OK || is_wrapped) {

@@ -118,7 +118,7 @@ static meshsync_status discard_objects(struct msy_cold *cold, struct msy_cold_di
 meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_discard *discard,
                                      meshsync_error *error)
 {
-    uint8_t bytes[MSY_AEAD_KEY_BYTES + (1 + MSY_KEYRING_PREVIOUS_MAX) * MSY_COLD_ID_BYTES];
+    uint8_t bytes[MSY_AEAD_KEY_BYTES + MSY_TIER_SECRETS_MAX * MSY_COLD_ID_BYTES];
     char name[MSY_COLD_NAME_BYTES];
     size_t len = 0;
     const int fd = open(discard->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);

@@ -15,8 +15,7 @@ enum {
     TIER_OBJECT_BYTES = 16 << 20,
     TIER_OBJECT_BYTES_MIN = 256 << 10,
     TIER_FETCHES_MAX = 256,
-    TIER_FINISHED_MAX = 65536,
-    TIER_PATH_BYTES = 2048
+    TIER_FINISHED_MAX = 65536
 };
 
 /* A node with a memory limit gives a part of it to each use. */
@@ -129,7 +128,7 @@ void msy_cold_free(struct msy_cold *cold)
 /* A space that was joined again has the same objects' names, so its old objects are adopted. */
 static meshsync_status tier_keep_objects(struct msy_cold *cold, const char *directory)
 {
-    char path[TIER_PATH_BYTES];
+    char path[MSY_COLD_PATH_BYTES];
     (void)snprintf(path, sizeof path, "%s" MSY_COLD_DISCARD_SUFFIX, directory);
     msy_cold_lock(cold);
     struct msy_cold_discard **link = msy_cold_discard_find(cold, path);
@@ -157,7 +156,7 @@ meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_
     space->version = options->version;
     space->user = options->user;
     space->wants_scan = space->is_flushing = true;
-    msy_buf_init(&space->directory, alloc, TIER_PATH_BYTES - sizeof MSY_COLD_DISCARD_SUFFIX);
+    msy_buf_init(&space->directory, alloc, MSY_COLD_PATH_BYTES - sizeof MSY_COLD_DISCARD_SUFFIX);
     msy_buf_init(&space->finished, alloc, TIER_FINISHED_MAX * sizeof(struct msy_cold_finished));
     msy_buf_init(&space->fetches, alloc, TIER_FETCHES_MAX * sizeof(struct msy_content_root));
     msy_buf_init(&space->items, alloc, SIZE_MAX / 2);

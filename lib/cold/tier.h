@@ -17,7 +17,8 @@ enum {
     MSY_COLD_LOAD_THREADS = 4,
     MSY_COLD_SLOTS = 256,
     MSY_COLD_STREAMS = 16,
-    MSY_COLD_WAIT_MS = 100
+    MSY_COLD_WAIT_MS = 100,
+    MSY_COLD_PATH_BYTES = 2048
 };
 
 /* The kinds of work that fail, and are retried, independently. */
@@ -40,7 +41,7 @@ struct msy_cold_keys {
     uint32_t wraps_count;                /* The current device key is first. */
     struct msy_cold_wrap {
         uint8_t id[MSY_AEAD_KEY_BYTES], key[MSY_AEAD_KEY_BYTES];
-    } wraps[1 + MSY_KEYRING_PREVIOUS_MAX];
+    } wraps[MSY_TIER_SECRETS_MAX];
 };
 
 /* An object that a scan must adopt or check. */
@@ -63,7 +64,8 @@ struct msy_cold_space {
     struct msy_buf directory;   /* Zero-terminated. */
     struct msy_cold_keys *keys; /* They change only while the store has no objects. */
     _Atomic bool is_stopped;
-    uint32_t running; /* Jobs and loads. */
+    _Atomic bool is_named; /* The file with the names is up to date. */
+    uint32_t running;      /* Jobs and loads. */
     struct msy_cold_failure failures[MSY_COLD_WORKS];
     struct msy_cold_state state;
     struct msy_cold_news news;

@@ -133,15 +133,24 @@ static void extents_drop_all(struct msy_cstore *store, const struct msy_content_
     }
 }
 
-/* Finds the first gap at or after `offset`. Storing it keeps this linear over a large upload. */
-static void extents_cover(struct msy_cstore *store, struct msy_cs_record *record, uint64_t offset)
+static uint64_t extents_gap(struct msy_cstore *store, const struct msy_content_root *root,
+                            uint64_t offset)
 {
-    const struct msy_content_root *root = &record->root;
     struct msy_cstore_extent extent;
-    struct msy_cs_key key;
     while (offset < root->size && msy_cs_extent_at(store, root, offset, &extent)) {
         offset = extent.range.end;
     }
+    return offset;
+}
+
+/* Storing the first gap keeps a large upload linear. It is only a hint: a cold content may lose its
+ * local bytes, so all its extents are checked first. */
+static void extents_cover(struct msy_cstore *store, struct msy_cs_record *record, uint64_t prefix)
+{
+    const struct msy_content_root *root = &record->root;
+    struct msy_cs_key key;
+    uint64_t offset = extents_gap(store, root, prefix);
+    offset = offset >= root->size && prefix > 0 ? extents_gap(store, root, 0) : offset;
     msy_cs_key_content(&key, root, MSY_CS_COLD_PREFIX);
     if (offset < root->size) {
         msy_cs_put_numbers(store, msy_cs_bytes(&key), &offset, sizeof offset);

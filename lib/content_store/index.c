@@ -302,7 +302,9 @@ bool msy_cs_next(struct msy_cstore *store, meshsync_bytes prefix, struct msy_sto
 
 static struct msy_cs_slot *index_record_slot(struct msy_cstore *store, meshsync_bytes key)
 {
-    return key.len == MSY_CS_ROOT_BYTES + 2 && msy_cs_ok(store) ? msy_cs_slot(store, key) : NULL;
+    const bool is_record =
+        key.len == MSY_CS_ROOT_BYTES + 2 && key.data[key.len - 1] == MSY_CS_RECORD;
+    return is_record && msy_cs_ok(store) ? msy_cs_slot(store, key) : NULL;
 }
 
 /* Caches a row if it is a record. `value` is empty if it does not exist. */

@@ -509,7 +509,8 @@ static meshsync_status read_verify(struct msy_cstore_reader *reader, struct msy_
         if (status != MESHSYNC_OK && (status != MESHSYNC_E_NOT_FOUND || span->count == 0)) {
             return status;
         }
-        if (status != MESHSYNC_OK && damaged == span->damaged_bytes) { /* A user's file changed. */
+        /* A user's file has changed, which loses nothing that a cold tier has. */
+        if (status != MESHSYNC_OK && damaged == span->damaged_bytes && !span->has_extents) {
             span->damaged_bytes += span->len;
         }
         range.first =

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The public functions for bundles. lib/node writes and applies the changes, and calls back here
  * for the contents. */
+#include <meshsync/cold.h>
+
 #include "archive/bundle_crypt.h"
 #include "files/archive_select.h"
 #include "files/spaces.h"
@@ -241,6 +243,21 @@ static meshsync_status bundle_get_contents(struct msy_files_archive *archive, me
                                            : status;
 }
 
+/* A file that is too large for the disk is complete only once a cold tier has its end. */
+static meshsync_status bundle_count_missing(struct msy_files_archive *archive,
+                                            meshsync_space *space)
+{
+    struct msy_files_archive_counts *counts = &archive->counts;
+    meshsync_status status = msy_files_archive_index(archive, space, &counts->missing);
+    const uint64_t missing = counts->missing;
+    if (status == MESHSYNC_OK && missing > 0 &&
+        meshsync_cold_flush((meshsync_space *)space->handle, NULL, NULL) == MESHSYNC_OK) {
+        status = msy_files_archive_index(archive, space, &counts->missing);
+        counts->files += missing - msy_files_min(missing, counts->missing);
+    }
+    return status;
+}
+
 static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, meshsync_space *space)
 {
     struct msy_files_archive *archive = user;
@@ -253,9 +270,7 @@ static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, mes
         msy_files_archive_seek(archive, &bundle->file, bundle->info.bytes);
         status = bundle_get_contents(archive, space);
         bundle->info.bytes = archive->frames.at;
-        status = status == MESHSYNC_OK && has_files
-                     ? msy_files_archive_index(archive, space, &archive->counts.missing)
-                     : status;
+        status = status == MESHSYNC_OK && has_files ? bundle_count_missing(archive, space) : status;
     }
     if (status == MESHSYNC_OK && has_files) { /* Folders install the files, also while offline. */
         status = msy_files_hooks.commit_folders(space, error);

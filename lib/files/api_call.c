@@ -265,6 +265,12 @@ static const char *call_stall_reason(const struct msy_content_call *call, int32_
                    ? cold->error.message
                    : msy_content_stall_text(stall);
     }
+    if ((stall == MESHSYNC_STALL_OFFLINE || stall == MESHSYNC_STALL_NO_PEER) &&
+        msy_content_cold_status(call->space, cold, NULL) == MESHSYNC_OK &&
+        cold->damaged_count > 0) {
+        return "no peer is connected, and objects of the cold tier are missing or damaged: restore "
+               "them, or connect a peer that has the file";
+    }
     const meshsync_access_question question = {
         .size = sizeof question, .device = call->space->node->id, .action = MESHSYNC_ACTION_READ};
     meshsync_access own = {.size = sizeof own};

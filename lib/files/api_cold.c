@@ -61,6 +61,20 @@ static meshsync_status attach_tier(struct msy_files *files, const meshsync_cold_
     return MESHSYNC_OK;
 }
 
+/* The tier may have objects of a space whose local files are lost. */
+static void attach_open_spaces(meshsync_node *node)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; msy_spaces_at(node, i, &space, NULL) == MESHSYNC_OK; i++) {
+        struct msy_files_space *own = NULL;
+        meshsync_error error = {.status = MESHSYNC_OK};
+        if (msy_files_acquire(space, true, &own, &error) != MESHSYNC_OK) {
+            msy_files_notice(node, space->number, error.status, error.message);
+        }
+        msy_files_release(own);
+    }
+}
+
 meshsync_status meshsync_cold_attach(meshsync_node *node, const meshsync_cold_tier *tier,
                                      meshsync_error *error)
 {
@@ -87,6 +101,9 @@ meshsync_status meshsync_cold_attach(meshsync_node *node, const meshsync_cold_ti
     msy_files_take_turn(node->files);
     status = attach_tier(node->files, &full, error);
     msy_files_end_turn(node->files);
+    if (status == MESHSYNC_OK) {
+        attach_open_spaces(node);
+    }
     msy_progress_leave(&node->progress);
     return status;
 }

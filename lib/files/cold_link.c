@@ -12,6 +12,7 @@
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/relayed.h"
+#include "files/spaces.h"
 #include "fs/fs.h"
 
 #define COLD_DETACHED                                                                              \
@@ -213,6 +214,15 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
 }
 
 /* ---- Erased spaces ---- */
+
+void msy_cold_link_leaving(meshsync_space *space)
+{
+    struct msy_files_space *own = NULL;
+    if (msy_files_acquire(space, false, &own, NULL) == MESHSYNC_OK && own->cold != NULL) {
+        msy_cold_space_name_objects(own->cold);
+    }
+    msy_files_release(own);
+}
 
 meshsync_status msy_cold_link_discard(const meshsync_node *node, const char *directory,
                                       meshsync_error *error)

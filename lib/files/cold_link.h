@@ -17,6 +17,8 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
                                      const struct msy_files_request *request,
                                      struct msy_files_state *state, meshsync_error *error);
 
+/* Learns the names of the objects of a space that is about to be erased. Needs no turn. */
+void msy_cold_link_leaving(meshsync_space *space);
 /* Before the directory of an erased space is deleted, keeps the file that names its objects, and
  * starts to delete them. Needs no turn. */
 meshsync_status msy_cold_link_discard(const meshsync_node *node, const char *directory,

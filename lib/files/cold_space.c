@@ -5,6 +5,7 @@
 #include <meshsync/sync.h>
 
 #include "files/fetch_queue.h"
+#include "node/key_rotation.h"
 
 enum { COLD_READ_BYTES_MAX = 4 << 20 }; /* More than any read of the store. */
 
@@ -18,6 +19,8 @@ meshsync_status msy_cold_space_open(struct msy_files_space *own)
 {
     char directory[MSY_FILES_PATH_BYTES_MAX];
     struct msy_cold_space *cold = NULL;
+    struct msy_store_txn *txn = NULL;
+    struct msy_tier_secrets secrets;
     if (own->files->cold == NULL || own->cold != NULL) {
         return MESHSYNC_OK;
     }
@@ -25,10 +28,14 @@ meshsync_status msy_cold_space_open(struct msy_files_space *own)
     const struct msy_cold_options options = {.store = own->store,
                                              .directory = directory,
                                              .id = {own->space->id, sizeof own->space->id},
-                                             .keyring = own->files->node->keyring,
+                                             .secrets = &secrets,
                                              .version = cold_version,
                                              .user = own};
-    const meshsync_status status = msy_cold_space_new(own->files->cold, &options, &cold);
+    meshsync_status status = msy_store_begin(own->files->node->store, MSY_TXN_READ, &txn);
+    status = status == MESHSYNC_OK ? msy_key_tier_secrets(own->files->node, txn, &secrets) : status;
+    msy_store_abort(txn);
+    status = status == MESHSYNC_OK ? msy_cold_space_new(own->files->cold, &options, &cold) : status;
+    msy_wipe(&secrets, sizeof secrets);
     own->cold = cold;
     return status;
 }

@@ -304,6 +304,9 @@ static void files_leaving(meshsync_space *space)
     if (path[0] == '\0' || space->node->read_only || !msy_files_space_exists(space)) {
         return;
     }
+    if (space->node->files->cold != NULL) {
+        msy_cold_link_leaving(space);
+    }
     /* Failure is ignored, because erasing a space is a way to free a full disk. */
     const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     if (fd >= 0) {

@@ -323,7 +323,9 @@ static meshsync_status leases_await(struct msy_files_space *own, const struct ms
     }
     msy_leases_explain(own, root->id, state);
     struct lease *lease = leases_find(own->leases, root, &at);
-    if (lease != NULL && msy_files_is_full(lease->failure)) {
+    /* A cold content has no lease while the queue copies it back for a pin. */
+    if (lease != NULL ? msy_files_is_full(lease->failure)
+                      : own->cold != NULL && msy_files_is_full(msy_fetch_queue_failure(own))) {
         state->stall = MESHSYNC_STALL_NO_SPACE;
     } else if (lease != NULL && lease->failure != MESHSYNC_OK) {
         status = lease->failure;

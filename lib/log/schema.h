@@ -35,6 +35,7 @@ enum {
 #define MSY_META_LSN "lsn"                         /* be64: the last LSN assigned */
 #define MSY_META_SPACE_NEXT "space-next"           /* be64 */
 #define MSY_META_COLLECTION_NEXT "collection-next" /* be64 */
+#define MSY_META_TIER_SECRETS "tier-secrets"       /* See secure/tier_secrets.h. */
 #define MSY_META_SUCCESSION "succession"           /* The earlier keys: see secure/succession.h. */
 #define MSY_META_IDENTITY "identity" /* Public key of the device that owns the store. */
 #define MSY_META_REMOVED                                                                           \

@@ -71,6 +71,31 @@ static meshsync_status key_put_identity(const meshsync_node *node, struct msy_st
                : status;
 }
 
+meshsync_status msy_key_tier_secrets(const meshsync_node *node, struct msy_store_txn *txn,
+                                     struct msy_tier_secrets *secrets)
+{
+    meshsync_bytes row;
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_TIER_SECRETS), &row);
+    msy_tier_secrets_read(secrets, node->keyring->keys.seed,
+                          status == MESHSYNC_OK ? row : msy_bytes(NULL, 0));
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_status key_put_tier_secrets(const meshsync_node *node, struct msy_store_txn *txn)
+{
+    struct msy_tier_secrets secrets;
+    uint8_t row[MSY_TIER_ROW_BYTES_MAX];
+    meshsync_status status = msy_key_tier_secrets(node, txn, &secrets);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_TIER_SECRETS),
+                               msy_tier_secrets_write(&secrets, node->keyring->keys.pending, row),
+                               MSY_PUT_ANY);
+    }
+    msy_wipe(&secrets, sizeof secrets);
+    return status;
+}
+
 /* Hands the store to the pending key. The node can only be closed afterwards. */
 static meshsync_status key_switch(meshsync_node *node, meshsync_error *error)
 {
@@ -79,6 +104,7 @@ static meshsync_status key_switch(meshsync_node *node, meshsync_error *error)
     msy_writer_join(&node->writer);
     meshsync_status status = msy_store_begin(node->store, MSY_TXN_WRITE, &txn);
     status = status == MESHSYNC_OK ? key_put_identity(node, txn) : status;
+    status = status == MESHSYNC_OK ? key_put_tier_secrets(node, txn) : status;
     status = status == MESHSYNC_OK ? key_end_epochs(txn) : status;
     if (status == MESHSYNC_OK) {
         status = msy_store_commit(txn);

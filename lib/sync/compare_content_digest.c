@@ -179,6 +179,9 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
             memcmp(compare->content_sent, ours[1], sizeof ours[1]) != 0) {
             /* The peer has only our digest from before a repair. */
             memset(compare->digest_sent, 0, sizeof compare->digest_sent);
+        }
+        /* Nothing else sets the timer if the peer admitted us after its last change. */
+        if (memcmp(compare->digest_sent, ours[0], sizeof ours[0]) != 0) {
             msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
         }
     }

@@ -43,9 +43,10 @@ static int prepare_process(void)
         driver_fail(DRIVER_FATAL, "meshnode-s3 is started by meshnode; give that an s3:// URL");
     }
     close_inherited();
-    /* A terminal's signals are meant for meshnode, whose end then ends this process. */
+    /* Signals to the process group are meant for meshnode, whose end then ends this process. */
     (void)signal(SIGINT, SIG_IGN);
     (void)signal(SIGHUP, SIG_IGN);
+    (void)signal(SIGTERM, SIG_IGN);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)signal(SIGCHLD, SIG_DFL);
     (void)signal(SIGALRM, SIG_DFL);

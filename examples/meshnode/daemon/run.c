@@ -13,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "bucket/bucket.h"
 #include "commands.h"
 #include "commands/rotation.h"
 #include "config/reload.h"
@@ -338,6 +339,10 @@ static int run_with_guest(struct cli_context *ctx, meshsync_queue *queue, const 
     }
     code = run_until_signal(ctx, queue, signals);
     ctx->daemon->is_serving = false;
+    if (ctx->bucket != NULL) {
+        bucket_cancel(
+            ctx->bucket); /* The node waits for commands, which may wait for the bucket. */
+    }
     /* A second signal terminates the process immediately. */
     (void)pthread_sigmask(SIG_UNBLOCK, signals, NULL);
     const int guest_code = guest != NULL ? guest->stop(guest) : CLI_EXIT_DONE;

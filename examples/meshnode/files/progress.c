@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "commit.h"
+#include "tier/setup.h"
 #include "values/values.h"
 
 enum { PROGRESS_QUIET_MS = 500, PROGRESS_REDRAW_MS = 200, PROGRESS_LINE_MS = 1000 };
@@ -124,7 +125,6 @@ bool progress_report(struct progress *progress, const meshsync_content_progress 
     struct cli_context *ctx = progress->ctx;
     const bool redraws = ctx->io.err_is_tty && !ctx->json;
     const uint64_t now_ms = monotonic_ms();
-    progress->stall = now->stall;
     if (now_ms < progress->due_ms || !(redraws || cli_given(&ctx->args, CLI_OPT_VERBOSE))) {
         return io_alive(&ctx->io);
     }
@@ -159,8 +159,8 @@ int progress_end(struct progress *progress, meshsync_status status, const meshsy
     if (status == MESHSYNC_E_CANCELLED) {
         return cli_fail(ctx, status, "the node is stopping; start it and repeat the command");
     }
-    if (!ctx->running && progress->stall != MESHSYNC_STALL_COLD_TIER &&
-        (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_READ_ONLY)) {
+    if (!ctx->running && (status == MESHSYNC_E_TIMEOUT || status == MESHSYNC_E_READ_ONLY) &&
+        !cold_tier_is_unready(ctx, &(meshsync_error){0})) {
         char owner[64];
         return ctx->beside
                    ? cli_fail(ctx, MESHSYNC_E_UNREACHABLE,

@@ -17,7 +17,6 @@ struct progress {
     uint64_t begin_ms;
     uint64_t deadline_ms; /* From --timeout, or UINT64_MAX. */
     uint64_t due_ms;      /* When to report next. */
-    int32_t stall;        /* enum meshsync_stall, as last reported. */
     bool visible;         /* True if the terminal shows an unfinished line. */
 };
 

@@ -90,6 +90,9 @@ int cold_tier_set(struct cli_context *ctx)
                         meshsync_space_name(user));
     }
     (void)cold_location_read(ctx->dir, old, &(meshsync_error){0}); /* The option replaces it. */
+    if (old[0] == '\0') {
+        (void)cold_location_recall(ctx->node, old, &(meshsync_error){0}); /* After a restore. */
+    }
     if (status == MESHSYNC_E_END) {
         status = cold_location_write(ctx->node, ctx->dir, is_off ? "" : url, &error);
     }
@@ -136,6 +139,21 @@ int cold_tier_attach(struct cli_context *ctx)
         (void)cold_location_write(ctx->node, ctx->dir, url, &(meshsync_error){0});
     }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
+bool cold_tier_is_unready(const struct cli_context *ctx, meshsync_error *cause)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0;
+         ctx->bucket != NULL && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        meshsync_cold_status cold = {.size = sizeof cold};
+        if (meshsync_cold_get_status(space, &cold, NULL) == MESHSYNC_OK &&
+            (cold.state == MESHSYNC_COLD_FAILING || cold.state == MESHSYNC_COLD_STARTING)) {
+            *cause = cold.error;
+            return true;
+        }
+    }
+    return false;
 }
 
 void cold_tier_after_backup(struct cli_context *ctx)

@@ -15,6 +15,8 @@ int cold_tier_set(struct cli_context *ctx);
 bool cold_tier_is_needed(const struct cli_context *ctx);
 /* Attaches the node's tier, if it has one, and sets ctx->bucket. Close that after the node. */
 int cold_tier_attach(struct cli_context *ctx);
+/* Returns true if the tier that this command has attached is starting, or fails with `cause`. */
+bool cold_tier_is_unready(const struct cli_context *ctx, meshsync_error *cause);
 
 /* Tell the user what a backup or a restore of `node` means for its tier. */
 void cold_tier_after_backup(struct cli_context *ctx);

@@ -76,6 +76,36 @@ static void a_file_may_exceed_the_budget(void **state)
     assert_in_range(objects_bytes(), 15 * MIB, 16 * MIB);
 }
 
+/* Many small files make the index use its clusters and its cache of records. */
+static void files_of_mixed_sizes_arrive_whole(void **state)
+{
+    enum { COUNT = 450 };
+    static const size_t sizes[] = {150 * KIB, 300 * KIB, LARGE, 5 * MIB};
+    static meshsync_reference files[COUNT];
+    static size_t lengths[COUNT];
+    uint64_t bytes = 0;
+    char key[16];
+    (void)state;
+    hub_open();
+    site_join(EDGE, HUB, MESHSYNC_WANT_ASK);
+    site_want(EDGE, MESHSYNC_WANT_ASK, 1);
+    site_close(HUB);
+    for (size_t i = 0; i < COUNT; i++) {
+        bytes += lengths[i] = i > 300 && i % 10 == 0 ? sizes[i / 10 % 4] : 3000;
+        (void)snprintf(key, sizeof key, "%zu", i);
+        site_put_random(EDGE, key, i, lengths[i], &files[i]);
+    }
+    hub_open();
+    site_connect(EDGE, HUB);
+    site_settle(EDGE, HUB);
+    hub_freeze();
+    assert_true(hub_status()->bytes == bytes && objects_bytes() > bytes);
+    site_close(EDGE);
+    for (size_t i = 0; i < COUNT; i++) {
+        site_check(HUB, &files[i], i, lengths[i]);
+    }
+}
+
 static void zeros_take_no_room_in_the_tier(void **state)
 {
     const uint64_t size = UINT64_C(1) << 30;
@@ -321,6 +351,20 @@ static void a_pin_brings_a_file_back_to_the_disk(void **state)
     SAYS(MESHSYNC_E_STATE, "not attached", meshsync_cold_flush(sites[HUB].space, &patient, &error));
 }
 
+static void a_pin_beyond_the_budget_is_refused(void **state)
+{
+    (void)state;
+    hub_open();
+    site_join(EDGE, HUB, MESHSYNC_WANT_ASK);
+    site_put_random(EDGE, "a", 1, 6 * MIB, &a);
+    site_settle(EDGE, HUB);
+    hub_freeze();
+    API_OK(meshsync_content_pin(sites[HUB].space, "offline", &a.value, 1, &error));
+    API_FAILS(MESHSYNC_E_DISK_FULL,
+              meshsync_content_fetch(sites[HUB].space, &a.value, 1, &patient, &error));
+    site_check(HUB, &a, 1, 6 * MIB);
+}
+
 static void local_writes_and_bundles_wait_for_uploads(void **state)
 {
     const meshsync_content_options with_files = {.size = sizeof with_files,
@@ -339,8 +383,11 @@ static void local_writes_and_bundles_wait_for_uploads(void **state)
     site_put_random(EDGE, "larger than the budget", 98, 8 * MIB, &b);
     API_OK(meshsync_bundle_create_with(sites[EDGE].space, sites_scratch("bundle"), NULL,
                                        &with_files, NULL, &error));
+    site_close(EDGE);
+    meshsync_bundle_info info = {.size = sizeof info};
     API_OK(
-        meshsync_bundle_apply_with(sites[HUB].node, sites_scratch("bundle"), NULL, NULL, &error));
+        meshsync_bundle_apply_with(sites[HUB].node, sites_scratch("bundle"), NULL, &info, &error));
+    assert_true(info.files_missing == 0 && site_has(HUB, &b));
     hub_freeze();
     site_check(HUB, &a, 99, LARGE);
     site_check(HUB, &b, 98, 8 * MIB);
@@ -402,6 +449,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         COLD_TEST(a_hub_keeps_ten_times_its_budget),
         COLD_TEST(a_file_may_exceed_the_budget),
+        COLD_TEST(files_of_mixed_sizes_arrive_whole),
         COLD_TEST(zeros_take_no_room_in_the_tier),
         COLD_TEST(small_files_share_requests),
         COLD_TEST(an_outage_is_reported_and_retried),
@@ -412,6 +460,7 @@ int main(int argc, char **argv)
         COLD_TEST(erasure_rewrites_shared_objects),
         COLD_TEST(tags_keep_and_cleaning_frees),
         COLD_TEST(a_pin_brings_a_file_back_to_the_disk),
+        COLD_TEST(a_pin_beyond_the_budget_is_refused),
         COLD_TEST(local_writes_and_bundles_wait_for_uploads),
         COLD_TEST(another_member_can_take_the_files_back),
         COLD_TEST(erasing_a_space_deletes_only_its_objects),

@@ -75,6 +75,22 @@ static void a_backup_from_before_the_first_file_suffices(void **state)
     assert_int_equal(hub_verify(), 0);
 }
 
+static void a_hub_that_was_restored_without_its_peer_agrees_with_it(void **state)
+{
+    (void)state;
+    hub_open();
+    back_up();
+    site_join(FOUNDER, HUB, MESHSYNC_WANT_ASK);
+    site_put_random(FOUNDER, "a", 1, SMALL, &a);
+    site_settle(FOUNDER, HUB);
+    API_OK(meshsync_wait_agreed(sites[HUB].space, NULL, 1, API_WAIT_MS, &error));
+    lose_disk();
+    hub_open();
+    site_connect(FOUNDER, HUB);
+    site_bring(FOUNDER, HUB);
+    API_OK(meshsync_wait_agreed(sites[HUB].space, NULL, 1, API_WAIT_MS, &error));
+}
+
 static void an_erasure_during_the_outage_reaches_the_tier(void **state)
 {
     (void)state;
@@ -156,6 +172,56 @@ static void keys_may_be_rotated_before_and_after_a_restore(void **state)
     site_check(HUB, &b, 2, SMALL);
 }
 
+static void rotate_and_discard(void)
+{
+    uint32_t count = 0;
+    rotate();
+    API_OK(meshsync_key_discard(&sites[HUB].options, MESHSYNC_ROTATE_ANYWAY, &count, &error));
+    assert_int_equal(count, 1);
+}
+
+static void keys_may_be_discarded_before_the_tier_knows_the_new_one(void **state)
+{
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    rotate_and_discard();
+    sites[HUB].tier = NULL;
+    hub_open();
+    back_up();
+    lose_disk();
+    rotate_and_discard();
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    site_check(HUB, &a, 1, SMALL);
+}
+
+static void lose_files(void)
+{
+    char directory[API_PATH_BYTES_MAX];
+    api_join(directory, sites[HUB].path, "content");
+    api_remove(directory);
+    hub_open();
+}
+
+static void erasing_reaches_the_tier_after_the_local_files_are_lost(void **state)
+{
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "kept", 1, SMALL, &a);
+    site_put_random(HUB, "secret", 2, LARGE, &b);
+    hub_freeze();
+    site_close(HUB);
+    lose_files();
+    API_OK(site_erase(HUB, "secret", &error));
+    assert_in_range(objects_bytes(), SMALL, 2 * SMALL);
+    rotate_and_discard();
+    lose_files();
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    assert_int_equal(objects_count(), 0);
+}
+
 static void encrypting_the_node_keeps_its_tier(void **state)
 {
     static struct vault_secrets secrets = {.existing = VAULT_FIRST, .next = VAULT_FIRST};
@@ -225,7 +291,7 @@ static void a_backup_with_contents_needs_no_tier(void **state)
     site_check(HUB, &a, 1, LARGE);
 }
 
-/* The archive has a hub, its backup and its objects. Never write it again. */
+/* The archive has a hub that has rotated its key, its backup and its objects. Never write it again. */
 static void the_kept_store_and_objects_open(void **state)
 {
     static uint8_t sparse[MIB + 70 * KIB];
@@ -250,15 +316,19 @@ static void the_kept_store_and_objects_open(void **state)
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {COLD_TEST(a_backup_from_before_the_first_file_suffices),
-                                       COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
-                                       COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
-                                       COLD_TEST(a_lost_index_is_rebuilt),
-                                       COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
-                                       COLD_TEST(encrypting_the_node_keeps_its_tier),
-                                       COLD_TEST(a_wrong_location_changes_nothing),
-                                       COLD_TEST(a_backup_with_contents_needs_no_tier),
-                                       COLD_TEST(the_kept_store_and_objects_open)};
+    const struct CMUnitTest tests[] = {
+        COLD_TEST(a_backup_from_before_the_first_file_suffices),
+        COLD_TEST(a_hub_that_was_restored_without_its_peer_agrees_with_it),
+        COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
+        COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
+        COLD_TEST(a_lost_index_is_rebuilt),
+        COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
+        COLD_TEST(keys_may_be_discarded_before_the_tier_knows_the_new_one),
+        COLD_TEST(erasing_reaches_the_tier_after_the_local_files_are_lost),
+        COLD_TEST(encrypting_the_node_keeps_its_tier),
+        COLD_TEST(a_wrong_location_changes_nothing),
+        COLD_TEST(a_backup_with_contents_needs_no_tier),
+        COLD_TEST(the_kept_store_and_objects_open)};
     if (argc > 1) {
         cmocka_set_test_filter(argv[1]);
     }
