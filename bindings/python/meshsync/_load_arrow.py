@@ -260,15 +260,50 @@ def from_arrow(data: Any, target: Target) -> Source:
     return from_batches(reader.schema, batches, None, target)
 
 
+def _counts(batch: Any) -> Any:
+    """Return the times in a batch of one column as integers, however they are nested."""
+    types, array = require("pyarrow", "a Parquet file").types, batch.column(0)
+    while not types.is_timestamp(array.type):
+        array = array.flatten()[0] if types.is_struct(array.type) else array.flatten()
+    return array.cast("int64")
+
+
+def _int96_unit(in_unit: Callable[[str], Any]) -> str:
+    """Return a unit that holds the INT96 times of a file, which Hive, Impala and Spark write.
+
+    pyarrow silently cuts them in microseconds, and in nanoseconds wraps those outside 1677 to 2262.
+    """
+    compute, fine = require("pyarrow.compute", "a Parquet file"), in_unit("ns")
+    paths = [column.path for column in fine.schema if column.physical_type == "INT96"]
+    if paths and b"org.apache.spark.version" in (fine.metadata.metadata or {}):
+        return "us"  # Spark has no finer times.
+    unfit: dict[str, str] = {}
+    for path in paths:
+        for batches in zip(*(file.iter_batches(columns=[path]) for file in (fine, in_unit("us")))):
+            nanos, micros = map(_counts, batches)
+            if not compute.multiply(micros, 1000).equals(nanos):  # The product wraps alike.
+                unfit["us"] = path
+            # Wrapping never leaves whole microseconds. Those that remain are times before 1970
+            # from pyarrow's own writer, which are right only in nanoseconds.
+            far = nanos.filter(compute.greater(compute.abs(micros), 2**63 // 1000 - 1))
+            if not compute.multiply(compute.divide(far, 1000), 1000).equals(far):
+                unfit["ns"] = path
+    if len(unfit) == 2:
+        raise Invalid(f"column {unfit['ns']!r} has times outside the years 1677 to 2262, which "
+                      f"cannot be read together with the nanoseconds of column {unfit['us']!r}: "
+                      "write the file again with times in microseconds")
+    return "us" if paths and "us" not in unfit else "ns"
+
+
 def open_parquet(file: Any) -> Any:
-    """Open a Parquet file so that reading it takes little memory."""
+    """Open a Parquet file so that reading it takes little memory, and changes no time."""
     parquet = require("pyarrow.parquet", "a Parquet file")
-    opened = parquet.ParquetFile(file, pre_buffer=False, buffer_size=_READ_BYTES)
-    if b"org.apache.spark.version" not in (opened.metadata.metadata or {}):
-        return opened
-    # Spark's times have microseconds. As nanoseconds, those outside 1677 to 2262 would wrap around.
-    return parquet.ParquetFile(file, metadata=opened.metadata, pre_buffer=False,
-                               buffer_size=_READ_BYTES, coerce_int96_timestamp_unit="us")
+    metadata = parquet.read_metadata(file)
+
+    def in_unit(unit: str) -> Any:
+        return parquet.ParquetFile(file, metadata=metadata, pre_buffer=False,
+                                   buffer_size=_READ_BYTES, coerce_int96_timestamp_unit=unit)
+    return in_unit(_int96_unit(in_unit))
 
 
 def parquet_batches(parquet: Any) -> Any:

@@ -18,6 +18,7 @@ from ._places import Place
 
 _DELTALAKE_OLDEST = "1.7"  # It has scan(), which applies deletion vectors and column mappings.
 _SUFFIXES = (".parquet", ".parq", ".pq")
+_WIDTH = re.compile(r"large_|half|u(?=int)|\d+|\[[mun]?s")  # What the types of one kind differ in.
 _SPLIT_VALUE = re.compile(r"=[^/]*/[^/=]*/")  # Dask does not escape a / in a partition's value.
 
 
@@ -42,6 +43,34 @@ def _partitions(names: list[str], target: Target) -> dict[str, Any]:
     return columns
 
 
+def _common_schema(schemas: dict[str, Any]) -> Any:
+    """Combine the schemas of files. A column may differ in width and layout, but not in kind."""
+    pyarrow = require("pyarrow", "a Parquet folder")
+    with suppress(pyarrow.ArrowException):
+        return pyarrow.unify_schemas(list(schemas.values()))
+    fields: dict[str, Any] = {}
+    for path, schema in schemas.items():
+        if len(set(schema.names)) < len(schema.names):
+            raise Invalid(f"{path or 'the file'} has several columns with one name: rename them")
+        for field in schema:
+            if pyarrow.types.is_dictionary(field.type):
+                field = field.with_type(field.type.value_type)
+            known = fields.get(field.name, field)
+            kinds = {_WIDTH.sub("", str(one.type)).replace("double", "float")
+                     for one in (known, field)}
+            merged = None
+            with suppress(pyarrow.ArrowException):
+                merged = pyarrow.unify_schemas(
+                    [pyarrow.schema([one]) for one in (known, field)],
+                    promote_options="permissive" if len(kinds) == 1 else "default")
+            if merged is None:
+                raise Invalid(f"the files cannot be combined: column {field.name!r} is "
+                              f"{field.type} in {path}, but {known.type} in the files before it; "
+                              "load them one by one")
+            fields[field.name] = merged.field(0)
+    return pyarrow.schema(fields.values(), next(iter(schemas.values())).metadata)
+
+
 class ParquetFiles:
     """All Parquet files below a place, as Spark, Dask, DuckDB and pandas write a data set."""
 
@@ -56,18 +85,14 @@ class ParquetFiles:
         if not is_file and (other or not names):
             raise IsADirectoryError(f"{place.url} is a folder that holds {other[:3] or 'nothing'}: "
                                     "pass a file, or a folder that holds only Parquet files")
-        pyarrow = require("pyarrow", "a Parquet folder")
         self._is_unfinished = not is_file and "_temporary" in place.names()
         self._stamps = {name: place.stamp(name) for name in names}
-        schemas, self._total = [], 0
+        schemas, self._total = {}, 0
         for name in names:
             with self._open(name) as file:
-                schemas.append(file.schema_arrow)
+                schemas[name] = file.schema_arrow
                 self._total += file.metadata.num_rows
-        try:
-            self.schema = pyarrow.unify_schemas(schemas)
-        except pyarrow.ArrowException as error:
-            raise Invalid(f"the files cannot be combined: {error}; load them one by one") from None
+        self.schema = _common_schema(schemas)
 
     @contextmanager
     def _open(self, name: str) -> Iterator[Any]:

@@ -115,3 +115,54 @@ def test_a_changed_column_is_checked_against_its_original_type(space, directory)
                    f"{directory.path}/changed.parquet")
     with pytest.raises((ValueError, OverflowError), match="256"):
         results(space).load(f"{directory.path}/changed.parquet")
+
+
+def write_parts(folder, *columns, **options):
+    """Writes one file for each array, as the column x with consecutive ids."""
+    folder.mkdir()
+    for at, column in enumerate(columns):
+        ids = range(100 * at, 100 * at + len(column))
+        pq.write_table(pa.table({"id": ids, "x": column}), folder / f"{at}.parquet", **options)
+    return folder
+
+
+INT96 = {"use_deprecated_int96_timestamps": True, "store_schema": False}
+NEVER, BIRTH = datetime(9999, 12, 31, tzinfo=UTC), datetime(1960, 5, 6, 7, 8, 9, 10, UTC)
+
+
+@pytest.mark.parametrize("files", (
+    [[NEVER, None]], [[datetime(1600, 1, 1, tzinfo=UTC)]], [[BIRTH]], [[[NEVER, None], None]],
+    [[datetime(2024, 1, 1, tzinfo=UTC)], [NEVER]]))
+def test_int96_times_of_any_writer_are_exact(space, tmp_path, files):
+    folder = write_parts(tmp_path / "hive", *files, **INT96)
+    results(space).load(folder if len(files) > 1 else folder / "0.parquet")
+    assert [row["x"] for row in results(space).values()] == sum(files, [])
+
+
+def test_int96_times_keep_their_nanoseconds_or_fail(space, tmp_path):
+    fine = pa.array([1001], pa.timestamp("ns"))
+    results(space).load(write_parts(tmp_path / "fine", fine, [datetime(2024, 1, 1)], **INT96))
+    assert results(space)[0]["x"].astype("i8") == 1001
+    pq.write_table(pa.table({"id": [0], "x": fine, "y": [NEVER]}), tmp_path / "both.pq", **INT96)
+    with pytest.raises(ms.Invalid, match="'y' has times outside.*nanoseconds of column 'x'"):
+        space.table("both").load(tmp_path / "both.pq", key="id")
+
+
+@pytest.mark.parametrize("one, other", (
+    (pa.array([1], "int32"), pa.array([2**40])), (pa.array([255], "uint8"), pa.array([-1], "int8")),
+    (pa.array([0.1], "float32"), pa.array([0.1])),
+    (pa.array(["a"], "large_string"), pa.array(["b"]).dictionary_encode()),
+    (pa.array([NEVER], pa.timestamp("ms", "UTC")), pa.array([BIRTH]))))
+def test_files_may_differ_in_the_width_of_a_column(space, tmp_path, one, other):
+    results(space).load(write_parts(tmp_path / "parts", one, pa.nulls(1), other))
+    assert [row["x"] for row in results(space).values()] == [one[0].as_py(), None, other[0].as_py()]
+
+
+@pytest.mark.parametrize("one, other, text", (
+    ([1], [0.5], "'x' is double in 1.parquet, but int64"), (["a"], [b"a"], "'x' is binary"),
+    ([-1], pa.array([2**63], "uint64"), str(2**63)),
+    ([NEVER], pa.array([1], pa.timestamp("ns", "UTC")), "out of bounds")))
+def test_files_are_not_combined_if_a_value_could_change(space, tmp_path, one, other, text):
+    with pytest.raises(ValueError, match=text):
+        results(space).load(write_parts(tmp_path / "parts", one, other))
+    assert not results(space)
