@@ -6,23 +6,50 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from decimal import Decimal
 from pathlib import PurePosixPath
 from typing import Any
 from urllib.parse import unquote
 
-from ._errors import Conflict, FileNotFound, Invalid
+from ._errors import Conflict, FileNotFound, Invalid, WrongType
 from ._load import Source, Target
 from ._load_arrow import from_arrow, from_batches, open_parquet, parquet_batches
 from ._optional import require, require_release
-from ._places import Place
+from ._places import DELTA_LOG, Place, is_data
+from ._portable import native_type
 
 _DELTALAKE_OLDEST = "1.7"  # It has scan(), which applies deletion vectors and column mappings.
 _SUFFIXES = (".parquet", ".parq", ".pq")
+_MARKERS = {  # Hidden folders which show that the files are not simply the rows of a table.
+    "_temporary": "a Spark job is writing or has failed, so rows may be missing",
+    DELTA_LOG: "files belong to a Delta table, so deleted rows may be included: load the folder "
+               "that holds this log instead",
+    "_spark_metadata": "a Spark stream wrote the files, so uncommitted rows may be included: "
+                       "export the rows with Spark",
+    ".hoodie": "files belong to a Hudi table, so deleted rows may be included: export the rows "
+               "with Hudi"}
 _WIDTH = re.compile(r"large_|half|u(?=int)|\d+|\[[mun]?s")  # What the types of one kind differ in.
+_PARSED = re.compile(r"bool|[iu]\d|f[48]|decimal\(.*\)")
 _SPLIT_VALUE = re.compile(r"=[^/]*/[^/=]*/")  # Dask does not escape a / in a partition's value.
 
 
-def _partitions(names: list[str], target: Target) -> dict[str, Any]:
+def _as_declared(name: str, texts: list[str | None], kind: str) -> Any:
+    """Read partition values such as 01, 2.5 and True as the type of their column."""
+    pyarrow = require("pyarrow", "a Parquet folder")
+    arrow_type, values = native_type(kind), {}
+    for text in filter(None, set(texts)):
+        with suppress(pyarrow.ArrowException, ArithmeticError):
+            typed = pyarrow.array([text]).cast(arrow_type)
+            if kind == "bool" or not Decimal(text).compare(
+                    Decimal(typed.cast("string")[0].as_py())):
+                values[text] = typed[0].as_py()
+        if text not in values:
+            raise WrongType(f"the folder {name}={text} does not fit the type {kind} of its column: "
+                            "rename the folder, or load into a table with another type")
+    return pyarrow.array([values.get(text or "") for text in texts], arrow_type)
+
+
+def _partitions(names: list[str], stored: list[str], target: Target) -> dict[str, Any]:
     """Return the columns that folders such as year=2024 stand for, with one value for each file."""
     pyarrow = require("pyarrow", "a Parquet folder")
     found = [{unquote(name): unquote(text) for name, text in
@@ -40,6 +67,9 @@ def _partitions(names: list[str], target: Target) -> dict[str, Any]:
                 if (typed := columns[name].cast(kind)).cast("string").equals(columns[name]):
                     columns[name] = typed
                     break
+        if (str(columns[name].type) == "string" and name not in target.key and name not in stored
+                and _PARSED.fullmatch(kinds.get(name, ""))):
+            columns[name] = _as_declared(name, texts, kinds[name])
     return columns
 
 
@@ -78,14 +108,18 @@ class ParquetFiles:
         self.place = place
         self.notes: dict[str, str] = {}
         is_file = place.stamp("") is not None
-        names = [""] if is_file else place.data_files()
+        tree = [""] if is_file else place.tree()
+        names = list(filter(is_data, tree))
         other = [PurePosixPath(name).name for name in names if not name.endswith(_SUFFIXES)]
         if not names and place.url.startswith("s3://"):
             raise FileNotFound("there are no files at this URL: check the bucket and the prefix")
         if not is_file and (other or not names):
             raise IsADirectoryError(f"{place.url} is a folder that holds {other[:3] or 'nothing'}: "
                                     "pass a file, or a folder that holds only Parquet files")
-        self._is_unfinished = not is_file and "_temporary" in place.names()
+        self._markers = {folder: f"{place.url}/{path.partition(f'{folder}/')[0]}{folder}"
+                         for path in tree for folder in path.split("/")[:-1] if folder in _MARKERS}
+        if not is_file and (log := place.above(DELTA_LOG)):
+            self._markers[DELTA_LOG] = log
         self._stamps = {name: place.stamp(name) for name in names}
         schemas, self._total = {}, 0
         for name in names:
@@ -115,16 +149,15 @@ class ParquetFiles:
     def source(self, target: Target) -> Source:
         """Return the rows of all files."""
         pyarrow = require("pyarrow", "a Parquet folder")
-        schema, partitions = self.schema, _partitions(list(self._stamps), target)
+        schema, partitions = self.schema, _partitions(list(self._stamps), self.schema.names, target)
         for name, values in partitions.items():
             if name not in schema.names:
                 schema = schema.append(pyarrow.field(name, values.type))
         if split := next(filter(_SPLIT_VALUE.search, self._stamps), None):
             target.warnings.append(f"{split} has a plain folder below a partition, which is "
                                    "ignored: if a value contains /, do not partition by its column")
-        if self._is_unfinished:
-            target.warnings.append("the folder has a _temporary folder, so a Spark job is writing "
-                                   "it or has failed, and rows may be missing")
+        target.warnings.extend(f"{url} shows that {_MARKERS[name]}"
+                               for name, url in self._markers.items())
 
         def batches() -> Iterator[Any]:
             for at, path in enumerate(self._stamps):
@@ -185,9 +218,16 @@ class DeltaVersion:
                 self.schema.field(field.name).metadata or {}) for field in first.schema)
 
         def batches() -> Iterator[Any]:
-            with self._scan() as reader:
-                for batch in reader:
-                    yield self._pyarrow.RecordBatch.from_arrays(batch.columns, schema=schema)
+            try:
+                with self._scan() as reader:
+                    for batch in reader:
+                        yield self._pyarrow.RecordBatch.from_arrays(batch.columns, schema=schema)
+            except self._pyarrow.ArrowInvalid as error:
+                if not re.search("Object at location .* not found", str(error)):
+                    raise
+                raise FileNotFound(
+                    f"a file of version {self._table.version()} is missing, as after VACUUM or an "
+                    "erasure: load a later version, or write the table again") from error
         # Each scan may have another order. The keys of a function and a known total would both
         # match the rows of two passes by position, so this spools the rows or omits the total.
         if target.function is not None:

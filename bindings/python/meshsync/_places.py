@@ -29,9 +29,11 @@ _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://")
 _STAGED = re.compile(r"\.meshsync-[0-9a-f]{32}\.tmp")  # Dask reads even hidden *.parquet files.
 
 
-def _is_data(name: str, is_folder: bool) -> bool:
+def is_data(path: str) -> bool:
     """Return false for markers, checksums and work folders, as Spark does."""
-    return name[0] not in "._" or is_folder and "=" in name
+    *folders, name = path.split("/")
+    return not name.startswith((".", "_")) and all(
+        "=" in folder or not folder.startswith((".", "_")) for folder in folders)
 
 
 class Place(ABC):
@@ -45,8 +47,12 @@ class Place(ABC):
         """List the files and folders directly inside. A missing place has none."""
 
     @abstractmethod
-    def data_files(self) -> list[str]:
-        """List the files at any depth, except the hidden ones."""
+    def tree(self) -> list[str]:
+        """List the files at any depth. A hidden folder may stand for its contents, as "name/"."""
+
+    @abstractmethod
+    def above(self, name: str) -> str | None:
+        """Return the URL of a file or folder with this name in any folder around the place."""
 
     @abstractmethod
     def stamp(self, name: str) -> tuple[int, ...] | None:
@@ -92,16 +98,22 @@ class Directory(Place):
         except FileNotFoundError:
             return []
 
-    def data_files(self) -> list[str]:
+    def tree(self) -> list[str]:
         def fail(error: OSError) -> None:
             raise error
 
         found: list[str] = []
         for parent, folders, names in os.walk(self.url, onerror=fail, followlinks=True):
-            folders[:] = sorted(name for name in folders if _is_data(name, True))
-            found += [os.path.relpath(Path(parent, name), self.url) for name in sorted(names)
-                      if _is_data(name, False)]
+            hidden = [name for name in folders if not is_data(f"{name}/")]
+            folders[:] = sorted(set(folders).difference(hidden))
+            inside = os.path.relpath(parent, self.url)
+            found += [f"{inside}/{name}".removeprefix("./")
+                      for name in sorted([*names, *(f"{name}/" for name in hidden)])]
         return found
+
+    def above(self, name: str) -> str | None:
+        paths = (str(parent / name) for parent in Path(os.path.realpath(self.url)).parents)
+        return next(filter(os.path.exists, paths), None)
 
     def stamp(self, name: str) -> tuple[int, ...] | None:
         if not self._path(name).is_file():
@@ -180,10 +192,16 @@ class Bucket(Place):
     def names(self) -> list[str]:
         return sorted(self._list(False))
 
-    def data_files(self) -> list[str]:
-        return sorted(name for name, info in self._list(True).items() if info.is_file and
-                      _is_data(info.base_name, False) and
-                      all(_is_data(folder, True) for folder in name.split("/")[:-1]))
+    def tree(self) -> list[str]:
+        return sorted(name for name, info in self._list(True).items() if info.is_file)
+
+    def above(self, name: str) -> str | None:
+        for parent in Path(self._root).parents[:-1]:
+            with contextlib.suppress(OSError):  # The credentials may cover only this prefix.
+                if (self._system.get_file_info(f"{parent}/{name}").type !=
+                        self._module.FileType.NotFound):
+                    return f"s3://{parent}/{name}"
+        return None
 
     def stamp(self, name: str) -> tuple[int, ...] | None:
         info = self._system.get_file_info(self._path(name))

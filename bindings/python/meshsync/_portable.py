@@ -48,6 +48,11 @@ def _arrow_type(pyarrow: Any, kind: str, portable: bool) -> Any:
     return pyarrow.type_for_alias(_NATIVE[kind])
 
 
+def native_type(kind: str) -> Any:
+    """Return the Arrow type of a column type."""
+    return _arrow_type(require("pyarrow", "Arrow data"), kind, False)
+
+
 def portable_field(name: str, kind: str, key_position: int | None) -> Any:
     """Return the field as which a column is published."""
     pyarrow = require("pyarrow", "Arrow data")

@@ -2,8 +2,10 @@
 """load() reads the Parquet folders and Delta tables that other programs write."""
 
 from datetime import UTC, datetime
+from decimal import Decimal
 
 import dask.dataframe as dd
+import deltalake
 import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -166,3 +168,43 @@ def test_files_are_not_combined_if_a_value_could_change(space, tmp_path, one, ot
     with pytest.raises(ValueError, match=text):
         results(space).load(write_parts(tmp_path / "parts", one, other))
     assert not results(space)
+
+
+@pytest.mark.parametrize("kind, text, value", (
+    ("i8", "01", 1), ("u8", str(2**64 - 1), 2**64 - 1), ("f8", "2.50", 2.5), ("f4", "1e3", 1000),
+    ("bool", "True", True), ("decimal(5,2)", "1.5", Decimal("1.50")),
+    ("i8", "0x10", None), ("f8", f"{2**53 + 1}.0", None), ("i1", "0300", None)))
+def test_a_partition_is_read_as_the_type_of_its_column(space, tmp_path, kind, text, value):
+    (tmp_path / "parts").mkdir()
+    write_parts(tmp_path / "parts" / f"p={text}", [1])
+    table = space.table("t", {"x": "i8", "p": kind}, key={"id": "i8"})
+    if value is None:
+        with pytest.raises(ms.WrongType, match=f"folder p={text} does not fit"):
+            table.load(tmp_path / "parts")
+    else:
+        table.load(tmp_path / "parts")
+        assert table[0] == {"x": 1, "p": value}
+
+
+def test_the_files_of_a_delta_table_are_not_taken_for_its_rows(space, site):
+    deltalake.write_deltalake(f"{site.url}/t", pa.Table.from_pylist(ROWS), partition_by=["year"],
+                              storage_options=site.options)
+    for name, url in (("around", site.url), ("inside", f"{site.url}/t/year=2020")):
+        with pytest.warns(ms.ArgumentWarning, match="/t/_delta_log shows.*deleted rows"):
+            space.table(name).load(url, key="id")
+
+
+@pytest.mark.parametrize("marker", ("_temporary", "_spark_metadata", ".hoodie"))
+def test_a_marker_at_any_depth_causes_a_warning(space, site, tmp_path, marker):
+    site.put("day=1/0.parquet", (write_parts(tmp_path / "one", [1]) / "0.parquet").read_bytes())
+    site.put(f"day=1/{marker}/0/x", b"x")
+    with pytest.warns(ms.ArgumentWarning, match=f"/day=1/{marker} shows that"):
+        assert results(space).load(site.url) == 1
+
+
+def test_a_delta_version_whose_files_are_gone(space, site):
+    site.write_delta(ROWS)
+    site.write_delta(ROWS[:1], mode="overwrite")
+    site.delta().vacuum(0, dry_run=False, enforce_retention_duration=False)
+    with pytest.raises(FileNotFoundError, match="version 0.*VACUUM"):
+        results(space).load(site.url, version=0)
