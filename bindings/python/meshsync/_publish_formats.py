@@ -34,9 +34,10 @@ class Publication(NamedTuple):
 
 def _write(place: Place, name: str, rows: Publication) -> None:
     pyarrow, parquet = require("pyarrow", "publish()"), require("pyarrow.parquet", "publish()")
-    schema = rows.schema.with_metadata({RECORD_KEY: json.dumps(rows.record)})
     with (place.create(name) as file,
-          parquet.ParquetWriter(file, schema, compression="zstd") as writer):
+          parquet.ParquetWriter(file, rows.schema, compression="zstd") as writer):
+        # In the schema's metadata, the record would pass to every file derived from this one.
+        writer.add_key_value_metadata({RECORD_KEY: json.dumps(rows.record)})
         group: list[Any] = []
         for batch in rows.batches():
             group.append(batch)
@@ -61,7 +62,8 @@ def _record(place: Place, name: str) -> dict[str, Any] | None:
     except FileNotFoundError:
         return None
     except (KeyError, TypeError, ValueError):
-        raise _foreign(place, repr(name)) from None
+        raise Exists(f"{place.url} holds {name!r}, which is damaged or which publish() did not "
+                     "write: delete it, or publish to another URL") from None
 
 
 def _check_names(place: Place, is_own: Callable[[str], object]) -> None:
@@ -71,6 +73,10 @@ def _check_names(place: Place, is_own: Callable[[str], object]) -> None:
     for name in place.names():
         if not name.startswith(".") and not is_own(name):
             raise _foreign(place, repr(name))
+    # Readers of the outer table would count these rows too, or its VACUUM would delete them.
+    if outer := place.above(_PARQUET_FILE) or place.above(DELTA_LOG):
+        raise Exists(f"{place.url} is inside another table, which has {outer}: publish beside "
+                     "that table, or remove it")
 
 
 class ParquetTarget:

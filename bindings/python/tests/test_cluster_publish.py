@@ -465,3 +465,23 @@ def test_a_long_lineage_is_cut_and_says_so(space, directory, monkeypatch):
     assert json.loads(added["stats"]) == {"numRecords": 1}
     record = directory.record()
     assert len(record["lineage"]) == 2 and not record["lineage_complete"]
+
+
+@pytest.mark.parametrize("outer", FORMATS)
+@each_format
+def test_a_copy_inside_another_is_refused(space, site, outer, format):
+    table = numbers(space, "v1", 3, 1)
+    table.publish(site.url, outer, tag="v1")
+    files = site.files()
+    with pytest.raises(ms.Exists, match="inside another table"):
+        table.publish(f"{site.url}/tags/v1", format, tag="v1")
+    assert site.files() == files
+
+
+def test_a_file_that_another_program_rewrote_is_not_the_publication(space, directory):
+    table = numbers(space, "v1", 3, 1)
+    table.publish(directory.url, tag="v1")
+    path = f"{directory.path}/meshsync.parquet"
+    pq.write_table(pq.read_table(path).slice(1), path)
+    with pytest.raises(ms.Exists, match="did not write: delete it"):
+        table.publish(directory.url, tag="v1")
