@@ -7,7 +7,9 @@ import contextlib
 import ctypes
 import fcntl
 import os
+import random
 import re
+import time
 import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
@@ -17,7 +19,7 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from ._directories import sync_directory
-from ._errors import Invalid
+from ._errors import Busy, Invalid
 from ._local_files import open_local
 from ._optional import require
 from ._s3_settings import s3_settings
@@ -27,6 +29,11 @@ Url = str | os.PathLike[str]
 DELTA_LOG = "_delta_log"
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://")
 _STAGED = re.compile(r"\.meshsync-[0-9a-f]{32}\.tmp")  # Dask reads even hidden *.parquet files.
+_CLAIM_SECONDS = 60  # How long a killed publisher can delay the others.
+
+
+def _staged_name() -> str:
+    return f".meshsync-{uuid.uuid4().hex}.tmp"
 
 
 def is_data(path: str) -> bool:
@@ -78,6 +85,10 @@ class Place(ABC):
         """Prepare for create(), and keep other publishers out if the storage can."""
         return contextlib.nullcontext()
 
+    def finishing(self) -> AbstractContextManager[None]:
+        """Keep other publishers out for a short time, if writing() does not."""
+        return contextlib.nullcontext()
+
     def sync(self, name: str) -> None:
         """Make a file that another library wrote survive a power failure."""
         return None
@@ -126,7 +137,7 @@ class Directory(Place):
 
     @contextmanager
     def create(self, name: str) -> Iterator[Any]:
-        staged = self._path(f".meshsync-{uuid.uuid4().hex}.tmp")
+        staged = self._path(_staged_name())
         try:
             with open(staged, "xb") as file:
                 yield file
@@ -223,6 +234,38 @@ class Bucket(Place):
 
     def delete(self, name: str) -> None:
         self._system.delete_file(self._path(name))
+
+    def _release(self, claim: str) -> None:
+        with contextlib.suppress(OSError):  # A claim that cannot be deleted lapses.
+            self.delete(claim)
+
+    def _is_contested(self, claim: str) -> bool:
+        """Return whether another claim is valid. Only the server's clock is used."""
+        times = {name: info.mtime_ns / 1e9 for name, info in self._list(False).items()
+                 if _STAGED.fullmatch(name)}
+        if (now := times.pop(claim, None)) is None:
+            return True
+        for name in times:
+            if now - times[name] < _CLAIM_SECONDS:
+                return True
+            self._release(name)
+        return False
+
+    @contextmanager
+    def finishing(self) -> Iterator[None]:
+        # pyarrow has no conditional write. Of two that write a claim and then list, one sees both.
+        deadline = time.monotonic() + 2 * _CLAIM_SECONDS
+        while time.monotonic() < deadline:
+            claim = _staged_name()
+            try:
+                self._system.open_output_stream(self._path(claim)).close()
+                if not self._is_contested(claim):
+                    yield
+                    return
+            finally:
+                self._release(claim)
+            time.sleep(random.SystemRandom().uniform(0, _CLAIM_SECONDS / 60))
+        raise Busy(f"other publishers keep writing to {self.url}: publish again later")
 
     def for_deltalake(self) -> tuple[str, dict[str, str] | None]:
         return f"s3://{quote(self._root)}", self._settings.for_deltalake()

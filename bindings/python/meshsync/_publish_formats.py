@@ -105,9 +105,12 @@ class ParquetTarget:
         """Publish the rows. Returns false if another publisher has just published the same."""
         def batches() -> Iterator[Any]:
             yield from rows.batches()
-            self.has(rows.record)  # A bucket has no lock, so look again just before the end.
+            turn.enter_context(self._place.finishing())
+            self.has(rows.record)  # Another publisher may have finished since the first look.
 
-        _write(self._place, _PARQUET_FILE, rows._replace(batches=batches))
+        with contextlib.ExitStack() as turn:
+            _write(self._place, _PARQUET_FILE, rows._replace(batches=batches))
+            self.has(rows.record)  # The turn lapses if the end of the upload is slow.
         return True
 
 

@@ -6,7 +6,9 @@ import os
 import signal
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import numpy as np
 import pyarrow as pa
@@ -26,7 +28,7 @@ from cluster_kit import (
 )
 
 import meshsync as ms
-from meshsync import _publish, _publish_formats
+from meshsync import _places, _publish, _publish_formats
 
 pytest_plugins = ["cluster_kit"]
 each_format = pytest.mark.parametrize("format", FORMATS)
@@ -189,7 +191,8 @@ KILLED = """
 
 @pytest.mark.parametrize("format, how", [("parquet", "writing"), ("parquet", "raise"),
                                          ("delta", "written")])
-def test_a_killed_publisher_leaves_the_earlier_version(space, site, run, format, how):
+def test_a_killed_publisher_leaves_the_earlier_version(space, site, run, monkeypatch, format, how):
+    monkeypatch.setattr(_places, "_CLAIM_SECONDS", 3)
     table = space.table("big", {"x": "bytes"}, key={"id": "i8"})
     table[0] = {"x": b"old"}
     space.tag("v1")
@@ -233,6 +236,26 @@ def test_a_parquet_publisher_that_loses_a_race(space, bucket, monkeypatch):
     with pytest.raises(ms.Exists, match="'v2'"):
         table.publish(bucket.url, tag="v1")
     assert bucket.rows("parquet") == rows_of(20, 2)
+
+
+def test_only_one_of_simultaneous_parquet_publishers_succeeds(space, bucket, monkeypatch):
+    table = [numbers(space, f"v{at}", 10 * at, at) for at in (1, 2, 3)][0]
+    together, create = threading.Barrier(3), _places.Bucket.create
+
+    @contextmanager
+    def slow_to_complete(place, name):
+        with create(place, name) as file:
+            together.wait(60)
+            yield file
+            time.sleep(0.3 * next(delays))
+
+    delays = iter((1, 2, 3))
+    monkeypatch.setattr(_places.Bucket, "create", slow_to_complete)
+    with ThreadPoolExecutor(3) as pool:
+        calls = {at: pool.submit(table.publish, bucket.url, tag=f"v{at}") for at in (1, 2, 3)}
+    (winner,) = (at for at, call in calls.items() if not isinstance(call.exception(), ms.Exists))
+    assert calls[winner].result().written and list(bucket.files()) == ["meshsync.parquet"]
+    assert bucket.rows("parquet") == rows_of(10 * winner, winner)
 
 
 @each_format
