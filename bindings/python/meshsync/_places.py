@@ -254,9 +254,8 @@ class Bucket(Place):
     @contextmanager
     def finishing(self) -> Iterator[None]:
         # pyarrow has no conditional write. Of two that write a claim and then list, one sees both.
-        deadline = time.monotonic() + 2 * _CLAIM_SECONDS
+        claim, deadline = _staged_name(), time.monotonic() + 2 * _CLAIM_SECONDS
         while time.monotonic() < deadline:
-            claim = _staged_name()
             try:
                 self._system.open_output_stream(self._path(claim)).close()
                 if not self._is_contested(claim):

@@ -508,3 +508,14 @@ def test_a_file_that_another_program_rewrote_is_not_the_publication(space, direc
     pq.write_table(pq.read_table(path).slice(1), path)
     with pytest.raises(ms.Exists, match="did not write: delete it"):
         table.publish(directory.url, tag="v1")
+
+
+def test_claims_that_cannot_be_deleted_lapse(space, bucket, monkeypatch):
+    def refuse(*_):
+        raise PermissionError
+
+    monkeypatch.setattr(_places, "_CLAIM_SECONDS", 2)
+    monkeypatch.setattr(_places.Bucket, "delete", refuse)
+    for at in (1, 2):
+        assert numbers(space, f"v{at}", 3, at).publish(bucket.url, tag=f"v{at}", replace=True)
+    assert bucket.rows("parquet") == rows_of(3, 2)
