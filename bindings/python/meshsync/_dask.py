@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from . import _tags
 from ._columns import Columns
-from ._errors import Busy, Conflict, Error, NotFound, Timeout
+from ._errors import Busy, Conflict, Error, NotFound, SecretError, Timeout
 from ._freeze import RowDigest
 from ._node_base import Merge, NodeBase
 from ._optional import require
@@ -123,6 +123,9 @@ class _Reader:
             return _frame(self._read(node, part, names), self.schema, names)
         except Error as error:
             error.args = (f"the replica {where} on {socket.gethostname()}: {error.args[0]}",)
+            if isinstance(error, SecretError):
+                error.add_note("give to_dask() a function that opens the node on the worker: "
+                               "replica=lambda: ms.open(folder, read_only=True, secret_file=...)")
             raise
 
 

@@ -188,3 +188,11 @@ def test_the_guide(tmp_path, bucket):
     assert "assert " in program
     subprocess.run([sys.executable, "-c", program.replace("s3://lake", bucket.url)], check=True,
                    cwd=tmp_path, timeout=300, env={**os.environ, "HOME": str(tmp_path)})
+
+
+def test_a_locked_replica_names_the_remedy(space, tmp_path):
+    ms.open(tmp_path / "locked", network=False, encrypt=True, secret="k" * 40,
+            cost="minimal").close()
+    frame = numbers(space, "v1", 3, 1).to_dask(tag="v1", replica=tmp_path / "locked")
+    with pytest.raises(ms.SecretError, match="replica=lambda"):
+        frame.compute(scheduler="sync")
