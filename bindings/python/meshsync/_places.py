@@ -7,7 +7,9 @@ import contextlib
 import ctypes
 import fcntl
 import os
+import random
 import re
+import time
 import uuid
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping
@@ -17,7 +19,7 @@ from typing import Any
 from urllib.parse import quote, unquote
 
 from ._directories import sync_directory
-from ._errors import Invalid
+from ._errors import Busy, Invalid
 from ._local_files import open_local
 from ._optional import require
 from ._s3_settings import s3_settings
@@ -27,11 +29,18 @@ Url = str | os.PathLike[str]
 DELTA_LOG = "_delta_log"
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://")
 _STAGED = re.compile(r"\.meshsync-[0-9a-f]{32}\.tmp")  # Dask reads even hidden *.parquet files.
+_CLAIM_SECONDS = 60  # How long a killed publisher can delay the others.
 
 
-def _is_data(name: str, is_folder: bool) -> bool:
+def _staged_name() -> str:
+    return f".meshsync-{uuid.uuid4().hex}.tmp"
+
+
+def is_data(path: str) -> bool:
     """Return false for markers, checksums and work folders, as Spark does."""
-    return name[0] not in "._" or is_folder and "=" in name
+    *folders, name = path.split("/")
+    return not name.startswith((".", "_")) and all(
+        "=" in folder or not folder.startswith((".", "_")) for folder in folders)
 
 
 class Place(ABC):
@@ -45,8 +54,12 @@ class Place(ABC):
         """List the files and folders directly inside. A missing place has none."""
 
     @abstractmethod
-    def data_files(self) -> list[str]:
-        """List the files at any depth, except the hidden ones."""
+    def tree(self) -> list[str]:
+        """List the files at any depth. A hidden folder may stand for its contents, as "name/"."""
+
+    @abstractmethod
+    def above(self, name: str) -> str | None:
+        """Return the URL of a file or folder with this name in any folder around the place."""
 
     @abstractmethod
     def stamp(self, name: str) -> tuple[int, ...] | None:
@@ -72,6 +85,10 @@ class Place(ABC):
         """Prepare for create(), and keep other publishers out if the storage can."""
         return contextlib.nullcontext()
 
+    def finishing(self) -> AbstractContextManager[None]:
+        """Keep other publishers out for a short time, if writing() does not."""
+        return contextlib.nullcontext()
+
     def sync(self, name: str) -> None:
         """Make a file that another library wrote survive a power failure."""
         return None
@@ -92,16 +109,22 @@ class Directory(Place):
         except FileNotFoundError:
             return []
 
-    def data_files(self) -> list[str]:
+    def tree(self) -> list[str]:
         def fail(error: OSError) -> None:
             raise error
 
         found: list[str] = []
         for parent, folders, names in os.walk(self.url, onerror=fail, followlinks=True):
-            folders[:] = sorted(name for name in folders if _is_data(name, True))
-            found += [os.path.relpath(Path(parent, name), self.url) for name in sorted(names)
-                      if _is_data(name, False)]
+            hidden = [name for name in folders if not is_data(f"{name}/")]
+            folders[:] = sorted(set(folders).difference(hidden))
+            inside = os.path.relpath(parent, self.url)
+            found += [f"{inside}/{name}".removeprefix("./")
+                      for name in sorted([*names, *(f"{name}/" for name in hidden)])]
         return found
+
+    def above(self, name: str) -> str | None:
+        paths = (str(parent / name) for parent in Path(os.path.realpath(self.url)).parents)
+        return next(filter(os.path.exists, paths), None)
 
     def stamp(self, name: str) -> tuple[int, ...] | None:
         if not self._path(name).is_file():
@@ -114,7 +137,7 @@ class Directory(Place):
 
     @contextmanager
     def create(self, name: str) -> Iterator[Any]:
-        staged = self._path(f".meshsync-{uuid.uuid4().hex}.tmp")
+        staged = self._path(_staged_name())
         try:
             with open(staged, "xb") as file:
                 yield file
@@ -180,10 +203,16 @@ class Bucket(Place):
     def names(self) -> list[str]:
         return sorted(self._list(False))
 
-    def data_files(self) -> list[str]:
-        return sorted(name for name, info in self._list(True).items() if info.is_file and
-                      _is_data(info.base_name, False) and
-                      all(_is_data(folder, True) for folder in name.split("/")[:-1]))
+    def tree(self) -> list[str]:
+        return sorted(name for name, info in self._list(True).items() if info.is_file)
+
+    def above(self, name: str) -> str | None:
+        for parent in Path(self._root).parents[:-1]:
+            with contextlib.suppress(OSError):  # The credentials may cover only this prefix.
+                if (self._system.get_file_info(f"{parent}/{name}").type !=
+                        self._module.FileType.NotFound):
+                    return f"s3://{parent}/{name}"
+        return None
 
     def stamp(self, name: str) -> tuple[int, ...] | None:
         info = self._system.get_file_info(self._path(name))
@@ -205,6 +234,37 @@ class Bucket(Place):
 
     def delete(self, name: str) -> None:
         self._system.delete_file(self._path(name))
+
+    def _release(self, claim: str) -> None:
+        with contextlib.suppress(OSError):  # A claim that cannot be deleted lapses.
+            self.delete(claim)
+
+    def _is_contested(self, claim: str) -> bool:
+        """Return whether another claim is valid. Only the server's clock is used."""
+        times = {name: info.mtime_ns / 1e9 for name, info in self._list(False).items()
+                 if _STAGED.fullmatch(name)}
+        if (now := times.pop(claim, None)) is None:
+            return True
+        for name in times:
+            if now - times[name] < _CLAIM_SECONDS:
+                return True
+            self._release(name)
+        return False
+
+    @contextmanager
+    def finishing(self) -> Iterator[None]:
+        # pyarrow has no conditional write. Of two that write a claim and then list, one sees both.
+        claim, deadline = _staged_name(), time.monotonic() + 2 * _CLAIM_SECONDS
+        while time.monotonic() < deadline:
+            try:
+                self._system.open_output_stream(self._path(claim)).close()
+                if not self._is_contested(claim):
+                    yield
+                    return
+            finally:
+                self._release(claim)
+            time.sleep(random.SystemRandom().uniform(0, _CLAIM_SECONDS / 60))
+        raise Busy(f"other publishers keep writing to {self.url}: publish again later")
 
     def for_deltalake(self) -> tuple[str, dict[str, str] | None]:
         return f"s3://{quote(self._root)}", self._settings.for_deltalake()
