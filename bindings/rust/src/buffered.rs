@@ -11,6 +11,7 @@ use std::{cell::RefCell, collections::BTreeMap, fmt};
 use serde::Serialize;
 use serde::de::{self, Expected, IgnoredAny, Unexpected};
 
+use crate::reshape::Refusal;
 use crate::value::{from_msgpack, to_msgpack};
 use crate::{Error, Result};
 
@@ -81,6 +82,7 @@ struct Pass {
     chosen: Vec<usize>,
     action: Action,
     marker_refused: bool,
+    refusals: Vec<Refusal>,
 }
 
 thread_local! {
@@ -102,12 +104,15 @@ pub fn report(number: Number, route: Route) -> Action {
     PASS.with_borrow_mut(|pass| pass.as_mut().map_or(Action::Pass, decide))
 }
 
-/// Notes that a field has refused a marker. An untagged enum or a flattened `Option` discards the
+/// Notes that a field has refused a value. An untagged enum or a flattened `Option` discards the
 /// error, and may then give a result that serializes in the same way.
-pub fn report_mismatch(found: Unexpected<'_>) {
+pub fn report_mismatch(found: Unexpected<'_>, wanted: &dyn Expected) {
+    let refusal = Refusal::of(found, wanted);
     PASS.with_borrow_mut(|pass| {
-        if let (Some(pass), Unexpected::NewtypeStruct) = (pass, found) {
-            pass.marker_refused |= matches!(pass.action, Action::Mark);
+        if let Some(pass) = pass {
+            pass.marker_refused |=
+                matches!((pass.action, found), (Action::Mark, Unexpected::NewtypeStruct));
+            pass.refusals.extend(refusal);
         }
     });
 }
@@ -130,7 +135,7 @@ impl<E: de::Error> de::Error for Watched<E> {
     }
 
     fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {
-        report_mismatch(found);
+        report_mismatch(found, wanted);
         Self(E::invalid_type(found, wanted))
     }
 }
@@ -228,10 +233,19 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
 
 /// Runs a read, and repeats it only if serde has buffered a number that a cast could change.
 pub fn verified<T: Serialize>(read: impl Fn() -> Result<T>) -> Result<T> {
-    let (value, pass) = Pass::default().run(&read);
-    let value = value?;
-    let lost = if pass.any_unchecked { find_lost(&value, &read)? } else { None };
-    let Some(position) = lost else { return Ok(value) };
+    verified_with_refusals(read).0
+}
+
+pub fn verified_with_refusals<T: Serialize>(
+    read: impl Fn() -> Result<T>,
+) -> (Result<T>, Vec<Refusal>) {
+    let (result, pass) = Pass::default().run(&read);
+    let check = |value| if pass.any_unchecked { unless_lost(value, read) } else { Ok(value) };
+    (result.and_then(check), pass.refusals)
+}
+
+fn unless_lost<T: Serialize>(value: T, read: impl Fn() -> Result<T>) -> Result<T> {
+    let Some(position) = find_lost(&value, &read)? else { return Ok(value) };
     // A read that fails at the number gives an error with its column.
     let refusal = Pass { chosen: vec![position], action: Action::Refuse, ..Pass::default() };
     let located = refusal.run(&read).0.err().filter(|error| error.to_string().contains(LOST));

@@ -16,7 +16,7 @@ pub const DURATION_FIELDS: [&str; 2] = ["secs", "nanos"];
 const TIME_KINDS: [i32; 2] = [sys::MESHSYNC_KIND_TIME, sys::MESHSYNC_KIND_TIME_NS];
 
 /// An owned row, key or cell.
-#[derive(Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Cell {
     Null,
     Bool(bool),

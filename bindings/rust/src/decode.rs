@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Converts the cells of the C API to serde values, without changing any number.
 
-use serde::Serialize;
 use serde::de::value::{MapDeserializer, SeqDeserializer};
-use serde::de::{DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
+use serde::de::{Deserializer, IntoDeserializer, Visitor};
 
-use crate::buffered::verified;
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::error::MISSING;
 use crate::exact::{WideIntegers, exact, visitor};
@@ -85,20 +83,6 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
     })
 }
 
-/// `#[serde(default)]` applies only to absent fields, so this omits each null that a field refuses.
-pub fn convert<T: Serialize + DeserializeOwned>(mut row: Cell) -> Result<T> {
-    loop {
-        let result = verified(|| T::deserialize(&row));
-        let (Err(error), Cell::Map(cells)) = (&result, &mut row) else { return result };
-        let refused = cells.iter().position(|cell| match cell {
-            (Cell::Str(name), Cell::Null) => Error::missing(name).to_string() == error.to_string(),
-            _ => false,
-        });
-        let Some(at) = refused else { return result };
-        cells.remove(at);
-    }
-}
-
 /// Catches a field without its `rename`, which would otherwise read as missing.
 fn check_names(cells: &[(Cell, Cell)], fields: &[&str]) -> Result<()> {
     let bare = |name: &str| name.replace('_', "").to_lowercase();
@@ -156,7 +140,7 @@ impl Cell {
             (_, &Self::Int(n)) => visitor(wanted, to, None).visit_u64(n as u64),
             (_, &Self::Float(real)) => visitor(wanted, to, None).visit_f64(real),
             (_, Self::Str(text) | Self::Temporal { text, .. }) => to.visit_str(text),
-            (_, Self::Bytes(data) | Self::Json(data)) => to.visit_bytes(data),
+            (_, Self::Bytes(data) | Self::Json(data)) => to.visit_borrowed_bytes(data),
             (_, Self::List(items)) => SeqDeserializer::new(items.iter()).deserialize_any(to),
             (_, Self::Map(cells)) => {
                 check_names(cells, fields)?;

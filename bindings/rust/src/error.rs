@@ -74,7 +74,7 @@ impl serde::de::Error for Error {
     }
 
     fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {
-        buffered::report_mismatch(found);
+        buffered::report_mismatch(found, wanted);
         Self::mismatch(format_args!("invalid type: {found}, expected {wanted}"))
     }
 

@@ -8,7 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use crate::cell::NANOS_PER_SECOND;
 use crate::{Array, Value};
 
-const TIMESTAMP: i8 = -1;
+pub(crate) const TIMESTAMP_EXPECTED: &str = "a Timestamp";
+pub(crate) const TIMESTAMP: i8 = -1;
 const ARRAY: i8 = 5;
 
 /// A time in a packed value or a row. Unlike a plain `SystemTime`, it may precede 1970, and
@@ -49,6 +50,21 @@ impl Serialize for Timestamp {
     }
 }
 
+/// Reads the tag and the data of a timestamp. Unlike a tuple's, its errors identify the type.
+struct PartsVisitor;
+
+impl<'de> de::Visitor<'de> for PartsVisitor {
+    type Value = (i8, &'de [u8]);
+
+    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(TIMESTAMP_EXPECTED)
+    }
+
+    fn visit_seq<A: de::SeqAccess<'de>>(self, parts: A) -> Result<Self::Value, A::Error> {
+        Deserialize::deserialize(de::value::SeqAccessDeserializer::new(parts))
+    }
+}
+
 pub(crate) struct TimestampVisitor;
 
 impl<'de> de::Visitor<'de> for TimestampVisitor {
@@ -69,7 +85,7 @@ impl<'de> de::Visitor<'de> for TimestampVisitor {
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, from: D) -> Result<Timestamp, D::Error> {
-        let (tag, data) = <(i8, &[u8])>::deserialize(from)?;
+        let (tag, data) = from.deserialize_tuple(2, PartsVisitor)?;
         let bits = data.iter().fold(0, |bits, byte| (bits << 8) | i128::from(*byte));
         let shift = if data.len() == 12 { 64 } else { 34 };
         let (seconds, nanos) = ((bits & ((1 << shift) - 1)) as i64, bits >> shift);

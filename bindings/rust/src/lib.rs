@@ -24,6 +24,7 @@ mod extension;
 mod file;
 mod node;
 mod range;
+mod reshape;
 mod skipped;
 mod space;
 mod table;

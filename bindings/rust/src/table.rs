@@ -12,7 +12,7 @@ use crate::range::{ALL, Bounds, Scan, prefix_bounds};
 use crate::transaction::Source;
 use crate::value::with_path;
 use crate::{Collection, Condition, Entry, Error, ErrorKind, Path, Range, Result, Sibling, Value};
-use crate::{ReadTransaction, Space, WriteTransaction, decode, skipped, sys};
+use crate::{ReadTransaction, Space, WriteTransaction, decode, reshape, skipped, sys};
 
 /// Pairs of a column's name and its type, such as `("embedding", "f4[384]")`.
 type Columns<'a> = &'a [(&'a str, &'a str)];
@@ -187,7 +187,7 @@ impl Handle {
         key: &[u8],
         cell: Result<Cell>,
     ) -> Result<T> {
-        cell.and_then(decode::convert).map_err(|error| self.name_key(key, error))
+        cell.and_then(reshape::convert).map_err(|error| self.name_key(key, error))
     }
 
     fn clear_skipped(&self, row: &impl Serialize, cells: &mut Vec<(Cell, Cell)>) -> Result<()> {

@@ -204,3 +204,74 @@ fn a_read_within_a_read_is_checked_separately() {
     assert_eq!(read::<(Embedded, Flat<One<f64>>)>(document.clone()).unwrap().0.0, 1e300);
     refused(read::<(Embedded, Flat<One<f32>>)>(document));
 }
+
+/// Writes a row to a new table with these columns, and reads it.
+fn row_as<R>(space: &Space, columns: &[(&str, &str)], row: impl Serialize) -> Result<R>
+where
+    R: Serialize + DeserializeOwned,
+{
+    let (txn, name) = (space.begin_write()?, format!("t{}", space.collections()?.len()));
+    txn.open_table(TableDefinition::<String, _>::new(&name).columns(columns))?.insert("k", &row)?;
+    Ok(txn.open_table(TableDefinition::<String, R>::new(&name))?.get("k")?.unwrap())
+}
+
+#[test]
+fn buffered_fields_read_times_and_bytes() -> Outcome {
+    fn same<T: Serialize + DeserializeOwned + Debug + PartialEq>(lab: &Space, kind: &str, x: T) {
+        let columns = [("kind", "str"), ("x", kind), ("y", kind)];
+        let row = Flat { inner: Some(Two { x: &x, y: &x }) };
+        let flat: Flat<Option<Two<T, T>>> = row_as(lab, &columns, row).unwrap();
+        assert_eq!(flat.inner.as_ref().map(|two| [&two.x, &two.y]), Some([&x, &x]));
+        let Internal::<T>::A { x: read } = row_as(lab, &columns, Internal::A { x: &x }).unwrap();
+        assert_eq!(read, x);
+        let either = row_as::<Untagged<One<T>>>(lab, &columns, One { x: &x }).unwrap();
+        assert!(matches!(either, Untagged::Other(one) if one.x == x));
+    }
+    let (_folder, space) = lab(offline())?;
+    let (now, span) = (std::time::SystemTime::now(), Duration::from_millis(1500));
+    same(&space, "time_ns", now);
+    same(&space, "list[time_ns]", vec![now, now + span]);
+    same(&space, "time", Timestamp(std::time::UNIX_EPOCH - span));
+    same(&space, "date", "1969-07-20".to_string());
+    same(&space, "duration", span);
+    same(&space, "bytes", vec![0u8, 255]);
+    same(&space, "bytes", [1u8, 2]);
+    let mixed = Two { x: "1969-07-20".to_string(), y: now };
+    let read: Flat<Two<_, _>> = row_as(&space, &[("x", "date"), ("y", "time_ns")], &mixed)?;
+    assert_eq!(read.inner, mixed);
+    let mixed = Two { x: Timestamp(now), y: vec![7u8] };
+    let read: Flat<Two<_, _>> = row_as(&space, &[("x", "time_ns"), ("y", "bytes")], &mixed)?;
+    assert_eq!(read.inner, mixed);
+    let span_as_time =
+        row_as::<Flat<One<std::time::SystemTime>>>(&space, &[("x", "duration")], One { x: span });
+    fails(span_as_time, ErrorKind::Type, "secs");
+    Ok(())
+}
+
+#[test]
+fn buffered_fields_read_missing_values() -> Outcome {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Sparse {
+        #[serde(default)]
+        a: f64,
+        #[serde(default = "one")]
+        b: Option<f64>,
+        #[serde(default)]
+        c: f64,
+        x: f64,
+    }
+    fn one() -> Option<f64> {
+        Some(1.0)
+    }
+    let (_folder, space) = lab(offline())?;
+    let (columns, row) = (["a", "b", "c", "x"].map(|name| (name, "f8")), One { x: 0.5 });
+    let sparse = Sparse { a: 0.0, b: None, c: 0.0, x: 0.5 };
+    assert_eq!(row_as::<Flat<Sparse>>(&space, &columns, &row)?.inner, sparse);
+    assert_eq!(row_as::<Flat<Option<Sparse>>>(&space, &columns, &row)?.inner, Some(sparse));
+    assert_eq!(row_as::<Flat<HashMap<String, f64>>>(&space, &columns, &row)?.inner.len(), 1);
+    type Either = Flat<HashMap<String, Untagged<Option<f64>>>>;
+    assert_eq!(row_as::<Either>(&space, &columns, &row)?.inner.len(), 4);
+    let required = row_as::<Flat<One<f64>>>(&space, &columns, json!({"a": 1}));
+    fails(required, ErrorKind::Type, r#"column "x": it is missing"#);
+    Ok(())
+}
