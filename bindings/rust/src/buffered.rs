@@ -3,8 +3,8 @@
 //!
 //! Serde casts those to the type of their field without a call that `exact` could intercept. So the
 //! result is serialized, and must have each such number that a cast could have changed. One that it
-//! lacks is acceptable only if the type ignores it: a read with a marker in its place must give the
-//! same result.
+//! lacks is acceptable only if its field is an integer, or if the type ignores it: a read with a
+//! marker in its place must give the same result.
 
 use std::{cell::RefCell, collections::BTreeMap, fmt};
 
@@ -190,11 +190,12 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
         .map(|route| Counts::new(routed(route).map(|(_, one)| one.0)));
     let given = |number| checked.of(number) + unchecked.of(number);
     let mut probes = 0..PROBES_MAX;
-    let mut is_unaffected = |group: &[usize], action| {
+    // Returns whether an action leaves the result as it is, or None if it makes the read fail.
+    let mut probe = |group: &[usize], action| {
         probes.next().ok_or_else(|| Error::mismatch(REPEATED))?;
         let (probe, pass) = Pass { chosen: group.to_vec(), action, ..Pass::default() }.run(read);
         let is_same = |probe| summary(&probe).is_ok_and(|probe| probe == output);
-        Ok::<_, Error>(!pass.marker_refused && probe.is_ok_and(is_same))
+        Ok::<_, Error>(probe.ok().map(|probe| !pass.marker_refused && is_same(probe)))
     };
     let mut suspects = Vec::new();
     for (position, &(number, _)) in routed(Route::Unchecked) {
@@ -205,23 +206,28 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
         // A default value may equal the number, and so hide that the result has its cast instead.
         for cast in number.casts() {
             let gained = number != cast.into() && output.0.of(cast.into()) > given(cast.into());
-            if gained && is_unaffected(&[position], Action::Replace(cast))? {
+            if gained && probe(&[position], Action::Replace(cast))? == Some(true) {
                 return Ok(Some(position));
             }
         }
     }
 
     // Bisects the suspects to find those that the type uses. The result must have each of them.
-    let (mut used, mut groups) = (checked, vec![&suspects[..]]);
+    let (mut used, mut floats, mut groups) = (checked, BTreeMap::new(), vec![&suspects[..]]);
     while let Some(group) = groups.pop() {
-        if group.is_empty() || is_unaffected(group, Action::Mark)? {
+        if group.is_empty() || probe(group, Action::Mark)? == Some(true) {
             continue;
         }
         if let [position] = *group {
             let number = input[position].0;
             *used.0.entry(number).or_default() += 1;
-            if used.of(number) > output.0.of(number) {
-                return Ok(Some(position));
+            // A field that refuses the number as a float is an integer, which serde never rounds.
+            let as_float = Action::Replace(number.casts()[1]);
+            if matches!(number, Number::Bits(_)) || probe(group, as_float)?.is_some() {
+                floats.insert(number, position);
+            }
+            if used.of(number) > output.0.of(number) && floats.contains_key(&number) {
+                return Ok(floats.remove(&number));
             }
         } else {
             let (first, second) = group.split_at(group.len() / 2);

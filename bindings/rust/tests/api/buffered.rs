@@ -275,3 +275,20 @@ fn buffered_fields_read_missing_values() -> Outcome {
     fails(required, ErrorKind::Type, r#"column "x": it is missing"#);
     Ok(())
 }
+
+#[test]
+fn an_integer_field_need_not_serialize_its_number() -> Outcome {
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Hidden(#[serde(serialize_with = "as_text")] u64);
+    fn as_text<S: serde::Serializer>(n: &u64, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_str(n)
+    }
+    let n = 1_700_000_000_123u64;
+    let one = in_every_buffer::<Hidden>(&json!(n)).map(|read| read.unwrap().0);
+    assert_eq!(one, [n; 6]);
+    let set = in_every_buffer::<std::collections::BTreeSet<u64>>(&json!([n, n]));
+    assert_eq!(set.map(|read| read.unwrap().len()), [1; 6]);
+    in_every_buffer::<(f32, Hidden, u64)>(&json!([n, n, n])).into_iter().for_each(refused);
+    in_every_buffer::<(u64, Hidden, f32)>(&json!([n, n, n])).into_iter().for_each(refused);
+    Ok(())
+}
