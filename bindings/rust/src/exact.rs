@@ -4,7 +4,7 @@
 use std::{any::type_name, collections::BTreeMap, fmt};
 
 use serde::de::value::UnitDeserializer;
-use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
+use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
 use crate::buffered::{self, Action, LOST, Number, Route, Watched};
 
@@ -131,6 +131,15 @@ impl<'de, T: Deserializer<'de>> Deserializer<'de> for Exact<'_, T> {
         self.inner.deserialize_f64(visitor("deserialize_f32", to, self.json)).map_err(Watched)
     }
 
+    /// Rows reach JSON through MessagePack, in which a unit struct is an empty list.
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        to: V,
+    ) -> Result<V::Value, Self::Error> {
+        Option::<[(); 0]>::deserialize(self.inner).and_then(|_| to.visit_unit()).map_err(Watched)
+    }
+
     pass_visitor! {
         deserialize_any(), deserialize_ignored_any(), deserialize_identifier(), deserialize_bool(),
         deserialize_i8(), deserialize_i16(), deserialize_i32(), deserialize_i64(),
@@ -139,7 +148,6 @@ impl<'de, T: Deserializer<'de>> Deserializer<'de> for Exact<'_, T> {
         deserialize_char(), deserialize_str(), deserialize_string(), deserialize_bytes(),
         deserialize_byte_buf(), deserialize_option(), deserialize_unit(), deserialize_seq(),
         deserialize_map(), deserialize_tuple(len: usize),
-        deserialize_unit_struct(name: &'static str),
         deserialize_newtype_struct(name: &'static str),
         deserialize_tuple_struct(name: &'static str, len: usize),
         deserialize_struct(name: &'static str, fields: &'static [&'static str]),

@@ -205,3 +205,14 @@ fn documents_keep_their_numbers() -> Outcome {
     assert_eq!(text(r#"["100000000000000000000", 1e20]"#).unpack::<Json>()?[1], 1e20);
     Ok(())
 }
+
+#[test]
+fn json_holds_unit_structs() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    let id = (7, std::marker::PhantomData::<String>);
+    same(&space, "json", id);
+    assert_eq!(Value::pack(&id)?.unpack::<(i32, _)>()?, id);
+    let other = through::<std::marker::PhantomData<String>>(&space, "json", "text");
+    fails(other, ErrorKind::Type, "invalid type");
+    Ok(())
+}
