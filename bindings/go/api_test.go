@@ -269,7 +269,12 @@ func TestEncryptedAndReadOnly(t *testing.T) {
 	items := collect(must(space.Begin(ctx, false)).Collection("notes").All())
 	check(node.Close())
 	equal(t, bytes.Count(items[1].Value.([]byte), []byte{1}), 1<<16)
-	fails(t, errOf(Open(folder, nil)), ErrSecret)
+	fails(t, errOf(Open(folder, nil)), ErrSecret, "Options.Secret")
+	other := t.TempDir()
+	holder := must(Open(other, &Options{Offline: true}))
+	fails(t, errOf(Open(other, nil)), ErrStoreLocked, "Options.Client")
+	check(holder.Close())
+	fails(t, errOf(Open(other, &Options{Secret: []byte("s")})), ErrState, "meshnode encrypt")
 
 	folder = t.TempDir()
 	owner := must(Open(folder, nil))

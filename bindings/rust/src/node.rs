@@ -91,7 +91,7 @@ impl<'a> Builder<'a> {
             for (name, value) in &texts {
                 call!(meshsync_options_set(&mut options, name.as_ptr(), value.as_ptr()))?;
             }
-            handle!(meshsync_node_open(&options))?
+            handle!(meshsync_node_open(&options)).map_err(with_remedy)?
         };
         let mut open = Open { raw, encrypted: true };
         // SAFETY: the node is open.
@@ -106,6 +106,16 @@ impl<'a> Builder<'a> {
         }
         Ok(node)
     }
+}
+
+/// Names the remedies of this crate and `meshnode` in place of those of the C API.
+fn with_remedy(error: Error) -> Error {
+    let mut message = (error.to_string().replace("meshsync_options.secret", "Builder::secret"))
+        .replace("meshsync_encrypt()", "'meshnode encrypt', or open it without a secret");
+    if error.kind() == ErrorKind::StoreLocked {
+        message += "; to use it meanwhile, open it with Builder::client or Builder::read_only";
+    }
+    Error::new(error.kind(), message)
 }
 
 #[derive(Debug)]

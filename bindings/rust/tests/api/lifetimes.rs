@@ -26,7 +26,7 @@ fn each_handle_keeps_its_node_open() -> Outcome {
         let node = offline().open(&folder.0)?;
         let holder = open(&node.space("lab")?)?;
         fails(node.close(), ErrorKind::Busy, "in use");
-        fails(offline().open(&folder.0), ErrorKind::StoreLocked, "");
+        fails(offline().open(&folder.0), ErrorKind::StoreLocked, "Builder::client");
         thread::spawn(|| drop(holder)).join().unwrap();
     }
     Ok(offline().open(&folder.0)?.close()?)
@@ -128,6 +128,10 @@ fn an_encrypted_node_reads_more_than_it_can_pin() -> Outcome {
     txn.commit()?;
     drop(space);
     fails(offline().secret(&[8; 32]).open(&folder.0), ErrorKind::Secret, "");
+    fails(offline().open(&folder.0), ErrorKind::Secret, "Builder::secret");
+    let (plain, space) = lab(offline())?;
+    drop(space);
+    fails(offline().secret(&[8; 32]).open(&plain.0), ErrorKind::State, "meshnode encrypt");
     let snapshot = builder.open(&folder.0)?.space("lab")?.begin_read()?;
     let notes = snapshot.open_collection(NOTES)?;
     let all = notes.iter().collect::<Result<Vec<_>>>()?;
