@@ -133,3 +133,12 @@ func TestReadsAllocateOnlyTheirResult(t *testing.T) {
 	fails(t, errOf(notes.Get("a")), ErrClosed)
 	fails(t, errOf(notes.AppendBytes(nil, "a")), ErrClosed)
 }
+
+func TestFailedUpdateHasNotCommitted(t *testing.T) {
+	space := lab(newNode(t))
+	fails(t, errOf(space.Update(ctx, func(tx *Tx) error {
+		check(tx.Collection("notes").Put("k", 1))
+		return errOf(tx.Commit())
+	})), ErrState, "use Begin")
+	fails(t, errOf(get(space, "k")), ErrNotFound)
+}

@@ -25,8 +25,9 @@ const holdTriesMax = 16
 type Tx struct {
 	*guard
 	*txHandles
-	ctx   context.Context
-	space *Space
+	ctx     context.Context
+	space   *Space
+	managed bool // Update commits it.
 }
 
 type txHandles struct {
@@ -77,7 +78,7 @@ func (h *txHandles) writer(c *raw.Call) raw.Txn {
 
 func (s *Space) begin(ctx context.Context, writable bool, unlock func()) (*Tx, error) {
 	h := &txHandles{releases: s.node.encrypted}
-	tx := &Tx{s.node.guard(h.freeAll, unlock), h, ctx, s}
+	tx := &Tx{s.node.guard(h.freeAll, unlock), h, ctx, s, false}
 	err := cmp.Or(ctx.Err(), tx.do(func(c *raw.Call) {
 		if writable {
 			c.TxnBegin(s.handle, &h.txn)
@@ -123,7 +124,7 @@ func (s *Space) BeginAt(ctx context.Context, at string) (*Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Tx{s.node.guard(h.freeAll, nil), h, ctx, s}, nil
+	return &Tx{s.node.guard(h.freeAll, nil), h, ctx, s, false}, nil
 }
 
 // View runs fn on a snapshot of the current state.
@@ -157,15 +158,24 @@ func (s *Space) UpdateUnlocked(ctx context.Context, fn func(*Tx) error) (Version
 
 func (tx *Tx) run(fn func(*Tx) error) (Version, error) {
 	defer tx.close()
+	tx.managed = true
 	if err := fn(tx); err != nil {
 		return "", err
 	}
-	return tx.Commit()
+	return tx.commit()
 }
 
 // Commit makes the writes durable on this node. It ends the transaction, even if it fails. To wait
-// for peers, call [Space.Wait].
-func (tx *Tx) Commit() (version Version, err error) {
+// for peers, call [Space.Wait]. Within [Space.Update], it only returns [ErrState].
+func (tx *Tx) Commit() (Version, error) {
+	if tx.managed {
+		const message = "Update commits when its function returns nil; to call Commit, use Begin"
+		return "", &Error{Code: ErrState, Message: message}
+	}
+	return tx.commit()
+}
+
+func (tx *Tx) commit() (version Version, err error) {
 	if err := tx.ctx.Err(); err != nil {
 		return "", cmp.Or(tx.close(), err)
 	}
