@@ -6,6 +6,7 @@ package meshsync
 
 import (
 	"encoding/json"
+	"math"
 	"math/big"
 	"testing"
 	"time"
@@ -110,4 +111,12 @@ func TestJSONTagsKeepTheRules(t *testing.T) {
 	equal(t, must(write(struct {
 		At time.Time `json:"at,omitzero"`
 	}{time.Time{}.Local()})), `{}`)
+}
+
+func TestJSONNumberReadsBack(t *testing.T) {
+	space := lab(newNode(t))
+	numbers := []json.Number{"12", "-0.1", "18446744073709551615", "1e+300"}
+	must(put(space, "k", numbers))
+	equal(t, must(As[[]json.Number](get(space, "k"))), numbers)
+	fails(t, errOf(As[json.Number](math.Inf(1), nil)), ErrType)
 }

@@ -249,6 +249,11 @@ func assignScalar(to, from reflect.Value) bool {
 		return true
 	}
 	number := exactNumber(from)
+	if number != nil && to.Type() == reflect.TypeFor[json.Number]() {
+		text, err := json.Marshal(from.Interface())
+		to.SetString(string(text))
+		return err == nil
+	}
 	if number == nil || exactNumber(to) == nil {
 		return false
 	}
