@@ -309,3 +309,10 @@ func TestDeadlinesGiveReasons(t *testing.T) {
 	defer must(space.Begin(ctx, true)).Rollback()
 	fails(t, errOf(space.Begin(brief(t), true)), expired, "another write transaction")
 }
+
+func TestUnstorableValuesAreNamed(t *testing.T) {
+	space := lab(newNode(t))
+	job := object{"name": "a", "retry": struct{ Delay time.Duration }{}, "tries": 1}
+	fails(t, errOf(put(space, "k", job)), ErrType, `meshsync: field "retry": field "Delay": `)
+	fails(t, errOf(put(space, "k", File{})), ErrInvalid, "AddFile")
+}

@@ -7,6 +7,7 @@ package meshsync
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"time"
 
@@ -77,7 +78,12 @@ func pack(c *raw.Call, out []byte, value any, depth int) []byte {
 	case map[string]any:
 		out = packHead(out, 0xde, 2, uint64(len(v)))
 		for name, item := range v {
-			out = pack(c, pack(c, out, name, depth), item, depth+1)
+			if !c.OK() {
+				break
+			}
+			if out = pack(c, pack(c, out, name, depth), item, depth+1); c.Status == raw.E_TYPE {
+				c.Message = fmt.Sprintf("field %q: %s", name, c.Message)
+			}
 		}
 	default:
 		c.Failf(raw.E_TYPE, "MessagePack cannot hold %T; convert it, or store it separately", v)

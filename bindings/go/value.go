@@ -97,6 +97,9 @@ func rawValue(c *raw.Call, value any) *raw.Value {
 	case Msgpack:
 		out.Type, out.Bytes = raw.VALUE_MSGPACK, raw.Copy(c, v)
 	case File:
+		if v.reference == "" {
+			c.Failf(raw.E_INVALID, "the File is empty; pass the result of AddFile or of a read")
+		}
 		out.Type, out.Bytes = raw.VALUE_CONTENT, raw.Copy(c, v.reference)
 	case Opaque:
 		out.Type, out.Bytes = v.kind, raw.Copy(c, v.data)
