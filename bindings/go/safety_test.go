@@ -142,3 +142,22 @@ func TestFailedUpdateHasNotCommitted(t *testing.T) {
 	})), ErrState, "use Begin")
 	fails(t, errOf(get(space, "k")), ErrNotFound)
 }
+
+func TestScanSeesWritesAhead(t *testing.T) {
+	space, seen := lab(newNode(t)), ""
+	for _, key := range []string{"a", "b", "c"} {
+		must(put(space, key, 1))
+	}
+	must(space.Update(ctx, func(tx *Tx) error {
+		notes := tx.Collection("notes")
+		for item, err := range notes.All() {
+			check(err)
+			check(notes.Delete(item.Key))
+			if seen += item.Key; item.Key == "a" {
+				check(notes.Put("z", 1))
+			}
+		}
+		return nil
+	}))
+	equal(t, seen, "abcz")
+}
