@@ -269,7 +269,12 @@ func TestEncryptedAndReadOnly(t *testing.T) {
 	items := collect(must(space.Begin(ctx, false)).Collection("notes").All())
 	check(node.Close())
 	equal(t, bytes.Count(items[1].Value.([]byte), []byte{1}), 1<<16)
-	fails(t, errOf(Open(folder, nil)), ErrSecret)
+	fails(t, errOf(Open(folder, nil)), ErrSecret, "Options.Secret")
+	other := t.TempDir()
+	holder := must(Open(other, &Options{Offline: true}))
+	fails(t, errOf(Open(other, nil)), ErrStoreLocked, "Options.Client")
+	check(holder.Close())
+	fails(t, errOf(Open(other, &Options{Secret: []byte("s")})), ErrState, "meshnode encrypt")
 
 	folder = t.TempDir()
 	owner := must(Open(folder, nil))
@@ -303,4 +308,11 @@ func TestDeadlinesGiveReasons(t *testing.T) {
 	fails(t, space.WaitFiles(brief(t), version, 1), expired, "meshsync: ")
 	defer must(space.Begin(ctx, true)).Rollback()
 	fails(t, errOf(space.Begin(brief(t), true)), expired, "another write transaction")
+}
+
+func TestUnstorableValuesAreNamed(t *testing.T) {
+	space := lab(newNode(t))
+	job := object{"name": "a", "retry": struct{ Delay time.Duration }{}, "tries": 1}
+	fails(t, errOf(put(space, "k", job)), ErrType, `meshsync: field "retry": field "Delay": `)
+	fails(t, errOf(put(space, "k", File{})), ErrInvalid, "AddFile")
 }

@@ -133,3 +133,31 @@ func TestReadsAllocateOnlyTheirResult(t *testing.T) {
 	fails(t, errOf(notes.Get("a")), ErrClosed)
 	fails(t, errOf(notes.AppendBytes(nil, "a")), ErrClosed)
 }
+
+func TestFailedUpdateHasNotCommitted(t *testing.T) {
+	space := lab(newNode(t))
+	fails(t, errOf(space.Update(ctx, func(tx *Tx) error {
+		check(tx.Collection("notes").Put("k", 1))
+		return errOf(tx.Commit())
+	})), ErrState, "use Begin")
+	fails(t, errOf(get(space, "k")), ErrNotFound)
+}
+
+func TestScanSeesWritesAhead(t *testing.T) {
+	space, seen := lab(newNode(t)), ""
+	for _, key := range []string{"a", "b", "c"} {
+		must(put(space, key, 1))
+	}
+	must(space.Update(ctx, func(tx *Tx) error {
+		notes := tx.Collection("notes")
+		for item, err := range notes.All() {
+			check(err)
+			check(notes.Delete(item.Key))
+			if seen += item.Key; item.Key == "a" {
+				check(notes.Put("z", 1))
+			}
+		}
+		return nil
+	}))
+	equal(t, seen, "abcz")
+}

@@ -3,14 +3,15 @@
 //!
 //! Serde casts those to the type of their field without a call that `exact` could intercept. So the
 //! result is serialized, and must have each such number that a cast could have changed. One that it
-//! lacks is acceptable only if the type ignores it: a read with a marker in its place must give the
-//! same result.
+//! lacks is acceptable only if its field is an integer, or if the type ignores it: a read with a
+//! marker in its place must give the same result.
 
 use std::{cell::RefCell, collections::BTreeMap, fmt};
 
 use serde::Serialize;
 use serde::de::{self, Expected, IgnoredAny, Unexpected};
 
+use crate::reshape::Refusal;
 use crate::value::{from_msgpack, to_msgpack};
 use crate::{Error, Result};
 
@@ -81,6 +82,7 @@ struct Pass {
     chosen: Vec<usize>,
     action: Action,
     marker_refused: bool,
+    refusals: Vec<Refusal>,
 }
 
 thread_local! {
@@ -102,12 +104,15 @@ pub fn report(number: Number, route: Route) -> Action {
     PASS.with_borrow_mut(|pass| pass.as_mut().map_or(Action::Pass, decide))
 }
 
-/// Notes that a field has refused a marker. An untagged enum or a flattened `Option` discards the
+/// Notes that a field has refused a value. An untagged enum or a flattened `Option` discards the
 /// error, and may then give a result that serializes in the same way.
-pub fn report_mismatch(found: Unexpected<'_>) {
+pub fn report_mismatch(found: Unexpected<'_>, wanted: &dyn Expected) {
+    let refusal = Refusal::of(found, wanted);
     PASS.with_borrow_mut(|pass| {
-        if let (Some(pass), Unexpected::NewtypeStruct) = (pass, found) {
-            pass.marker_refused |= matches!(pass.action, Action::Mark);
+        if let Some(pass) = pass {
+            pass.marker_refused |=
+                matches!((pass.action, found), (Action::Mark, Unexpected::NewtypeStruct));
+            pass.refusals.extend(refusal);
         }
     });
 }
@@ -130,7 +135,7 @@ impl<E: de::Error> de::Error for Watched<E> {
     }
 
     fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {
-        report_mismatch(found);
+        report_mismatch(found, wanted);
         Self(E::invalid_type(found, wanted))
     }
 }
@@ -185,11 +190,12 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
         .map(|route| Counts::new(routed(route).map(|(_, one)| one.0)));
     let given = |number| checked.of(number) + unchecked.of(number);
     let mut probes = 0..PROBES_MAX;
-    let mut is_unaffected = |group: &[usize], action| {
+    // Returns whether an action leaves the result as it is, or None if it makes the read fail.
+    let mut probe = |group: &[usize], action| {
         probes.next().ok_or_else(|| Error::mismatch(REPEATED))?;
         let (probe, pass) = Pass { chosen: group.to_vec(), action, ..Pass::default() }.run(read);
         let is_same = |probe| summary(&probe).is_ok_and(|probe| probe == output);
-        Ok::<_, Error>(!pass.marker_refused && probe.is_ok_and(is_same))
+        Ok::<_, Error>(probe.ok().map(|probe| !pass.marker_refused && is_same(probe)))
     };
     let mut suspects = Vec::new();
     for (position, &(number, _)) in routed(Route::Unchecked) {
@@ -200,23 +206,28 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
         // A default value may equal the number, and so hide that the result has its cast instead.
         for cast in number.casts() {
             let gained = number != cast.into() && output.0.of(cast.into()) > given(cast.into());
-            if gained && is_unaffected(&[position], Action::Replace(cast))? {
+            if gained && probe(&[position], Action::Replace(cast))? == Some(true) {
                 return Ok(Some(position));
             }
         }
     }
 
     // Bisects the suspects to find those that the type uses. The result must have each of them.
-    let (mut used, mut groups) = (checked, vec![&suspects[..]]);
+    let (mut used, mut floats, mut groups) = (checked, BTreeMap::new(), vec![&suspects[..]]);
     while let Some(group) = groups.pop() {
-        if group.is_empty() || is_unaffected(group, Action::Mark)? {
+        if group.is_empty() || probe(group, Action::Mark)? == Some(true) {
             continue;
         }
         if let [position] = *group {
             let number = input[position].0;
             *used.0.entry(number).or_default() += 1;
-            if used.of(number) > output.0.of(number) {
-                return Ok(Some(position));
+            // A field that refuses the number as a float is an integer, which serde never rounds.
+            let as_float = Action::Replace(number.casts()[1]);
+            if matches!(number, Number::Bits(_)) || probe(group, as_float)?.is_some() {
+                floats.insert(number, position);
+            }
+            if used.of(number) > output.0.of(number) && floats.contains_key(&number) {
+                return Ok(floats.remove(&number));
             }
         } else {
             let (first, second) = group.split_at(group.len() / 2);
@@ -228,10 +239,19 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
 
 /// Runs a read, and repeats it only if serde has buffered a number that a cast could change.
 pub fn verified<T: Serialize>(read: impl Fn() -> Result<T>) -> Result<T> {
-    let (value, pass) = Pass::default().run(&read);
-    let value = value?;
-    let lost = if pass.any_unchecked { find_lost(&value, &read)? } else { None };
-    let Some(position) = lost else { return Ok(value) };
+    verified_with_refusals(read).0
+}
+
+pub fn verified_with_refusals<T: Serialize>(
+    read: impl Fn() -> Result<T>,
+) -> (Result<T>, Vec<Refusal>) {
+    let (result, pass) = Pass::default().run(&read);
+    let check = |value| if pass.any_unchecked { unless_lost(value, read) } else { Ok(value) };
+    (result.and_then(check), pass.refusals)
+}
+
+fn unless_lost<T: Serialize>(value: T, read: impl Fn() -> Result<T>) -> Result<T> {
+    let Some(position) = find_lost(&value, &read)? else { return Ok(value) };
     // A read that fails at the number gives an error with its column.
     let refusal = Pass { chosen: vec![position], action: Action::Refuse, ..Pass::default() };
     let located = refusal.run(&read).0.err().filter(|error| error.to_string().contains(LOST));
