@@ -167,6 +167,7 @@ struct msy_cstore_info {
     bool is_unsent;    /* It, or a window of it, awaits its upload. */
     bool is_found;     /* It was found in the cold tier, and no reference to it has been seen. */
     bool is_stored;    /* Complete in the store's own files. */
+    bool is_secured;   /* It needs no copy into the store to outlive its in-place copies. */
     bool has_copies;   /* In users' files, even ones that have changed or gone. */
     bool is_tentative; /* All adds that await a commit are tentative. */
     bool has_lost_add; /* An erasure dropped the bytes while an add awaited its commit. */

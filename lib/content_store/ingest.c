@@ -639,7 +639,7 @@ meshsync_status msy_cstore_copy_in(struct msy_cstore *store, const struct msy_co
         status = msy_cs_check_local(store, root, progress);
         status = status == MESHSYNC_OK ? msy_cstore_info(store, root, &info) : status;
     }
-    if (status == MESHSYNC_OK && !info.is_stored && !info.is_cold) {
+    if (status == MESHSYNC_OK && !info.is_secured) {
         msy_cs_copy_init(&copy, store, root);
         status = ingest_copy_in(&copy, progress);
         msy_cs_copy_fini(&copy);

@@ -359,6 +359,8 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
         .is_unsent = (is->flags & MSY_CS_UNSENT) != 0,
         .is_found = (is->flags & MSY_CS_FOUND) != 0,
         .is_stored = msy_cs_is_stored(record),
+        .is_secured = msy_cs_is_stored(record) ||
+                      ((is->flags & MSY_CS_COLD) != 0 && (is->pins == 0 || is->copies == 0)),
         .has_copies = is->copies + is->stale_copies > 0,
         .is_tentative = (is->flags & MSY_CS_TENTATIVE) != 0,
         .has_lost_add = (is->flags & MSY_CS_LOST_ADD) != 0,

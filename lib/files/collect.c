@@ -334,8 +334,8 @@ static meshsync_status collect_review(struct collect_slice *slice,
         if ((info->flags & MSY_CSTORE_EXPENDABLE) != 0) {
             status = msy_cstore_set_flags(store, &info->root, 0, MSY_CSTORE_EXPENDABLE);
         }
-        return status == MESHSYNC_OK &&
-                       (info->is_stored ? (info->flags & MSY_CSTORE_VERIFY) != 0 : info->has_copies)
+        return status == MESHSYNC_OK && (info->is_stored ? (info->flags & MSY_CSTORE_VERIFY) != 0
+                                                         : info->has_copies && !info->is_secured)
                    ? collect_copy(slice, &info->root)
                    : status;
     }

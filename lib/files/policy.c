@@ -203,7 +203,7 @@ meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_co
     }
     const bool needs_copy =
         (is_tagged || info.is_pinned || (info.flags & MSY_CSTORE_OWN_COPY) != 0) &&
-        info.has_copies && !info.is_stored;
+        info.has_copies && !info.is_secured;
     return status == MESHSYNC_OK && (needs_copy || (!info.is_live && !is_tagged))
                ? msy_policy_list_review(own, root)
                : status;

@@ -265,7 +265,7 @@ bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *co
         return true;
     }
     const struct msy_cstore_info info = msy_folder_content_info(folder, &copy->content.root);
-    if (info.is_stored || (info.flags & MSY_CSTORE_KEEP) == 0) {
+    if (info.is_secured || (info.flags & MSY_CSTORE_KEEP) == 0) {
         return true;
     }
     /* The worker meets any other failure again, and reports it. */
@@ -317,7 +317,7 @@ static enum msy_observed live_observe_for_tag(struct msy_folder *folder,
     if (seen->known != NULL && synced_ms > folder->capture.began_ms &&
         synced_ms <= msy_clock_unix_ms() &&
         (!msy_folder_is_shared(seen->known) ||
-         msy_folder_content_info(folder, &seen->known->content.root).is_stored)) {
+         msy_folder_content_info(folder, &seen->known->content.root).is_secured)) {
         return MSY_SEEN_CAPTURED;
     }
     uint64_t wait_ms = LIVE_WAIT_MS;

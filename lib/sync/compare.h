@@ -59,6 +59,7 @@ struct msy_compare_channel {
     uint64_t digest_again_ms; /* When to resend our DIGEST after a mismatch. */
     uint64_t agreed_lsn;      /* Our last LSN when the digests last matched, or 0 if they do not. */
     bool digest_waits;        /* True if digest_theirs holds a digest that is not yet compared. */
+    bool owes_digest;         /* The peer has shown our content, but we have not. */
     uint8_t agreed_vector[32]; /* The vector hash at agreed_lsn. */
     uint8_t digest_theirs[2][32];
     uint64_t digest_fence; /* DIGESTs are ignored until the peer has answered this PING. */

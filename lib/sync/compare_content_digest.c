@@ -180,8 +180,9 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
             /* The peer has only our digest from before a repair. */
             memset(compare->digest_sent, 0, sizeof compare->digest_sent);
         }
-        /* Nothing else sets the timer if the peer admitted us after its last change. */
-        if (memcmp(compare->digest_sent, ours[0], sizeof ours[0]) != 0) {
+        /* Our copy of its vector may look different, if it still has a redundant epoch. */
+        compare->owes_digest = memcmp(compare->digest_sent, ours[0], sizeof ours[0]) != 0;
+        if (compare->owes_digest) {
             msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
         }
     }
@@ -231,9 +232,10 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
             msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
         }
         if (!channel->vector_known || rare || msy_offers_are_open(space, channel) ||
-            !digest_equal(&channel->durable, &space->vector)) {
+            !(channel->compare->owes_digest || digest_equal(&channel->durable, &space->vector))) {
             continue;
         }
+        channel->compare->owes_digest = false;
         if (!have) {
             meshsync_status status = digest_own(mesh, space, NULL, hashes, &base);
             if (status != MESHSYNC_OK) {

@@ -41,6 +41,9 @@ def settings(tier):
     checks.equal(tier.evict()["count"], 1, "a stopped node uploads the files that it had")
     tier.proxy.requests.clear()
     tier.reads(hub, "on a stopped node")
+    tier.proxy.rule = lambda _: error(403, "AccessDenied")
+    tier.fails(hub.run("get", "s", "c", "earlier", "--timeout", "1"), "AccessDenied", "the cause")
+    tier.proxy.rule = lambda _: None
     checks.that(tier.proxy.requests, "they came from the bucket")
     do(hub, "key", "rotate")
     tier.finds(hub, "cold-no-backup")
@@ -193,6 +196,7 @@ def lost_disk(tier):
     checks.equal(tier.proxy.requests, [], "a restored node does not attach the tier by itself")
 
     checks.that(tier.url in hub.run("restore", place.path("backup")).err, "restore has the URL")
+    checks.that(tier.url in hub.run("init", "--cold-tier", "s3://lake/typo").err, "so does init")
     do(hub, "init", "--cold-tier", tier.url)
     tier.reads(hub, "that the backup refers to", ["older"])
     tier.start()
@@ -201,6 +205,44 @@ def lost_disk(tier):
     assert peer.start(peers=[hub.address()])
     tier.eventually(lambda: tier.codes(hub) == [], "the peer brings the reference")
     tier.reads(hub, "after the disk was lost")
+
+
+def old_backup(tier):
+    """The backup is older than the peer, and than two of the hub's epochs."""
+    hub = tier.hub
+    do(hub, "backup", tier.place.path("backup"))
+    tier.start()
+    peer = tier.join(hub, "peer")
+    assert peer.start(peers=[hub.address()])
+    do(peer, "wait", "s", "--peers", "1")
+    hub.kill()
+    peer.stop()
+    shutil.rmtree(hub.folder)
+    do(hub, "restore", tier.place.path("backup"))
+    tier.start()
+    assert peer.start(peers=[hub.address()])
+    tier.eventually(lambda: do(hub, "space", "info", "s")["members"] == 2, "the hub catches up")
+    answer = hub.run("wait", "s", "--peers", "1", "--agreed", "--timeout", "20")
+    tier.checks.equal(answer.code, 0, "and agrees with its peer")
+
+
+def folder(tier):
+    checks, hub, place = tier.checks, tier.hub, tier.place
+    data = tier.random.randbytes(2 * MIB)
+    os.mkdir(place.path("folder"))
+    for name, content in (("large", data), ("small", data[:5000])):
+        place.write(f"folder/{name}", content)
+    tier.start()
+    do(hub, "folder", "add", "s", place.path("folder"), "--collection", "files")
+    do(hub, "folder", "sync", "s")
+    tier.evict()
+    do(hub, "tag", "s", "t")
+    place.write("folder/large", b"overwritten")
+    do(hub, "folder", "sync", "s")
+    checks.that(hub.run("get", "s", "files", "large", "--at", "t").raw == data, "a tag keeps it")
+    do(hub, "folder", "remove", "s", place.path("folder"))
+    shutil.rmtree(place.path("folder"))
+    checks.equal(hub.run("content", "verify", "s").code, 0, "deleting the folder damages nothing")
 
 
 def python(tier):
@@ -234,7 +276,8 @@ SCENARIOS = {
     "outage": functools.partial(fault, Response(0), "127.0.0.1"),
     "throttling": functools.partial(fault, error(503, "SlowDown"), "SlowDown"),
     "expiry": functools.partial(fault, error(400, "ExpiredToken"), "ExpiredToken"),
-    **{run.__name__: run for run in (settings, hand_over, erasure, damage, lost_disk, python)}}
+    **{run.__name__: run for run in (settings, hand_over, erasure, damage, lost_disk, old_backup,
+                                     folder, python)}}
 
 
 def test(checks):

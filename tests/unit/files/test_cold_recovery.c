@@ -75,22 +75,6 @@ static void a_backup_from_before_the_first_file_suffices(void **state)
     assert_int_equal(hub_verify(), 0);
 }
 
-static void a_hub_that_was_restored_without_its_peer_agrees_with_it(void **state)
-{
-    (void)state;
-    hub_open();
-    back_up();
-    site_join(FOUNDER, HUB, MESHSYNC_WANT_ASK);
-    site_put_random(FOUNDER, "a", 1, SMALL, &a);
-    site_settle(FOUNDER, HUB);
-    API_OK(meshsync_wait_agreed(sites[HUB].space, NULL, 1, API_WAIT_MS, &error));
-    lose_disk();
-    hub_open();
-    site_connect(FOUNDER, HUB);
-    site_bring(FOUNDER, HUB);
-    API_OK(meshsync_wait_agreed(sites[HUB].space, NULL, 1, API_WAIT_MS, &error));
-}
-
 static void an_erasure_during_the_outage_reaches_the_tier(void **state)
 {
     (void)state;
@@ -318,7 +302,6 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         COLD_TEST(a_backup_from_before_the_first_file_suffices),
-        COLD_TEST(a_hub_that_was_restored_without_its_peer_agrees_with_it),
         COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
         COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
         COLD_TEST(a_lost_index_is_rebuilt),
