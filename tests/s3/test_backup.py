@@ -116,6 +116,13 @@ def kills(case):
     case.equal(support.until(lambda: all(map(ended, pids)), WAIT_SECONDS), True, "children end")
     source.left_nothing("parent")
 
+    process, gate, pids = source.held("group")
+    for pid in (*pids, process.pid):
+        os.kill(pid, signal.SIGTERM)
+    process.wait()
+    case.equal(support.until(lambda: all(map(ended, pids)), WAIT_SECONDS), True, "after SIGTERM")
+    source.left_nothing("group")
+
     process, gate, pids = source.held("child")
     for pid in pids:
         os.kill(pid, signal.SIGKILL)

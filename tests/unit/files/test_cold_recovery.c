@@ -275,7 +275,7 @@ static void a_backup_with_contents_needs_no_tier(void **state)
     site_check(HUB, &a, 1, LARGE);
 }
 
-/* The archive has a hub that has rotated its key, its backup and its objects. Never write it again. */
+/* The archive has a hub with a rotated key, its backup and its objects. Never write it again. */
 static void the_kept_store_and_objects_open(void **state)
 {
     static uint8_t sparse[MIB + 70 * KIB];

@@ -1,9 +1,6 @@
-#!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Compares the cold tier with rclone on one MinIO server, and counts its requests for small files.
-Run `make meshnode drivers python` first."""
+"""Compares the cold tier with rclone on one MinIO server, and counts requests for small files."""
 
-import argparse
 import filecmp
 import importlib
 import os
@@ -11,15 +8,15 @@ import statistics
 import subprocess
 import sys
 import time
-from pathlib import Path
 
-ROOT = Path(__file__).resolve().parents[1]
-sys.path += [str(ROOT / "tests/cold"), str(ROOT / "build/python")]
+import harness
+
+sys.path += [str(harness.ROOT / "tests/cold"), str(harness.BUILD / "python")]
 from cold_kit import MIB, Tier, do, s3_server, s3_servers  # noqa: E402
 from support import MESHNODE, Checks  # noqa: E402
 
-RATIO_MIN = 0.7
-REQUESTS_MAX = 100
+LARGE_MIB, ROUNDS, DOWNLOADS, RATIO_MIN = 512, 3, 3, 0.7
+SMALL_FILES, REQUESTS_MAX = 10_000, 99
 
 
 def seconds(*argv):
@@ -51,9 +48,9 @@ def large_file(server, name, mib):
         do(tier.hub, "init", "--cold-tier", server.url(name))
         upload = seconds(*meshnode, "content", "flush", "s"), seconds(*rclone, source, remote)
         tier.evict()
-        times = {"upload": upload,
-                 "download": (download(*meshnode, "get", "s", "c", "large", "--file", copy),
-                              download(*rclone, remote, copy))}
+        times = {"upload": [upload],
+                 "download": [(download(*meshnode, "get", "s", "c", "large", "--file", copy),
+                               download(*rclone, remote, copy)) for _ in range(DOWNLOADS)]}
         for key in tier.objects():
             server.delete(key)
         return times
@@ -76,19 +73,17 @@ def small_files(server, count):
 
 
 def main():
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--mib", type=int, default=1024, help="the size of the large file")
-    parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--files", type=int, default=10_000, help="the number of small files")
-    args = parser.parse_args()
     with s3_server() as server:
-        rounds = [large_file(server, f"large-{n}", args.mib) for n in range(args.rounds)]
-        for way in ("upload", "download"):
-            ours, theirs = (statistics.median(times[way][i] for times in rounds) for i in (0, 1))
-            print(f"{way} of {args.mib} MiB: {args.mib / ours:.0f} MiB/s, rclone "
-                  f"{args.mib / theirs:.0f} MiB/s, ratio {theirs / ours:.2f} (target {RATIO_MIN})")
-        print(f"{args.files} files of 4 KiB: {small_files(server, args.files)} requests "
-              f"(target: under {REQUESTS_MAX} for 10,000)")
+        rounds = [large_file(server, f"large-{n}", LARGE_MIB) for n in range(ROUNDS)]
+        requests = small_files(server, SMALL_FILES)
+    results = []
+    for way in ("upload", "download"):
+        pairs = [pair for times in rounds for pair in times[way]]
+        own, theirs = (LARGE_MIB / statistics.median(pair[i] for pair in pairs) for i in (0, 1))
+        results.append(harness.result(f"Large file, {way}", "MiB/s", own, "rclone", theirs,
+                                      at_least=RATIO_MIN))
+    harness.record("cold", [*results, harness.result(
+        "10,000 small files", "requests", requests, "the limit", REQUESTS_MAX, at_most=1)])
 
 
 if __name__ == "__main__":
