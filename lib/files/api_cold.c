@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include <meshsync/catch_up.h>
+
 #include "base/interrupt.h"
 #include "files/cold_space.h"
 #include "files/spaces.h"
@@ -187,6 +189,24 @@ meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
                ? status
                : msy_fail(error, status, "%s: %s", state,
                           cause.status == status ? cause.message : meshsync_strerror(status));
+}
+
+meshsync_status msy_cold_await_erasure(meshsync_space *space, meshsync_error *error)
+{
+    static const char state[] = "erased on this node, but not yet in its cold tier";
+    meshsync_cold_status cold = {.erasure_pending = 0};
+    meshsync_catch_up gap = {.size = sizeof gap};
+    meshsync_status status = msy_cold_await_purge(space, state, error);
+    status = status == MESHSYNC_OK ? msy_content_cold_status(space, &cold, error) : status;
+    if (status != MESHSYNC_OK || cold.erasure_pending == 0 ||
+        meshsync_space_catch_up_get((meshsync_space *)space->handle, &gap, NULL) != MESHSYNC_OK ||
+        (gap.caught_up != 0 && gap.unheard[0] == '\0')) {
+        return status;
+    }
+    return msy_fail(error, MESHSYNC_E_STATE,
+                    "%s: changes that this restored node lacks may still need the files; sync it "
+                    "with all members, or revoke those that are gone",
+                    state);
 }
 
 meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_report *report)

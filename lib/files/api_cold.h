@@ -12,6 +12,8 @@ meshsync_status msy_cold_read_anywhere(void *user, const struct msy_content_root
  * before the cause in the message. */
 meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
                                      meshsync_error *error);
+/* The same after an erasure. Also fails if the tier must keep erased bytes for now. */
+meshsync_status msy_cold_await_erasure(meshsync_space *space, meshsync_error *error);
 /* Checks every object, and counts the damage in `report`. */
 meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_report *report);
 

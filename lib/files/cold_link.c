@@ -116,7 +116,8 @@ meshsync_status msy_cold_link_status(struct msy_files_space *own, meshsync_cold_
                                         : state.error.status != MESHSYNC_OK ? MESHSYNC_COLD_FAILING
                                         : state.is_scanned                  ? MESHSYNC_COLD_READY
                                                            : MESHSYNC_COLD_STARTING,
-                               .erasure_pending = totals.cold.purged < totals.cold.erasing_purge,
+                               .erasure_pending = totals.cold.purged < totals.cold.erasing_purge ||
+                                                  (own->is_attached && msy_eraser_is_sparing(own)),
                                .error = state.error};
     return MESHSYNC_OK;
 }

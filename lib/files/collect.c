@@ -2,8 +2,6 @@
 /* Reviews contents: the noted ones at once, and all of them in an hourly pass. */
 #include "files/collect.h"
 
-#include <meshsync/catch_up.h>
-
 #include "content_store/cold_index.h"
 #include "files/collect_retention.h"
 #include "files/files.h"
@@ -233,17 +231,11 @@ meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_sto
 
 /* ---- Reviewing ---- */
 
-/* The cold tier may have the only copy, and a restored node may not know yet what needs it. */
 static bool collect_is_caught_up(struct collect_slice *slice)
 {
-    meshsync_catch_up state = {.size = sizeof state};
     if (slice->history == COLLECT_UNASKED) {
-        const bool is_known =
-            meshsync_space_catch_up_get((meshsync_space *)slice->own->space->handle, &state,
-                                        NULL) == MESHSYNC_OK;
-        slice->history = is_known && state.caught_up != 0 && state.unheard[0] == '\0'
-                             ? COLLECT_CAUGHT_UP
-                             : COLLECT_BEHIND;
+        slice->history =
+            msy_retention_is_caught_up(slice->own) ? COLLECT_CAUGHT_UP : COLLECT_BEHIND;
     }
     return slice->history == COLLECT_CAUGHT_UP;
 }

@@ -42,6 +42,7 @@ struct msy_eraser {
     struct msy_content_root unused; /* Such a content, or zeros. */
     bool has_more_unused, is_searching;
     uint64_t search_at_ms;
+    uint64_t spared_count; /* Those that cannot be judged yet. */
     uint64_t spared_at_ms; /* When to look at the rows of MSY_ROW_SPARED. */
     struct msy_feed_reader feed;
     struct msy_cstore_use use; /* Too large for the stack. */
@@ -72,6 +73,11 @@ bool msy_eraser_is_idle(const struct msy_files_space *own)
 {
     return own->eraser->round.phase == ERASER_CHECK && own->erasure_at_ms != 0 &&
            !own->eraser->is_searching && own->eraser->spared_at_ms != 0;
+}
+
+bool msy_eraser_is_sparing(const struct msy_files_space *own)
+{
+    return own->eraser->spared_count > 0;
 }
 
 /* ---- Finding the uses of old versions ---- */
@@ -334,14 +340,20 @@ static meshsync_status eraser_destroy(struct msy_files_space *own,
 }
 
 /* A content that was found in the cold tier may have been written after the erasure of its place,
- * in a change that has not arrived. Returns E_EXISTS until this node has had the version that it
- * had at the upload. */
+ * in a change that has not arrived. The same bytes may also have been put elsewhere since.
+ * Returns E_EXISTS until this node has had the version that it had at the upload, or has caught up
+ * without it. */
 static meshsync_status eraser_judge_found(struct msy_files_space *own,
                                           const struct msy_content_root *root)
 {
     uint8_t bytes[MSY_ROOT_BYTES];
+    meshsync_token version;
     const meshsync_bytes key = msy_root_write(root, bytes);
-    meshsync_status status = msy_files_row_get(own, MSY_ROW_SPARED, key);
+    meshsync_status status = msy_cstore_cold_version(own->store, root, &version);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    }
+    status = msy_files_row_get(own, MSY_ROW_SPARED, key);
     if (status == MESHSYNC_OK && own->row.len > 0) {
         return status;
     }
@@ -362,24 +374,23 @@ static meshsync_status eraser_review_spared(struct msy_files_space *own)
     while (status == MESHSYNC_OK &&
            (status = msy_files_root_next(own, MSY_ROW_SPARED, &root)) == MESHSYNC_OK) {
         const bool was_ready = own->row.len > 0;
-        struct msy_cstore_info info;
         meshsync_token version;
         uint8_t bytes[MSY_ROOT_BYTES];
         const meshsync_bytes key = msy_root_write(&root, bytes);
-        if ((status = msy_cstore_info(own->store, &root, &info)) != MESHSYNC_OK || !info.is_found) {
-            repeats = repeats || (info.has_extents && !was_ready);
-            status =
-                status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_SPARED, key) : status;
-        } else if (!was_ready &&
-                   msy_cstore_cold_version(own->store, &root, &version) == MESHSYNC_OK &&
-                   meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) ==
-                       MESHSYNC_OK) {
+        if ((status = msy_cstore_cold_version(own->store, &root, &version)) != MESHSYNC_OK) {
+            repeats = repeats || !was_ready;
+            status = status == MESHSYNC_E_NOT_FOUND ? msy_files_row_delete(own, MSY_ROW_SPARED, key)
+                                                    : status;
+        } else if (!was_ready && (meshsync_wait((meshsync_space *)own->space->handle, &version, 0,
+                                                0, NULL) == MESHSYNC_OK ||
+                                  msy_retention_is_caught_up(own))) {
             repeats = true;
             status = msy_files_row_put(own, MSY_ROW_SPARED, key, msy_bytes("\1", 1));
         } else {
             waiting += !was_ready;
         }
     }
+    own->eraser->spared_count = waiting;
     own->eraser->spared_at_ms =
         waiting > 0 ? own->files->now_ms + ERASER_POLL_MS + waiting : UINT64_MAX;
     return status == MESHSYNC_E_END && repeats ? msy_eraser_repeat(own) : msy_files_ended(status);
@@ -403,7 +414,7 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
     if (status != MESHSYNC_OK || !is_marked) {
         return status;
     }
-    if (info->is_found && (status = eraser_judge_found(own, root)) != MESHSYNC_OK) {
+    if (info->has_extents && (status = eraser_judge_found(own, root)) != MESHSYNC_OK) {
         return status == MESHSYNC_E_EXISTS ? MESHSYNC_OK : status;
     }
     status = info->is_live ? MESHSYNC_E_EXISTS : eraser_search(own, txn, root);

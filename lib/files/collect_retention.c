@@ -3,6 +3,8 @@
  * replaced. */
 #include "files/collect_retention.h"
 
+#include <meshsync/catch_up.h>
+
 #include "files/policy.h"
 
 /* How long replaced contents without a history policy, and unread cache, stay if there is room. */
@@ -102,4 +104,12 @@ meshsync_status msy_retention_drop_uses(struct msy_files_space *own,
         status = msy_cstore_use_drop(own->store, &use.place, root);
     }
     return msy_files_ended(status);
+}
+
+bool msy_retention_is_caught_up(const struct msy_files_space *own)
+{
+    meshsync_catch_up state = {.size = sizeof state};
+    return meshsync_space_catch_up_get((meshsync_space *)own->space->handle, &state, NULL) ==
+               MESHSYNC_OK &&
+           state.caught_up != 0 && state.unheard[0] == '\0';
 }

@@ -20,4 +20,7 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
 meshsync_status msy_retention_drop_uses(struct msy_files_space *own,
                                         const struct msy_content_root *root);
 
+/* False while a restored node may lack changes that need a content whose only copy is cold. */
+bool msy_retention_is_caught_up(const struct msy_files_space *own);
+
 #endif

@@ -104,10 +104,59 @@ static void an_old_erasure_spares_a_later_file_of_its_key(void **state)
     lose_disk();
     hub_open();
     API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
-    API_OK(site_erase(HUB, NULL, &error));
-    assert_true(site_has(HUB, &b));
+    SAYS(MESHSYNC_E_STATE, "sync it with all members", site_erase(HUB, NULL, &error));
+    assert_true(site_has(HUB, &b) && hub_status()->erasure_pending);
     catch_up();
     site_check(FOUNDER, &b, 2, 200 * KIB);
+    EVENTUALLY(!hub_status()->erasure_pending);
+}
+
+static void an_old_erasure_spares_the_same_bytes_under_a_later_key(void **state)
+{
+    enum { LATE = 2 };
+    (void)state;
+    start();
+    site_join(LATE, HUB, MESHSYNC_WANT_ASK);
+    hand_over("erased", 1, 100 * KIB, &a);
+    site_bring(LATE, HUB);
+    back_up();
+    API_OK(site_erase(FOUNDER, "erased", &error));
+    site_bring(FOUNDER, HUB);
+    site_bring(FOUNDER, LATE);
+    EVENTUALLY(objects_count() == 0);
+    site_close(FOUNDER);
+    site_put_random(LATE, "later", 1, 100 * KIB, &a);
+    site_settle(LATE, HUB);
+    hub_freeze();
+    site_close(LATE);
+    lose_disk();
+    hub_open();
+    site_open(FOUNDER);
+    catch_up();
+    EVENTUALLY(hub_status()->erasure_pending);
+    (void)site_erase(HUB, NULL, &error);
+    site_check(HUB, &a, 1, 100 * KIB);
+}
+
+static void a_lost_commit_of_the_hub_does_not_prevent_an_erasure(void **state)
+{
+    (void)state;
+    start();
+    site_put_random(FOUNDER, "secret", 1, 100 * KIB, &a);
+    objects.fault = OBJECTS_DOWN;
+    site_settle(FOUNDER, HUB);
+    back_up();
+    site_close(FOUNDER);
+    site_put_random(HUB, "lost", 2, 100, &b);
+    objects.fault = OBJECTS_WORK;
+    hub_freeze();
+    lose_disk();
+    hub_open();
+    site_open(FOUNDER);
+    catch_up();
+    API_OK(site_erase(FOUNDER, "secret", &error));
+    site_bring(FOUNDER, HUB);
+    EVENTUALLY(objects_count() == 0);
 }
 
 static void a_lost_index_is_rebuilt(void **state)
@@ -304,6 +353,8 @@ int main(int argc, char **argv)
         COLD_TEST(a_backup_from_before_the_first_file_suffices),
         COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
         COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
+        COLD_TEST(an_old_erasure_spares_the_same_bytes_under_a_later_key),
+        COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
         COLD_TEST(a_lost_index_is_rebuilt),
         COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
         COLD_TEST(keys_may_be_discarded_before_the_tier_knows_the_new_one),
