@@ -90,7 +90,7 @@ TSAN_E2E = ("test_relayed_files",)
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
              "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
-             "unit/api/test_guard", "unit/api/test_undo")
+             "unit/api/test_guard", "unit/api/test_undo", "unit/files/test_cold")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
 # A soak runs these again on encrypted stores (tests/encrypted.h), and a campaign a sample.

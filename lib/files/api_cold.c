@@ -12,6 +12,7 @@
 #include "base/interrupt.h"
 #include "files/cold_space.h"
 #include "files/spaces.h"
+#include "files/worker.h"
 #include "fs/tree.h"
 
 static void attach_wake(void *user)

@@ -13,6 +13,7 @@
 #include "files/follower.h"
 #include "files/relayed.h"
 #include "files/spaces.h"
+#include "files/worker.h"
 #include "fs/fs.h"
 
 #define COLD_DETACHED                                                                              \

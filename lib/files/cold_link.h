@@ -3,6 +3,8 @@
 #ifndef MSY_FILES_COLD_LINK_H
 #define MSY_FILES_COLD_LINK_H
 
+#include <meshsync/cold.h>
+
 #include "files/requests.h"
 
 meshsync_status msy_cold_link_step(struct msy_files_space *own, uint64_t *due_ms);
