@@ -325,6 +325,9 @@ CALLS = {
     "Table.put": lambda w: dict(key="k", value={"n": 2}, if_absent=False,
                                 if_seen=w.Table.entry("k"), ttl=HOUR),
     "Table.update": lambda w: dict(other={"a": {"n": 1}}, more={"b": {"n": 2}}),
+    "Table.to_dask": lambda w: dict(columns=["n"], tag="v1", replica=None, rows=10, timeout=5),
+    "Table.publish": lambda w: dict(url=w.folder / "published", format="parquet", tag="v1",
+                                    columns=["n"], label=None, replace=False, storage_options=None),
     "Table.load": lambda w: dict(frame=[{"id": "a", "n": 1}], key="id", progress=False, ttl=HOUR,
                                  mode="update", duplicates="error", missing_keys="error",
                                  add_columns=False, rewrite=False, generate_keys=False,
@@ -435,6 +438,7 @@ CALLS = {
     "Contents.set_rules": lambda w: dict(rules=[ms.Rule("ask")]),
     "Contents.pin": lambda w: dict(name="new", contents=[w.content]),
     "Contents.unpin": lambda w: dict(name=w.content and "pin"),
+    "Contents.flush": lambda w: dict(WAIT),
     "Contents.verify": lambda w: dict(progress=False),
     "Contents.clean": lambda w: dict(cache=True, replaced=True),
     "Space.add_folder": lambda w: dict(directory=w.folder / "new", table="new", ignore=["*.o"],
@@ -458,10 +462,13 @@ CALLS = {
 }
 # Calls that raise on the World fixture although their arguments are valid.
 RAISES = {"Space.wait_relay": ms.NotFound, "Task.result": ms.Timeout, "Node.sync": ms.Timeout,
-          "Space.catch_up": ms.Timeout, "Table.view": ms.NotFound}
+          "Space.catch_up": ms.Timeout, "Table.view": ms.NotFound, "Contents.flush": ms.WrongState}
 RAISES |= {f"Table.{method}": ImportError for method, package in (
     ("lazy", "polars"), ("to_arrow", "pyarrow"), ("to_pandas", "pandas"), ("to_polars", "polars"))
     if importlib.util.find_spec(package) is None}
+RAISES |= {f"Table.{method}": ms.Unsupported
+           for method, package in (("publish", "pyarrow"), ("to_dask", "dask"))
+           if importlib.util.find_spec(package) is None}
 
 
 def public():
