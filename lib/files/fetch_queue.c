@@ -239,6 +239,16 @@ meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own)
                : MESHSYNC_OK;
 }
 
+bool msy_fetch_queue_lacks_room(const struct msy_files_space *own,
+                                const struct msy_content_root *root)
+{
+    struct msy_cstore_totals totals;
+    /* A retry clears the failure while it runs. */
+    return msy_files_is_full(msy_fetch_queue_failure(own)) ||
+           (own->queue->overflows > 0 && msy_cstore_totals(own->store, &totals) == MESHSYNC_OK &&
+            root->size > totals.bytes_max);
+}
+
 struct msy_ignore_gate *msy_fetch_queue_gate(struct msy_files_space *own)
 {
     return &own->queue->gate;

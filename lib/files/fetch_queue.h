@@ -18,6 +18,9 @@ void msy_fetch_queue_rewind(struct msy_files_space *own);
 struct msy_ignore_gate *msy_fetch_queue_gate(struct msy_files_space *own);
 /* Returns the error with which storing fetched bytes keeps failing, or OK. */
 meshsync_status msy_fetch_queue_failure(const struct msy_files_space *own);
+/* True if a queued content has not fitted into the store. */
+bool msy_fetch_queue_lacks_room(const struct msy_files_space *own,
+                                const struct msy_content_root *root);
 /* Appends valid encoded roots to the prefetches, or drops those that wait if there are none. */
 meshsync_status msy_fetch_queue_prefetch(struct msy_files_space *own, meshsync_bytes roots,
                                          meshsync_error *error);

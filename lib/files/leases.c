@@ -325,7 +325,7 @@ static meshsync_status leases_await(struct msy_files_space *own, const struct ms
     struct lease *lease = leases_find(own->leases, root, &at);
     /* A cold content has no lease while the queue copies it back for a pin. */
     if (lease != NULL ? msy_files_is_full(lease->failure)
-                      : own->cold != NULL && msy_files_is_full(msy_fetch_queue_failure(own))) {
+                      : own->cold != NULL && msy_fetch_queue_lacks_room(own, root)) {
         state->stall = MESHSYNC_STALL_NO_SPACE;
     } else if (lease != NULL && lease->failure != MESHSYNC_OK) {
         status = lease->failure;
