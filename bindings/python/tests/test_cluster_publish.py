@@ -304,7 +304,8 @@ def test_an_erasure_lists_the_copy_with_a_command_that_removes_it(space, tmp_pat
     assert space.erase("number", "a").copies == ()
     (copy,) = space.erase("numbers", 2).copies
     assert copy.kind == "published"
-    assert copy.reason == f'"numbers" was published to {site.url} on device {space.node.id[:8]}'
+    assert copy.reason.startswith(f'"numbers" was published to {site.url} on device '
+                                  f"{space.node.id[:8]} (also delete any files that OPTIMIZE")
     folder = space.node.path
     space.node.close()
     subprocess.run(["/bin/sh", "-c", copy.command], check=True, env={
@@ -325,7 +326,7 @@ def test_every_member_learns_of_a_copy_in_a_bucket(pair, bucket):
     there.table("numbers").publish(bucket.url, "delta", tag="v1")
     here.wait(there.version)
     (copy,) = here.erase("numbers", 2).copies
-    assert copy.reason == f'"numbers" was published to {bucket.url}'
+    assert copy.reason.startswith(f'"numbers" was published to {bucket.url} (')
     assert copy.command.startswith("aws s3 rm ") and f"{bucket.url}'/ && " in copy.command
     assert here.table("numbers").publish(bucket.url, "delta", tag="v1").written
     assert bucket.rows("delta") == rows_of(2, 1)

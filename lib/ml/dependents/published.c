@@ -66,8 +66,10 @@ static meshsync_status published_visit(const struct msy_versions *at, meshsync_b
     meshsync_dependent copy = search->copy;
     published_take_line(&rest, url, sizeof url);
     published_take_line(&rest, device, sizeof device);
-    (void)snprintf(reason, sizeof reason, "\"%s\" was published to %s%s%s", copy.collection, url,
-                   device[0] != '\0' ? " on device " : "", device);
+    (void)snprintf(reason, sizeof reason,
+                   "\"%s\" was published to %s%s%s (also delete any files that OPTIMIZE or other "
+                   "programs have written there)",
+                   copy.collection, url, device[0] != '\0' ? " on device " : "", device);
     copy.reason = reason;
     published_command(search->call, url);
     msy_command_raw(search->call, " && ");
