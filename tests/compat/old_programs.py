@@ -77,7 +77,8 @@ REWORDED = {
     # The test demands a line for every command, also for one that was added later.
     ("0.3", "tests/e2e/test_times.py"): [
         ("list(placeholders.uses())",
-         '[use for use in placeholders.uses() if use[0] not in ("share", "clone", "sql")]'),
+         '[use for use in placeholders.uses() '
+         'if use[0] not in ("share", "clone", "sql", "content flush")]'),
         ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
     # The test looks for every route in the release's manual, also for one that was added later.
     ("0.3", "tests/e2e/test_http.py"): [
