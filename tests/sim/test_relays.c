@@ -122,12 +122,19 @@ static uint64_t faults(void)
     return sum;
 }
 
-/* A device is also out if it was admitted by one that had been revoked without knowing it. */
+static bool knows_admission(uint32_t at, uint32_t guest, uint32_t by)
+{
+    const meshsync_access access = access_of(at, guest);
+    return memcmp(access.author, fake.clients[by].device, 32) == 0;
+}
+
+/* A device is also out if it was admitted by one that had been revoked without knowing it. That
+ * uses up its ticket, even if the admission never reaches it. */
 static bool is_out(uint32_t at)
 {
-    const meshsync_access own = access_of(at, at);
     for (uint32_t i = 0; i < NODES && access_of(A, at).allowed == 0; i++) {
-        if (i != at && memcmp(own.author, fake.clients[i].device, 32) == 0 && is_out(i)) {
+        if (i != at && sites[i].space != NULL &&
+            (knows_admission(at, at, i) || knows_admission(i, at, i)) && is_out(i)) {
             return true;
         }
     }
@@ -742,33 +749,44 @@ static void act(uint32_t at, bool hostile)
     API_OK(meshsync_sim_run_for(sim, draw(300)));
 }
 
+static void schedule(uint64_t number)
+{
+    seed = number;
+    const bool hostile = seed % 3 == 0;
+    begin(2);
+    promote(B);
+    settle();
+    fake.commits = interleave;
+    fake.page_items = 1 + draw(8);
+    fake.never_removes = hostile;
+    for (int left = 120; left > 0; left--) {
+        act(draw(NODES), hostile);
+    }
+    /* The omission of a device's last envelope shows only when another one builds on it. */
+    for (uint32_t at = 0; at < 2 * NODES && hostile; at++) {
+        const struct site *site = &sites[at % NODES];
+        if (!site->revoked && site->space != NULL && visit(at % NODES) == MESHSYNC_OK) {
+            API_OK(meshsync_access_set_name(site->space, "name", &error));
+        }
+    }
+    settle();
+    assert_true(hostile || faults() == 0);
+    (void)end(NULL);
+}
+
 static void random_schedules(void **state)
 {
     (void)state;
     uint64_t count = number_of("MESHSYNC_RELAY_SEEDS", 12);
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        seed = number_of("MESHSYNC_SEED", 1) + i;
-        const bool hostile = seed % 3 == 0;
-        begin(2);
-        promote(B);
-        settle();
-        fake.commits = interleave;
-        fake.page_items = 1 + draw(8);
-        fake.never_removes = hostile;
-        for (int left = 120; left > 0; left--) {
-            act(draw(NODES), hostile);
-        }
-        /* The omission of a device's last envelope shows only when another one builds on it. */
-        for (uint32_t at = 0; at < 2 * NODES && hostile; at++) {
-            const struct site *site = &sites[at % NODES];
-            if (!site->revoked && site->space != NULL && visit(at % NODES) == MESHSYNC_OK) {
-                API_OK(meshsync_access_set_name(site->space, "name", &error));
-            }
-        }
-        settle();
-        assert_true(hostile || faults() == 0);
-        (void)end(NULL);
+        schedule(number_of("MESHSYNC_SEED", 1) + i);
     }
+}
+
+static void a_void_admission_never_reaches_its_guest(void **state)
+{
+    (void)state;
+    schedule(UINT64_C(1798677481009));
 }
 
 int main(void)
@@ -793,6 +811,7 @@ int main(void)
         cmocka_unit_test_teardown(only_administrators_choose_the_relay, end),
         cmocka_unit_test_teardown(future_changes_are_not_the_relays_fault, end),
         cmocka_unit_test_teardown(each_misdeed_is_reported_and_repaired, end),
+        cmocka_unit_test_teardown(a_void_admission_never_reaches_its_guest, end),
         cmocka_unit_test_teardown(random_schedules, end),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
