@@ -21,7 +21,8 @@ static int demo_end(struct demo *demo)
     char entries[32];
     const uint64_t spent_ms = monotonic_ms() - demo->begin_ms;
     if (demo->failed) {
-        return cli_fail(ctx, MESHSYNC_E_INTERNAL, "the demo failed after %u checks", demo->checks);
+        return cli_fail(ctx, MESHSYNC_E_INTERNAL, "the demo failed after %u checks%s%s",
+                        demo->checks, demo->cause[0] != '\0' ? " at: " : "", demo->cause);
     }
     if (!ctx->json) {
         io_printf(&ctx->io,

@@ -29,6 +29,7 @@ struct demo {
     char folder[DEMO_PATH_BYTES]; /* Temporary directory, or "" before it is created. */
     struct demo_node nodes[DEMO_NODES];
     bool colour;
+    char cause[200]; /* Of the first failure, which --json reports only at the end. */
     bool failed;     /* True if a step failed. The failure has already been reported. */
     uint32_t checks; /* Number of checks passed. */
     uint64_t begin_ms;

@@ -55,14 +55,28 @@ void demo_say(struct demo *demo, const char *format, ...)
     va_end(list);
 }
 
+__attribute__((format(printf, 2, 0))) static void note_failure(struct demo *demo,
+                                                               const char *format, va_list list)
+{
+    va_list copy;
+    va_copy(copy, list);
+    if (!demo->failed) {
+        (void)vsnprintf(demo->cause, sizeof demo->cause, format, copy);
+    }
+    va_end(copy);
+    demo->failed = true;
+}
+
 bool demo_check(struct demo *demo, bool holds, const char *format, ...)
 {
     va_list list;
     va_start(list, format);
+    if (!holds) {
+        note_failure(demo, format, list);
+    }
     say_line(demo, holds ? demo_green : demo_red, holds ? "ok  " : "NOT ", format, list);
     va_end(list);
     demo->checks += holds ? 1 : 0;
-    demo->failed = demo->failed || !holds;
     return holds;
 }
 
@@ -72,9 +86,9 @@ bool demo_fail(struct demo *demo, const char *format, ...)
     char *line = NULL;
     va_list list;
     va_start(list, format);
+    note_failure(demo, format, list);
     int len = vasprintf(&text, format, list);
     va_end(list);
-    demo->failed = true;
     if (len >= 0 && asprintf(&line, "meshnode: demo: %s\n", text) >= 0 && !demo->ctx->json) {
         io_flush(&demo->ctx->io);
         io_err(&demo->ctx->io, line);
