@@ -118,6 +118,16 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cold_get_status(
     meshsync_space *space, meshsync_cold_status *status, meshsync_error *error);
 
 /**
+ * Count the spaces that were erased on this node, and may still have objects in its cold tier. The
+ * node deletes these objects while the tier is attached.
+ *
+ * @threads Any. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_cold_count_erased_spaces(meshsync_node *node, uint32_t *count, meshsync_error *error);
+
+/**
  * Wait until the cold tier has every complete content that this node keeps, and no erased bytes.
  * To include the contents that are still on other nodes, call meshsync_content_wait() first.
  *

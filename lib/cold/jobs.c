@@ -332,7 +332,16 @@ uint64_t msy_cold_step(struct msy_cold_space *space, const struct msy_cstore_tot
     const uint64_t flush_ms = jobs_plan_upload(space, &totals->cold, is_tight, now_ms);
     const bool has_waste = totals->cold.waste_changes != space->swept_changes;
     space->wants_scan = space->wants_scan || (now_ms >= space->scan_at_ms && !space->is_scanning);
+    if (now_ms >= space->late_at_ms) {
+        space->late_at_ms = UINT64_MAX;
+        space->wants_scan = true;
+    }
     if (!space->is_sweeping) {
+        /* An erasure must also reach the objects whose upload ended after this node gave up. */
+        space->wants_scan =
+            space->wants_scan ||
+            totals->cold.erasing_purge > msy_cold_max(space->purges, totals->cold.purged);
+        space->purges = totals->cold.purges;
         space->wants_purge = totals->cold.purged < totals->cold.purges;
         space->wants_sweep =
             (has_waste && now_ms >= space->sweep_at_ms) || jobs_is_failing(space, MSY_COLD_SWEEP);
@@ -344,8 +353,9 @@ uint64_t msy_cold_step(struct msy_cold_space *space, const struct msy_cstore_tot
     if (jobs_choose(space, now_ms) != NULL) {
         (void)pthread_cond_signal(&cold->has_job);
     }
-    const uint64_t times[] = {flush_ms, space->scan_at_ms, space->probe_at_ms, space->resume_at_ms,
-                              has_waste ? space->sweep_at_ms : 0};
+    const uint64_t times[] = {
+        flush_ms,           space->scan_at_ms,   space->late_at_ms,
+        space->probe_at_ms, space->resume_at_ms, has_waste ? space->sweep_at_ms : 0};
     for (size_t i = 0; i < sizeof times / sizeof *times + MSY_COLD_WORKS; i++) {
         const uint64_t at_ms =
             i < MSY_COLD_WORKS ? space->failures[i].retry_ms : times[i - MSY_COLD_WORKS];

@@ -84,6 +84,7 @@ meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsy
     /* An upload that began before the request may still bring erased bytes. */
     sweep.purges = status == MESHSYNC_OK && purges && space->uploads == 0;
     space->wants_purge = false;
+    const uint64_t requested = space->purges;
     space->swept_changes = status == MESHSYNC_OK ? totals.cold.waste_changes : 0;
     msy_cold_unlock(space->cold);
     while (status == MESHSYNC_OK &&
@@ -93,7 +94,7 @@ meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsy
     if (status != MESHSYNC_E_END || !sweep.purges) {
         return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    return msy_cstore_purge_finish(space->store, totals.cold.purges);
+    return msy_cstore_purge_finish(space->store, requested);
 }
 
 /* ---- Erased spaces ---- */

@@ -156,6 +156,7 @@ meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_
     space->version = options->version;
     space->user = options->user;
     space->wants_scan = space->is_flushing = true;
+    space->late_at_ms = msy_clock_mono_ms() + MSY_COLD_LATE_MS;
     msy_buf_init(&space->directory, alloc, MSY_COLD_PATH_BYTES - sizeof MSY_COLD_DISCARD_SUFFIX);
     msy_buf_init(&space->finished, alloc, TIER_FINISHED_MAX * sizeof(struct msy_cold_finished));
     msy_buf_init(&space->fetches, alloc, TIER_FETCHES_MAX * sizeof(struct msy_content_root));

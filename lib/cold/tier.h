@@ -18,6 +18,7 @@ enum {
     MSY_COLD_SLOTS = 256,
     MSY_COLD_STREAMS = 16,
     MSY_COLD_WAIT_MS = 100,
+    MSY_COLD_LATE_MS = 300000, /* By then, an upload that was cut off has arrived or failed. */
     MSY_COLD_PATH_BYTES = 2048
 };
 
@@ -77,6 +78,7 @@ struct msy_cold_space {
     uint32_t scanners;
     bool wants_scan, is_scanning, has_scan_failed, writes_off, is_probing;
     uint64_t scan_at_ms, probe_at_ms;
+    uint64_t late_at_ms; /* When to scan for the objects of uploads that were cut off. */
 
     struct msy_cold_cursor cursor;
     uint32_t uploads;
@@ -89,6 +91,7 @@ struct msy_cold_space {
 
     bool wants_sweep, wants_purge, is_sweeping;
     uint64_t swept_changes, sweep_at_ms;
+    uint64_t purges; /* The requests that the last step has seen, and that a purge may finish. */
 };
 
 struct msy_cold_finished {

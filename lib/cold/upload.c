@@ -4,13 +4,14 @@
 #include "cold/tier.h"
 #include "secure/crypto.h"
 
-enum { UPLOAD_REWRITTEN_BYTES = 16 << 20 };
+enum { UPLOAD_REWRITTEN_BYTES = 16 << 20, UPLOAD_SEEN_MAX = 256 };
 
 struct upload {
     struct msy_cold_space *space;
     struct msy_cstore_catalog catalog;
     struct msy_buf encoded, entries, nodes;
     uint64_t data_bytes, bytes_max;
+    uint64_t seen[UPLOAD_SEEN_MAX]; /* Objects that have been looked for, by their remainders. */
     meshsync_token version;
     struct msy_cstore_use use; /* Too large for the stack. */
     meshsync_error *error;
@@ -137,6 +138,55 @@ static meshsync_status upload_free_window(struct msy_cold_space *space,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Reads the last byte of an object, and checks all of it if that is missing. */
+static meshsync_status upload_look_for(struct upload *upload, uint64_t number)
+{
+    struct msy_cold_space *space = upload->space;
+    struct msy_cstore_object object;
+    struct msy_cold_checked checked;
+    char name[MSY_COLD_NAME_BYTES];
+    uint8_t last;
+    size_t len = sizeof last;
+    uint64_t *seen = &upload->seen[number % UPLOAD_SEEN_MAX];
+    if (*seen == number) {
+        return MESHSYNC_OK;
+    }
+    *seen = number;
+    msy_cold_name(space->keys->names, number, name);
+    meshsync_status status = msy_cstore_object_get(space->store, number, &object);
+    status = status == MESHSYNC_OK
+                 ? msy_cold_get(space, name, object.bytes - 1, &last, &len, upload->error)
+                 : status;
+    return status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && len == 0)
+               ? msy_cold_check(space, number, &checked, upload->error)
+               : status;
+}
+
+/* A cold content that was added again needs an upload only where its objects are missing. */
+static meshsync_status upload_confirm(struct upload *upload, const struct msy_content_root *root)
+{
+    struct msy_cold_space *space = upload->space;
+    struct msy_cstore_extent extent = {.range.end = 0};
+    struct msy_cstore_info info;
+    meshsync_status status = msy_cstore_info(space->store, root, &info);
+    if (status != MESHSYNC_OK || !info.is_cold) {
+        return status;
+    }
+    while (status == MESHSYNC_OK && extent.range.end < root->size) {
+        status = msy_cstore_extent_at(space->store, root, extent.range.end, &extent);
+        status = status == MESHSYNC_OK ? upload_look_for(upload, extent.object) : status;
+    }
+    /* An extent is not found if the content has ceased to be cold meanwhile. */
+    status = status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+                 ? msy_cstore_cold_confirm(space->store, root)
+                 : status;
+    msy_cold_lock(space->cold);
+    space->news.has_uploads = space->news.has_progress = true;
+    space->state.jobs += status == MESHSYNC_OK;
+    msy_cold_unlock(space->cold);
+    return status;
+}
+
 /* Adds unsent bytes until the object is full. Returns E_END if there are too few. */
 static meshsync_status upload_plan(struct upload *upload, struct msy_cold_cursor *cursor)
 {
@@ -147,6 +197,7 @@ static meshsync_status upload_plan(struct upload *upload, struct msy_cold_cursor
         if (cursor->offset >= extent.root.size) {
             status = msy_cstore_unsent_next(store, &cursor->unsent);
             cursor->offset = status == MESHSYNC_OK ? 0 : cursor->offset;
+            status = status == MESHSYNC_OK ? upload_confirm(upload, &cursor->unsent.root) : status;
             continue;
         }
         status = msy_cstore_gap(store, &extent.root, cursor->offset, true, &extent.range);
@@ -233,10 +284,13 @@ static meshsync_status upload_send(struct upload *upload, const struct msy_cold_
         msy_cold_put(space, name, msy_bytes(blocks->data, blocks->bytes), upload->error);
     status = status == MESHSYNC_OK ? msy_cstore_object_add(space->store, &upload->catalog) : status;
     if (status != MESHSYNC_OK) {
-        /* The object may exist nevertheless, so it is recorded as garbage. If that fails too, the
-         * next scan finds it. */
+        /* The object may exist nevertheless, so it is recorded as garbage. If that fails too, or
+         * if the object arrives only after its deletion, a scan finds it. */
         const struct msy_cstore_catalog empty = {.number = blocks->number, .bytes = blocks->bytes};
         (void)msy_cstore_object_add(space->store, &empty);
+        msy_cold_lock(space->cold);
+        space->late_at_ms = msy_clock_mono_ms() + MSY_COLD_LATE_MS;
+        msy_cold_unlock(space->cold);
     }
     return status;
 }

@@ -129,13 +129,23 @@ meshsync_status msy_cstore_window_free(struct msy_cstore *store,
     return msy_cs_end(store);
 }
 
+meshsync_status msy_cstore_cold_confirm(struct msy_cstore *store,
+                                        const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    record.is.flags &= ~(uint64_t)MSY_CS_RENEWED;
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
 meshsync_status msy_cstore_cold_evict(struct msy_cstore *store, const struct msy_content_root *root)
 {
     struct msy_cs_record record;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if ((record.is.flags & MSY_CS_COLD) != 0 && record.is.pins == 0 &&
-        !msy_cs_is_held(store, root)) {
+    if (msy_cs_is_uploaded(&record.is) && record.is.pins == 0 && !msy_cs_is_held(store, root)) {
         msy_cs_drop_bytes(store, &record);
         msy_cs_save(store, &record);
     }

@@ -32,7 +32,7 @@ static enum msy_cs_tier record_tier(const struct msy_cs_fields *fields)
         msy_cs_is_passing(fields)) {
         return MSY_CS_TIERS;
     }
-    if ((fields->flags & (MSY_CSTORE_KEEP | MSY_CS_COLD)) == MSY_CSTORE_KEEP) {
+    if ((fields->flags & MSY_CSTORE_KEEP) != 0 && !msy_cs_is_uploaded(fields)) {
         return (fields->flags & MSY_CSTORE_EXPENDABLE) != 0 ? MSY_CS_TIER_REPLACED : MSY_CS_TIERS;
     }
     return (fields->flags & transient) == transient ? MSY_CS_TIER_TRANSIENT : MSY_CS_TIER_CACHE;
@@ -129,13 +129,16 @@ meshsync_bytes msy_cs_unsent_key(uint64_t order, const struct msy_content_root *
 static void record_list_upload(struct msy_cstore *store, struct msy_cs_record *record)
 {
     struct msy_cs_fields *is = &record->is;
-    const uint64_t state = is->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_EXPENDABLE | MSY_CS_COLD);
+    const uint64_t state = is->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_EXPENDABLE);
     const bool was_unsent = (record->was.flags & MSY_CS_UNSENT) != 0;
-    const bool is_unsent =
-        state == MSY_CSTORE_KEEP && (msy_cs_is_stored(record) || (is->copies > 0 && is->uses > 0) ||
-                                     ((is->flags & MSY_CS_WINDOW) != 0 && is->stored_bytes > 0));
+    const bool is_unsent = state == MSY_CSTORE_KEEP && !msy_cs_is_uploaded(is) &&
+                           (msy_cs_is_stored(record) || (is->copies > 0 && is->uses > 0) ||
+                            ((is->flags & MSY_CS_WINDOW) != 0 && is->stored_bytes > 0));
     const bool moves = is_unsent != was_unsent || is->recency != record->was.recency;
     struct msy_cs_key key;
+    if ((is->flags & MSY_CS_COLD) == 0 || !msy_cs_is_local(record)) {
+        is->flags &= ~(uint64_t)MSY_CS_RENEWED;
+    }
     is->flags = is_unsent ? is->flags | MSY_CS_UNSENT : is->flags & ~(uint64_t)MSY_CS_UNSENT;
     if (moves && was_unsent) {
         msy_cs_delete(store, msy_cs_unsent_key(record->was.recency, &record->root, &key));
@@ -360,7 +363,7 @@ static void record_describe(const struct msy_cstore *store, const struct msy_cs_
         .is_found = (is->flags & MSY_CS_FOUND) != 0,
         .is_stored = msy_cs_is_stored(record),
         .is_secured = msy_cs_is_stored(record) ||
-                      ((is->flags & MSY_CS_COLD) != 0 && (is->pins == 0 || is->copies == 0)),
+                      (msy_cs_is_uploaded(is) && (is->pins == 0 || is->copies == 0)),
         .has_copies = is->copies + is->stale_copies > 0,
         .is_tentative = (is->flags & MSY_CS_TENTATIVE) != 0,
         .has_lost_add = (is->flags & MSY_CS_LOST_ADD) != 0,

@@ -3,6 +3,7 @@
 #include "courier/blob_fetch.h"
 
 #include "base/dynamic_array.h"
+#include "content_store/cold_index.h"
 #include "courier/blob_find.h"
 #include "files/base_chunks.h"
 #include "files/collect_erasure.h"
@@ -108,8 +109,22 @@ static enum msy_ignore_outlook fetch_outlook(struct msy_files_space *own,
     return msy_ignore_gate_judge(msy_fetch_queue_gate(own), own, root);
 }
 
+/* Returns E_BUSY while the previous window awaits its upload. */
+static meshsync_status fetch_choose_window(struct msy_files_space *own, struct msy_blob_job *job,
+                                           const struct msy_cstore_info *info)
+{
+    struct msy_cstore_range window = {0, 0};
+    if (job->is_asked || job->is_window) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_fetch_queue_window(own, info, &window);
+    job->is_window = window.end > 0;
+    job->want.range = job->is_window ? window : job->want.range;
+    return status == MESHSYNC_E_END ? MESHSYNC_E_BUSY : status;
+}
+
 /* Decides whether a job goes on, and finds its base. Needs the turn. */
-static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blob_job *job,
+static meshsync_status fetch_check(struct msy_blobs *blobs, struct msy_blob_job *job,
                                    struct msy_content_root *base)
 {
     struct msy_files_space *own = blobs->own;
@@ -123,10 +138,14 @@ static meshsync_status fetch_check(struct msy_blobs *blobs, const struct msy_blo
                         : info.is_queued)) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_END;
     }
+    if ((status = fetch_choose_window(own, job, &info)) != MESHSYNC_OK) {
+        return status;
+    }
+    const uint64_t lacking = job->is_window ? job->want.range.end - job->want.range.first
+                                            : hint.root.size - info.present_bytes;
     const uint64_t room =
         (info.flags & MSY_CSTORE_PASSING) != 0 ? totals.spare_bytes : totals.free_bytes;
-    if (!job->is_asked && (hint.root.size - info.present_bytes > room ||
-                           fetch_outlook(own, &hint.root) == MSY_IGNORE_LIKELY ||
+    if (!job->is_asked && (lacking > room || fetch_outlook(own, &hint.root) == MSY_IGNORE_LIKELY ||
                            (!blobs->courier->order.hurry && fetch_has_peer(own, &hint.root)))) {
         return MESHSYNC_E_BUSY;
     }
@@ -325,6 +344,11 @@ static void fetch_retire(struct msy_blobs *blobs, bool is_lost)
             blobs->missed += 1;
         } else if (!job.is_asked && msy_files_ended(job.failed) != MESHSYNC_OK) {
             blobs->has_skipped = true;
+        } else if (job.is_window && !is_lost) {
+            /* If this fails, the next pass chooses the same window and offers it again. */
+            (void)msy_cstore_window_offer(blobs->own->store, &job.want.root);
+            blobs->has_skipped = true;
+            blobs->fetch = (struct msy_backoff){.at_ms = 0};
         }
     }
     blobs->jobs_count = kept;

@@ -26,7 +26,8 @@ struct msy_blob_item {
 struct msy_blob_job {
     uint32_t family; /* From msy_series_family(), if the job has part in this batch. */
     struct msy_relayed_want want;
-    bool is_asked; /* It does not come from the fetch queue. */
+    bool is_asked;  /* It does not come from the fetch queue. */
+    bool is_window; /* Its range is uploaded to the cold tier before the next one is fetched. */
     meshsync_status failed;
 };
 

@@ -13,6 +13,7 @@
 #include "files/cold_space.h"
 #include "files/spaces.h"
 #include "files/worker.h"
+#include "fs/fs.h"
 #include "fs/tree.h"
 
 static void attach_wake(void *user)
@@ -20,23 +21,32 @@ static void attach_wake(void *user)
     msy_files_wake((struct msy_files *)user);
 }
 
-/* Resumes deleting the objects of an erased space, unless the space was joined again. */
-static int attach_resume_discard(void *user, int dir_fd, const char *name)
+/* Gets the path of a file that names the objects of an erased space. Returns false for any other
+ * file, and if the space was joined again. */
+static bool erased_path(const struct msy_files *files, const char *name,
+                        char path[MSY_FILES_PATH_BYTES_MAX])
 {
-    const struct msy_files *files = user;
     const int len = (int)strspn(name, "0123456789abcdef");
-    char path[MSY_FILES_PATH_BYTES_MAX];
-    (void)dir_fd;
     if (len != MSY_FILES_NAME_BYTES - 1 || strcmp(name + len, MSY_COLD_DISCARD_SUFFIX) != 0 ||
-        snprintf(path, sizeof path, "%s/%s", (const char *)files->path.data, name) >=
-            (int)sizeof path) {
-        return 0;
+        snprintf(path, MSY_FILES_PATH_BYTES_MAX, "%s/%s", (const char *)files->path.data, name) >=
+            MSY_FILES_PATH_BYTES_MAX) {
+        return false;
     }
     char *suffix = strrchr(path, '.');
     *suffix = '\0';
     const bool is_joined = access(path, F_OK) == 0;
     *suffix = '.';
-    return is_joined || msy_cold_discard(files->cold, path) == MESHSYNC_OK ? 0 : ENOMEM;
+    return !is_joined;
+}
+
+static int attach_resume_discard(void *user, int dir_fd, const char *name)
+{
+    const struct msy_files *files = user;
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    (void)dir_fd;
+    return !erased_path(files, name, path) || msy_cold_discard(files->cold, path) == MESHSYNC_OK
+               ? 0
+               : ENOMEM;
 }
 
 static meshsync_status attach_tier(struct msy_files *files, const meshsync_cold_tier *tier,
@@ -126,6 +136,39 @@ meshsync_status meshsync_cold_get_status(meshsync_space *space, meshsync_cold_st
     return msy_content_call_end(&call, result, "reading the status of the cold tier", error);
 }
 
+struct erased_tally {
+    const struct msy_files *files;
+    uint32_t count;
+};
+
+static int erased_count(void *user, int dir_fd, const char *name)
+{
+    struct erased_tally *tally = user;
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    (void)dir_fd;
+    tally->count += erased_path(tally->files, name, path);
+    return 0;
+}
+
+meshsync_status meshsync_cold_count_erased_spaces(meshsync_node *node, uint32_t *count,
+                                                  meshsync_error *error)
+{
+    meshsync_status status = msy_check_node(node, &node, error);
+    status = status == MESHSYNC_OK ? msy_check_given(count, "count", error) : status;
+    status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "a real node", error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    struct erased_tally tally = {.files = node->files};
+    const char *directory = (const char *)node->files->path.data;
+    const int result = msy_fs_each(AT_FDCWD, directory, erased_count, &tally);
+    if (result != 0 && result != ENOENT) {
+        return msy_fs_fail(directory, result, "cannot list the directory", error);
+    }
+    *count = tally.count;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status flush_await(struct msy_content_call *call)
 {
     struct msy_files_request request = {.op = MSY_FILES_COLD_WAIT,
@@ -199,15 +242,22 @@ meshsync_status msy_cold_await_erasure(meshsync_space *space, meshsync_error *er
     meshsync_catch_up gap = {.size = sizeof gap};
     meshsync_status status = msy_cold_await_purge(space, state, error);
     status = status == MESHSYNC_OK ? msy_content_cold_status(space, &cold, error) : status;
-    if (status != MESHSYNC_OK || cold.erasure_pending == 0 ||
-        meshsync_space_catch_up_get((meshsync_space *)space->handle, &gap, NULL) != MESHSYNC_OK ||
-        (gap.caught_up != 0 && gap.unheard[0] == '\0')) {
+    if (status != MESHSYNC_OK || cold.erasure_pending == 0) {
         return status;
     }
-    return msy_fail(error, MESHSYNC_E_STATE,
-                    "%s: changes that this restored node lacks may still need the files; sync it "
-                    "with all members, or revoke those that are gone",
-                    state);
+    status = meshsync_space_catch_up_get((meshsync_space *)space->handle, &gap, error);
+    if (status == MESHSYNC_OK && (gap.caught_up == 0 || gap.unheard[0] != '\0')) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "%s: changes that this restored node lacks may still need the files; sync "
+                        "it with all members, or revoke those that are gone",
+                        state);
+    }
+    return status == MESHSYNC_OK && cold.unreferenced_count > 0
+               ? msy_fail(error, MESHSYNC_E_STATE,
+                          "%s: it has recovered files whose keys are unknown; remove them with "
+                          "'meshnode content clean SPACE --replaced'",
+                          state)
+               : status;
 }
 
 meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_report *report)

@@ -166,6 +166,7 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     }
     if ((request->flags & MSY_FILES_FIRST) != 0) {
         msy_cold_hurry(own->cold);
+        msy_eraser_hurry(own);
         msy_files_wake(own->files);
     }
     while ((status = cold_check_done(own, request->flags, state, &cold)) == MESHSYNC_OK &&

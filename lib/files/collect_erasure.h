@@ -13,8 +13,11 @@ void msy_eraser_close(struct msy_files_space *own);
 meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms);
 /* True if the bytes of all erasures that were complete at the last check are durably gone. */
 bool msy_eraser_is_idle(const struct msy_files_space *own);
-/* True if erased contents stay in the cold tier, because a restored node lacks later changes. */
+/* True if contents that may be erased stay in the cold tier, because a restored node lacks later
+ * changes, or does not know their keys. */
 bool msy_eraser_is_sparing(const struct msy_files_space *own);
+/* Makes the next step look at those contents again. */
+void msy_eraser_hurry(struct msy_files_space *own);
 /* Reports fetched bytes. If their content has no use, the log is searched for its reference while
  * that can still be read. */
 void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root *root);

@@ -268,21 +268,19 @@ static void queue_update_gate(struct msy_files_space *own, const struct msy_csto
     }
 }
 
-/* Narrows a fetch to its next window if the content is too large to be stored whole. Returns E_END
- * while a window awaits its upload. */
-static meshsync_status queue_choose_window(struct msy_files_space *own,
-                                           const struct msy_cstore_info *info,
-                                           struct msy_transfer_fetch *fetch)
+meshsync_status msy_fetch_queue_window(const struct msy_files_space *own,
+                                       const struct msy_cstore_info *info,
+                                       struct msy_cstore_range *window)
 {
-    struct msy_cstore_range gap = {0, 0};
     const uint64_t bytes = own->cold != NULL ? msy_cstore_window_bytes(own->store, info) : 0;
+    *window = (struct msy_cstore_range){0, 0};
     if (bytes == 0) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status =
-        info->is_unsent ? MESHSYNC_E_END : msy_cstore_gap(own->store, &fetch->root, 0, false, &gap);
-    fetch->first = gap.first;
-    fetch->count = msy_files_min(gap.end - gap.first, bytes);
+    const meshsync_status status = info->is_unsent
+                                       ? MESHSYNC_E_END
+                                       : msy_cstore_gap(own->store, &info->root, 0, false, window);
+    window->end = msy_files_min(window->end, window->first + bytes);
     return status;
 }
 
@@ -337,7 +335,10 @@ static meshsync_status queue_start(struct msy_files_space *own,
     if (status == MESHSYNC_OK && info.is_cold) {
         return msy_cold_fetch(own->cold, &fetch.root);
     }
-    status = status == MESHSYNC_OK ? queue_choose_window(own, &info, &fetch) : status;
+    struct msy_cstore_range window = {0, 0};
+    status = status == MESHSYNC_OK ? msy_fetch_queue_window(own, &info, &window) : status;
+    fetch.first = window.first;
+    fetch.count = window.end - window.first;
     if (status != MESHSYNC_OK || !queue_admits(own, &fetch)) {
         return own->queue->resume_at_ms != 0 ? MESHSYNC_E_LIMIT : msy_files_ended(status);
     }

@@ -29,4 +29,10 @@ void msy_fetch_queue_overtaken(struct msy_files_space *own, const struct msy_con
 /* True if the queue waits for room that uploads to the cold tier will make. */
 bool msy_fetch_queue_awaits_tier(const struct msy_files_space *own);
 
+/* Gets the next window of a content that is too large to be stored whole, or else an empty range.
+ * Returns E_END while a window awaits its upload to the cold tier. */
+meshsync_status msy_fetch_queue_window(const struct msy_files_space *own,
+                                       const struct msy_cstore_info *info,
+                                       struct msy_cstore_range *window);
+
 #endif

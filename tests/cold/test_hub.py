@@ -59,6 +59,9 @@ def settings(tier):
     hub.stop()
     do(hub, "init", "--cold-tier", tier.url)
     tier.reads(hub, "once the URL is corrected")
+    shutil.rmtree(f"{hub.folder}/content")
+    checks.that("no index of the objects" in hub.run("init", "--cold-tier", "off").err,
+                "a node that cannot tell whether the tier is empty says so")
 
 
 def hand_over(tier):
@@ -90,11 +93,37 @@ def hand_over(tier):
     do(hub, "content", "verify", "s")
     do(hub, "content", "clean", "s", "--replaced")
     hub.stop()
-    do(hub, "space", "leave", "s", "--erase")
+    tier.proxy.rule = lambda request: request.method == "DELETE" and error(403, "Locked") or None
+    tier.fails(hub.run("space", "leave", "s", "--erase"), "keeps trying", "a refused deletion")
+    tier.finds(hub, "cold-erased-space")
+    tier.fails(hub.run("init", "--cold-tier", "off"), "of an erased space", "the tier stays")
+    tier.proxy.rule = lambda _: None
+    tier.start()
+    tier.eventually(lambda: "cold-erased-space" not in tier.codes(hub), "the node deletes them")
+    hub.stop()
     checks.equal({key: server.get(key) for key in server.list(tier.prefix)}, foreign,
                  "only the foreign objects stay")
     do(hub, "init", "--cold-tier", "off")
     checks.that(not os.path.exists(f"{hub.folder}/cold.url"), "an empty tier can be removed")
+
+
+def through_a_relay(tier):
+    """The edge is never connected to the hub, and its file exceeds the hub's budget."""
+    hub, relay = tier.hub, tier.place.node("relay")
+    edge = tier.member(hub, "edge")
+    assert relay.start()
+    ticket = relay.run("relay", "create", "s", "--address", relay.address()).out.strip()
+    do(hub, "relay", "add", "s", ticket)
+    do(hub, "sync")
+    tier.carry(hub, edge)
+    tier.put(edge, "large", 2 * BUDGET_BYTES)
+    tier.put(edge, "small", 100_000)
+    do(edge, "sync")
+    tier.start()
+    tier.eventually(lambda: tier.cold()["count"] == 2, "the hub uploads both files")
+    relay.stop()
+    tier.evict()
+    tier.reads(hub, "from a relay")
 
 
 def fault(response, cause, tier):
@@ -277,7 +306,7 @@ SCENARIOS = {
     "throttling": functools.partial(fault, error(503, "SlowDown"), "SlowDown"),
     "expiry": functools.partial(fault, error(400, "ExpiredToken"), "ExpiredToken"),
     **{run.__name__: run for run in (settings, hand_over, erasure, damage, lost_disk, old_backup,
-                                     folder, python)}}
+                                     folder, python, through_a_relay)}}
 
 
 def test(checks):

@@ -994,6 +994,8 @@ const struct api_case api_cases[] = {
     {"meshsync_space_relay_add meshsync_space_relay_get meshsync_space_relay_remove "
      "meshsync_space_relay_wait",
      case_space_relay},
-    {"meshsync_cold_attach meshsync_cold_get_status meshsync_cold_flush", api_case_cold},
+    {"meshsync_cold_attach meshsync_cold_get_status meshsync_cold_flush "
+     "meshsync_cold_count_erased_spaces",
+     api_case_cold},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

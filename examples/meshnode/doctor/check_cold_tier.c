@@ -51,12 +51,27 @@ void check_cold_tier(struct probe *probe)
     if (cold.erasure_pending != 0) {
         report_add(report, &probe->origin, FINDING_COLD_ERASURE_PENDING, NULL,
                    "the cold tier may still hold erased files");
-        report_evidence(report, "a running node retries until their objects are deleted");
+        report_evidence(report, "'meshnode erase SPACE' retries the erasure, and names the cause");
     }
     if (cold.unreferenced_count > 0) {
         report_add(report, &probe->origin, FINDING_COLD_UNREFERENCED, NULL,
                    "the cold tier has files to which this node has seen no reference");
         report_evidence(report, "files that are kept until their changes arrive: %" PRIu64,
                         cold.unreferenced_count);
+    }
+}
+
+void check_erased_spaces(struct report *report, meshsync_node *node, struct finding_origin origin)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    uint32_t count = 0;
+    const meshsync_status status = meshsync_cold_count_erased_spaces(node, &count, &error);
+    if (status != MESHSYNC_OK) {
+        report_fail(report, status, &error);
+    } else if (count > 0) {
+        report_add(report, &origin, FINDING_COLD_ERASED_SPACE, NULL,
+                   "the cold tier may still hold the files of erased spaces");
+        report_evidence(
+            report, "spaces whose objects a running node keeps trying to delete: %" PRIu32, count);
     }
 }

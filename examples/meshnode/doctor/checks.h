@@ -16,6 +16,9 @@ void check_connectors(struct report *report, meshsync_node *node, struct finding
 /* Returns false if the node hosts no mailboxes. */
 bool check_mailboxes(struct report *report, meshsync_node *node, struct finding_origin origin);
 
+/* Checks what the cold tier has of spaces that the node no longer has. */
+void check_erased_spaces(struct report *report, meshsync_node *node, struct finding_origin origin);
+
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
 void check_conflicts(struct probe *probe);

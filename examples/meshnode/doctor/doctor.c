@@ -126,6 +126,7 @@ static void doctor_add_all_spaces(struct doctor *doctor)
     const bool is_relay = check_mailboxes(&doctor->report, doctor->ctx->node, origin);
     meshsync_space *space = NULL;
     meshsync_status status = MESHSYNC_OK;
+    check_erased_spaces(&doctor->report, doctor->ctx->node, origin);
     for (uint32_t i = 0; (status = meshsync_space_at(doctor->ctx->node, i, &space)) == MESHSYNC_OK;
          i++) {
         meshsync_space_info info = {.size = sizeof info};

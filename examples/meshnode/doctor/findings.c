@@ -82,6 +82,8 @@ static const struct kind {
                               "M content info S"},
     [FINDING_COLD_ERASURE_PENDING] = {"cold-erasure-pending", KIND_SPACE, "cold-tier-failing",
                                       "M content flush S"},
+    [FINDING_COLD_ERASED_SPACE] = {"cold-erased-space", 0, "cold-tier-failing",
+                                   "meshnode help run"},
     [FINDING_COLD_UNREFERENCED] = {"cold-unreferenced", KIND_SPACE, "cold-tier-damaged",
                                    "M space caught-up S"},
     [FINDING_COLD_NO_BACKUP] = {"cold-no-backup", 0, "cold-tier-damaged", "meshnode help backup"},

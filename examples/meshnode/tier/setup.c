@@ -56,46 +56,58 @@ int cold_tier_check(struct cli_context *ctx)
                                           : cli_error(ctx, status, &error);
 }
 
-/* Finds a space that has objects in the tier. Returns E_END if there is none. */
-static meshsync_status tier_find_user(meshsync_node *node, meshsync_space **space,
-                                      meshsync_error *error)
+static int tier_check_empty(struct cli_context *ctx, const char *url)
 {
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
-        meshsync_cold_status cold = {.size = sizeof cold};
-        status = meshsync_space_at(node, i, space);
-        status = status == MESHSYNC_OK ? meshsync_cold_get_status(*space, &cold, error) : status;
-        if (cold.object_count > 0 || cold.erasure_pending != 0) {
-            break;
-        }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_space *space = NULL;
+    const char *unknown = NULL;
+    uint32_t erased = 0;
+    meshsync_status status = meshsync_cold_count_erased_spaces(ctx->node, &erased, &error);
+    if (erased > 0) {
+        return cli_fail(ctx, MESHSYNC_E_STATE,
+                        "the cold tier still has objects of an erased space; run the node until "
+                        "it has deleted them");
     }
-    return status;
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        meshsync_cold_status cold = {.size = sizeof cold};
+        status = meshsync_cold_get_status(space, &cold, &error);
+        if (cold.object_count > 0 || cold.erasure_pending != 0) {
+            return cli_fail(ctx, MESHSYNC_E_STATE,
+                            "the cold tier still has objects of space '%s'; empty it first, as "
+                            "docs/guides/cold-tier.md describes",
+                            meshsync_space_name(space));
+        }
+        unknown = cold.state == MESHSYNC_COLD_NONE ? meshsync_space_name(space) : unknown;
+    }
+    if (status == MESHSYNC_OK && unknown != NULL && url[0] != '\0') {
+        cli_warn(ctx,
+                 "this node has no index of the objects of space '%s', so any that exist stay at "
+                 "%s, where no erasure reaches them; to find them, set that URL and run the node",
+                 unknown, url);
+    }
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
 
 int cold_tier_set(struct cli_context *ctx)
 {
     const char *url = cli_text(&ctx->args, CLI_OPT_COLD_TIER);
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_space *user = NULL;
     char old[COLD_URL_BYTES];
     if (url == NULL) {
         return CLI_EXIT_DONE;
-    }
-    const bool is_off = strcmp(url, TIER_OFF) == 0;
-    meshsync_status status = is_off ? tier_find_user(ctx->node, &user, &error) : MESHSYNC_E_END;
-    if (status == MESHSYNC_OK) {
-        return cli_fail(ctx, MESHSYNC_E_STATE,
-                        "the cold tier still has objects of space '%s'; empty it first, as "
-                        "docs/guides/cold-tier.md describes",
-                        meshsync_space_name(user));
     }
     (void)cold_location_read(ctx->dir, old, &(meshsync_error){0}); /* The option replaces it. */
     if (old[0] == '\0') {
         (void)cold_location_recall(ctx->node, old, &(meshsync_error){0}); /* After a restore. */
     }
-    if (status == MESHSYNC_E_END) {
-        status = cold_location_write(ctx->node, ctx->dir, is_off ? "" : url, &error);
+    const bool is_off = strcmp(url, TIER_OFF) == 0;
+    const int code = is_off ? tier_check_empty(ctx, old) : CLI_EXIT_DONE;
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
+    const meshsync_status status =
+        cold_location_write(ctx->node, ctx->dir, is_off ? "" : url, &error);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }

@@ -264,6 +264,48 @@ static void damage_is_found_and_healed(void **state)
     site_check(HUB, &a, 1, 900 * KIB);
 }
 
+static void adding_a_file_again_replaces_its_missing_object(void **state)
+{
+    const meshsync_content_options drop_cache = {.size = sizeof drop_cache,
+                                                 .flags = MESHSYNC_CONTENT_DROP_CACHE};
+    meshsync_content_report report = {.size = sizeof report};
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, 2 * MIB, &a);
+    hub_freeze();
+    const unsigned puts = objects.puts;
+    site_put_random(HUB, "a", 1, 2 * MIB, &a);
+    hub_freeze();
+    assert_int_equal(objects.puts, puts);
+
+    assert_int_equal(unlink(objects_largest()), 0);
+    objects.fault = OBJECTS_DOWN;
+    site_put_random(HUB, "a", 1, 2 * MIB, &a);
+    (void)!meshsync_content_clean(sites[HUB].space, &drop_cache, &report, &error);
+    objects.fault = OBJECTS_WORK;
+    hub_freeze();
+    assert_int_equal(hub_verify(), 0);
+    site_check(HUB, &a, 1, 2 * MIB);
+}
+
+static void an_erasure_reaches_an_upload_that_arrived_late(void **state)
+{
+    char path[API_PATH_BYTES_MAX * 2];
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "secret", 1, 100 * KIB, &a);
+    hub_freeze();
+    /* The node replaces and forgets the object, which then appears again. */
+    (void)snprintf(path, sizeof path, "%s", objects_largest());
+    assert_int_equal(rename(path, sites_scratch("late")), 0);
+    site_put_random(HUB, "secret", 1, 100 * KIB, &a);
+    hub_freeze();
+    EVENTUALLY(objects.removes == 1 && hub_status()->object_count == 1);
+    assert_int_equal(rename(sites_scratch("late"), path), 0);
+    API_OK(site_erase(HUB, "secret", &error));
+    assert_int_equal(objects_count(), 0);
+}
+
 static void a_damaged_catalog_is_rewritten(void **state)
 {
     (void)state;
@@ -456,6 +498,8 @@ int main(int argc, char **argv)
         COLD_TEST(a_silent_tier_blocks_neither_local_files_nor_closing),
         COLD_TEST(an_unconfirmed_upload_frees_nothing_and_leaves_nothing),
         COLD_TEST(damage_is_found_and_healed),
+        COLD_TEST(adding_a_file_again_replaces_its_missing_object),
+        COLD_TEST(an_erasure_reaches_an_upload_that_arrived_late),
         COLD_TEST(a_damaged_catalog_is_rewritten),
         COLD_TEST(erasure_rewrites_shared_objects),
         COLD_TEST(tags_keep_and_cleaning_frees),

@@ -159,6 +159,27 @@ static void a_lost_commit_of_the_hub_does_not_prevent_an_erasure(void **state)
     EVENTUALLY(objects_count() == 0);
 }
 
+static void an_erasure_reports_recovered_files_without_a_key(void **state)
+{
+    (void)state;
+    start();
+    back_up();
+    site_put_random(HUB, NULL, 1, 100 * KIB, &a); /* It is uploaded before its commit. */
+    hub_freeze();
+    site_put_random(HUB, "secret", 1, 100 * KIB, &a);
+    site_bring(HUB, FOUNDER);
+    lose_disk();
+    API_OK(site_erase(FOUNDER, "secret", &error));
+    hub_open();
+    catch_up();
+    EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
+               strstr(error.message, "keys are unknown") != NULL);
+    assert_true(hub_status()->erasure_pending && objects_count() == 1);
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_true(!hub_status()->erasure_pending && objects_count() == 0);
+}
+
 static void a_lost_index_is_rebuilt(void **state)
 {
     char index[API_PATH_BYTES_MAX];
@@ -355,6 +376,7 @@ int main(int argc, char **argv)
         COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
         COLD_TEST(an_old_erasure_spares_the_same_bytes_under_a_later_key),
         COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
+        COLD_TEST(an_erasure_reports_recovered_files_without_a_key),
         COLD_TEST(a_lost_index_is_rebuilt),
         COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
         COLD_TEST(keys_may_be_discarded_before_the_tier_knows_the_new_one),

@@ -3824,6 +3824,8 @@ unsafe extern "C" {
     pub fn meshsync_cold_attach(node: *mut meshsync_node, tier: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
     /// Describe a space's cold tier, without contacting it.
     pub fn meshsync_cold_get_status(space: *mut meshsync_space, status: *mut meshsync_cold_status, error: *mut meshsync_error) -> meshsync_status;
+    /// Count the spaces that were erased on this node, and may still have objects in its cold tier. The node deletes these objects while the tier is attached.
+    pub fn meshsync_cold_count_erased_spaces(node: *mut meshsync_node, count: *mut u32, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until the cold tier has every complete content that this node keeps, and no erased bytes. To include the contents that are still on other nodes, call meshsync_content_wait() first.
     pub fn meshsync_cold_flush(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Discard the obsolete changes of a space, except those still needed for a tag, a peer, a collection's policy or options-\>keep_ms. Reads and writes continue during compaction.
