@@ -120,3 +120,48 @@ func TestJSONNumberReadsBack(t *testing.T) {
 	equal(t, must(As[[]json.Number](get(space, "k"))), numbers)
 	fails(t, errOf(As[json.Number](math.Inf(1), nil)), ErrType)
 }
+
+func TestFieldHiddenFromJSONIsNotStoredSilently(t *testing.T) {
+	type Login struct {
+		User     string
+		Password string `json:"-"`
+	}
+	type credentials struct{ Token string }
+	type embeds struct {
+		User        string
+		credentials `json:"-"`
+	}
+	type decided struct {
+		Omitted string `json:"-" meshsync:"-"`
+		Named   string `json:"-" meshsync:"named"`
+		Dash    string `json:"-,"`
+		private string `json:"-"`
+	}
+	space, remedies := lab(newNode(t)), []string{"Password", "`meshsync:\"-\"`", `meshsync:"Password"`}
+	check(EnsureTable[string, struct{ User, Password string }](space, "t", nil))
+	tx := must(space.Begin(ctx, true))
+	table := must(OpenTable[string, any](tx, "t"))
+	for _, err := range []error{
+		tx.Collection("notes").Put("k", Login{}), tx.Collection("notes").Put("k", []*Login{{}}),
+		tx.Collection("notes").Put("k", struct{ Login }{}), table.Put("k", Login{}),
+		errOf(OpenTable[string, Login](tx, "t")), EnsureTable[string, Login](space, "new", nil),
+		EnsureTable[Login, decided](space, "new", nil),
+	} {
+		fails(t, err, ErrType, remedies...)
+	}
+	check(tx.Rollback())
+	fails(t, errOf(put(space, "k", embeds{})), ErrType, "credentials")
+	must(put(space, "k", decided{"a", "b", "c", "d"}))
+	equal(t, must(As[any](get(space, "k"))), object{"named": "b", "Dash": "c"})
+}
+
+func TestOmittedFieldStaysOutOfJSON(t *testing.T) {
+	type login struct {
+		User     string `json:"user"`
+		Password string `json:"password" meshsync:"-"`
+		Token    string `json:"-"`
+	}
+	check(unlocked(func(c *raw.Call) {
+		equal(t, jsonCell(c, login{"a", "b", "c"}).Bytes.String(), `{"user":"a"}`)
+	}))
+}

@@ -37,6 +37,9 @@ func collectJSONFields(t reflect.Type, outer []int, above []reflect.Type) (field
 		if base.Kind() == reflect.Pointer {
 			base = base.Elem()
 		}
+		if f.Tag.Get("meshsync") == "-" {
+			continue // It may be a secret, which a json tag must not bring back.
+		}
 		if embeds := f.Anonymous && isRecord(base); embeds && parts[0] == "" {
 			fields = append(fields, collectJSONFields(base, index, append(above, t))...)
 		} else if (embeds || f.IsExported()) && tag != "-" {

@@ -53,12 +53,17 @@ func isText(t reflect.Type) bool {
 
 func isRecord(t reflect.Type) bool { return t != nil && t.Kind() == reflect.Struct && !isText(t) }
 
-func collectFields(t reflect.Type, outer []int) (fields []field) {
+func collectFields(c *raw.Call, t reflect.Type, outer []int) (fields []field) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		tag, index := f.Tag.Get("meshsync"), slices.Concat(outer, f.Index)
-		if f.Anonymous && tag == "" && isRecord(f.Type) {
-			fields = append(fields, collectFields(f.Type, index)...)
+		embeds := f.Anonymous && isRecord(f.Type)
+		if tag == "" && f.Tag.Get("json") == "-" && (embeds || f.IsExported()) {
+			// Storing it could replicate a secret, and omitting it could lose data.
+			c.Failf(raw.E_TYPE, "the field %s of %v has `json:\"-\"`; add `meshsync:\"-\"` to omit it, "+
+				"or a name such as `meshsync:%[1]q` to store and replicate it", f.Name, t)
+		} else if embeds && tag == "" {
+			fields = append(fields, collectFields(c, f.Type, index)...)
 		} else if f.IsExported() && tag != "-" {
 			name, column, _ := strings.Cut(tag, ",")
 			fields = append(fields, field{cmp.Or(name, f.Name), column, index, f.Type})
@@ -71,7 +76,7 @@ func fieldsOf(c *raw.Call, t reflect.Type) []field {
 	if cached, ok := fieldCache.Load(t); ok {
 		return cached.([]field)
 	}
-	fields, names := collectFields(t, nil), map[string]bool{}
+	fields, names := collectFields(c, t, nil), map[string]bool{}
 	for _, f := range fields {
 		names[f.name] = true
 	}
