@@ -53,6 +53,48 @@ func TestConversionsAreExact(t *testing.T) {
 	equal(t, must(As[[]int](get(space, "a"))), []int{9007199254740993})
 }
 
+func TestFloat32IsReadExactly(t *testing.T) {
+	type row[T any] struct {
+		Wide   T            `meshsync:",f8"`
+		Vector [1]T         `meshsync:",f8[1]"`
+		List   []T          `meshsync:",list[f8]"`
+		Doc    map[string]T `meshsync:",json"`
+	}
+	space := lab(newNode(t))
+	check(EnsureTable[string, row[float32]](space, "t", nil))
+	tx := must(space.Begin(ctx, true))
+	defer tx.Rollback()
+	table, notes := must(OpenTable[string, row[float32]](tx, "t")), tx.Collection("notes")
+	// Parsing 7.038531e-26 as a float64 first would give its neighbour.
+	for _, x := range []float32{0.1, 7.038531e-26, 1e-45, math.MaxFloat32, 1 << 30} {
+		want := row[float32]{x, [1]float32{x}, []float32{x}, map[string]float32{"a": x}}
+		check(errors.Join(table.Put("k", want), notes.Put("row", want), notes.Put("x", x)))
+		equal(t, must(table.Get("k")), want)
+		equal(t, must(As[row[float32]](notes.Get("row"))), want)
+		equal(t, must(As[float32](notes.Get("x"))), x)
+	}
+	for _, x := range []float64{1.0 / 3, 1e-60, 1<<24 + 1, 1e300} {
+		for column, value := range (object{
+			"Wide": x, "Vector": []float64{x}, "List": []float64{x}, "Doc": object{"a": x},
+		}) {
+			check(table.Put("k", row[float32]{}))
+			check(errors.Join(table.Update("k", object{column: value}), notes.Put("x", value)))
+			fails(t, errOf(table.Get("k")), ErrType, column)
+			fails(t, errOf(As[float32](notes.Get("x"))), ErrType)
+			fails(t, errOf(As[[]float32](notes.Get("x"))), ErrType)
+			fails(t, errOf(As[map[string]*float32](notes.Get("x"))), ErrType)
+		}
+	}
+	fails(t, errOf(As[float32](0.1, nil)), ErrType, "rounded", "float64")
+	equal(t, math.IsNaN(float64(must(As[float32](math.NaN(), nil)))), true)
+	equal(t, must(As[float32](math.Inf(-1), nil)), float32(math.Inf(-1)))
+	equal(t, must(asJSON[[]float32]("[0.1, 1e-1, 0.10000000149011612]")), []float32{0.1, 0.1, 0.1})
+	type quoted struct {
+		X float32 `json:"x,string"`
+	}
+	fails(t, errOf(asJSON[quoted](`{"x": "0.123456789"}`)), ErrType, "rounded")
+}
+
 func TestTransactions(t *testing.T) {
 	space := lab(newNode(t))
 	tx := must(space.Begin(ctx, true))

@@ -89,6 +89,16 @@ func roundsInteger(v reflect.Value, number []byte) bool {
 	return v.CanFloat() && !bytes.ContainsAny(number, `.eE"`) && differs(0) && differs(-1)
 }
 
+// roundsFloat32 accepts a float32's exact value, and its shortest decimal, which JSON writers use.
+func roundsFloat32(v reflect.Value, number []byte) bool {
+	if v.Kind() != reflect.Float32 {
+		return false
+	}
+	given, _ := strconv.ParseFloat(string(number), 64)
+	shortest, _ := strconv.ParseFloat(strconv.FormatFloat(v.Float(), 'g', -1, 32), 64)
+	return given != v.Float() && given != shortest
+}
+
 // assignJSON decodes the outer level of a document, and passes its parts to assign.
 func assignJSON(c *raw.Call, to reflect.Value, document json.RawMessage) {
 	document = bytes.TrimSpace(document)
@@ -101,6 +111,8 @@ func assignJSON(c *raw.Call, to reflect.Value, document json.RawMessage) {
 		mismatch(c, decoder.Decode(to.Addr().Interface()))
 		if c.OK() && roundsInteger(to, document) {
 			c.Failf(raw.E_TYPE, "the integer would be rounded in %v; use an integer type", t)
+		} else if c.OK() && roundsFloat32(to, document) {
+			refuseRounding(c, to)
 		}
 	case isList(to):
 		var items []json.RawMessage

@@ -225,6 +225,10 @@ func assign(c *raw.Call, to reflect.Value, value any) {
 		mismatch(c, parser.UnmarshalText([]byte(text)))
 	case from.Type().AssignableTo(to.Type()):
 		to.Set(from)
+	case to.CanFloat() && from.CanFloat():
+		if to.SetFloat(from.Float()); to.Float() != from.Float() && !math.IsNaN(from.Float()) {
+			refuseRounding(c, to)
+		}
 	case !assignScalar(to, from) && !assignContainer(c, to, from):
 		c.Failf(raw.E_TYPE, "the stored %T does not fit in %v", value, to.Type())
 	}
@@ -243,13 +247,12 @@ func exactNumber(v reflect.Value) *big.Float {
 	return nil
 }
 
-// assignScalar rounds only from float to float, as the library does.
+func refuseRounding(c *raw.Call, to reflect.Value) {
+	c.Failf(raw.E_TYPE, "the number would be rounded in %v; use a float64", to.Type())
+}
+
 func assignScalar(to, from reflect.Value) bool {
-	switch kind := to.Kind(); {
-	case to.CanFloat() && from.CanFloat():
-		to.SetFloat(from.Float())
-		return !to.OverflowFloat(from.Float())
-	case kind == from.Kind() && (kind == reflect.String || kind == reflect.Bool):
+	if kind := to.Kind(); kind == from.Kind() && (kind == reflect.String || kind == reflect.Bool) {
 		to.Set(from.Convert(to.Type()))
 		return true
 	}

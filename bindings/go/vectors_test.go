@@ -174,7 +174,7 @@ func TestPackedAndRefused(t *testing.T) {
 
 func TestRows(t *testing.T) {
 	type row struct {
-		X    *float32   `meshsync:"x"`
+		X    *float64   `meshsync:"x,f4"`
 		N    *int       `meshsync:"n"`
 		Name *string    `meshsync:"name"`
 		Late *bool      `meshsync:"late"`
@@ -192,6 +192,9 @@ func TestRows(t *testing.T) {
 		}
 		check(EnsureTable[string, row](space, "notes", nil))
 		must(space.Update(ctx, func(tx *Tx) error { return table(tx).Put("a", want) }))
+		if want.X != nil {
+			*want.X = float64(float32(*want.X)) // The column rounds it.
+		}
 		must(put(space, "b", Msgpack(unhex(member(one, "msgpack")))))
 		equal(t, must(get(space, "a")), must(get(space, "b")))
 
