@@ -15,6 +15,7 @@ import (
 	"math/big"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -350,6 +351,25 @@ func TestDeadlinesGiveReasons(t *testing.T) {
 	fails(t, space.WaitFiles(brief(t), version, 1), expired, "meshsync: ")
 	defer must(space.Begin(ctx, true)).Rollback()
 	fails(t, errOf(space.Begin(brief(t), true)), expired, "another write transaction")
+}
+
+func TestSaveFileGivesReason(t *testing.T) {
+	absent := must(lab(newNode(t)).AddFile(ctx, bytes.NewReader(make([]byte, 100_000))))
+	node, path := newNode(t), filepath.Join(t.TempDir(), "saved")
+	check(node.Start())
+	space := lab(node)
+	// On a busy machine, the library may miss the moment in which it can give its reason.
+	var err error
+	for try := 0; try < 20 && !strings.Contains(fmt.Sprint(err), "no peer"); try++ {
+		err = space.SaveFile(brief(t), absent, path)
+		fails(t, err, context.DeadlineExceeded)
+	}
+	fails(t, err, context.DeadlineExceeded, "no peer")
+	equal(t, os.IsTimeout(err), true)
+	distant, cancel := context.WithTimeout(ctx, time.Hour)
+	time.AfterFunc(10*time.Millisecond, cancel)
+	equal(t, space.SaveFile(distant, absent, path), context.Canceled)
+	fails(t, errOf(os.Stat(path)), os.ErrNotExist)
 }
 
 func TestUnstorableValuesAreNamed(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"time"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
 )
@@ -78,11 +79,39 @@ func (s *Space) WriteFile(ctx context.Context, fn func(io.Writer) error) (file F
 	return file, err
 }
 
-// SaveFile fetches a file, and atomically creates or replaces path with it.
+const (
+	stallMs = 30_000 // The library's default, which a timeout would disable.
+	// reasonGrace is how long after a deadline the library may take to report its own timeout.
+	reasonGrace = 250 * time.Millisecond
+)
+
+// SaveFile fetches a file, and atomically creates or replaces path with it. It fails once ctx has
+// ended, or after 30 seconds without progress.
 func (s *Space) SaveFile(ctx context.Context, file File, path string) error {
-	return s.node.interruptible(ctx, func(c *raw.Call, options *raw.ContentOptions) {
+	deadline, limited := ctx.Deadline()
+	save := func(c *raw.Call, options *raw.ContentOptions) {
+		if limited { // Rounding up twice makes the library's timeout follow the deadline.
+			options.TimeoutMs = uint64(max(time.Until(deadline).Milliseconds(), 0)) + 2
+			options.StallMs = stallMs
+		}
 		c.ContentSave(s.handle, rawValue(c, file), c.CString(path), options)
-	})
+	}
+	if !limited || ctx.Err() != nil {
+		return s.node.interruptible(ctx, save)
+	}
+	// The library gives a reason only when its own timeout expires, not when it is interrupted.
+	lenient, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(reasonGrace))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		if ctx.Err() != context.DeadlineExceeded {
+			cancel()
+		}
+	})()
+	err := s.node.interruptible(lenient, save)
+	if (errors.Is(err, ErrTimeout) || errors.Is(err, ErrDiskFull)) && !time.Now().Before(deadline) {
+		return expired(err)
+	}
+	return err
 }
 
 // A FileReader is an [io.ReadSeekCloser] and an [io.ReaderAt]. It verifies the bytes that it reads.

@@ -139,7 +139,11 @@ func explain(err, reason error) error {
 	if err != context.DeadlineExceeded || !errors.Is(reason, ErrTimeout) {
 		return err
 	}
-	return &deadlineError{fmt.Sprintf("%v (%v)", reason, err)}
+	return expired(reason)
+}
+
+func expired(reason error) error {
+	return &deadlineError{fmt.Sprintf("%v (%v)", reason, context.DeadlineExceeded)}
 }
 
 // poll repeats a call that waits for waitSliceMs, and releases the locks in between.
