@@ -6,7 +6,7 @@
 //! lacks is acceptable only if its field is an integer, or if the type ignores it: a read with a
 //! marker in its place must give the same result.
 
-use std::{cell::RefCell, collections::BTreeMap, fmt};
+use std::{cell::RefCell, collections::BTreeMap, fmt, mem::ManuallyDrop};
 
 use serde::Serialize;
 use serde::de::{self, Expected, IgnoredAny, Unexpected};
@@ -87,7 +87,13 @@ struct Pass {
 
 thread_local! {
     // A deserializer is a plain reference to a cell, which has no place for this state.
-    static PASS: RefCell<Option<Pass>> = const { RefCell::new(None) };
+    // It is None between reads. Without a destructor, it stays usable in those of other locals.
+    static PASS: ManuallyDrop<RefCell<Option<Pass>>> =
+        const { ManuallyDrop::new(RefCell::new(None)) };
+}
+
+fn with_pass<T>(then: impl FnOnce(&mut Option<Pass>) -> T) -> T {
+    PASS.with(|pass| then(&mut pass.borrow_mut()))
 }
 
 /// `exact` reports each number here before it passes it to a visitor.
@@ -101,14 +107,14 @@ pub fn report(number: Number, route: Route) -> Action {
         }
         pass.chosen.binary_search(&position).map_or(Action::Pass, |_| pass.action)
     };
-    PASS.with_borrow_mut(|pass| pass.as_mut().map_or(Action::Pass, decide))
+    with_pass(|pass| pass.as_mut().map_or(Action::Pass, decide))
 }
 
 /// Notes that a field has refused a value. An untagged enum or a flattened `Option` discards the
 /// error, and may then give a result that serializes in the same way.
 pub fn report_mismatch(found: Unexpected<'_>, wanted: &dyn Expected) {
     let refusal = Refusal::of(found, wanted);
-    PASS.with_borrow_mut(|pass| {
+    with_pass(|pass| {
         if let Some(pass) = pass {
             pass.marker_refused |=
                 matches!((pass.action, found), (Action::Mark, Unexpected::NewtypeStruct));
@@ -146,11 +152,11 @@ impl Pass {
         struct Outer(Option<Pass>);
         impl Drop for Outer {
             fn drop(&mut self) {
-                PASS.set(self.0.take());
+                with_pass(|pass| *pass = self.0.take());
             }
         }
-        let _outer = Outer(PASS.replace(Some(self)));
-        (read(), PASS.take().unwrap_or_default())
+        let _outer = Outer(with_pass(|pass| pass.replace(self)));
+        (read(), with_pass(Option::take).unwrap_or_default())
     }
 }
 

@@ -120,6 +120,27 @@ fn a_conversion_may_panic_or_use_its_table() -> Outcome {
 }
 
 #[test]
+fn a_thread_local_may_use_rows_in_its_destructor() -> Outcome {
+    struct Flush(Space);
+    impl Drop for Flush {
+        fn drop(&mut self) {
+            put(&self.0, "last", Value::pack(&1).unwrap().unpack::<i64>().unwrap()).unwrap();
+        }
+    }
+    thread_local!(static FLUSH: RefCell<Option<Flush>> = RefCell::default());
+    let (_folder, space) = lab(offline())?;
+    let flush = Flush(space.clone());
+    // Thread-locals are destroyed in reverse order of their first use.
+    let work = || {
+        FLUSH.set(Some(flush));
+        Value::pack(&1)?.unpack::<i64>()
+    };
+    thread::spawn(work).join().unwrap()?;
+    assert_eq!(get(&space, "last")?, Some(1.into()));
+    Ok(())
+}
+
+#[test]
 fn an_encrypted_node_reads_more_than_it_can_pin() -> Outcome {
     let builder = offline().secret(&[7; 32]).option("cost", 2).option("pinned_bytes_max", "1MiB");
     let (folder, space) = lab(builder.clone())?;
