@@ -19,6 +19,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
 )
 
 func TestConversionsAreExact(t *testing.T) {
@@ -232,6 +234,19 @@ func TestTagsAndWatches(t *testing.T) {
 	for _, err = range idle.All(ctx) {
 	}
 	fails(t, err, ErrClosed)
+}
+
+func TestWatchIgnoresDroppedNodeEvents(t *testing.T) {
+	node := newNode(t)
+	space := lab(node)
+	watch := must(space.Watch(WatchOptions{}))
+	check(node.do(func(c *raw.Call) {
+		for range raw.QUEUE_EVENTS_MAX + 1 {
+			c.NodeAlarm(node.handle, c.CString("test"))
+		}
+	}))
+	must(put(space, "a", 1))
+	equal(t, must(watch.Next(ctx)).Kind, EventPut)
 }
 
 func TestFiles(t *testing.T) {

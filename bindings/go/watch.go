@@ -74,12 +74,14 @@ func (n *node) watch(space raw.Space, options WatchOptions) (*Watch, error) {
 	return &Watch{n.guard(func(c *raw.Call) { c.QueueClose(handle) }, nil), handle, space != 0}, nil
 }
 
-// Watch follows local and remote changes in causal order.
+// Watch follows local and remote changes in causal order. In a client, it waits while the folder
+// has no owner, and then continues without missing a change.
 func (s *Space) Watch(options WatchOptions) (*Watch, error) {
 	return s.node.watch(s.handle, options)
 }
 
-// Events follows connections, alarms and log messages.
+// Events follows connections, alarms and log messages. A client misses those around a change of
+// owner.
 func (n *Node) Events() (*Watch, error) { return n.watch(0, WatchOptions{}) }
 
 // Next waits for the next event. If ctx ends first, no event is lost.
@@ -90,7 +92,8 @@ func (w *Watch) Next(ctx context.Context) (event Event, err error) {
 			return
 		}
 		kind := EventKind(e.Type)
-		if w.ofSpace && kind > EventOther && kind != EventOverflow {
+		// An overflow without a cursor has dropped only the node's events.
+		if w.ofSpace && kind > EventOther && (kind != EventOverflow || e.Cursor.Len == 0) {
 			c.Failf(raw.E_TIMEOUT, "") // Skip the node's events, which every queue has.
 			return
 		}

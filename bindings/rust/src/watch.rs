@@ -96,7 +96,8 @@ impl Stopper {
 }
 
 impl Space {
-    /// Follows local and remote changes in causal order. A slow reader delays no writer.
+    /// Follows local and remote changes in causal order. A slow reader delays no writer. In a
+    /// client, it waits while the folder has no owner, and then continues without missing a change.
     pub fn watch(&self, options: WatchOptions<'_>) -> Result<Watch> {
         let collection = options.collection.map(c_string).transpose()?;
         let options = sys::meshsync_feed_options {
@@ -114,7 +115,7 @@ impl Space {
 }
 
 impl Node {
-    /// Follows connections, alarms and log messages.
+    /// Follows connections, alarms and log messages. A client misses those around a change of owner.
     pub fn events(&self) -> Result<Watch> {
         let options = sys::meshsync_feed_options { log: 1, ..Default::default() };
         let space = std::ptr::null_mut();
@@ -167,9 +168,11 @@ impl Watch {
             let Some(event) = unless(ErrorKind::Timeout, event)? else { return Ok(None) };
             match event.kind {
                 Woken => self.ended = true,
-                Put | Delete | Add | Reset | SetAdd | Touch | Clear | Other | Overflow => {
+                Put | Delete | Add | Reset | SetAdd | Touch | Clear | Other => {
                     return Ok(Some(event));
                 }
+                // An overflow without a cursor has dropped only the node's events.
+                Overflow if event.cursor != Cursor::default() => return Ok(Some(event)),
                 _ if self.of_space => {} // A queue always has the node's events too.
                 _ => return Ok(Some(event)),
             }

@@ -163,6 +163,8 @@ static meshsync_status go_meshsync_queue_open(uintptr_t node_, uintptr_t space_,
 { return meshsync_queue_open((meshsync_node *)node_, (meshsync_space *)space_, (const meshsync_feed_options *)options_, (meshsync_queue **)queue_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_queue_next(uintptr_t queue_, uint64_t timeout_ms_, void * event_, char * error_)
 { return meshsync_queue_next((meshsync_queue *)queue_, timeout_ms_, (meshsync_event *)event_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_node_alarm(uintptr_t node_, char * message_, char * error_)
+{ return meshsync_node_alarm((meshsync_node *)node_, (const char *)message_, (meshsync_error *)error_); }
 static void go_meshsync_queue_close(uintptr_t queue_)
 { meshsync_queue_close((meshsync_queue *)queue_); }
 static meshsync_status go_meshsync_table_open(uintptr_t space_, char * name_, void * options_, char * table_, char * error_)
@@ -207,6 +209,7 @@ const KEY_COLUMNS_MAX = 8
 const LISTS_MAX = 3
 const NODE_ID_BYTES = 32
 const PATH_BYTES_MAX = 480
+const QUEUE_EVENTS_MAX = 65536
 const SECRET_BYTES_MAX = 4096
 const TICKET_TEXT_BYTES_MAX = 4096
 const TOKEN_BYTES_MAX = 252
@@ -1326,6 +1329,10 @@ func (c *Call) QueueNext(queue_ Queue, timeout_ms_ uint64, event_ *Event) bool {
 		event_.Size = 456
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_queue_next(C.uintptr_t(queue_), C.uint64_t(timeout_ms_), unsafe.Pointer(event_), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) NodeAlarm(node_ Node, message_ *byte) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_node_alarm(C.uintptr_t(node_), (*C.char)(unsafe.Pointer(message_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) QueueClose(queue_ Queue) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tests the safe API on real nodes. One program links faster than several.
-#![forbid(unsafe_code)]
+#![deny(unsafe_code)]
 
 mod buffered;
 mod collections;

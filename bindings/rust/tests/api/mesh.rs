@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Tickets, waits, conflicts and watches between nodes.
 
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+
 use crate::{tables::One, *};
 
 const ROWS: TableDefinition<i64, One<i64>> =
@@ -94,5 +97,71 @@ fn a_watch_resumes_and_stops() -> Outcome {
     stopper.stop();
     assert_eq!(thread.join().unwrap(), 0);
     stopper.stop();
+    Ok(())
+}
+
+#[test]
+#[allow(unsafe_code)]
+fn a_watch_ignores_dropped_node_events() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    let (mut watch, node) = (space.watch(WatchOptions::default())?, space.node().as_raw());
+    for _ in 0..=sys::MESHSYNC_QUEUE_EVENTS_MAX {
+        // SAFETY: the node is open.
+        unsafe { sys::meshsync_node_alarm(node, c"test".as_ptr(), std::ptr::null_mut()) };
+    }
+    put(&space, "a", 1)?;
+    assert_eq!(watch.next().unwrap()?.kind, EventKind::Put);
+    Ok(())
+}
+
+/// A process that writes a key, and then shares a folder until it is killed.
+struct Owner(Child);
+
+impl Owner {
+    fn start(folder: &Folder, key: &str) -> Outcome<Self> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["a_watch_resumes_with_the_next_owner", "--nocapture"]);
+        command.env("MESHSYNC_TEST_KEY", key).env("MESHSYNC_TEST_FOLDER", &folder.0);
+        let mut owner = Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?);
+        let mut lines = BufReader::new(owner.0.stdout.as_mut().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().ends_with("ready")));
+        Ok(owner)
+    }
+
+    fn run(key: &str) -> Outcome {
+        let space = offline().open(std::env::var("MESHSYNC_TEST_FOLDER")?)?.space("lab")?;
+        put(&space, key, 1)?;
+        space.node().share()?;
+        println!("ready");
+        Ok(std::io::read_to_string(std::io::stdin()).map(drop)?)
+    }
+}
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.0.kill().and_then(|()| self.0.wait()).ok();
+    }
+}
+
+#[test]
+fn a_watch_resumes_with_the_next_owner() -> Outcome {
+    if let Ok(key) = std::env::var("MESHSYNC_TEST_KEY") {
+        return Owner::run(&key);
+    }
+    let folder = folder();
+    let first = Owner::start(&folder, "a")?;
+    let space = offline().client().open(&folder.0)?.space("lab")?;
+    let mut watch = space.watch(WatchOptions::default())?;
+    put(&space, "b", 1)?;
+    drop(first);
+    assert_eq!(watch.next_timeout(WAIT)?.unwrap().path, Path::new("b"));
+    assert!(watch.next_timeout(Duration::from_millis(80))?.is_none());
+    fails(put(&space, "lost", 1), ErrorKind::Unreachable, "");
+    drop(Owner::start(&folder, "c")?);
+    let _last = Owner::start(&folder, "d")?;
+    put(&space, "e", 1)?;
+    for key in ["c", "d", "e"] {
+        assert_eq!(watch.next_timeout(WAIT)?.unwrap().path, Path::new(key));
+    }
     Ok(())
 }
