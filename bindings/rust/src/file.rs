@@ -65,10 +65,10 @@ impl Space {
 
     /// Like [`Space::wait`], but also waits for the bytes of the version's files.
     pub fn wait_files(&self, version: &Version, peers: u32, timeout: Duration) -> Result<()> {
-        let timeout_ms = millis(timeout).max(1);
+        let (token, timeout_ms) = (version.awaited()?, millis(timeout).max(1));
         let options = sys::meshsync_content_options { timeout_ms, ..Default::default() };
         // SAFETY: the node is open.
-        unsafe { call!(meshsync_content_wait(self.as_raw(), &version.0, peers, &options)) }
+        unsafe { call!(meshsync_content_wait(self.as_raw(), token, peers, &options)) }
     }
 }
 

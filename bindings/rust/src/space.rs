@@ -4,7 +4,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::ffi::{c_string, hlc_time, list, millis, or_null, text, text_at};
-use crate::{Node, NodeId, Result, sys};
+use crate::{Error, ErrorKind, Node, NodeId, Result, sys};
 
 hex_type!(Digest, "A hash that is equal on nodes with the same changes and the same state.");
 text_type!(
@@ -13,6 +13,14 @@ text_type!(
     meshsync_token_parse,
     "A version of a space, which other nodes can wait for."
 );
+
+impl Version {
+    /// The library reports an empty version as reached, which would hide one that was never set.
+    pub(crate) fn awaited(&self) -> Result<&sys::meshsync_token> {
+        let message = "the version is empty; pass that of a commit, or of Space::version";
+        (self.0.len > 0).then_some(&self.0).ok_or_else(|| Error::new(ErrorKind::Invalid, message))
+    }
+}
 
 /// The rights that a ticket grants.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -140,20 +148,23 @@ impl Space {
 
     /// Waits until a version is durable on this node and on a number of peers.
     pub fn wait(&self, version: &Version, peers: u32, timeout: Duration) -> Result<()> {
+        let token = version.awaited()?;
         // SAFETY: the node is open.
-        unsafe { call!(meshsync_wait(self.raw, &version.0, peers, millis(timeout))) }
+        unsafe { call!(meshsync_wait(self.raw, token, peers, millis(timeout))) }
     }
 
     /// Waits until a version is durable on this node and on one directly connected peer.
     pub fn wait_peer(&self, version: &Version, peer: NodeId, timeout: Duration) -> Result<()> {
+        let token = version.awaited()?;
         // SAFETY: the id has the required size.
-        unsafe { call!(meshsync_wait_peer(self.raw, &version.0, peer.0.as_ptr(), millis(timeout))) }
+        unsafe { call!(meshsync_wait_peer(self.raw, token, peer.0.as_ptr(), millis(timeout))) }
     }
 
     /// Waits until this node has a version, and a number of peers report the same digest.
     pub fn wait_agreed(&self, version: &Version, peers: u32, timeout: Duration) -> Result<()> {
+        let token = version.awaited()?;
         // SAFETY: the node is open.
-        unsafe { call!(meshsync_wait_agreed(self.raw, &version.0, peers, millis(timeout))) }
+        unsafe { call!(meshsync_wait_agreed(self.raw, token, peers, millis(timeout))) }
     }
 
     /// Names the current version, or one that [`Space::begin_read_at`] accepts.

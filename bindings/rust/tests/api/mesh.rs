@@ -114,6 +114,17 @@ fn a_watch_ignores_dropped_node_events() -> Outcome {
     Ok(())
 }
 
+#[test]
+fn an_empty_version_cannot_be_awaited() -> Outcome {
+    let ((_folder, space), empty) = (lab(offline())?, "".parse::<Version>()?);
+    let invalid = |result| fails(result, ErrorKind::Invalid, "empty");
+    invalid(space.wait(&empty, 0, Duration::ZERO));
+    invalid(space.wait_agreed(&empty, 0, Duration::ZERO));
+    invalid(space.wait_peer(&empty, space.node().id()?, Duration::ZERO));
+    invalid(space.wait_files(&empty, 0, Duration::ZERO));
+    Ok(space.wait(&space.version()?, 0, WAIT)?)
+}
+
 /// A process that writes a key, and then shares a folder until it is killed.
 struct Owner(Child);
 
