@@ -63,6 +63,7 @@ type Collection struct {
 	below  []string
 	exists bool
 	cName  *byte // The name with a final zero, in Go memory. The first read sets it.
+	copies copies
 }
 
 // Collection returns a collection. If it is missing, its methods return [ErrNoCollection].
@@ -147,15 +148,61 @@ func viewed(c *raw.Call, entry *raw.Entry) any {
 // Get reads a register, a counter or a map field, or returns [ErrNotFound]. [As] lists the types of
 // the result, and converts it.
 func (b *Collection) Get(key string) (value any, err error) {
+	// Keep this small enough to be inlined, so that the interface can stay on the caller's stack.
+	if data := b.get(key, &value, &err); data != nil {
+		value = data
+	}
+	return
+}
+
+// get returns plain bytes, and stores any other result.
+func (b *Collection) get(key string, value *any, err *error) []byte {
 	c := b.tx.lock()
 	defer b.tx.unlock()
 	if c == nil {
-		return nil, ErrClosed
+		*err = ErrClosed
+		return nil
 	}
 	if entry := b.read(c, key); c.OK() {
-		value = viewed(c, entry)
+		if isPlainBytes(entry) {
+			return b.copies.clone(entry.Value.Bytes)
+		}
+		*value = viewed(c, entry)
 	}
-	return value, failure(c)
+	*err = failure(c)
+	return nil
+}
+
+func isPlainBytes(entry *raw.Entry) bool {
+	return entry.Value.Type == raw.VALUE_BYTES && entry.SiblingsCount == 1
+}
+
+// Small copies share a block, whose size bounds the memory that one retained result keeps alive.
+const copiesBlockBytes, sharedBytesMax = 1024, 128
+
+// copies allocates the results of Get.
+type copies struct {
+	spare []byte
+	total int
+}
+
+// clone starts to share once it has copied a block's worth, so that a few reads waste no memory.
+func (s *copies) clone(from raw.Bytes) []byte {
+	size := from.Len
+	if size == 0 || size > sharedBytesMax {
+		return from.Clone()
+	}
+	if size > len(s.spare) {
+		if s.total < copiesBlockBytes {
+			s.total += size
+			return from.Clone()
+		}
+		s.spare = make([]byte, copiesBlockBytes)
+	}
+	copied := s.spare[:size:size] // An append must not reach the next result.
+	s.spare = s.spare[size:]
+	copy(copied, from.Borrow())
+	return copied
 }
 
 // AppendBytes appends a []byte value to out. With a reused buffer, it allocates no memory.
@@ -169,7 +216,7 @@ func (b *Collection) AppendBytes(out []byte, key string) ([]byte, error) {
 	if !c.OK() {
 		return out, failure(c)
 	}
-	if entry.Value.Type == raw.VALUE_BYTES && entry.SiblingsCount == 1 {
+	if isPlainBytes(entry) {
 		return append(out, entry.Value.Bytes.Borrow()...), nil
 	}
 	data, ok := viewed(c, entry).([]byte)

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 
 // Locking and cancellation. Handles are used, and borrowed memory is copied, only under the node's
-// read lock. The user's code never runs under a lock, so it may close anything at any time.
+// read lock or a guard's lock. Closing the node waits for all of them. The user's code never runs
+// under a lock, so it may close anything at any time.
 
 package meshsync
 
@@ -10,7 +11,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -45,32 +48,45 @@ type guard struct {
 	free  func(*raw.Call) // Skipped if the node, and thus the handle, is closed.
 	after func()          // Optional, and never skipped.
 
-	mu     sync.Mutex
+	mu     *sync.Mutex // The node refers to it, but must not keep the guard from being finalized.
 	call   raw.Call
 	closed bool
 }
 
 func (n *node) guard(free func(*raw.Call), after func()) *guard {
-	g := &guard{node: n, free: free, after: after}
+	g := &guard{node: n, free: free, after: after, mu: new(sync.Mutex)}
+	n.guardsMu.Lock()
+	n.guards[g.mu] = struct{}{}
+	n.guardsMu.Unlock()
 	runtime.SetFinalizer(g, func(g *guard) { go g.end(g.free) })
 	return g
 }
 
-// lock takes both locks, which unlock must release. It returns nil if the handle is closed.
+// stopGuards refuses new calls on all guards, and waits for the running ones. This spares each read
+// the node's lock, whose counter all goroutines would share.
+func (n *node) stopGuards() {
+	n.closing.Store(true)
+	n.guardsMu.Lock()
+	locks := slices.Collect(maps.Keys(n.guards))
+	n.guardsMu.Unlock()
+	for _, mu := range locks {
+		mu.Lock()
+		//lint:ignore SA2001 Taking the lock is the wait.
+		mu.Unlock()
+	}
+}
+
+// lock must be followed by unlock. It returns nil if the handle is closed.
 func (g *guard) lock() *raw.Call {
 	g.mu.Lock()
-	g.node.mu.RLock()
-	if g.closed || g.node.handle == 0 {
+	if g.closed || g.node.closing.Load() {
 		return nil
 	}
 	g.call.Reset()
 	return &g.call
 }
 
-func (g *guard) unlock() {
-	g.node.mu.RUnlock()
-	g.mu.Unlock()
-}
+func (g *guard) unlock() { g.mu.Unlock() }
 
 func (g *guard) do(fn func(*raw.Call)) error {
 	c := g.lock()
@@ -91,6 +107,9 @@ func (g *guard) end(last func(*raw.Call)) error {
 	}
 	g.closed = true
 	runtime.SetFinalizer(g, nil)
+	g.node.guardsMu.Lock()
+	delete(g.node.guards, g.mu)
+	g.node.guardsMu.Unlock()
 	g.call.Free()
 	if g.after != nil {
 		defer g.after()

@@ -12,6 +12,7 @@ import (
 	"encoding/hex"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -39,6 +40,10 @@ type node struct {
 	life      context.Context
 	cancel    context.CancelCauseFunc
 	spaces    sync.Map // From raw.Space to *Space.
+
+	closing  atomic.Bool
+	guardsMu sync.Mutex
+	guards   map[*sync.Mutex]struct{} // The locks of the open guards.
 }
 
 // A NodeID is the public key of a device, in hexadecimal.
@@ -90,7 +95,7 @@ var remedies = strings.NewReplacer("meshsync_options.secret", "Options.Secret",
 // Open opens or creates the node in a folder, and dials the peers that it knows. The options may be
 // nil. The node runs until [Node.Close].
 func Open(folder string, options *Options) (*Node, error) {
-	n, options := &Node{new(node)}, cmp.Or(options, &Options{})
+	n, options := &Node{&node{guards: map[*sync.Mutex]struct{}{}}}, cmp.Or(options, &Options{})
 	n.life, n.cancel = context.WithCancelCause(context.Background())
 	err := unlocked(func(c *raw.Call) {
 		var id [raw.NODE_ID_BYTES]byte
@@ -115,6 +120,7 @@ func Open(folder string, options *Options) (*Node, error) {
 // files and watches. Closing it again does nothing.
 func (n *Node) Close() error {
 	n.cancel(ErrClosed)
+	n.stopGuards()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	handle := n.handle

@@ -123,7 +123,10 @@ func TestReadsAllocateOnlyTheirResult(t *testing.T) {
 	must(put(space, "a", buffer))
 	tx := must(space.Begin(ctx, false))
 	notes := tx.Collection("notes")
-	equal(t, testing.AllocsPerRun(100, func() { must(notes.Get("a")) }), 2.0) // Bytes and interface.
+	// The average is rounded down, and ten results share a block. Coverage prevents the inlining.
+	if testing.CoverMode() == "" {
+		equal(t, testing.AllocsPerRun(100, func() { must(notes.Get("a")) }), 0.0)
+	}
 	equal(t, testing.AllocsPerRun(100, func() { must(notes.AppendBytes(buffer[:0], "a")) }), 0.0)
 	truncated := tx.Collection("notes\x00more")
 	for range 2 {
@@ -132,6 +135,29 @@ func TestReadsAllocateOnlyTheirResult(t *testing.T) {
 	check(tx.Rollback())
 	fails(t, errOf(notes.Get("a")), ErrClosed)
 	fails(t, errOf(notes.AppendBytes(nil, "a")), ErrClosed)
+}
+
+func TestResultsAreIndependent(t *testing.T) {
+	node, want := newNode(t), [][]byte{}
+	space := lab(node)
+	must(space.Update(ctx, func(tx *Tx) error {
+		for size := range 2 * sharedBytesMax {
+			want = append(want, bytes.Repeat([]byte{byte(size)}, size))
+			check(tx.Collection("notes").Put(string(want[size]), want[size]))
+		}
+		return nil
+	}))
+	tx, got := must(space.Begin(ctx, false)), [][]byte{}
+	notes := tx.Collection("notes")
+	for _, key := range want {
+		got = append(got, must(notes.Get(string(key))).([]byte))
+	}
+	check(errors.Join(tx.Rollback(), node.Close()))
+	for _, result := range got {
+		clear(result[len(result):cap(result)])
+	}
+	equal(t, got, want)
+	equal(t, len(node.guards), 0)
 }
 
 func TestFailedUpdateHasNotCommitted(t *testing.T) {

@@ -28,12 +28,12 @@ meshsync_status meshsync_go_secret(void *user, int32_t purpose, uint8_t *out, si
     return MESHSYNC_OK;
 }
 
-static meshsync_status meshsync_go_get_key(uintptr_t snapshot, char *collection, _GoString_ key,
-                                           uintptr_t entry, char *error)
+static void meshsync_go_get_key(uintptr_t snapshot, char *collection, _GoString_ key,
+                                uintptr_t entry, char *error, int32_t *status)
 {
     const meshsync_bytes part = {(const uint8_t *)_GoStringPtr(key), _GoStringLen(key)};
-    return meshsync_get((meshsync_snapshot *)snapshot, collection, &(meshsync_path){&part, 1},
-                        (meshsync_entry *)entry, (meshsync_error *)error);
+    *status = meshsync_get((meshsync_snapshot *)snapshot, collection, &(meshsync_path){&part, 1},
+                           (meshsync_entry *)entry, (meshsync_error *)error);
 }
 */
 import "C"
@@ -162,12 +162,13 @@ func (c *Call) OrNull(text string) *byte {
 }
 
 // GetKey is Get for a path of one part. C builds the path on its stack, so the name and the key may
-// stay in Go memory, and cgo has no pointers to check.
+// stay in Go memory, and cgo has no pointers to check. Without a result, it need not find the stack.
 func (c *Call) GetKey(snapshot Snapshot, collection *byte, key string) *Entry {
 	entry := c.alloc(int(unsafe.Sizeof(Entry{})))
 	if c.OK() {
-		c.check(int32(C.meshsync_go_get_key(C.uintptr_t(snapshot), (*C.char)(unsafe.Pointer(collection)),
-			key, C.uintptr_t(uintptr(entry)), (*C.char)(unsafe.Pointer(&c.failure)))))
+		C.meshsync_go_get_key(C.uintptr_t(snapshot), (*C.char)(unsafe.Pointer(collection)), key,
+			C.uintptr_t(uintptr(entry)), (*C.char)(unsafe.Pointer(&c.failure)), (*C.int32_t)(&c.Status))
+		c.check(c.Status)
 	}
 	return (*Entry)(entry)
 }
