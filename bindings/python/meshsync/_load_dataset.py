@@ -6,6 +6,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from datetime import date
 from decimal import Decimal
 from pathlib import PurePosixPath
 from typing import Any
@@ -16,7 +17,7 @@ from ._load import Source, Target
 from ._load_arrow import from_arrow, from_batches, open_parquet, parquet_batches
 from ._optional import require, require_release
 from ._places import DELTA_LOG, Place, is_data
-from ._portable import native_type
+from ._portable import TYPE_KEY, native_type
 
 _DELTALAKE_OLDEST = "1.7"  # It has scan(), which applies deletion vectors and column mappings.
 _SUFFIXES = (".parquet", ".parq", ".pq")
@@ -31,35 +32,87 @@ _MARKERS = {  # Hidden folders which show that the files are not simply the rows
 _WIDTH = re.compile(r"large_|half|u(?=int)|\d+|\[[mun]?s")  # What the types of one kind differ in.
 _PARSED = re.compile(r"bool|[iu]\d|f[48]|decimal\(.*\)")
 _SPLIT_VALUE = re.compile(r"=[^/]*/[^/=]*/")  # Dask does not escape a / in a partition's value.
+_NO_VALUE = ("", "null", "none", "nan", "nat", "<na>")  # How programs print a missing value.
+
+_Partition = dict[str, str | None]
 
 
-def _as_declared(name: str, texts: list[str | None], kind: str) -> Any:
-    """Read partition values such as 01, 2.5 and True as the type of their column."""
+def _partition_of(path: str) -> _Partition:
+    """Return the columns and values that the folders of a file name, such as year=2024."""
+    found: _Partition = {}
+    for folder in (part for part in path.split("/")[:-1] if "=" in part):
+        try:
+            name, text = (unquote(one, errors="strict") for one in folder.split("=", 1))
+        except UnicodeDecodeError:
+            raise Invalid(f"the folder {folder} has an escape that is not UTF-8: rename it, and "
+                          "write % as %25") from None
+        value = None if text == "__HIVE_DEFAULT_PARTITION__" else text
+        if found.setdefault(name, value) != value:
+            raise Invalid(f"the folders of {path} give column {name!r} two values: rename one")
+    return found
+
+
+def _parsed(text: str, arrow_type: Any) -> Any:
+    """Return a partition's value as an Arrow scalar, or None if the type has no such value."""
     pyarrow = require("pyarrow", "a Parquet folder")
-    arrow_type, values = native_type(kind), {}
-    for text in filter(None, set(texts)):
-        with suppress(pyarrow.ArrowException, ArithmeticError):
-            typed = pyarrow.array([text]).cast(arrow_type)
-            if kind == "bool" or not Decimal(text).compare(
-                    Decimal(typed.cast("string")[0].as_py())):
-                values[text] = typed[0].as_py()
-        if text not in values:
-            raise WrongType(f"the folder {name}={text} does not fit the type {kind} of its column: "
-                            "rename the folder, or load into a table with another type")
-    return pyarrow.array([values.get(text or "") for text in texts], arrow_type)
+    compute, types = require("pyarrow.compute", "a Parquet folder"), pyarrow.types
+    with suppress(pyarrow.ArrowException):
+        return pyarrow.scalar(text).cast(arrow_type)
+    with suppress(pyarrow.ArrowException, ArithmeticError, TypeError, ValueError):
+        if types.is_integer(arrow_type):  # pandas turns integers with gaps into floats.
+            return pyarrow.scalar(Decimal(text)).cast(arrow_type)
+        if types.is_date(arrow_type):
+            return pyarrow.scalar(date.fromisoformat(text), arrow_type)
+        if types.is_time(arrow_type):
+            return pyarrow.scalar(f"1970-01-01 {text}").cast("timestamp[ns]").cast(arrow_type)
+        if types.is_timestamp(arrow_type) and arrow_type.tz:
+            local = pyarrow.scalar(text).cast(pyarrow.timestamp(arrow_type.unit))
+            return compute.assume_timezone(local, arrow_type.tz)
+    return None
 
 
-def _partitions(names: list[str], stored: list[str], target: Target) -> dict[str, Any]:
-    """Return the columns that folders such as year=2024 stand for, with one value for each file."""
+def _exact(name: str, text: str | None, arrow_type: Any, kind: str) -> Any:
+    """Read a partition's value, such as 01, 2.5 or True, as the type of its column."""
     pyarrow = require("pyarrow", "a Parquet folder")
-    found = [{unquote(name): unquote(text) for name, text in
-              (part.split("=", 1) for part in path.split("/")[:-1] if "=" in part)}
-             for path in names]
+    value = None if text is None else _parsed(text, arrow_type)
+    if value is None and not text:
+        return pyarrow.scalar(None, arrow_type)
+    with suppress(ArithmeticError, pyarrow.ArrowException):
+        if value is not None and (
+                not re.match("u?int|halffloat|float|double|decimal", str(arrow_type))
+                or Decimal(str(text)) == Decimal(value.cast("string").as_py())):
+            return value
+    raise WrongType(f"the folder {name}={text} does not fit the type {kind} of its column: rename "
+                    "the folder, or give the column another type")
+
+
+def _check_agreement(path: str, name: str, text: str | None, column: Any) -> None:
+    """Refuse a file whose column contradicts its folder. Readers differ in which one they use."""
+    pyarrow = require("pyarrow", "a Parquet folder")
+    expected = None if text is None else _parsed(text, column.type)
+    with suppress(pyarrow.ArrowNotImplementedError):
+        column = column.unique()
+    for value in column:
+        if expected is not None and value.equals(expected):
+            continue
+        found = value.as_py()
+        if found is None or found != found:
+            agrees = (text or "").lower() in _NO_VALUE
+        else:  # Hive puts empty strings in the partition of missing values.
+            agrees = found in ("", b"") if text is None else text == str(found)
+        if not agrees:
+            raise Invalid(f"column {name!r} is ambiguous: {path} holds {found!r}, but its folder "
+                          f"says {text!r}; rename the folder, or load that folder alone to use the "
+                          "values of its files")
+
+
+def _folder_columns(found: list[_Partition], stored: list[str], target: Target) -> dict[str, Any]:
+    """Return the columns that only folders hold, with one value for each file."""
+    pyarrow = require("pyarrow", "a Parquet folder")
     kinds = target.columns | dict(zip(target.key, target.key_kinds))
     columns = {}
-    for name in dict.fromkeys(name for parts in found for name in parts):
-        texts = [None if parts.get(name) == "__HIVE_DEFAULT_PARTITION__" else parts.get(name)
-                 for parts in found]
+    for name in dict.fromkeys(name for parts in found for name in parts if name not in stored):
+        texts = [parts.get(name) for parts in found]
         columns[name] = pyarrow.array(texts)
         # pyarrow's own inference would turn 007 into 7.
         for kind in ("int64", "date32", "bool") if any(texts) and kinds.get(name) != "str" else ():
@@ -67,15 +120,51 @@ def _partitions(names: list[str], stored: list[str], target: Target) -> dict[str
                 if (typed := columns[name].cast(kind)).cast("string").equals(columns[name]):
                     columns[name] = typed
                     break
-        if (str(columns[name].type) == "string" and name not in target.key and name not in stored
+        if (str(columns[name].type) == "string" and name not in target.key
                 and _PARSED.fullmatch(kinds.get(name, ""))):
-            columns[name] = _as_declared(name, texts, kinds[name])
+            declared = native_type(kinds[name])
+            values = {text: _exact(name, text, declared, kinds[name]).as_py()
+                      for text in dict.fromkeys(texts)}
+            columns[name] = pyarrow.array([values[text] for text in texts], declared)
     return columns
+
+
+def _range_index(schema: Any, rows: int, partition: _Partition) -> tuple[str, range | None] | None:
+    """Return the name and values of a file's RangeIndex, which pandas stores only as metadata.
+
+    The values are None if the metadata describes a frame that was later split, and so reordered.
+    """
+    described = schema.pandas_metadata or {}
+    index = next(iter(described.get("index_columns", ())), None)
+    if (not isinstance(index, dict) or index.get("kind") != "range"
+            or not isinstance(index["name"], str) or index["name"] in schema.names):
+        return None
+    values = range(index["start"], index["stop"], index["step"])
+    was_split = any(column.get("name") in partition and column["name"] not in schema.names
+                    for column in described.get("columns", ()))
+    return index["name"], (values[:rows] if not rows or len(values) == rows and not was_split
+                           else None)
+
+
+def _check_marks(schemas: dict[str, Any]) -> None:
+    """Refuse published files in which one Arrow type has two meanings, such as two time units."""
+    marks: dict[str, bytes] = {}
+    for path, schema in schemas.items():
+        for field in schema:
+            mark = (field.metadata or {}).get(TYPE_KEY)
+            if mark is not None and marks.setdefault(field.name, mark) != mark:
+                raise _incompatible(field.name, path, mark.decode(), marks[field.name].decode())
+
+
+def _incompatible(name: str, path: str, kind: object, before: object) -> Invalid:
+    return Invalid(f"the files cannot be combined: column {name!r} is {kind} in {path}, but "
+                   f"{before} in the files before it; load them one by one")
 
 
 def _common_schema(schemas: dict[str, Any]) -> Any:
     """Combine the schemas of files. A column may differ in width and layout, but not in kind."""
     pyarrow = require("pyarrow", "a Parquet folder")
+    _check_marks(schemas)
     with suppress(pyarrow.ArrowException):
         return pyarrow.unify_schemas(list(schemas.values()))
     fields: dict[str, Any] = {}
@@ -94,9 +183,7 @@ def _common_schema(schemas: dict[str, Any]) -> Any:
                     [pyarrow.schema([one]) for one in (known, field)],
                     promote_options="permissive" if len(kinds) == 1 else "default")
             if merged is None:
-                raise Invalid(f"the files cannot be combined: column {field.name!r} is "
-                              f"{field.type} in {path}, but {known.type} in the files before it; "
-                              "load them one by one")
+                raise _incompatible(field.name, path, field.type, known.type)
             fields[field.name] = merged.field(0)
     return pyarrow.schema(fields.values(), next(iter(schemas.values())).metadata)
 
@@ -121,12 +208,13 @@ class ParquetFiles:
         if not is_file and (log := place.above(DELTA_LOG)):
             self._markers[DELTA_LOG] = log
         self._stamps = {name: place.stamp(name) for name in names}
-        schemas, self._total = {}, 0
+        self._partitions = {name: _partition_of(name) for name in names}
+        self._schemas: dict[str, Any] = {}
+        self._rows: dict[str, int] = {}
         for name in names:
             with self._open(name) as file:
-                schemas[name] = file.schema_arrow
-                self._total += file.metadata.num_rows
-        self.schema = _common_schema(schemas)
+                self._schemas[name], self._rows[name] = file.schema_arrow, file.metadata.num_rows
+        self.schema = _common_schema(self._schemas)
 
     @contextmanager
     def _open(self, name: str) -> Iterator[Any]:
@@ -146,13 +234,77 @@ class ParquetFiles:
             raise
         check()
 
+    def _indexes(self, target: Target) -> dict[str, tuple[str, range]]:
+        """Return the RangeIndex of each file, if the table takes it, as it does from one file."""
+        found, lost = {}, set()
+        for path, schema in self._schemas.items():
+            match _range_index(schema, self._rows[path], self._partitions[path]):
+                case name, range() as values:
+                    found[path] = name, values
+                case name, None if name not in self._partitions[path]:
+                    lost.add(name)
+        needed = {*target.key, *target.columns, *self.schema.names}
+        if not target.columns:
+            needed.update(name for name, values in found.values() if values)
+        for name in sorted(lost):
+            message = (f"the pandas index {name!r} cannot be loaded, because its values were not "
+                       "stored when the frame was split: write the files again after "
+                       "frame.reset_index()")
+            if name in needed:
+                raise Invalid(message)
+            if not target.columns:
+                target.warnings.append(message)
+        return {path: index for path, index in found.items() if index[0] in needed}
+
+    def _schema(self, indexes: dict[str, tuple[str, range]]) -> Any:
+        """Return the columns that files hold."""
+        pyarrow = require("pyarrow", "a Parquet folder")
+        schema = _common_schema(self._schemas | {
+            path: self._schemas[path].append(pyarrow.field(name, pyarrow.int64()))
+            for path, (name, _) in indexes.items()})
+        in_folders = {name for partition in self._partitions.values() for name in partition}
+        for at, field in enumerate(schema):
+            if field.name in in_folders and pyarrow.types.is_dictionary(field.type):
+                schema = schema.set(at, field.with_type(field.type.value_type))
+        return schema
+
+    def _batches(self, path: str, schema: Any, constants: dict[str, Any],
+                 index: tuple[str, range] | None) -> Iterator[Any]:
+        """Read one file, and add the columns that its folders and its metadata hold."""
+        pyarrow = require("pyarrow", "a Parquet folder")
+        partition, start = self._partitions[path], 0
+        with self._open(path) as file:
+            for batch in parquet_batches(file):
+                own, rows = dict(zip(batch.schema.names, batch.columns)), len(batch)
+                if index is not None:
+                    own[index[0]] = pyarrow.array(index[1][start:start + rows], pyarrow.int64())
+                start += rows
+                arrays = []
+                for field in schema:
+                    name, text = field.name, partition.get(field.name)
+                    if name in own:
+                        arrays.append(own[name].cast(field.type))
+                        if name in partition:
+                            _check_agreement(path, name, text, arrays[-1])
+                    elif name in constants:
+                        arrays.append(pyarrow.repeat(constants[name], rows))
+                    elif name in partition:
+                        value = _exact(name, text, field.type, str(field.type))
+                        arrays.append(pyarrow.repeat(value, rows))
+                    else:
+                        arrays.append(pyarrow.nulls(rows, field.type))
+                yield pyarrow.RecordBatch.from_arrays(arrays, schema=schema)
+
     def source(self, target: Target) -> Source:
         """Return the rows of all files."""
         pyarrow = require("pyarrow", "a Parquet folder")
-        schema, partitions = self.schema, _partitions(list(self._stamps), self.schema.names, target)
-        for name, values in partitions.items():
-            if name not in schema.names:
-                schema = schema.append(pyarrow.field(name, values.type))
+        indexes = self._indexes(target)
+        schema = self._schema(indexes)
+        typed = [field.name for field in schema if not pyarrow.types.is_null(field.type)]
+        folders = _folder_columns(list(self._partitions.values()), typed, target)
+        for name, values in folders.items():
+            field, at = pyarrow.field(name, values.type), schema.get_field_index(name)
+            schema = schema.append(field) if at < 0 else schema.set(at, field)
         if split := next(filter(_SPLIT_VALUE.search, self._stamps), None):
             target.warnings.append(f"{split} has a plain folder below a partition, which is "
                                    "ignored: if a value contains /, do not partition by its column")
@@ -161,18 +313,12 @@ class ParquetFiles:
 
         def batches() -> Iterator[Any]:
             for at, path in enumerate(self._stamps):
-                with self._open(path) as file:
-                    for batch in parquet_batches(file):
-                        arrays = {name: pyarrow.repeat(values[at], len(batch))
-                                  for name, values in partitions.items()}
-                        arrays.update(zip(batch.schema.names, batch.columns))
-                        yield pyarrow.RecordBatch.from_arrays(
-                            [arrays[field.name].cast(field.type) if field.name in arrays else
-                             pyarrow.nulls(len(batch), field.type) for field in schema],
-                            schema=schema)
-        # Partitioning reorders the rows, so they no longer match the range index in the metadata.
-        total = self._total if "" in self._stamps else None
-        return from_batches(schema, batches, total, target)._replace(total=self._total, check=True)
+                constants = {name: values[at] for name, values in folders.items()}
+                yield from self._batches(path, schema, constants, indexes.get(path))
+        # With a total, from_batches() would apply the first file's RangeIndex to all rows.
+        total = sum(self._rows.values())
+        return from_batches(schema, batches, total if "" in self._stamps else None,
+                            target)._replace(total=total, check=True)
 
 
 def deltalake_for(place: Place) -> Any:

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """load() reads the Parquet folders and Delta tables that other programs write."""
 
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime, time
 from decimal import Decimal
 
 import dask.dataframe as dd
@@ -74,6 +74,8 @@ def test_one_file_and_urls_without_data(space, site):
     site.put("_temporary/0/part-1.parquet", b"unfinished")
     with pytest.warns(ms.ArgumentWarning, match="rows may be missing"):
         results(space).load(url)
+    sink = pa.BufferOutputStream()
+    pq.write_table(pa.Table.from_pylist(ROWS).drop_columns("site"), sink)
     site.put("site=a/b/two.parquet", sink.getvalue())
     with pytest.warns(ms.ArgumentWarning) as warned:
         results(space).load(url, duplicates="first")
@@ -208,3 +210,101 @@ def test_a_delta_version_whose_files_are_gone(space, site):
     site.delta().vacuum(0, dry_run=False, enforce_retention_duration=False)
     with pytest.raises(FileNotFoundError, match="version 0.*VACUUM"):
         results(space).load(site.url, version=0)
+
+
+def write_partition(folder, name, column=None):
+    """Writes a file with new ids to folder/name. `column` is the file's own column p."""
+    first = 100 * len(list(folder.rglob("*.parquet")))
+    ids = range(first, first + (1 if column is None else len(column)))
+    (folder / name).mkdir(parents=True)
+    pq.write_table(pa.table({"id": ids, "x": ids} | ({} if column is None else {"p": column})),
+                   folder / name / "0.parquet")
+    return folder
+
+
+@pytest.mark.parametrize("text, column", (
+    ("2024", [2024, 2023]), ("2024", [2024, None]), ("007", ["7"]), ("a", ["A"]), ("2", [True]),
+    ("1.5", [1]), ("x", [1]), ("__HIVE_DEFAULT_PARTITION__", [0]), ("1", pa.nulls(1)), ("1", [[1]]),
+    ("a", pa.array(["b"]).dictionary_encode()), ("1960-05-06", [BIRTH])))
+def test_a_column_that_contradicts_its_folder(space, tmp_path, text, column):
+    with pytest.raises(ms.Invalid, match="column 'p' is ambiguous: p=.*/0.parquet holds.*rename"):
+        results(space).load(write_partition(tmp_path / "parts", f"p={text}", column))
+    assert not results(space)
+    assert results(space).load(tmp_path / "parts" / f"p={text}") == len(column)
+
+
+@pytest.mark.parametrize("text, value", (
+    ("01", 1), ("1.0", 1), ("007", "007"), ("True", True), ("1.5", Decimal("1.50")), ("NULL", None),
+    ("__HIVE_DEFAULT_PARTITION__", ""), ("20240131", date(2024, 1, 31)),
+    ("1960-05-06 07%3A08%3A09.00001", BIRTH)))
+def test_a_column_that_agrees_with_its_folder(space, tmp_path, text, value):
+    results(space).load(write_partition(tmp_path / "parts", f"p={text}", [value]))
+    assert results(space)[0]["p"] == value
+
+
+def test_polars_stores_its_partitions_in_the_files_too(space, tmp_path):
+    polars = pytest.importorskip("polars")
+    frame = polars.DataFrame({
+        "id": [0, 1, 2], "text": ["a/é %", "", None], "flag": [True, False, None],
+        "real": polars.Series([0.1, float("nan"), None], dtype=polars.Float32),
+        "day": [date(2024, 1, 31), None, None], "clock": [time(1, 2, 3, 4), time(0), None],
+        "utc": [BIRTH, None, None], "naive": [datetime(2024, 1, 1), None, None],
+        "kind": polars.Series(["a", "b", None], dtype=polars.Categorical),
+    }).with_columns(zoned=polars.col("utc").dt.convert_time_zone("Asia/Tokyo"))
+    for name in frame.columns[1:]:
+        frame.select("id", name).write_parquet(tmp_path / name, partition_by=name)
+        assert space.table(name).load(tmp_path / name, key="id") == 3
+
+
+@pytest.mark.parametrize("stored, text, value", (
+    (1, "02", 2), (True, "2", None), (1.0, f"{2**53 + 1}.0", None), ("1", "2", "2")))
+def test_a_folder_stands_in_for_a_column_of_other_files(space, tmp_path, stored, text, value):
+    write_partition(tmp_path / "parts", "p=1", [stored])
+    folder = write_partition(tmp_path / "parts", f"p={text}")
+    if value is None:
+        with pytest.raises(ms.WrongType, match=f"folder p={text} does not fit"):
+            results(space).load(folder)
+    else:
+        results(space).load(folder)
+        assert [row["p"] for row in results(space).values()] == [stored, value]
+
+
+@pytest.mark.parametrize("name, text", (("p=1/p=2", "'p' two values"), ("p=caf%E9", "not UTF-8")))
+def test_folders_without_one_clear_value(space, tmp_path, name, text):
+    with pytest.raises(ms.Invalid, match=text):
+        results(space).load(write_partition(tmp_path / "parts", name))
+
+
+def test_each_file_has_its_own_range_index(space, tmp_path, monkeypatch):
+    monkeypatch.setattr(ms._load_arrow, "slice_rows", lambda _: 2)
+    frame = pd.DataFrame({"x": range(9)}, pd.RangeIndex(10, 28, 2, name="id"))
+    for at, part in enumerate((frame[:3], frame[3:3], frame[3:6], frame.iloc[[8, 6, 7]])):
+        (tmp_path / "parts" / f"p={at}").mkdir(parents=True)
+        part.to_parquet(tmp_path / "parts" / f"p={at}" / "0.parquet")
+    results(space).load(tmp_path / "parts")
+    assert {key: row["x"] for key, row in results(space).items()} == frame.x.to_dict()
+    space.table("blank").load(tmp_path / "parts" / "p=2", key="x")
+    assert dict(space.table("blank")) == {"3": {"id": 16}, "4": {"id": 18}, "5": {"id": 20}}
+
+
+@pytest.mark.parametrize("parts", ([1, 2, 1], [1, 1, 1]))
+def test_a_range_index_that_partitioning_has_lost(space, tmp_path, parts):
+    frame = pd.DataFrame({"x": [5, 6, 7], "p": parts}, pd.RangeIndex(3, name="id"))
+    frame.to_parquet(tmp_path / "lost", partition_cols=["p"])
+    for table, key in ((results(space), None), (space.table("t", {"id": "i8", "p": "i8"}), "x")):
+        with pytest.raises(ms.Invalid, match="index 'id' cannot be loaded.*reset_index"):
+            table.load(tmp_path / "lost", key=key)
+    with pytest.warns(ms.ArgumentWarning, match="index 'id' cannot be loaded"):
+        space.table("blank").load(tmp_path / "lost", key="x")
+    assert space.table("without", {"p": "i8"}).load(tmp_path / "lost", key="x") == 3
+    frame.reset_index().to_parquet(tmp_path / "kept", partition_cols=["p"])
+    assert results(space).load(tmp_path / "kept") == 3
+
+
+def test_published_files_with_two_units_are_not_combined(space, tmp_path):
+    for kind in ("duration", "duration_ns"):
+        space.table(kind, {"x": kind})[kind] = {"x": pd.Timedelta(seconds=1).to_pytimedelta()}
+        space.tag(kind)
+        space.table(kind).publish(tmp_path / "both" / kind, tag=kind)
+    with pytest.raises(ms.Invalid, match="'x' is duration_ns in .*, but duration in"):
+        space.table("back").load(tmp_path / "both")
