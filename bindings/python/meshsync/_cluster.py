@@ -44,7 +44,9 @@ class ClusterMixin(QueryMixin):
         Raises:
             WrongType: The format cannot hold a value exactly. The message names its row and column.
             Exists: The URL holds other files, or published rows that need replace=True.
-            Refused: The label is missing, or this device may not write the record.
+            Refused: The label is missing, this device may not write the record, or the S3 server
+                is unreachable or denies access.
+            FileNotFoundError: The bucket does not exist.
         """
         choice("format", format, tuple(FORMATS))
         replace, place = _arguments.flag("replace", replace), place_of(url, storage_options)

@@ -332,13 +332,15 @@ def open_delta(place: Place, version: int | None = None) -> Any:
     """Return the Delta table at a place, or None if it has none."""
     deltalake = deltalake_for(place)
     uri, options = place.for_deltalake()
-    try:
-        table = deltalake.DeltaTable(uri, storage_options=options)
-    except deltalake.exceptions.TableNotFoundError:
-        return None
-    if version is not None and version > table.version():
-        raise Invalid(f"the Delta table has no version {version}: its latest is {table.version()}")
-    return table if version is None else deltalake.DeltaTable(uri, version, options)
+    with place.explained():
+        try:
+            table = deltalake.DeltaTable(uri, storage_options=options)
+        except deltalake.exceptions.TableNotFoundError:
+            return None
+        if version is not None and version > table.version():
+            raise Invalid(f"the Delta table has no version {version}: its latest is "
+                          f"{table.version()}")
+        return table if version is None else deltalake.DeltaTable(uri, version, options)
 
 
 class DeltaVersion:
@@ -354,8 +356,11 @@ class DeltaVersion:
         self.schema = self._pyarrow.schema(self._table.schema().to_arrow())
         self.notes = {"delta.version": str(self._table.version())}
 
-    def _scan(self) -> Any:
-        return self._pyarrow.RecordBatchReader.from_stream(self._table.scan())
+    @contextmanager
+    def _scan(self) -> Iterator[Any]:
+        with (self.place.explained(),
+              self._pyarrow.RecordBatchReader.from_stream(self._table.scan()) as reader):
+            yield reader
 
     def source(self, target: Target) -> Source:
         """Return the rows of the version."""

@@ -22,6 +22,7 @@ from ._directories import sync_directory
 from ._errors import Busy, Invalid
 from ._local_files import open_local
 from ._optional import require
+from ._s3_errors import explained, is_denied, no_bucket
 from ._s3_settings import s3_settings
 
 Url = str | os.PathLike[str]
@@ -80,6 +81,10 @@ class Place(ABC):
     @abstractmethod
     def for_deltalake(self) -> tuple[str, dict[str, str] | None]:
         """Return the URI and the storage options."""
+
+    def explained(self) -> AbstractContextManager[None]:
+        """Explain the storage errors of a library that was given for_deltalake()."""
+        return contextlib.nullcontext()
 
     def writing(self) -> AbstractContextManager[None]:
         """Prepare for create(), and keep other publishers out if the storage can."""
@@ -195,10 +200,26 @@ class Bucket(Place):
     def _path(self, name: str) -> str:
         return f"{self._root}/{name}" if name else self._root
 
+    def explained(self) -> AbstractContextManager[None]:
+        return explained(self.url, self._settings)
+
+    def _exists(self, path: str) -> bool | None:
+        """Look outside the prefix. Returns None if the credentials do not allow that."""
+        with self.explained():
+            try:
+                return bool(self._system.get_file_info(path).type != self._module.FileType.NotFound)
+            except OSError as error:
+                if not is_denied(error):
+                    raise
+                return None
+
     def _list(self, recursive: bool) -> dict[str, Any]:
         selector = self._module.FileSelector(self._root, allow_not_found=True, recursive=recursive)
-        return {info.path[len(self._root) + 1:]: info
-                for info in self._system.get_file_info(selector)}
+        with self.explained():
+            found = self._system.get_file_info(selector)
+        if not found and self._exists(self._root.partition("/")[0]) is False:
+            raise no_bucket(self.url, self._settings)
+        return {info.path[len(self._root) + 1:]: info for info in found}
 
     def names(self) -> list[str]:
         return sorted(self._list(False))
@@ -207,33 +228,34 @@ class Bucket(Place):
         return sorted(name for name, info in self._list(True).items() if info.is_file)
 
     def above(self, name: str) -> str | None:
-        for parent in Path(self._root).parents[:-1]:
-            with contextlib.suppress(OSError):  # The credentials may cover only this prefix.
-                if (self._system.get_file_info(f"{parent}/{name}").type !=
-                        self._module.FileType.NotFound):
-                    return f"s3://{parent}/{name}"
-        return None
+        paths = (f"{parent}/{name}" for parent in Path(self._root).parents[:-1])
+        return next((f"s3://{path}" for path in paths if self._exists(path)), None)
 
     def stamp(self, name: str) -> tuple[int, ...] | None:
-        info = self._system.get_file_info(self._path(name))
+        with self.explained():
+            info = self._system.get_file_info(self._path(name))
         return (info.size, info.mtime_ns) if info.is_file else None
 
-    def open(self, name: str) -> AbstractContextManager[Any]:
-        return contextlib.closing(self._system.open_input_file(self._path(name)))
+    @contextmanager
+    def open(self, name: str) -> Iterator[Any]:
+        with self.explained(), self._system.open_input_file(self._path(name)) as file:
+            yield file
 
     @contextmanager
     def create(self, name: str) -> Iterator[Any]:
-        stream = self._system.open_output_stream(self._path(name), compression=None)
-        # pyarrow cannot abort an upload, and completes it when the stream is freed. A failed stream
-        # must therefore never be freed, not even at exit. Copying a staged object instead would
-        # limit a table to 5 GB.
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(stream))
-        yield stream
-        stream.close()
-        ctypes.pythonapi.Py_DecRef(ctypes.py_object(stream))
+        with self.explained():
+            stream = self._system.open_output_stream(self._path(name), compression=None)
+            # pyarrow cannot abort an upload, and completes it when the stream is freed. A failed
+            # stream must therefore never be freed, not even at exit. Copying a staged object
+            # instead would limit a table to 5 GB.
+            ctypes.pythonapi.Py_IncRef(ctypes.py_object(stream))
+            yield stream
+            stream.close()
+            ctypes.pythonapi.Py_DecRef(ctypes.py_object(stream))
 
     def delete(self, name: str) -> None:
-        self._system.delete_file(self._path(name))
+        with self.explained():
+            self._system.delete_file(self._path(name))
 
     def _release(self, claim: str) -> None:
         with contextlib.suppress(OSError):  # A claim that cannot be deleted lapses.

@@ -148,7 +148,7 @@ def publish(source: Tagged, place: Place, format: str, label: str | None,
     written = not target.has(record)
     _remember(source, place, format, record)  # First, so that no kill leaves an unknown copy.
     if written:
-        with place.writing():
+        with place.writing(), place.explained():
             written = not target.has(record) and target.write(
                 Publication(record, schema, read_again))
     return Published(place.url, source.tag.name, first.digest, first.rows, target.version, written)

@@ -66,6 +66,9 @@ def _keys_in(source: Mapping[str, str], where: str) -> dict[str, str]:
     keys = {name: source[name] for name in _KEYS if source.get(name)}
     if keys and (absent := [name for name in _KEYS[:2] if name not in keys]):
         raise Invalid(f"{where} has incomplete credentials: add {' and '.join(absent)}")
+    for name, value in keys.items():
+        if not value.isprintable():  # deltalake would panic.
+            raise Invalid(f"{name} in {where} has a line break or a control character: remove it")
     return keys
 
 
@@ -100,10 +103,12 @@ def s3_settings(options: Mapping[str, str] | None) -> S3Settings:
     endpoint = first(*_ENDPOINTS)
     if endpoint is not None:
         parts = urlsplit(endpoint)
-        if parts.scheme not in ("http", "https") or not parts.netloc or "@" in endpoint:
+        if parts.scheme not in ("http", "https") or not parts.netloc or set("@?#") & set(endpoint):
             raise Invalid("the S3 endpoint must be a URL without credentials, such as "
                           "https://s3.example.org: correct AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL")
         endpoint = parts.geturl().rstrip("/")
+    elif os.environ.get("AWS_ENDPOINT"):  # Only deltalake reads it, so the rows would go to AWS.
+        raise Invalid("the variable AWS_ENDPOINT is not supported: set AWS_ENDPOINT_URL instead")
     keys = _keys_in(given, "storage_options")
     if not keys and not (given.get(_PROFILE) or given.get(_FILE)):
         keys = _keys_in(os.environ, "the environment")

@@ -22,6 +22,7 @@ import pytest
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.append(str(ROOT / "tests" / "support"))
 
+import s3_proxy  # noqa: E402
 import s3_servers  # noqa: E402
 
 FORMATS = ("parquet", "delta")
@@ -182,6 +183,15 @@ def bucket(s3_server, tmp_path, monkeypatch):
     for name, value in s3_server.environment().items():
         monkeypatch.setenv(name, value)
     return Site(tmp_path / "out", s3_server)
+
+
+@pytest.fixture
+def proxy(bucket, monkeypatch):
+    """Stands between meshsync and the bucket. Site.files() bypasses it."""
+    with s3_proxy.Proxy(bucket.server.port) as found:
+        for name, value in bucket.server.environment(found.endpoint).items():
+            monkeypatch.setenv(name, value)
+        yield found
 
 
 @pytest.fixture

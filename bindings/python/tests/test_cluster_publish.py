@@ -7,6 +7,7 @@ import signal
 import subprocess
 import threading
 import time
+import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
@@ -24,11 +25,12 @@ from cluster_kit import (
     exact,
     numbers,
     rows_of,
+    s3_proxy,
     s3_servers,
 )
 
 import meshsync as ms
-from meshsync import _places, _publish, _publish_formats
+from meshsync import _places, _publish, _publish_formats, _s3_settings
 
 pytest_plugins = ["cluster_kit"]
 each_format = pytest.mark.parametrize("format", FORMATS)
@@ -471,9 +473,64 @@ def test_both_libraries_use_the_same_settings(space, bucket, tmp_path, monkeypat
 def test_a_refusal_by_the_server_shows_no_secret(space, bucket, monkeypatch, format):
     table = numbers(space, "v1", 3, 1)
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "mistyped-secret")
-    with pytest.raises(OSError) as caught:
-        table.publish(bucket.url, format, tag="v1")
-    assert "mistyped-secret" not in str(caught.value) and not space.downstream("numbers")
+    for call in (lambda: table.publish(bucket.url, format, tag="v1"),
+                 lambda: table.load(bucket.url, format=format)):
+        with pytest.raises(OSError, match="denied access to s3://.*AWS_ACCESS_KEY_ID") as caught:
+            call()
+        assert "mistyped-secret" not in str(caught.value) and not space.downstream("numbers")
+
+
+@each_format
+def test_a_missing_bucket(space, bucket, format):
+    table = numbers(space, "v1", 3, 1)
+    for call in (lambda: table.publish("s3://absent/t", format, tag="v1"),
+                 lambda: table.load("s3://absent", format=format)):
+        with pytest.raises(FileNotFoundError, match="bucket of s3://absent.* not exist.*create"):
+            call()
+    assert not space.downstream("numbers")
+
+
+@pytest.mark.parametrize("status, code, text", (
+    (403, "AccessDenied", "denied access"), (400, "ExpiredToken", "renew the credentials"),
+    (404, "NoSuchBucket", "does not exist"), (400, "Unheard", "Unheard")))
+@pytest.mark.parametrize("step", ("upload", "commit", "log", "scan"))
+def test_a_failure_at_any_step_is_explained(space, bucket, proxy, step, status, code, text):
+    table = numbers(space, "v1", 3, 1)
+    numbers(space, "v2", 3, 2).publish(bucket.url, "delta", tag="v1")
+    method, part = {"upload": ("PUT", ".parquet"), "commit": ("PUT", ".json"),
+                    "log": ("GET", ".json"), "scan": ("GET", ".parquet")}[step]
+    answer = s3_proxy.error(status, code, f"<Message>for {s3_servers.ACCESS_KEY}</Message>"
+                                          "<Token-0>a-session-token</Token-0>")
+    proxy.rule = lambda one: answer if one.method == method and part in one.target else None
+    with pytest.raises(Exception) as caught:
+        table.load(bucket.url) if method == "GET" else table.publish(bucket.url, "delta", tag="v2")
+    shown = "".join(traceback.format_exception(caught.value))
+    assert s3_servers.ACCESS_KEY not in shown and "a-session-token" not in shown
+    assert text in str(caught.value) and (code == "Unheard" or isinstance(caught.value, OSError))
+
+
+def test_only_a_denial_skips_the_look_for_an_outer_table(space, bucket, proxy):
+    table = numbers(space, "v1", 3, 1)
+    proxy.rule = lambda one: answer if bucket.path not in one.target + str(one.query) and (
+        one.method == "HEAD") else None
+    answer = s3_proxy.Response(0)
+    with pytest.raises(OSError, match="cannot reach http://127.0.0.1"):
+        table.publish(bucket.url, tag="v1")
+    answer = s3_proxy.Response(403)
+    assert table.publish(bucket.url, tag="v1").written
+
+
+@pytest.mark.parametrize("variables, text", (
+    ({"AWS_ACCESS_KEY_ID": "hidden\n"}, "AWS_ACCESS_KEY_ID in the environment has a line break"),
+    ({"AWS_ENDPOINT_URL": "http://127.0.0.1/?sig=hidden"}, "without credentials"),
+    ({"AWS_ENDPOINT": "http://127.0.0.1"}, "set AWS_ENDPOINT_URL instead")))
+def test_settings_that_a_library_would_misread(monkeypatch, variables, text):
+    clear_aws_variables(monkeypatch)
+    for name, value in {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b", **variables}.items():
+        monkeypatch.setenv(name, value)
+    with pytest.raises(ms.Invalid, match=text) as caught:
+        _s3_settings.s3_settings(None)
+    assert "hidden" not in str(caught.value)
 
 
 def test_a_long_lineage_is_cut_and_says_so(space, directory, monkeypatch):
