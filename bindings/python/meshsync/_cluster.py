@@ -44,6 +44,7 @@ class ClusterMixin(QueryMixin):
         Raises:
             WrongType: The format cannot hold a value exactly. The message names its row and column.
             Exists: The URL holds other files, or published rows that need replace=True.
+            Busy: Another publisher has not finished, and could overwrite the copy.
             Refused: The label is missing, this device may not write the record, or the S3 server
                 is unreachable or denies access.
             FileNotFoundError: The bucket does not exist.

@@ -30,11 +30,8 @@ Url = str | os.PathLike[str]
 DELTA_LOG = "_delta_log"
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://")
 _STAGED = re.compile(r"\.meshsync-[0-9a-f]{32}\.tmp")  # Dask reads even hidden *.parquet files.
-_CLAIM_SECONDS = 60  # How long a killed publisher can delay the others.
-
-
-def _staged_name() -> str:
-    return f".meshsync-{uuid.uuid4().hex}.tmp"
+_CLAIM = re.compile(r"\.meshsync-(?P<id>[0-9a-f]{32})-[0-9a-f]{32}\.(?P<mode>create|replace)")
+_CLAIM_SECONDS = 60  # How long a publisher waits for another to complete its upload.
 
 
 def is_data(path: str) -> bool:
@@ -90,8 +87,8 @@ class Place(ABC):
         """Prepare for create(), and keep other publishers out if the storage can."""
         return contextlib.nullcontext()
 
-    def finishing(self) -> AbstractContextManager[None]:
-        """Keep other publishers out for a short time, if writing() does not."""
+    def finishing(self, publication: str, replace: bool) -> AbstractContextManager[None]:
+        """Keep other publishers out while a file is completed, if writing() does not."""
         return contextlib.nullcontext()
 
     def sync(self, name: str) -> None:
@@ -142,7 +139,7 @@ class Directory(Place):
 
     @contextmanager
     def create(self, name: str) -> Iterator[Any]:
-        staged = self._path(_staged_name())
+        staged = self._path(f".meshsync-{uuid.uuid4().hex}.tmp")
         try:
             with open(staged, "xb") as file:
                 yield file
@@ -196,6 +193,7 @@ class Bucket(Place):
         self._settings = s3_settings(options)
         self._module = require("pyarrow.fs", "an s3:// URL")
         self._system = self._module.S3FileSystem(**self._settings.for_pyarrow())
+        self._may_complete = False  # Whether the server may still complete an upload.
 
     def _path(self, name: str) -> str:
         return f"{self._root}/{name}" if name else self._root
@@ -250,41 +248,59 @@ class Bucket(Place):
             # instead would limit a table to 5 GB.
             ctypes.pythonapi.Py_IncRef(ctypes.py_object(stream))
             yield stream
+            self._may_complete = True
             stream.close()
+            self._may_complete = False
             ctypes.pythonapi.Py_DecRef(ctypes.py_object(stream))
 
     def delete(self, name: str) -> None:
         with self.explained():
             self._system.delete_file(self._path(name))
 
-    def _release(self, claim: str) -> None:
-        with contextlib.suppress(OSError):  # A claim that cannot be deleted lapses.
-            self.delete(claim)
+    def _put(self, name: str, data: bytes) -> None:
+        with self.explained(), self._system.open_output_stream(self._path(name)) as stream:
+            stream.write(data)
 
-    def _is_contested(self, claim: str) -> bool:
-        """Return whether another claim is valid. Only the server's clock is used."""
+    def _release(self, claim: str) -> None:
+        with contextlib.suppress(OSError):  # A claim that remains is like that of a killed process.
+            try:
+                self.delete(claim)
+            except OSError:  # The credentials may lack the right to delete.
+                self._put(claim, b"released")
+
+    def _overdue(self, claim: str) -> list[re.Match[str]] | None:
+        """Return the other claims, or None if one is recent. Only the server's clock is used."""
         times = {name: info.mtime_ns / 1e9 for name, info in self._list(False).items()
-                 if _STAGED.fullmatch(name)}
-        if (now := times.pop(claim, None)) is None:
-            return True
-        for name in times:
-            if now - times[name] < _CLAIM_SECONDS:
-                return True
-            self._release(name)
-        return False
+                 if _CLAIM.fullmatch(name) and info.size == 0}
+        now = times.pop(claim, None)
+        if now is None or any(now - then < _CLAIM_SECONDS for then in times.values()):
+            return None
+        return list(filter(None, map(_CLAIM.fullmatch, times)))
 
     @contextmanager
-    def finishing(self) -> Iterator[None]:
+    def finishing(self, publication: str, replace: bool) -> Iterator[None]:
         # pyarrow has no conditional write. Of two that write a claim and then list, one sees both.
-        claim, deadline = _staged_name(), time.monotonic() + 2 * _CLAIM_SECONDS
+        mode, deadline = "replace" if replace else "create", time.monotonic() + 2 * _CLAIM_SECONDS
         while time.monotonic() < deadline:
+            claim = f".meshsync-{publication}-{uuid.uuid4().hex}.{mode}"
             try:
-                self._system.open_output_stream(self._path(claim)).close()
-                if not self._is_contested(claim):
+                self._put(claim, b"")
+                if (overdue := self._overdue(claim)) is not None:
+                    # An overdue upload can complete at any time, so both orders must be harmless.
+                    for other in overdue:
+                        if other["id"] != publication and "create" in (mode, other["mode"]):
+                            raise Busy(
+                                f"a publisher of other rows has not finished at {self.url}, and "
+                                "could overwrite these: wait for it, or if it has ended, delete "
+                                f"{self.url}/{other[0]}")
                     yield
+                    for other in overdue:  # The file now keeps out all that may not replace it.
+                        if other["mode"] == "replace":
+                            self._release(other[0])
                     return
             finally:
-                self._release(claim)
+                if not self._may_complete:
+                    self._release(claim)
             time.sleep(random.SystemRandom().uniform(0, _CLAIM_SECONDS / 60))
         raise Busy(f"other publishers keep writing to {self.url}: publish again later")
 

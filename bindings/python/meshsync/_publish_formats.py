@@ -11,7 +11,7 @@ import uuid
 from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
-from ._errors import Busy, Exists, Invalid
+from ._errors import Busy, Conflict, Exists, Invalid
 from ._load_dataset import deltalake_for, open_delta
 from ._optional import require
 from ._places import DELTA_LOG, Place
@@ -30,6 +30,10 @@ class Publication(NamedTuple):
     schema: Any
     batches: Callable[[], Iterator[Any]]
     """Yields small Arrow tables. It raises at the end if the rows must not be published."""
+
+
+class _AlreadyPublished(Exception):
+    """Abandons an upload, because the destination has received the same rows."""
 
 
 def _write(place: Place, name: str, rows: Publication) -> None:
@@ -51,6 +55,11 @@ def _write(place: Place, name: str, rows: Publication) -> None:
 def _foreign(place: Place, what: str) -> Exists:
     return Exists(f"{place.url} holds {what}, which publish() did not write in this format: "
                   "publish to another URL")
+
+
+def _removed(place: Place) -> Conflict:
+    return Conflict(f"another program replaced or deleted the new file at {place.url}: publish "
+                    "again")
 
 
 def _record(place: Place, name: str) -> dict[str, Any] | None:
@@ -105,13 +114,16 @@ class ParquetTarget:
         """Publish the rows. Returns false if another publisher has just published the same."""
         def batches() -> Iterator[Any]:
             yield from rows.batches()
-            turn.enter_context(self._place.finishing())
-            self.has(rows.record)  # Another publisher may have finished since the first look.
+            turn.enter_context(self._place.finishing(rows.record["id"], self._replace))
+            if self.has(rows.record):  # Another publisher may have finished since the first look.
+                raise _AlreadyPublished
 
-        with contextlib.ExitStack() as turn:
+        with contextlib.suppress(_AlreadyPublished), contextlib.ExitStack() as turn:
             _write(self._place, _PARQUET_FILE, rows._replace(batches=batches))
-            self.has(rows.record)  # The turn lapses if the end of the upload is slow.
-        return True
+            if not self.has(rows.record):
+                raise _removed(self._place)
+            return True
+        return False
 
 
 class DeltaTarget:
@@ -179,10 +191,11 @@ class DeltaTarget:
     def write(self, rows: Publication) -> bool:
         name = f"meshsync-{uuid.uuid4().hex}.parquet"
         _write(self._place, name, rows)
-        size, *_ = self._place.stamp(name) or (0,)
+        if (stamp := self._place.stamp(name)) is None:  # VACUUM deletes uncommitted files.
+            raise _removed(self._place)
         # The statistics omit minima and maxima, so that the log holds no values to erase.
         added = self._deltalake.transaction.AddAction(
-            name, size, {}, time.time_ns() // 10**6, True,
+            name, stamp[0], {}, time.time_ns() // 10**6, True,
             json.dumps({"numRecords": rows.record["rows"]}))
         for _ in range(_COMMIT_TRIES_MAX):
             seen = self.version

@@ -568,7 +568,7 @@ def test_a_file_that_another_program_rewrote_is_not_the_publication(space, direc
         table.publish(directory.url, tag="v1")
 
 
-def test_claims_that_cannot_be_deleted_lapse(space, bucket, monkeypatch):
+def test_claims_that_cannot_be_deleted_block_nobody(space, bucket, monkeypatch):
     def refuse(*_):
         raise PermissionError
 
@@ -577,3 +577,77 @@ def test_claims_that_cannot_be_deleted_lapse(space, bucket, monkeypatch):
     for at in (1, 2):
         assert numbers(space, f"v{at}", 3, at).publish(bucket.url, tag=f"v{at}", replace=True)
     assert bucket.rows("parquet") == rows_of(3, 2)
+
+
+def completes_the_copy(request):
+    return request.method == "POST" and "meshsync.parquet?uploadId" in request.target
+
+
+@pytest.mark.parametrize("slow_replaces, replaces", ((False, False), (False, True), (True, False)))
+def test_a_slow_upload_overwrites_no_success(space, bucket, proxy, monkeypatch, slow_replaces,
+                                             replaces):
+    monkeypatch.setattr(_places, "_CLAIM_SECONDS", 2)
+    table = [numbers(space, f"v{at}", 3, at) for at in (1, 2)][0]
+    arrived, resume = threading.Event(), threading.Event()
+
+    def stall(_):
+        arrived.set()
+        resume.wait(60)
+
+    proxy.inject(stall, when=completes_the_copy)
+    held = proxy.rule  # The client repeats a request that takes long.
+    proxy.rule = lambda one: stall(one) if one.target in slow_targets else held(one)
+    slow_targets = []
+    with ThreadPoolExecutor(1) as pool:
+        slow = pool.submit(table.publish, bucket.url, tag="v1", replace=slow_replaces)
+        assert arrived.wait(60)
+        slow_targets += [one.target for one in proxy.requests if completes_the_copy(one)]
+        try:
+            with pytest.raises(ms.Busy, match="could overwrite"):
+                table.publish(bucket.url, tag="v2", replace=replaces)
+        finally:
+            resume.set()
+    assert slow.result().written and list(bucket.files()) == ["meshsync.parquet"]
+    assert bucket.rows("parquet") == rows_of(3, 1)
+
+
+def test_an_upload_without_an_answer_keeps_its_claim(space, bucket, proxy, monkeypatch):
+    monkeypatch.setattr(_places, "_CLAIM_SECONDS", 2)
+    table = [numbers(space, f"v{at}", 3, at) for at in (1, 2)][0]
+    proxy.rule = lambda one: s3_proxy.Response(0) if completes_the_copy(one) else None
+    with pytest.raises(OSError):
+        table.publish(bucket.url, tag="v1")
+    proxy.rule = lambda _: None
+    with pytest.raises(ms.Busy, match="if it has ended, delete"):
+        table.publish(bucket.url, tag="v2")
+    assert table.publish(bucket.url, tag="v1").written
+    with pytest.raises(ms.Busy) as caught:
+        table.publish(bucket.url, tag="v2", replace=True)
+    bucket.system.delete_file(str(caught.value).rpartition(" s3://")[2])
+    assert table.publish(bucket.url, tag="v2", replace=True).written
+
+
+def test_the_same_rows_are_not_written_over_a_rivals(space, bucket, monkeypatch):
+    table = numbers(space, "v1", 3, 1)
+    during_write(monkeypatch, lambda: table.publish(bucket.url, tag="v1"))
+    assert not table.publish(bucket.url, tag="v1").written
+    assert list(bucket.files()) == ["meshsync.parquet"]
+
+
+def after_write(monkeypatch, action):
+    """Calls `action` with the place and the name of the next file, once that is complete."""
+    write = _publish_formats._write
+
+    def followed(place, name, rows):
+        monkeypatch.setattr(_publish_formats, "_write", write)
+        write(place, name, rows)
+        action(place, name)
+    monkeypatch.setattr(_publish_formats, "_write", followed)
+
+
+@each_format
+def test_a_file_that_is_gone_is_not_a_success(space, site, monkeypatch, format):
+    after_write(monkeypatch, lambda place, name: place.delete(name))
+    with pytest.raises(ms.Conflict, match="replaced or deleted"):
+        numbers(space, "v1", 3, 1).publish(site.url, format, tag="v1")
+    assert site.files() == {}
