@@ -76,8 +76,24 @@ def _converted(pyarrow: Any, batch: Columns, schema: Any) -> Any:
 
 def _without_secrets(name: str | None) -> str | None:
     """Remove the user and the query from a URL that a job declared as its input."""
-    return name and (re.sub(r"(?s)(?<=://).*@", "", re.sub(r"(?s)[?#;].*", "", name))
-                     if "://" in name else name)
+    if not name or "://" not in name:
+        return name
+    scheme, _, rest = name.partition("://")
+    if re.search(r"(?s)[?#;].*@", rest):  # Either side of the @ could be a part of a secret.
+        return f"{scheme}://"
+    return f"{scheme}://{re.split('[?#;]', rest)[0].rpartition('@')[2]}"
+
+
+def _last_erasure(source: Tagged) -> str:
+    with source.table.space._unnamed_snapshot() as now:
+        return str(now._erased())
+
+
+def _digest(source: Tagged) -> str:
+    digest = RowDigest()
+    for batch in source.batches():
+        digest.add(batch)
+    return digest.digest
 
 
 def _describe(source: Tagged, digest: RowDigest) -> dict[str, Any]:
@@ -141,7 +157,7 @@ def publish(source: Tagged, place: Place, format: str, label: str | None,
             raise Conflict(f"rows of table {table.name} were erased while it was being published: "
                            "publish it again")
 
-    first = RowDigest()
+    first, erasure = RowDigest(), _last_erasure(source)
     for _ in read(first):
         pass
     record = _describe(source, first)
@@ -151,4 +167,9 @@ def publish(source: Tagged, place: Place, format: str, label: str | None,
         with place.writing(), place.explained():
             written = not target.has(record) and target.write(
                 Publication(record, schema, read_again))
+        # An erasure's command may have deleted the record before the file appeared.
+        _remember(source, place, format, record)
+        if _last_erasure(source) != erasure and _digest(source) != first.digest:
+            raise Conflict(f"{place.url} holds rows of table {table.name} that were erased while "
+                           "it was being published: delete the copy, and publish it again")
     return Published(place.url, source.tag.name, first.digest, first.rows, target.version, written)

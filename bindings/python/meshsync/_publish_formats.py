@@ -15,6 +15,7 @@ from ._errors import Busy, Conflict, Exists, Invalid
 from ._load_dataset import deltalake_for, open_delta
 from ._optional import require
 from ._places import DELTA_LOG, Place
+from ._portable import KEY_KEY, TYPE_KEY
 
 RECORD_KEY = "meshsync.publication"
 _PARQUET_FILE = "meshsync.parquet"
@@ -52,11 +53,6 @@ def _write(place: Place, name: str, rows: Publication) -> None:
             writer.write_table(pyarrow.concat_tables(group), _GROUP_BYTES)
 
 
-def _foreign(place: Place, what: str) -> Exists:
-    return Exists(f"{place.url} holds {what}, which publish() did not write in this format: "
-                  "publish to another URL")
-
-
 def _removed(place: Place) -> Conflict:
     return Conflict(f"another program replaced or deleted the new file at {place.url}: publish "
                     "again")
@@ -75,13 +71,25 @@ def _record(place: Place, name: str) -> dict[str, Any] | None:
                      "write: delete it, or publish to another URL") from None
 
 
+def _file_names(table: Any) -> list[str]:
+    return [uri.rpartition("/")[2] for uri in table.file_uris()]
+
+
+def _columns(schema: Any) -> list[tuple[Any, ...]]:
+    """Return the part of a Delta schema that decides which values a reader gets."""
+    return [(field["name"], field["type"],
+             *(field["metadata"].get(key.decode()) for key in (TYPE_KEY, KEY_KEY)))
+            for field in json.loads(schema.to_json())["fields"]]
+
+
 def _check_names(place: Place, is_own: Callable[[str], object]) -> None:
     """Refuse a place with other files, which a reader would take for a part of the table."""
     if place.stamp("") is not None:
         raise Exists(f"{place.url} is a file: publish to a directory or a prefix")
     for name in place.names():
         if not name.startswith(".") and not is_own(name):
-            raise _foreign(place, repr(name))
+            raise Exists(f"{place.url} holds {name!r}, which publish() did not write in this "
+                         "format: publish to another URL")
     # Readers of the outer table would count these rows too, or its VACUUM would delete them.
     if outer := place.above(_PARQUET_FILE) or place.above(DELTA_LOG):
         raise Exists(f"{place.url} is inside another table, which has {outer}: publish beside "
@@ -152,7 +160,7 @@ class DeltaTarget:
         self._table = open_delta(self._place) if has_log else None
         if self._table is not None:
             self.version = self._table.version()
-            self._files = [uri.rpartition("/")[2] for uri in self._table.file_uris()]
+            self._files = _file_names(self._table)
 
     def has(self, record: dict[str, Any]) -> bool:
         self._load()
@@ -162,13 +170,33 @@ class DeltaTarget:
         # A later protocol allows deletion vectors and renamed columns, which leave the file intact.
         if (len(self._files) != 1 or not _DELTA_FILE.fullmatch(self._files[0])
                 or self._table.protocol().min_reader_version > 1):
-            raise _foreign(self._place, f"version {self.version} of a Delta table")
+            raise Exists(
+                f"{self._place.url} holds version {self.version} of a Delta table, which publish() "
+                "did not write: publish to another URL; if it is a rewritten copy with erased "
+                f"rows, delete the whole table, including {DELTA_LOG}")
         found = _record(self._place, self._files[0])  # It may have been deleted after an erasure.
         if found is not None and not self._replace and any(
                 found.get(name) != record[name] for name in ("space", "table")):
             raise Exists(f"{self._place.url} holds table {found.get('table')} of the space "
                          f"{found.get('space')}: publish to another URL, or pass replace=True")
-        return found is not None and found.get("id") == record["id"]
+        is_intact = found is not None and self._has_columns_of(self._files[0])
+        if found is not None and not is_intact and not self._replace:
+            raise Exists(f"another program has changed the columns of {self._place.url}: publish "
+                         "to another URL, or pass replace=True to discard that change")
+        if is_intact and found is not None and found.get("id") == record["id"]:
+            return True
+        for name in self._table.metadata().configuration:
+            if name.startswith("delta.constraints."):
+                raise Exists(f"{self._place.url} has {name}, which publish() cannot enforce: drop "
+                             "the constraint, or publish to another URL")
+        return False
+
+    def _has_columns_of(self, name: str) -> bool:
+        """Return whether the log describes the columns of a file. ALTER TABLE changes no file."""
+        with self._place.open(name) as file:
+            written = require("pyarrow.parquet", "publish()").read_schema(file)
+        return _columns(self._deltalake.Schema.from_arrow(written)) == _columns(
+            self._table.schema())
 
     def _commit(self, added: Any, rows: Publication) -> None:
         """Write the version after the one that has() saw, or fail."""
@@ -205,10 +233,12 @@ class DeltaTarget:
             except (self._deltalake.exceptions.DeltaError, FileExistsError):
                 with contextlib.ExitStack() as unused:
                     self._load()
-                    if name in self._files:  # Only the reply to the commit was lost.
-                        return True
                     if self.version == seen:
                         raise
+                    tried = 0 if seen is None else seen + 1
+                    if name in _file_names(open_delta(self._place, tried)):
+                        self.version = tried  # Only the reply to the commit was lost.
+                        return True
                     unused.callback(self._place.delete, name)
                     if self.has(rows.record):
                         return False

@@ -43,11 +43,15 @@ def is_denied(error: Exception) -> bool:
     return bool(_codes(error) & {"accessdenied", "403"})
 
 
-def _without_credentials(text: str, settings: S3Settings) -> str:
-    text = _DOCUMENT.sub(lambda found: " ".join(re.findall(r"<Code>(\w+)", found[0])), text)
-    for name, value in settings.keys.items():
-        text = text.replace(value, f"<{name}>")
-    return text
+def _remove_credentials(error: BaseException | None, settings: S3Settings) -> None:
+    """Edit an error and those that led to it, because a traceback shows them all."""
+    while error is not None:
+        if not isinstance(error, Error) and _FROM_S3.search(text := str(error)):
+            text = _DOCUMENT.sub(lambda found: " ".join(re.findall(r"<Code>(\w+)", found[0])), text)
+            for name, value in settings.keys.items():
+                text = text.replace(value, f"<{name}>")
+            error.args = (text,)
+        error = error.__context__
 
 
 @contextmanager
@@ -57,9 +61,9 @@ def explained(url: str, settings: S3Settings) -> Iterator[None]:
         yield
     except Exception as error:
         text, codes = str(error), _codes(error)
+        _remove_credentials(error, settings)
         if isinstance(error, Error) or not _FROM_S3.search(text):
             raise
-        error.args = (_without_credentials(text, settings),)
         if "nosuchbucket" in codes:
             raise no_bucket(url, settings) from error
         for names, message in _CAUSES:

@@ -21,6 +21,7 @@ _PROFILE, _FILE = "AWS_PROFILE", "AWS_SHARED_CREDENTIALS_FILE"
 _ENDPOINTS = ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
 _REGIONS = ("AWS_REGION", "AWS_DEFAULT_REGION")
 _NAMES = (*_ENDPOINTS, *_REGIONS, *_KEYS, _PROFILE, _FILE)
+_SILENCE_SECONDS = 60  # pyarrow's 3 are too few for a busy server to complete an upload.
 
 
 @dataclass(frozen=True)
@@ -36,7 +37,8 @@ class S3Settings:
         # Background writes would queue without a bound if the network is slower than the table.
         arguments: dict[str, Any] = dict(zip(("access_key", "secret_key", "session_token"),
                                              map(self.keys.get, _KEYS)),
-                                         region=self.region, background_writes=False)
+                                         region=self.region, background_writes=False,
+                                         request_timeout=_SILENCE_SECONDS)
         if self.endpoint:
             arguments["scheme"], _, arguments["endpoint_override"] = self.endpoint.partition("://")
         return arguments

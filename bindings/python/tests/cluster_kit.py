@@ -191,6 +191,8 @@ def proxy(bucket, monkeypatch):
     with s3_proxy.Proxy(bucket.server.port) as found:
         for name, value in bucket.server.environment(found.endpoint).items():
             monkeypatch.setenv(name, value)
+        # Otherwise pyarrow sends chunked bodies, which the proxy cannot read.
+        monkeypatch.setenv("AWS_REQUEST_CHECKSUM_CALCULATION", "when_required")
         yield found
 
 

@@ -3,6 +3,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import threading
@@ -11,6 +12,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
+import deltalake
 import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -501,12 +503,19 @@ def test_a_failure_at_any_step_is_explained(space, bucket, proxy, step, status, 
                     "log": ("GET", ".json"), "scan": ("GET", ".parquet")}[step]
     answer = s3_proxy.error(status, code, f"<Message>for {s3_servers.ACCESS_KEY}</Message>"
                                           "<Token-0>a-session-token</Token-0>")
-    proxy.rule = lambda one: answer if one.method == method and part in one.target else None
+    # As with a token that expires, all later requests fail too.
+    proxy.rule = lambda _: answer if any(one.method == method and part in one.target
+                                         for one in proxy.requests) else None
+    proxy.requests.clear()
     with pytest.raises(Exception) as caught:
         table.load(bucket.url) if method == "GET" else table.publish(bucket.url, "delta", tag="v2")
     shown = "".join(traceback.format_exception(caught.value))
     assert s3_servers.ACCESS_KEY not in shown and "a-session-token" not in shown
-    assert text in str(caught.value) and (code == "Unheard" or isinstance(caught.value, OSError))
+    if (step, status) == ("log", 404):  # deltalake drops the code, and names the missing file.
+        assert "File not found" in str(caught.value)
+    else:
+        assert text in str(caught.value)
+        assert code == "Unheard" or isinstance(caught.value, OSError)
 
 
 def test_only_a_denial_skips_the_look_for_an_outer_table(space, bucket, proxy):
@@ -526,7 +535,8 @@ def test_only_a_denial_skips_the_look_for_an_outer_table(space, bucket, proxy):
     ({"AWS_ENDPOINT": "http://127.0.0.1"}, "set AWS_ENDPOINT_URL instead")))
 def test_settings_that_a_library_would_misread(monkeypatch, variables, text):
     clear_aws_variables(monkeypatch)
-    for name, value in {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b", **variables}.items():
+    keys = {"AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"}
+    for name, value in (keys | variables).items():
         monkeypatch.setenv(name, value)
     with pytest.raises(ms.Invalid, match=text) as caught:
         _s3_settings.s3_settings(None)
@@ -588,6 +598,9 @@ def test_a_slow_upload_overwrites_no_success(space, bucket, proxy, monkeypatch, 
                                              replaces):
     monkeypatch.setattr(_places, "_CLAIM_SECONDS", 2)
     table = [numbers(space, f"v{at}", 3, at) for at in (1, 2)][0]
+    # pyarrow creates no client while a request of the same process is running.
+    places = [_places.place_of(bucket.url, None) for _ in range(2)]
+    monkeypatch.setattr(ms._cluster, "place_of", lambda *_: places.pop())
     arrived, resume = threading.Event(), threading.Event()
 
     def stall(_):
@@ -595,13 +608,9 @@ def test_a_slow_upload_overwrites_no_success(space, bucket, proxy, monkeypatch, 
         resume.wait(60)
 
     proxy.inject(stall, when=completes_the_copy)
-    held = proxy.rule  # The client repeats a request that takes long.
-    proxy.rule = lambda one: stall(one) if one.target in slow_targets else held(one)
-    slow_targets = []
     with ThreadPoolExecutor(1) as pool:
         slow = pool.submit(table.publish, bucket.url, tag="v1", replace=slow_replaces)
         assert arrived.wait(60)
-        slow_targets += [one.target for one in proxy.requests if completes_the_copy(one)]
         try:
             with pytest.raises(ms.Busy, match="could overwrite"):
                 table.publish(bucket.url, tag="v2", replace=replaces)
@@ -609,6 +618,11 @@ def test_a_slow_upload_overwrites_no_success(space, bucket, proxy, monkeypatch, 
             resume.set()
     assert slow.result().written and list(bucket.files()) == ["meshsync.parquet"]
     assert bucket.rows("parquet") == rows_of(3, 1)
+
+
+def test_a_server_may_take_seconds_to_complete_an_upload(space, bucket, proxy):
+    proxy.rule = lambda one: time.sleep(12) if completes_the_copy(one) else None
+    assert numbers(space, "v1", 3, 1).publish(bucket.url, tag="v1").written
 
 
 def test_an_upload_without_an_answer_keeps_its_claim(space, bucket, proxy, monkeypatch):
@@ -651,3 +665,85 @@ def test_a_file_that_is_gone_is_not_a_success(space, site, monkeypatch, format):
     with pytest.raises(ms.Conflict, match="replaced or deleted"):
         numbers(space, "v1", 3, 1).publish(site.url, format, tag="v1")
     assert site.files() == {}
+
+
+def test_a_column_that_another_program_added(space, site):
+    table = [numbers(space, f"v{at}", 3, at) for at in (1, 2)][0]
+    table.publish(site.url, "delta", tag="v1")
+    site.delta().alter.set_column_metadata("x", {"comment": "This changes no value."})
+    assert not table.publish(site.url, "delta", tag="v1").written
+    site.delta().alter.add_columns([deltalake.Field("y", "string")])
+    for tag in ("v1", "v2"):
+        with pytest.raises(ms.Exists, match="changed the columns.*replace=True"):
+            table.publish(site.url, "delta", tag=tag)
+    assert table.publish(site.url, "delta", tag="v1", replace=True).written
+    assert site.rows("delta") == rows_of(3, 1)
+    assert not table.publish(site.url, "delta", tag="v1").written
+
+
+def test_delta_columns_of_every_type_count_as_unchanged(space, directory):
+    table = every_type(space)
+    assert [table.publish(directory.url, "delta", tag="v1").written for _ in "12"] == [True, False]
+    for kind in ("duration", "duration_ns"):  # Only their metadata differs.
+        space.table(kind, {"x": kind})["a"] = {"x": None}
+        space.tag(kind)
+        assert [space.table(kind).publish(directory.url, "delta", tag=kind, replace=True).written
+                for _ in "12"] == [True, False]
+
+
+def test_a_delta_constraint_is_not_bypassed(space, directory):
+    table = [numbers(space, f"v{at}", 3, at) for at in (1, 2)][0]
+    table.publish(directory.url, "delta", tag="v1")
+    directory.delta().alter.add_constraint({"small": "x < 2"})
+    assert not table.publish(directory.url, "delta", tag="v1").written
+    with pytest.raises(ms.Exists, match="constraints.small"):
+        table.publish(directory.url, "delta", tag="v2")
+
+
+def test_a_commit_without_a_reply_that_a_rival_follows(space, bucket, monkeypatch):
+    table = [numbers(space, f"v{at}", 3, at) for at in (1, 2)][0]
+    commit = _publish_formats.DeltaTarget._commit
+
+    def unanswered(*arguments):
+        monkeypatch.setattr(_publish_formats.DeltaTarget, "_commit", commit)
+        commit(*arguments)
+        table.publish(bucket.url, "delta", tag="v2")
+        raise FileExistsError
+    monkeypatch.setattr(_publish_formats.DeltaTarget, "_commit", unanswered)
+    assert table.publish(bucket.url, "delta", tag="v1").version == 0
+    assert bucket.rows("delta") == rows_of(3, 2)
+
+
+@each_format
+def test_an_erasure_after_the_last_row_is_reported(space, directory, monkeypatch, format):
+    def erase(*_):
+        space.erase("numbers", 2)
+        space.table(_publish._RECORDS).clear()  # As the erasure's command does.
+
+    table = numbers(space, "v1", 3, 1)
+    after_write(monkeypatch, erase)
+    with pytest.raises(ms.Conflict, match="holds rows .* erased.*delete the copy"):
+        table.publish(directory.url, format, tag="v1")
+    assert [copy.kind for copy in space.erase("numbers", 1).copies] == ["published"]
+
+
+@pytest.mark.parametrize("url", (
+    "https://ann:hidden#1@example.org/a", "https://example.org/a?by=a@b&sig=hidden",
+    "https://ann:a/hidden@example.org/a", "jdbc:sqlserver://db;password=hidden@hidden"))
+def test_no_part_of_a_secret_reaches_the_lineage(url):
+    assert "hidden" not in _publish._without_secrets(url)
+
+
+def test_an_optimized_table_has_erased_values_in_its_log_too(space, directory):
+    table = space.table("t", {"x": "str"})
+    table.update({"a": {"x": "kept"}, "b": {"x": "private"}})
+    space.tag("v1")
+    table.publish(directory.url, "delta", tag="v1")
+    directory.delta().optimize.z_order(["x"])
+    space.erase("t", "b")
+    assert any(b"private" in data for name, data in directory.files().items() if "_log" in name)
+    with pytest.raises(ms.Exists, match="did not write.*delete the whole table"):
+        table.publish(directory.url, "delta", tag="v1")
+    shutil.rmtree(directory.path)
+    table.publish(directory.url, "delta", tag="v1")
+    assert directory.rows("delta") == [{"key": "a", "x": "kept"}]

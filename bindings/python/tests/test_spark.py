@@ -108,6 +108,16 @@ def test_partitioned_results_come_back(space, spark, directory, format):
         "at": datetime.fromtimestamp(at, UTC) if at else EARLY} for at in range(100)}
 
 
+def test_a_column_that_spark_added_is_noticed(space, spark, directory):
+    table = numbers(space, "v1", 3, 1)
+    table.publish(directory.url, "delta", tag="v1")
+    spark.sql(f"ALTER TABLE delta.`{directory.url}` ADD COLUMNS (y STRING)")
+    with pytest.raises(ms.Exists, match="changed the columns"):
+        table.publish(directory.url, "delta", tag="v1")
+    table.publish(directory.url, "delta", tag="v1", replace=True)
+    assert read(spark, "delta", directory) == rows_of(3, 1)
+
+
 def test_deletion_vectors(space, spark, directory):
     table = numbers(space, "v1", 100, 1)
     table.publish(directory.url, "delta", tag="v1")
