@@ -22,7 +22,7 @@ PACKAGE_LAYERS = (
     ("_charts", "_messages"),
     ("_errors", "_log"),
     ("_optional", "_s3_settings", "_values"),
-    ("_cells", "_outlook", "_times"),
+    ("_cells", "_outlook", "_s3_errors", "_times"),
     ("_arguments",),
     ("_secrets", "_temporary", "_directories"),
     ("_encryption", "_rotation"),
