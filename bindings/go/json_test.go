@@ -134,10 +134,12 @@ func TestFieldHiddenFromJSONIsNotStoredSilently(t *testing.T) {
 	type decided struct {
 		Omitted string `json:"-" meshsync:"-"`
 		Named   string `json:"-" meshsync:"named"`
+		//lint:ignore SA5008 The comma makes the dash a name.
 		Dash    string `json:"-,"`
 		private string `json:"-"`
 	}
-	space, remedies := lab(newNode(t)), []string{"Password", "`meshsync:\"-\"`", `meshsync:"Password"`}
+	space := lab(newNode(t))
+	remedies := []string{"Password", "`meshsync:\"-\"`", `meshsync:"Password"`}
 	check(EnsureTable[string, struct{ User, Password string }](space, "t", nil))
 	tx := must(space.Begin(ctx, true))
 	table := must(OpenTable[string, any](tx, "t"))

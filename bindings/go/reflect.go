@@ -60,8 +60,8 @@ func collectFields(c *raw.Call, t reflect.Type, outer []int) (fields []field) {
 		embeds := f.Anonymous && isRecord(f.Type)
 		if tag == "" && f.Tag.Get("json") == "-" && (embeds || f.IsExported()) {
 			// Storing it could replicate a secret, and omitting it could lose data.
-			c.Failf(raw.E_TYPE, "the field %s of %v has `json:\"-\"`; add `meshsync:\"-\"` to omit it, "+
-				"or a name such as `meshsync:%[1]q` to store and replicate it", f.Name, t)
+			c.Failf(raw.E_TYPE, "the field %s of %v has `json:\"-\"`; add `meshsync:\"-\"` to "+
+				"omit it, or a name such as `meshsync:%[1]q` to store and replicate it", f.Name, t)
 		} else if embeds && tag == "" {
 			fields = append(fields, collectFields(c, f.Type, index)...)
 		} else if f.IsExported() && tag != "-" {

@@ -162,12 +162,13 @@ func (c *Call) OrNull(text string) *byte {
 }
 
 // GetKey is Get for a path of one part. C builds the path on its stack, so the name and the key may
-// stay in Go memory, and cgo has no pointers to check. Without a result, it need not find the stack.
+// stay in Go memory, and cgo has no pointers to check. A result would cost two stack lookups.
 func (c *Call) GetKey(snapshot Snapshot, collection *byte, key string) *Entry {
 	entry := c.alloc(int(unsafe.Sizeof(Entry{})))
 	if c.OK() {
 		C.meshsync_go_get_key(C.uintptr_t(snapshot), (*C.char)(unsafe.Pointer(collection)), key,
-			C.uintptr_t(uintptr(entry)), (*C.char)(unsafe.Pointer(&c.failure)), (*C.int32_t)(&c.Status))
+			C.uintptr_t(uintptr(entry)), (*C.char)(unsafe.Pointer(&c.failure)),
+			(*C.int32_t)(&c.Status))
 		c.check(c.Status)
 	}
 	return (*Entry)(entry)
