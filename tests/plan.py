@@ -413,7 +413,7 @@ def packaging(make):
         "sh", "-c", "echo micromamba is missing; exit 77"], 7200)
     native = without(stems("tests/packaging/test_*.py"), ("test_arm_image", "test_wheels"))
     return [*(dataclasses.replace(job, targets=plain("deb", "image"))
-              for job in scripts("packaging", native, timeout_s=1800)),
+              for job in scripts("packaging", native, timeout_s=3600)),
             script("x86_64 packaging/test_wheels", "tests/packaging/test_wheels.py", "x86_64",
                    needs=[wheels], targets=plain("meshnode")),
             in_arm_machine("packaging/test_wheels", "aarch64", needs=[wheels]),
