@@ -61,6 +61,17 @@ meshsync_status msy_cold_get_blocks(struct msy_cold_space *space,
                         error);
 }
 
+meshsync_status msy_cold_has_byte(struct msy_cold *cold, const char *name, uint64_t offset,
+                                  meshsync_error *error)
+{
+    uint8_t byte;
+    size_t len = sizeof byte;
+    msy_error_clear(error);
+    const meshsync_status status = msy_call_cold_get(&cold->tier, name, offset, &byte, &len, error);
+    return storage_result(status == MESHSYNC_OK && len == 0 ? MESHSYNC_E_NOT_FOUND : status, "read",
+                          true, error);
+}
+
 meshsync_status msy_cold_remove(struct msy_cold *cold, const char *name, meshsync_error *error)
 {
     msy_error_clear(error);

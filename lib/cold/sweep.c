@@ -99,13 +99,35 @@ meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsy
 
 /* ---- Erased spaces ---- */
 
+/* An empty listing proves nothing unless the storage has one of the space's keys. */
+static meshsync_status discard_check_location(struct msy_cold *cold, const char *path,
+                                              meshsync_bytes ids, meshsync_error *error)
+{
+    char name[MSY_COLD_NAME_BYTES];
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    for (size_t at = 0; status == MESHSYNC_E_NOT_FOUND && at + MSY_COLD_ID_BYTES <= ids.len;
+         at += MSY_COLD_ID_BYTES) {
+        msy_cold_key_name(ids.data + at, name);
+        status = msy_cold_has_byte(cold, name, 0, error);
+    }
+    return status != MESHSYNC_E_NOT_FOUND
+               ? status
+               : msy_fail(error, MESHSYNC_E_STATE,
+                          "the cold tier has none: correct its location, or delete content/%s",
+                          strrchr(path, '/') + 1);
+}
+
 static meshsync_status discard_objects(struct msy_cold *cold, struct msy_cold_discard *discard,
-                                       const uint8_t *name_key, meshsync_error *error)
+                                       const uint8_t *name_key, meshsync_bytes ids,
+                                       meshsync_error *error)
 {
     char name[MSY_COLD_NAME_BYTES];
     struct msy_buf listing;
     msy_buf_init(&listing, cold->alloc, SIZE_MAX / 2);
     meshsync_status status = msy_cold_list(cold, name_key, &listing, error);
+    if (status == MESHSYNC_OK && listing.len == 0) {
+        status = discard_check_location(cold, discard->path, ids, error);
+    }
     const struct msy_cold_item *items = (const struct msy_cold_item *)(void *)listing.data;
     for (size_t i = 0; status == MESHSYNC_OK && i < listing.len / sizeof *items; i++) {
         msy_cold_name(name_key, items[i].number, name);
@@ -119,21 +141,29 @@ static meshsync_status discard_objects(struct msy_cold *cold, struct msy_cold_di
 meshsync_status msy_cold_discard_run(struct msy_cold *cold, struct msy_cold_discard *discard,
                                      meshsync_error *error)
 {
+    static const uint8_t no_data[MSY_AEAD_KEY_BYTES]; /* Replaces the name key in the file. */
     uint8_t bytes[MSY_AEAD_KEY_BYTES + MSY_TIER_SECRETS_MAX * MSY_COLD_ID_BYTES];
     char name[MSY_COLD_NAME_BYTES];
     size_t len = 0;
-    const int fd = open(discard->path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    const int fd = open(discard->path, O_RDWR | O_CLOEXEC | O_NONBLOCK);
     const int result = fd >= 0 ? msy_fs_read(fd, bytes, sizeof bytes, &len) : errno;
-    msy_fs_close(fd);
     if (result != 0 || len < MSY_AEAD_KEY_BYTES) {
+        msy_fs_close(fd);
         return result == ENOENT ? MESHSYNC_OK
                                 : msy_fs_fail(discard->path, result != 0 ? result : ENODATA,
                                               "cannot read the file", error);
     }
-    meshsync_status status = discard_objects(cold, discard, bytes, error);
-    for (size_t at = MSY_AEAD_KEY_BYTES; status == MESHSYNC_OK && at + MSY_COLD_ID_BYTES <= len;
+    const meshsync_bytes ids = {bytes + MSY_AEAD_KEY_BYTES, len - MSY_AEAD_KEY_BYTES};
+    meshsync_status status = memcmp(bytes, no_data, sizeof no_data) != 0
+                                 ? discard_objects(cold, discard, bytes, ids, error)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK) { /* Otherwise a repeat might take the location for a wrong one. */
+        (void)msy_fs_write_at(fd, msy_bytes(no_data, sizeof no_data), 0);
+    }
+    msy_fs_close(fd);
+    for (size_t at = 0; status == MESHSYNC_OK && at + MSY_COLD_ID_BYTES <= ids.len;
          at += MSY_COLD_ID_BYTES) {
-        msy_cold_key_name(bytes + at, name);
+        msy_cold_key_name(ids.data + at, name);
         status = msy_cold_remove(cold, name, error);
     }
     if (status == MESHSYNC_OK && !discard->is_cancelled) {

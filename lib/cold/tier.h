@@ -172,6 +172,9 @@ meshsync_status msy_cold_get(struct msy_cold_space *space, const char *name, uin
 meshsync_status msy_cold_get_blocks(struct msy_cold_space *space,
                                     const struct msy_cold_blocks *blocks, size_t *len,
                                     meshsync_error *error);
+/* Returns E_NOT_FOUND if the object is missing, or ends before that byte. */
+meshsync_status msy_cold_has_byte(struct msy_cold *cold, const char *name, uint64_t offset,
+                                  meshsync_error *error);
 meshsync_status msy_cold_remove(struct msy_cold *cold, const char *name, meshsync_error *error);
 /* Gets the objects that were named with this key, as items that are sorted by number. */
 meshsync_status msy_cold_list(struct msy_cold *cold, const uint8_t *name_key, struct msy_buf *items,

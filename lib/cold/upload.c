@@ -145,8 +145,6 @@ static meshsync_status upload_look_for(struct upload *upload, uint64_t number)
     struct msy_cstore_object object;
     struct msy_cold_checked checked;
     char name[MSY_COLD_NAME_BYTES];
-    uint8_t last;
-    size_t len = sizeof last;
     uint64_t *seen = &upload->seen[number % UPLOAD_SEEN_MAX];
     if (*seen == number) {
         return MESHSYNC_OK;
@@ -155,14 +153,13 @@ static meshsync_status upload_look_for(struct upload *upload, uint64_t number)
     msy_cold_name(space->keys->names, number, name);
     meshsync_status status = msy_cstore_object_get(space->store, number, &object);
     status = status == MESHSYNC_OK
-                 ? msy_cold_get(space, name, object.bytes - 1, &last, &len, upload->error)
+                 ? msy_cold_has_byte(space->cold, name, object.bytes - 1, upload->error)
                  : status;
-    return status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && len == 0)
-               ? msy_cold_check(space, number, &checked, upload->error)
-               : status;
+    return status == MESHSYNC_E_NOT_FOUND ? msy_cold_check(space, number, &checked, upload->error)
+                                          : status;
 }
 
-/* A cold content that was added again needs an upload only where its objects are missing. */
+/* A cold content that was written again needs an upload only where its objects are missing. */
 static meshsync_status upload_confirm(struct upload *upload, const struct msy_content_root *root)
 {
     struct msy_cold_space *space = upload->space;

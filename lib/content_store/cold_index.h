@@ -104,7 +104,7 @@ meshsync_status msy_cstore_purge_request(struct msy_cstore *store, bool is_erasu
 /* `number` is the value that `purges` had when the purge began. */
 meshsync_status msy_cstore_purge_finish(struct msy_cstore *store, uint64_t number);
 
-/* A cold content that is added again is unsent until this call says that its objects exist. */
+/* A cold content that is written again is unsent until this call says that its objects exist. */
 meshsync_status msy_cstore_cold_confirm(struct msy_cstore *store,
                                         const struct msy_content_root *root);
 /* Drops the local bytes of a cold content, unless it is pinned or held. */

@@ -68,8 +68,7 @@ static void ingest_count_add(const struct msy_cstore_writer *writer, struct msy_
     struct msy_cs_fields *is = &record->is;
     is->adds = msy_cs_is_new(writer->store, record) ? is->adds + 1 : 1;
     is->flags &= ~(uint64_t)(MSY_CSTORE_EXPENDABLE | MSY_CS_ERASED | MSY_CS_LOST_ADD);
-    /* Users add a file again to repair it, and its object may have been deleted. */
-    is->flags |= (is->flags & MSY_CS_COLD) != 0 ? MSY_CS_RENEWED : 0u;
+    msy_cs_renew(record);
     /* A tentative add neither weakens nor renews the protection of another kind of add. */
     if (!writer->is_tentative || is->adds == 1 || (is->flags & MSY_CS_TENTATIVE) != 0) {
         is->added_ms = msy_cs_now(writer->store);

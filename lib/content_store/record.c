@@ -131,14 +131,14 @@ static void record_list_upload(struct msy_cstore *store, struct msy_cs_record *r
     struct msy_cs_fields *is = &record->is;
     const uint64_t state = is->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_EXPENDABLE);
     const bool was_unsent = (record->was.flags & MSY_CS_UNSENT) != 0;
-    const bool is_unsent = state == MSY_CSTORE_KEEP && !msy_cs_is_uploaded(is) &&
-                           (msy_cs_is_stored(record) || (is->copies > 0 && is->uses > 0) ||
-                            ((is->flags & MSY_CS_WINDOW) != 0 && is->stored_bytes > 0));
+    const bool has_bytes = msy_cs_is_stored(record) || (is->copies > 0 && is->uses > 0) ||
+                           ((is->flags & MSY_CS_WINDOW) != 0 && is->stored_bytes > 0);
+    const bool is_cold = (is->flags & MSY_CS_COLD) != 0;
+    const bool is_unsent =
+        state == MSY_CSTORE_KEEP && (is_cold ? !msy_cs_is_uploaded(is) : has_bytes);
     const bool moves = is_unsent != was_unsent || is->recency != record->was.recency;
     struct msy_cs_key key;
-    if ((is->flags & MSY_CS_COLD) == 0 || !msy_cs_is_local(record)) {
-        is->flags &= ~(uint64_t)MSY_CS_RENEWED;
-    }
+    is->flags = is_cold ? is->flags : is->flags & ~(uint64_t)MSY_CS_RENEWED;
     is->flags = is_unsent ? is->flags | MSY_CS_UNSENT : is->flags & ~(uint64_t)MSY_CS_UNSENT;
     if (moves && was_unsent) {
         msy_cs_delete(store, msy_cs_unsent_key(record->was.recency, &record->root, &key));

@@ -29,7 +29,7 @@ enum {
     MSY_CS_FOUND = 1 << 17,
     MSY_CS_WINDOW = 1 << 26, /* Its present bytes are uploaded although it is incomplete. */
     MSY_CS_UNSENT = 1 << 27, /* Listed for upload. Saving the record sets and clears this. */
-    MSY_CS_RENEWED = 1 << 28 /* Cold, but added again. It is unsent until its objects are seen. */
+    MSY_CS_RENEWED = 1 << 28 /* Cold, but written again. It is unsent until its objects are seen. */
 };
 /* The order of eviction. */
 enum msy_cs_tier { MSY_CS_TIER_TRANSIENT, MSY_CS_TIER_CACHE, MSY_CS_TIER_REPLACED, MSY_CS_TIERS };
@@ -94,6 +94,12 @@ static inline bool msy_cs_is_stored(const struct msy_cs_record *record)
 static inline bool msy_cs_is_local(const struct msy_cs_record *record)
 {
     return msy_cs_is_stored(record) || record->is.copies > 0;
+}
+/* Users write a file again to repair it, and its object may have been deleted. */
+static inline void msy_cs_renew(struct msy_cs_record *record)
+{
+    record->is.flags |=
+        (record->is.flags & (MSY_CS_COLD | MSY_CS_FOUND)) == MSY_CS_COLD ? MSY_CS_RENEWED : 0u;
 }
 /* True if the local bytes are only cache. */
 static inline bool msy_cs_is_uploaded(const struct msy_cs_fields *fields)

@@ -153,6 +153,17 @@ static void uses_find_base(struct msy_cstore *store, const struct uses_place *at
     }
 }
 
+/* The writer may free its copy once this node confirms the content. */
+static void uses_renew(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    struct msy_cs_record record;
+    if (store->meta.cold.count > 0) {
+        msy_cs_load(store, root, &record);
+        msy_cs_renew(&record);
+        msy_cs_save(store, &record);
+    }
+}
+
 meshsync_status msy_cstore_uses_set(struct msy_cstore *store, const struct msy_cstore_place *place,
                                     const struct msy_content_root *live, size_t count,
                                     struct msy_content_root *previous)
@@ -173,6 +184,7 @@ meshsync_status msy_cstore_uses_set(struct msy_cstore *store, const struct msy_c
         }
     }
     for (size_t i = 0; i < count; i++) {
+        uses_renew(store, &live[i]);
         uses_change(store, &at, &live[i], USES_LIVE);
     }
     if (previous != NULL) {

@@ -7,8 +7,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include <meshsync/catch_up.h>
-
 #include "base/interrupt.h"
 #include "files/cold_space.h"
 #include "files/spaces.h"
@@ -213,11 +211,12 @@ meshsync_status msy_cold_read_anywhere(void *user, const struct msy_content_root
                : MESHSYNC_E_UNREACHABLE;
 }
 
-meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
-                                     meshsync_error *error)
+meshsync_status msy_cold_await_purge(meshsync_space *space, bool is_erasure, meshsync_error *error)
 {
-    struct msy_files_request request = {
-        .op = MSY_FILES_COLD_WAIT, .flags = MSY_FILES_FIRST, .wait_ms = MSY_FILES_SLICE_MS};
+    struct msy_files_request request = {.op = MSY_FILES_COLD_WAIT,
+                                        .flags =
+                                            MSY_FILES_FIRST | (is_erasure ? MSY_FILES_ERASING : 0u),
+                                        .wait_ms = MSY_FILES_SLICE_MS};
     struct msy_files_state result = {.is_done = false};
     meshsync_cold_status cold;
     meshsync_error cause = {.status = MESHSYNC_OK};
@@ -227,37 +226,13 @@ meshsync_status msy_cold_await_purge(meshsync_space *space, const char *state,
     while (status == MESHSYNC_OK && !result.is_done &&
            (status = msy_interrupt_poll(&cause)) == MESHSYNC_OK) {
         status = msy_requests_call(space, &request, &result, sizeof result, &cause);
-        request.flags = 0;
+        request.flags &= MSY_FILES_ERASING;
     }
     return status == MESHSYNC_OK
                ? status
-               : msy_fail(error, status, "%s: %s", state,
+               : msy_fail(error, status, "%s on this node, but not yet in its cold tier: %s",
+                          is_erasure ? "erased" : "cleaned",
                           cause.status == status ? cause.message : meshsync_strerror(status));
-}
-
-meshsync_status msy_cold_await_erasure(meshsync_space *space, meshsync_error *error)
-{
-    static const char state[] = "erased on this node, but not yet in its cold tier";
-    meshsync_cold_status cold = {.erasure_pending = 0};
-    meshsync_catch_up gap = {.size = sizeof gap};
-    meshsync_status status = msy_cold_await_purge(space, state, error);
-    status = status == MESHSYNC_OK ? msy_content_cold_status(space, &cold, error) : status;
-    if (status != MESHSYNC_OK || cold.erasure_pending == 0) {
-        return status;
-    }
-    status = meshsync_space_catch_up_get((meshsync_space *)space->handle, &gap, error);
-    if (status == MESHSYNC_OK && (gap.caught_up == 0 || gap.unheard[0] != '\0')) {
-        return msy_fail(error, MESHSYNC_E_STATE,
-                        "%s: changes that this restored node lacks may still need the files; sync "
-                        "it with all members, or revoke those that are gone",
-                        state);
-    }
-    return status == MESHSYNC_OK && cold.unreferenced_count > 0
-               ? msy_fail(error, MESHSYNC_E_STATE,
-                          "%s: it has recovered files whose keys are unknown; remove them with "
-                          "'meshnode content clean SPACE --replaced'",
-                          state)
-               : status;
 }
 
 meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_report *report)

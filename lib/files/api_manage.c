@@ -432,12 +432,8 @@ static meshsync_status manage_maintain(struct msy_content_call *call, enum msy_f
         request.number = state.resume;
     }
     if (status == MESHSYNC_OK) {
-        status = op == MSY_FILES_VERIFY
-                     ? msy_cold_verify(call, &full)
-                     : msy_cold_await_purge(call->space,
-                                            "cleaned on this node, but not yet in its "
-                                            "cold tier",
-                                            &call->error);
+        status = op == MSY_FILES_VERIFY ? msy_cold_verify(call, &full)
+                                        : msy_cold_await_purge(call->space, false, &call->error);
     }
     return msy_files_ended(status) == MESHSYNC_OK
                ? msy_check_write_sized(report, &full, sizeof full, "report", &call->error)

@@ -172,6 +172,12 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     while ((status = cold_check_done(own, request->flags, state, &cold)) == MESHSYNC_OK &&
            !state->is_done && (status = msy_files_await(own, deadline_ms)) == MESHSYNC_OK) {
     }
+    if (state->is_done && (request->flags & MSY_FILES_ERASING) != 0 && msy_eraser_is_sparing(own)) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "changes that this node lacks may need the recovered files; sync it with "
+                        "all members, or if those changes are lost, run 'meshnode content clean "
+                        "SPACE --replaced'");
+    }
     /* `number` has the failures from before the wait, so the attempt was a fresh one. */
     if (!uploads && !state->is_done && cold.error.status != MESHSYNC_OK &&
         cold.failures > request->number) {

@@ -60,7 +60,7 @@ meshsync_status msy_cold_space_serve(struct msy_files_space *own,
 bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_info *info)
 {
     struct msy_cold_state state;
-    if (!info->is_cold || own->cold == NULL) {
+    if (!info->is_cold || info->is_unsent || own->cold == NULL) {
         return false;
     }
     msy_cold_describe(own->cold, &state);

@@ -346,8 +346,8 @@ static meshsync_status eraser_destroy(struct msy_files_space *own,
 
 /* A content that was found in the cold tier may have been written after the erasure of its place,
  * in a change that has not arrived. The same bytes may also have been put elsewhere since.
- * Returns E_EXISTS until this node has had the version that it had at the upload, or has caught up
- * without it. */
+ * Returns E_EXISTS until this node has caught up, and has the version that it had at the upload.
+ * The first proves nothing about members that joined after its backup. */
 static meshsync_status eraser_judge_found(struct msy_files_space *own,
                                           const struct msy_content_root *root)
 {
@@ -376,6 +376,7 @@ static meshsync_status eraser_review_spared(struct msy_files_space *own)
     meshsync_status status = MESHSYNC_OK;
     uint64_t waiting = 0;
     bool repeats = false;
+    const bool is_caught_up = msy_retention_is_caught_up(own);
     while (status == MESHSYNC_OK &&
            (status = msy_files_root_next(own, MSY_ROW_SPARED, &root)) == MESHSYNC_OK) {
         const bool was_ready = own->row.len > 0;
@@ -386,10 +387,9 @@ static meshsync_status eraser_review_spared(struct msy_files_space *own)
             repeats = repeats || !was_ready;
             status = status == MESHSYNC_E_NOT_FOUND ? msy_files_row_delete(own, MSY_ROW_SPARED, key)
                                                     : status;
-        } else if (!was_ready && !eraser_lacks_use(own, &root) &&
-                   (meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) ==
-                        MESHSYNC_OK ||
-                    msy_retention_is_caught_up(own))) {
+        } else if (!was_ready && is_caught_up && !eraser_lacks_use(own, &root) &&
+                   meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) ==
+                       MESHSYNC_OK) {
             repeats = true;
             status = msy_files_row_put(own, MSY_ROW_SPARED, key, msy_bytes("\1", 1));
         } else {

@@ -371,7 +371,7 @@ static meshsync_status files_erase(meshsync_space *space, meshsync_error *error)
 {
     meshsync_status status = files_erase_contents(space, error);
     status = status == MESHSYNC_OK ? msy_dead_letters_erase(space, false, error) : status;
-    return status == MESHSYNC_OK ? msy_cold_await_erasure(space, error) : status;
+    return status == MESHSYNC_OK ? msy_cold_await_purge(space, true, error) : status;
 }
 
 static meshsync_status files_commit_begin(struct msy_work *work, uint32_t space,

@@ -309,7 +309,7 @@ def test_an_erasure_lists_the_copy_with_a_command_that_removes_it(space, tmp_pat
     (copy,) = space.erase("numbers", 2).copies
     assert copy.kind == "published"
     assert copy.reason.startswith(f'"numbers" was published to {site.url} on device '
-                                  f"{space.node.id[:8]} (also delete any files that OPTIMIZE")
+                                  f"{space.node.id[:8]} (if OPTIMIZE or another program")
     folder = space.node.path
     space.node.close()
     subprocess.run(["/bin/sh", "-c", copy.command], check=True, env={

@@ -67,8 +67,8 @@ static meshsync_status published_visit(const struct msy_versions *at, meshsync_b
     published_take_line(&rest, url, sizeof url);
     published_take_line(&rest, device, sizeof device);
     (void)snprintf(reason, sizeof reason,
-                   "\"%s\" was published to %s%s%s (also delete any files that OPTIMIZE or other "
-                   "programs have written there)",
+                   "\"%s\" was published to %s%s%s (if OPTIMIZE or another program has written "
+                   "there, delete the whole folder, including _delta_log)",
                    copy.collection, url, device[0] != '\0' ? " on device " : "", device);
     copy.reason = reason;
     published_command(search->call, url);

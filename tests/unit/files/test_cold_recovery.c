@@ -47,6 +47,20 @@ static void catch_up(void)
     API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
 }
 
+static void a_second_hand_over_replaces_a_missing_object(void **state)
+{
+    (void)state;
+    start();
+    hand_over("first", 1, 100 * KIB, &a);
+    for (int i = 0; i < 2; i++) {
+        hub_freeze();
+        assert_int_equal(unlink(objects_largest()), 0);
+        hand_over(i == 0 ? "first" : "second", 1, 100 * KIB, &a);
+        hub_freeze();
+        site_check(HUB, &a, 1, 100 * KIB);
+    }
+}
+
 static void a_backup_from_before_the_first_file_suffices(void **state)
 {
     (void)state;
@@ -138,6 +152,25 @@ static void an_old_erasure_spares_the_same_bytes_under_a_later_key(void **state)
     site_check(HUB, &a, 1, 100 * KIB);
 }
 
+static void an_old_erasure_spares_the_file_of_a_later_member(void **state)
+{
+    enum { LATE = 2 };
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "f", 1, 100 * KIB, &a);
+    API_OK(site_erase(HUB, "f", &error));
+    back_up();
+    site_join(LATE, HUB, MESHSYNC_WANT_ASK);
+    site_put_random(LATE, "f", 2, 200 * KIB, &b);
+    site_settle(LATE, HUB);
+    hub_freeze();
+    site_close(LATE);
+    lose_disk();
+    hub_open();
+    SAYS(MESHSYNC_E_STATE, "sync it with all members", site_erase(HUB, NULL, &error));
+    site_check(HUB, &b, 2, 200 * KIB);
+}
+
 static void a_lost_commit_of_the_hub_does_not_prevent_an_erasure(void **state)
 {
     (void)state;
@@ -156,7 +189,12 @@ static void a_lost_commit_of_the_hub_does_not_prevent_an_erasure(void **state)
     catch_up();
     API_OK(site_erase(FOUNDER, "secret", &error));
     site_bring(FOUNDER, HUB);
-    EVENTUALLY(objects_count() == 0);
+    /* The hub cannot know that no other member has that commit. */
+    EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
+               strstr(error.message, "content clean") != NULL);
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_int_equal(objects_count(), 0);
 }
 
 static void an_erasure_reports_recovered_files_without_a_key(void **state)
@@ -173,7 +211,7 @@ static void an_erasure_reports_recovered_files_without_a_key(void **state)
     hub_open();
     catch_up();
     EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
-               strstr(error.message, "keys are unknown") != NULL);
+               strstr(error.message, "content clean") != NULL);
     assert_true(hub_status()->erasure_pending && objects_count() == 1);
     hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
     API_OK(site_erase(HUB, NULL, &error));
@@ -324,6 +362,31 @@ static void a_wrong_location_changes_nothing(void **state)
     site_check(HUB, &b, 2, SMALL);
 }
 
+static void a_wrong_location_does_not_end_the_erasure_of_a_space(void **state)
+{
+    char right[API_PATH_BYTES_MAX];
+    uint32_t count = 0;
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    site_close(HUB);
+    memcpy(right, objects.path, sizeof right);
+    api_folder(objects.path);
+    hub_open();
+    SAYS(MESHSYNC_E_STATE, "correct its location",
+         meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    API_OK(meshsync_cold_count_erased_spaces(sites[HUB].node, &count, &error));
+    assert_int_equal(count, 1);
+    site_close(HUB);
+    assert_int_equal(rmdir(objects.path), 0);
+    memcpy(objects.path, right, sizeof right);
+    hub_open();
+    EVENTUALLY(meshsync_cold_count_erased_spaces(sites[HUB].node, &count, &error) == MESHSYNC_OK &&
+               count == 0);
+    assert_int_equal(objects_count(), 0);
+}
+
 static void a_backup_with_contents_needs_no_tier(void **state)
 {
     const meshsync_content_options with_files = {.size = sizeof with_files,
@@ -371,10 +434,12 @@ static void the_kept_store_and_objects_open(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        COLD_TEST(a_second_hand_over_replaces_a_missing_object),
         COLD_TEST(a_backup_from_before_the_first_file_suffices),
         COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
         COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
         COLD_TEST(an_old_erasure_spares_the_same_bytes_under_a_later_key),
+        COLD_TEST(an_old_erasure_spares_the_file_of_a_later_member),
         COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_recovered_files_without_a_key),
         COLD_TEST(a_lost_index_is_rebuilt),
@@ -383,6 +448,7 @@ int main(int argc, char **argv)
         COLD_TEST(erasing_reaches_the_tier_after_the_local_files_are_lost),
         COLD_TEST(encrypting_the_node_keeps_its_tier),
         COLD_TEST(a_wrong_location_changes_nothing),
+        COLD_TEST(a_wrong_location_does_not_end_the_erasure_of_a_space),
         COLD_TEST(a_backup_with_contents_needs_no_tier),
         COLD_TEST(the_kept_store_and_objects_open)};
     if (argc > 1) {
