@@ -89,6 +89,12 @@ for library in $later $(linked "$root"/usr/bin/* $later); do
     install -D "$sysroot$library" "$root$library"
     describe "$library" "$sysroot"
 done
+# iconv() loads its converters from a folder beside the C library.
+libc=$(linked "$root/usr/bin/meshnode" | grep '/libc\.so')
+converters=/usr${libc#/usr}
+converters=${converters%/*}/gconv
+mkdir -p "$root${converters%/*}"
+cp -R "$sysroot$converters" "$root$converters"
 [ -z "$(find "$root" -name 'libssl.so*')" ] || add_authorities
 if [ -e "$root/usr/bin/meshnode-schedule" ] && [ -d /usr/share/zoneinfo ]; then
     mkdir "$root/usr/share/zoneinfo"

@@ -52,6 +52,12 @@ def test(checks):
                 checks.equal(synced.code, 0, f"the container finds the hub by name: {synced}")
                 checks.equal(run(*meshnode, "get", "lab", "notes", "greeting").strip(), "hello",
                              "a second command reaches the node")
+                for encoding in ("utf-16", "windows-1252", "shift_jis"):
+                    Path(root, "rows.csv").write_text(f"id,sign\n{encoding},§\n", encoding)
+                    run(*meshnode, "import", "lab", "signs", "/rows.csv", "--key", "id",
+                        "--encoding", encoding)
+                    checks.that("§" in run(*meshnode, "get", "lab", "signs", encoding),
+                                f"an import in {encoding}")
                 os.kill(json.loads(run(*meshnode, "status", "--json"))["pid"], signal.SIGTERM)
                 checks.equal(container.wait(SECONDS), 0, "SIGTERM stops the node cleanly")
             finally:
