@@ -100,26 +100,26 @@ meshsync_status msy_cold_link_status(struct msy_files_space *own, meshsync_cold_
     } else {
         (void)msy_fail(&state.error, MESHSYNC_E_STATE, COLD_DETACHED);
     }
-    *status =
-        (meshsync_cold_status){.count = totals.cold.count,
-                               .bytes = totals.cold.bytes,
-                               .pending_count = totals.cold.unsent_count,
-                               .pending_bytes = totals.cold.unsent_bytes,
-                               .damaged_count = totals.cold.damaged_count + state.unreadable,
-                               .unreferenced_count = totals.cold.found_count,
-                               .object_count = totals.cold.object_count,
-                               .object_bytes = totals.cold.object_bytes,
-                               .uploaded_bytes = state.uploaded_bytes,
-                               .downloaded_bytes = state.downloaded_bytes,
-                               .failures = state.failures,
-                               .failing_ms = state.failing_ms,
-                               .state = own->cold == NULL                   ? MESHSYNC_COLD_DETACHED
-                                        : state.error.status != MESHSYNC_OK ? MESHSYNC_COLD_FAILING
-                                        : state.is_scanned                  ? MESHSYNC_COLD_READY
-                                                           : MESHSYNC_COLD_STARTING,
-                               .erasure_pending = totals.cold.purged < totals.cold.erasing_purge ||
-                                                  (own->is_attached && msy_eraser_is_sparing(own)),
-                               .error = state.error};
+    *status = (meshsync_cold_status){
+        .count = totals.cold.count,
+        .bytes = totals.cold.bytes,
+        .pending_count = totals.cold.unsent_count,
+        .pending_bytes = totals.cold.unsent_bytes,
+        .damaged_count = totals.cold.damaged_count + state.unreadable,
+        .unreferenced_count = totals.cold.found_count,
+        .object_count = totals.cold.object_count,
+        .object_bytes = totals.cold.object_bytes,
+        .uploaded_bytes = state.uploaded_bytes,
+        .downloaded_bytes = state.downloaded_bytes,
+        .failures = state.failures,
+        .failing_ms = state.failing_ms,
+        .state = own->cold == NULL                   ? MESHSYNC_COLD_DETACHED
+                 : state.error.status != MESHSYNC_OK ? MESHSYNC_COLD_FAILING
+                 : state.is_scanned                  ? MESHSYNC_COLD_READY
+                                                     : MESHSYNC_COLD_STARTING,
+        .erasure_pending = totals.cold.purged < totals.cold.erasing_purge ||
+                           (own->is_attached && msy_eraser_is_sparing(own, &totals.cold)),
+        .error = state.error};
     return MESHSYNC_OK;
 }
 
@@ -172,11 +172,13 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     while ((status = cold_check_done(own, request->flags, state, &cold)) == MESHSYNC_OK &&
            !state->is_done && (status = msy_files_await(own, deadline_ms)) == MESHSYNC_OK) {
     }
-    if (state->is_done && (request->flags & MSY_FILES_ERASING) != 0 && msy_eraser_is_sparing(own)) {
+    if (state->is_done && (request->flags & MSY_FILES_ERASING) != 0 &&
+        (status = msy_cstore_totals(own->store, &totals)) == MESHSYNC_OK &&
+        msy_eraser_is_sparing(own, &totals.cold)) {
         return msy_fail(error, MESHSYNC_E_STATE,
                         "changes that this node lacks may need the recovered files; sync it with "
-                        "all members, or if those changes are lost, run 'meshnode content clean "
-                        "SPACE --replaced'");
+                        "all members, and if this persists, run 'meshnode content clean SPACE "
+                        "--replaced'");
     }
     /* `number` has the failures from before the wait, so the attempt was a fresh one. */
     if (!uploads && !state->is_done && cold.error.status != MESHSYNC_OK &&
@@ -267,7 +269,7 @@ meshsync_status msy_cold_link_await_discard(meshsync_space *space, meshsync_erro
     return status == MESHSYNC_OK
                ? status
                : msy_fail(error, status,
-                          "the space is erased here, and the running node keeps trying to delete "
+                          "the space is erased here, and a running node keeps trying to delete "
                           "its objects: %s",
                           cause.status == status ? cause.message : meshsync_strerror(status));
 }

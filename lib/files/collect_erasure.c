@@ -75,9 +75,10 @@ bool msy_eraser_is_idle(const struct msy_files_space *own)
            !own->eraser->is_searching && own->eraser->spared_at_ms != 0;
 }
 
-bool msy_eraser_is_sparing(const struct msy_files_space *own)
+bool msy_eraser_is_sparing(const struct msy_files_space *own, const struct msy_cstore_cold *cold)
 {
-    return own->eraser->spared_count > 0;
+    /* A content without a known reference may have been under any key. */
+    return own->eraser->spared_count > 0 || (cold->erasing_purge > 0 && cold->found_count > 0);
 }
 
 void msy_eraser_hurry(struct msy_files_space *own)
@@ -387,7 +388,7 @@ static meshsync_status eraser_review_spared(struct msy_files_space *own)
             repeats = repeats || !was_ready;
             status = status == MESHSYNC_E_NOT_FOUND ? msy_files_row_delete(own, MSY_ROW_SPARED, key)
                                                     : status;
-        } else if (!was_ready && is_caught_up && !eraser_lacks_use(own, &root) &&
+        } else if (!was_ready && is_caught_up &&
                    meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) ==
                        MESHSYNC_OK) {
             repeats = true;
@@ -409,13 +410,10 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
     /* A folder also adds stale files, so its adds protect nothing. It repeats a lost add. */
     uint64_t replaced_ms = info->is_tentative ? UINT64_MAX : 0;
     bool is_marked = false;
-    if (!info->is_used && info->is_found) { /* Any erasure, or none, may have meant it. */
-        const meshsync_status judged = eraser_judge_found(own, root);
-        return judged == MESHSYNC_E_EXISTS ? MESHSYNC_OK : judged;
-    }
     if (!info->is_used) { /* Its reference may have been erased before it was indexed. */
-        return info->disk_bytes > 0 || info->has_extents ? msy_cstore_remove(own->store, root)
-                                                         : MESHSYNC_OK;
+        return (info->disk_bytes > 0 || info->has_extents) && !info->is_found
+                   ? msy_cstore_remove(own->store, root)
+                   : MESHSYNC_OK;
     }
     msy_buf_reset(&own->eraser->stamp);
     meshsync_status status = eraser_is_marked(own, root, &is_marked, &replaced_ms);

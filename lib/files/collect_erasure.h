@@ -14,8 +14,8 @@ meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms);
 /* True if the bytes of all erasures that were complete at the last check are durably gone. */
 bool msy_eraser_is_idle(const struct msy_files_space *own);
 /* True if contents that may be erased stay in the cold tier, because a restored node lacks later
- * changes, or does not know their keys. */
-bool msy_eraser_is_sparing(const struct msy_files_space *own);
+ * changes, or has seen no reference to them. */
+bool msy_eraser_is_sparing(const struct msy_files_space *own, const struct msy_cstore_cold *cold);
 /* Makes the next step look at those contents again. */
 void msy_eraser_hurry(struct msy_files_space *own);
 /* Reports fetched bytes. If their content has no use, the log is searched for its reference while

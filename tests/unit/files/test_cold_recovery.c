@@ -218,6 +218,29 @@ static void an_erasure_reports_recovered_files_without_a_key(void **state)
     assert_true(!hub_status()->erasure_pending && objects_count() == 0);
 }
 
+static void an_erasure_reports_a_recovered_file_that_was_renamed(void **state)
+{
+    meshsync_compact_report report = {.size = sizeof report};
+    (void)state;
+    start();
+    back_up();
+    hand_over("old", 1, 100 * KIB, &a);
+    site_put_random(FOUNDER, "new", 1, 100 * KIB, &a);
+    site_put_random(FOUNDER, "old", 2, 10, &b);
+    site_settle(FOUNDER, HUB);
+    EVENTUALLY(meshsync_space_compact(sites[FOUNDER].space, NULL, &report, &error) == MESHSYNC_OK &&
+               report.changes > 0);
+    lose_disk();
+    API_OK(site_erase(FOUNDER, "new", &error));
+    hub_open();
+    catch_up();
+    EVENTUALLY(hub_status()->erasure_pending && hub_status()->unreferenced_count == 1);
+    SAYS(MESHSYNC_E_STATE, "content clean", site_erase(HUB, NULL, &error));
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_int_equal(objects_count(), 0);
+}
+
 static void a_lost_index_is_rebuilt(void **state)
 {
     char index[API_PATH_BYTES_MAX];
@@ -442,6 +465,7 @@ int main(int argc, char **argv)
         COLD_TEST(an_old_erasure_spares_the_file_of_a_later_member),
         COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_recovered_files_without_a_key),
+        COLD_TEST(an_erasure_reports_a_recovered_file_that_was_renamed),
         COLD_TEST(a_lost_index_is_rebuilt),
         COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
         COLD_TEST(keys_may_be_discarded_before_the_tier_knows_the_new_one),
