@@ -252,6 +252,7 @@ static meshsync_status blobs_work(struct msy_blobs *blobs)
     struct msy_courier *courier = blobs->courier;
     meshsync_status status = blobs_with_turn(blobs, blobs_load);
     blobs->has_sent = false;
+    blobs->fetch.at_ms = courier->order.retry ? 0 : blobs->fetch.at_ms;
     if (status == MESHSYNC_OK && (courier->order.hurry || courier->ledger.earlier_count > 0)) {
         status = blobs_with_turn(blobs, blobs_index);
     }

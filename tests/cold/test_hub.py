@@ -13,7 +13,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from cold_kit import BUDGET_BYTES, MARKER, MIB, Tier, do, s3_server, s3_servers, scrape
+from cold_kit import BUDGET_BYTES, MARKER, MIB, SECONDS, Tier, do, s3_server, s3_servers, scrape
 from s3_proxy import Response, error
 from support import MESHNODE, ROOT, command, main
 
@@ -121,6 +121,11 @@ def through_a_relay(tier):
     do(edge, "sync")
     tier.start()
     tier.eventually(lambda: tier.cold()["count"] == 2, "the hub uploads both files")
+    hub.stop()
+    tier.put(edge, "later", 2 * BUDGET_BYTES)
+    do(edge, "sync")
+    synced = do(hub, "sync", "--timeout", SECONDS)
+    tier.checks.equal((synced["more"], tier.cold()["count"]), (False, 3), "one sync suffices")
     relay.stop()
     tier.evict()
     tier.reads(hub, "from a relay")
@@ -225,6 +230,9 @@ def lost_disk(tier):
     checks.equal(tier.proxy.requests, [], "a restored node does not attach the tier by itself")
 
     checks.that(tier.url in hub.run("restore", place.path("backup")).err, "restore has the URL")
+    tier.finds(hub, "cold-detached", says="--cold-tier")
+    for words in (("erase", "s", "c", "older"), ("space", "leave", "s", "--erase")):
+        tier.fails(hub.run(*words), "would miss the cold tier", "an erasure needs the URL")
     checks.that(tier.url in hub.run("init", "--cold-tier", "s3://lake/typo").err, "so does init")
     do(hub, "init", "--cold-tier", tier.url)
     tier.reads(hub, "that the backup refers to", ["older"])

@@ -15,6 +15,7 @@
 #include "files/folder.h"
 #include "files/progress.h"
 #include "home_paths.h"
+#include "tier/setup.h"
 #include "values/values.h"
 
 enum {
@@ -222,6 +223,31 @@ static bool sync_folders(struct progress *progress, bool warns)
     return synced;
 }
 
+/* A node that runs only for this command finishes its uploads to the cold tier, and then fetches
+ * the files for which it had no room. */
+static meshsync_status sync_exchange(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms,
+                                     meshsync_sync_report *report, meshsync_error *error)
+{
+    const uint64_t begin_ms = monotonic_ms();
+    const uint64_t until_ms =
+        timeout_ms < UINT64_MAX - begin_ms ? begin_ms + timeout_ms : UINT64_MAX;
+    uint64_t uploaded = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (bool repeats = true; repeats && status == MESHSYNC_OK;) {
+        const meshsync_sync_report before = *report;
+        const uint64_t uploaded_before = uploaded;
+        status = meshsync_node_sync(ctx->node, budget, timeout_ms, report, error);
+        report->in_bytes += before.in_bytes;
+        report->out_bytes += before.out_bytes;
+        const bool is_flushed =
+            status != MESHSYNC_OK || ctx->running || cold_tier_flush(ctx, until_ms, &uploaded);
+        report->more = report->more != 0 || !is_flushed;
+        repeats =
+            is_flushed && uploaded > uploaded_before && budget == 0 && monotonic_ms() < until_ms;
+    }
+    return status;
+}
+
 /* Runs a round. Folders commit their changes before it, and install what arrived after it. */
 static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms)
 {
@@ -235,8 +261,7 @@ static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout
     (void)sync_folders(&progress, false);
     struct sync_watch watch;
     sync_watch_start(&watch, &progress);
-    const meshsync_status status =
-        meshsync_node_sync(ctx->node, budget, timeout_ms, &report, &error);
+    const meshsync_status status = sync_exchange(ctx, budget, timeout_ms, &report, &error);
     sync_watch_stop(&watch);
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);

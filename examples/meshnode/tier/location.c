@@ -98,6 +98,13 @@ meshsync_status cold_location_recall(meshsync_node *node, char url[COLD_URL_BYTE
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
+bool cold_location_is_lost(meshsync_node *node, const char *dir)
+{
+    char url[COLD_URL_BYTES];
+    return !cold_location_exists(dir) && cold_location_recall(node, url, NULL) == MESHSYNC_OK &&
+           url[0] != '\0';
+}
+
 static meshsync_status location_record(meshsync_node *node, const char *url, meshsync_error *error)
 {
     const meshsync_value value = meshsync_value_bytes(url, strlen(url));

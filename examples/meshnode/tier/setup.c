@@ -168,6 +168,39 @@ bool cold_tier_is_unready(const struct cli_context *ctx, meshsync_error *cause)
     return false;
 }
 
+int cold_tier_check_erasure(struct cli_context *ctx)
+{
+    return cold_location_is_lost(ctx->node, ctx->dir)
+               ? cli_fail(ctx, MESHSYNC_E_STATE,
+                          "the erasure would miss the cold tier that this node had; set its URL "
+                          "with 'meshnode init --cold-tier URL', or give it up with "
+                          "'--cold-tier " TIER_OFF "'")
+               : CLI_EXIT_DONE;
+}
+
+bool cold_tier_flush(struct cli_context *ctx, uint64_t until_ms, uint64_t *uploaded_bytes)
+{
+    meshsync_space *space = NULL;
+    *uploaded_bytes = 0;
+    for (uint32_t i = 0;
+         ctx->bucket != NULL && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        const uint64_t now_ms = monotonic_ms();
+        const meshsync_content_options options = {
+            .size = sizeof options, .timeout_ms = until_ms > now_ms ? until_ms - now_ms : 1};
+        meshsync_cold_status cold = {.size = sizeof cold};
+        meshsync_error error = {.status = MESHSYNC_OK};
+        const meshsync_status flushed = meshsync_cold_flush(space, &options, &error);
+        const meshsync_status status = meshsync_cold_get_status(space, &cold, NULL);
+        if (flushed != MESHSYNC_OK && (status != MESHSYNC_OK || cold.state != MESHSYNC_COLD_NONE)) {
+            cli_warn(ctx, "the files of '%s' are not yet in the cold tier: %s",
+                     meshsync_space_name(space), error.message);
+            return false;
+        }
+        *uploaded_bytes += cold.uploaded_bytes;
+    }
+    return true;
+}
+
 void cold_tier_after_backup(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
