@@ -341,12 +341,24 @@ def abandoned(sql):
         client.close()
 
 
+def literals(sql):
+    """SQLite alone reads 32.345167 and a few of the others as a neighbour."""
+    numbers = [32.345167, *(round(n * 0.002311 + 0.000001, 6) for n in range(1, 20_000))]
+    sql.table("places", "--key id:i8 --columns lat:f8",
+              [{"id": at, "lat": number} for at, number in enumerate(numbers)])
+    for first in range(0, len(numbers), 4000):
+        listed = ",".join(map(repr, numbers[first:first + 4000]))
+        sql.gives(f"SELECT count(*) FROM places WHERE lat IN ({listed})", [4000])
+    sql.gives("SELECT /* ' */ -32.345167, '32.345167' AS \"it's\", 0x1e+1, .32345167E+2 -- '",
+              [Decimal("-32.345167"), "32.345167", 31, Decimal("32.345167")])
+
+
 def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
         sql = Sql(checks, place)
-        for step in (collections, types, mistaken_types, sums, formats, read_only, limits, tokens,
-                     hidden_rows, large):
+        for step in (collections, types, literals, mistaken_types, sums, formats, read_only, limits,
+                     tokens, hidden_rows, large):
             step(sql)
         abandoned(sql)
 

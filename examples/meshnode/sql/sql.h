@@ -224,6 +224,10 @@ int sql_add_sums(struct sql_query *query);
 void sql_review_note(struct sql_column *column, const struct sql_value *value);
 void sql_review(struct sql_query *query);
 
+/* ---- literals.c ---- */
+/* Replaces query->text with a copy in `out`, in which SQLite reads every number correctly. */
+bool sql_widen_literals(struct sql_query *query, struct sql_buffer *out);
+
 /* ---- statement.c ---- */
 /* Returns the value for a parameter, counted from 1, or NULL. */
 const json_t *sql_parameter(const struct sql_query *query, sqlite3_stmt *statement, int number);

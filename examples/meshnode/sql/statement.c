@@ -311,6 +311,8 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
 
 bool sql_run(struct sql_query *query)
 {
+    const char *given = query->text;
+    struct sql_buffer widened = {.data = NULL};
     bool done = false;
     query->row_in = sql_may_have_row_in(query->text);
     query->again = true;
@@ -320,12 +322,14 @@ bool sql_run(struct sql_query *query)
         query->again = false;
         query->result.len = 0;
         query->rows = 0;
-        done = statement_open(query) && statement_prepare(query, &statement) &&
-               statement_bind(query, statement) && statement_collect(query, statement) &&
-               sql_alive(query);
+        done = statement_open(query) && (i > 0 || sql_widen_literals(query, &widened)) &&
+               statement_prepare(query, &statement) && statement_bind(query, statement) &&
+               statement_collect(query, statement) && sql_alive(query);
         (void)sqlite3_finalize(statement);
         statement_close(query);
     }
     owned_bytes_fini(&query->row.field_text);
+    query->text = given;
+    sqlite3_free(widened.data);
     return done || sql_fail(query, MESHSYNC_E_STATE, "cannot determine the columns; use 'export'");
 }
