@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "first_process.h"
 #include "fs/fs.h"
 #include "home_paths.h"
 #include "init_rollback.h"
@@ -240,6 +241,7 @@ static void main_on_bus_error(int number, siginfo_t *info, void *context)
 int main(int argc, char **argv)
 {
     struct io_process process = {.in_fd = -1};
+    first_process_supervise();
     main_hold_descriptors(&process);
     main_raise_descriptor_limit();
     msy_fs_assume_no_locks();

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that an ordinary user's node still starts after root has run it, even if root's process was
 killed, or else reports who owns the files. Also tests that no new node is created in place of one
-whose disk is not mounted."""
+whose disk is not mounted, and that meshnode can be process 1."""
 
 import os
 import shutil
@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from support import MESHNODE, Place, main
+from support import MESHNODE, Place, main, until
 
 USER = 65534
 
@@ -97,10 +97,42 @@ def missing_disk(checks, place):
     checks.that("nothing is mounted at" in done.stderr, "why", done.stderr)
 
 
+def as_first_process(checks, place):
+    """As the entry point of a container."""
+    node = place.node("first")
+    node.run("space", "create", "s")
+    node.run("collection", "s", "c", "--type", "register")
+    words = ["unshare", "--pid", "--fork", "--kill-child", MESHNODE, "-d", node.folder]
+    if subprocess.run([*words[:4], "true"], check=False).returncode != 0:
+        print("no process namespaces here: process 1 was not tried")
+        return
+
+    def children(pid):
+        return Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+
+    for command, code in ((["put", "s", "c", "k", "--file", "-"], 128 + signal.SIGTERM),
+                          (["run", "--listen", "127.0.0.1:0"], 0)):
+        with subprocess.Popen(words + command, stdin=subprocess.PIPE,
+                              stdout=subprocess.PIPE) as outer:
+            try:
+                assert until(lambda: any(map(children, children(outer.pid))), 30)
+                first, = children(outer.pid)
+                if code == 0:
+                    next(line for line in outer.stdout if line.startswith(b"ready"))
+                    subprocess.run(["nsenter", "--target", first, "--pid", "sh", "-c", "true &"],
+                                   check=True)
+                    checks.that(until(lambda pid=first: len(children(pid)) == 1, 30), "no zombie")
+                os.kill(int(first), signal.SIGTERM)
+                checks.equal(outer.wait(30), code, f"SIGTERM ends {command[0]}")
+            finally:
+                outer.kill()
+
+
 def test(checks):
     with Place("root") as place:
         once_as_root(checks, place)
         missing_disk(checks, place)
+        as_first_process(checks, place)
 
 
 def allowed():
