@@ -282,6 +282,7 @@ TESTS := \
     tests/unit/wire/test_vectors.c
 TEST_SUPPORT := \
     tests/fault/api_cases.c \
+    tests/fault/api_cases_archive.c \
     tests/fault/api_cases_content.c \
     tests/fault/api_cases_folder.c \
     tests/fault/api_cases_history.c \

@@ -3,7 +3,6 @@
 #include "courier/blob_fetch.h"
 
 #include "base/dynamic_array.h"
-#include "content_store/cold_index.h"
 #include "courier/blob_find.h"
 #include "files/base_chunks.h"
 #include "files/collect_erasure.h"
@@ -346,7 +345,7 @@ static void fetch_retire(struct msy_blobs *blobs, bool is_lost)
             blobs->has_skipped = true;
         } else if (job.is_window && !is_lost) {
             /* If this fails, the next pass chooses the same window and offers it again. */
-            (void)msy_cstore_window_offer(blobs->own->store, &job.want.root);
+            (void)msy_fetch_queue_offer_window(blobs->own, &job.want.root);
             blobs->has_skipped = true;
             blobs->fetch = (struct msy_backoff){.at_ms = 0};
         }

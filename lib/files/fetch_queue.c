@@ -211,9 +211,7 @@ void msy_fetch_queue_finished(struct msy_files_space *own, const struct msy_cont
     struct msy_fetch_queue *queue = own->queue;
     const bool is_probe = msy_root_compare(root, &queue->probe) == 0;
     struct msy_cstore_info info;
-    if (status == MESHSYNC_E_END && own->cold != NULL) {
-        status = msy_cstore_window_offer(own->store, root);
-    }
+    status = status == MESHSYNC_E_END ? msy_fetch_queue_offer_window(own, root) : status;
     if (status == MESHSYNC_OK) {
         queue->retry_ms = QUEUE_RETRY_FIRST_MS;
         queue->overflows = 0;
@@ -282,6 +280,12 @@ meshsync_status msy_fetch_queue_window(const struct msy_files_space *own,
                                        : msy_cstore_gap(own->store, &info->root, 0, false, window);
     window->end = msy_files_min(window->end, window->first + bytes);
     return status;
+}
+
+meshsync_status msy_fetch_queue_offer_window(const struct msy_files_space *own,
+                                             const struct msy_content_root *root)
+{
+    return own->cold != NULL ? msy_cstore_window_offer(own->store, root) : MESHSYNC_E_END;
 }
 
 static bool queue_admits(struct msy_files_space *own, const struct msy_transfer_fetch *fetch)

@@ -34,5 +34,8 @@ bool msy_fetch_queue_awaits_tier(const struct msy_files_space *own);
 meshsync_status msy_fetch_queue_window(const struct msy_files_space *own,
                                        const struct msy_cstore_info *info,
                                        struct msy_cstore_range *window);
+/* Lists a fetched window for its upload. */
+meshsync_status msy_fetch_queue_offer_window(const struct msy_files_space *own,
+                                             const struct msy_content_root *root);
 
 #endif

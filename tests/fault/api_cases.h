@@ -17,6 +17,10 @@ void case_pause(struct api_world *world, bool paused);
 void case_forget(struct api_world *world, const char *path);
 meshsync_status case_open_at(struct api_world *world, const char *path);
 
+/* api_cases_archive.c */
+meshsync_status case_bundle(struct api_world *world);
+meshsync_status case_archives(struct api_world *world);
+
 /* api_cases_folder.c */
 meshsync_status case_folder(struct api_world *world);
 
