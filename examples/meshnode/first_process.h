@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Process 1 of a container ignores the signals that it does not handle, and inherits all orphans. */
+/* Process 1 of a container ignores the signals that it does not handle, and inherits orphans. */
 #ifndef MESHNODE_FIRST_PROCESS_H
 #define MESHNODE_FIRST_PROCESS_H
 
