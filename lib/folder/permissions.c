@@ -24,6 +24,7 @@ enum {
     PERMS_ACL_ENTRY_BYTES = 8,
     PERMS_TAG_OWNER = 1,
     PERMS_TAG_GROUP = 4,
+    PERMS_TAG_NAMED_GROUP = 8,
     PERMS_TAG_MASK = 16,
     PERMS_TAG_OTHER = 32
 };
@@ -303,6 +304,20 @@ static int perms_write_acl(int fd, const char *name, meshsync_bytes acl)
     return is_done ? 0 : errno;
 }
 
+/* True if another group would give nobody more rights, and take none from the old group. With an
+ * ACL, the mode has the mask in place of the group's rights. */
+static bool perms_fit_any_group(const struct perms *of)
+{
+    const uint32_t mask = of->mode >> 3 & 7, others = of->mode & 7;
+    bool fits = of->acl.len > 0 || mask == others;
+    for (size_t at = PERMS_ACL_HEAD_BYTES; at + 2 < of->acl.len; at += PERMS_ACL_ENTRY_BYTES) {
+        const uint32_t tag = of->acl.data[at], rights = of->acl.data[at + 2] & mask;
+        fits = fits && (tag != PERMS_TAG_GROUP || rights == others) &&
+               (tag != PERMS_TAG_NAMED_GROUP || (others & ~rights) == 0);
+    }
+    return fits;
+}
+
 /* If this user may not give the group, fails with EPERM if `needs_group`, and otherwise leaves the
  * actual group no more rights than everybody has. */
 static int perms_apply(struct msy_folder *folder, const char *path, struct perms wanted,
@@ -313,8 +328,9 @@ static int perms_apply(struct msy_folder *folder, const char *path, struct perms
     const int flags = S_ISDIR(wanted.mode) ? O_RDONLY | O_DIRECTORY : O_RDONLY;
     int result = msy_disk_open(&folder->disk, path, flags, &fd);
     result = result == 0 && fstat(fd, &file) != 0 ? errno : result;
-    if (result == 0 && file.st_gid != wanted.gid && fchown(fd, (uid_t)-1, wanted.gid) != 0) {
-        result = needs_group && perms_group_matters(&wanted) ? EPERM : 0;
+    if (result == 0 && file.st_gid != wanted.gid && fchown(fd, (uid_t)-1, wanted.gid) != 0 &&
+        !perms_fit_any_group(&wanted)) {
+        result = needs_group ? EPERM : 0;
         wanted.mode &= ~077u | (wanted.mode >> 3 & wanted.mode & 7) * 011;
     }
     result = result == 0 ? perms_write_acl(fd, PERMS_ACL, wanted.acl) : result;

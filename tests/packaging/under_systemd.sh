@@ -44,8 +44,8 @@ check 'it opens no port' '! grep " 0A " /proc/net/tcp /proc/net/tcp6'
     peer space invite lab >lab.ticket
     peer run --listen 127.0.0.1:7002 &
 } >/dev/null
-# 'encrypt' needs a converted node, and is tested at the end.
-sed -i -e '/^#encrypt/!s/^#\([a-z[]\)/\1/' -e 's/other-host:7001/localhost:7002/' $conf
+# 'encrypt' needs a converted node, and is tested at the end. 'cold_tier' needs a bucket.
+sed -i -e '/^#encrypt\|^#cold_tier/!s/^#\([a-z[]\)/\1/' -e 's/other-host:7001/localhost:7002/' $conf
 check 'all examples of the configuration work' 'sh -e configure.sh'
 check 'the node syncs with a peer that it finds by name' 'eventually "get 9701 /readyz"'
 check 'metrics' 'get 9701 /metrics'
