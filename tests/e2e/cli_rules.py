@@ -23,6 +23,9 @@ def rules(case, space):
         for words, data in ((("put", *at, "8", "--json-value", BAD), None), (("txn", space), line),
                             (("import", *at, "-", "--key", "id"), '{"id":"8","n":-4}')):
             case.fails(5, "MESHSYNC_E_REFUSED", *words, data=data, says="n -4 < minimum 0")
+        if name == "ruled":
+            case.fails(5, "MESHSYNC_E_REFUSED", "put", *at, "8", "--json-value", '{"n":-1e100}',
+                       says="n -1e+100 ")
         case.fails(1, "MESHSYNC_E_NOT_FOUND", "get", *at, "7", says="hidden by the rules")
         for command in ("scan", "export"):
             case.checks.equal([line["key"] for line in case.node.json(command, *at).lines()], ["1"],

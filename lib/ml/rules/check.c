@@ -70,7 +70,11 @@ static const char *check_describe(const struct msy_datum *datum, char out[CHECK_
     case MSY_JSON_OBJECT: return "{...}";
     default: return isnan(datum->real) ? "NaN" : "null";
     }
-    out[meshsync_cell_text(&cell, out, &len, NULL) == MESHSYNC_OK ? len : 0] = '\0';
+    if (meshsync_cell_text(&cell, out, &len, NULL) == MESHSYNC_OK) {
+        out[len] = '\0';
+    } else { /* It has too many digits. */
+        (void)snprintf(out, CHECK_TEXT_BYTES, "%.15g", datum->real);
+    }
     return out;
 }
 
