@@ -2,6 +2,7 @@
 /* Entry point of meshnode, the program that runs a meshsync node and provides commands to manage it
  * and to read and write its data. */
 #include <fcntl.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -206,6 +207,17 @@ static void main_raise_descriptor_limit(void)
     }
 }
 
+/* glibc reserves 64 MiB of addresses for each thread's heap, which would use up 'ulimit -v'. */
+static void main_share_heaps(void)
+{
+#ifdef M_ARENA_MAX
+    struct rlimit addresses;
+    if (getrlimit(RLIMIT_AS, &addresses) == 0 && addresses.rlim_cur < (rlim_t)16 << 30) {
+        (void)mallopt(M_ARENA_MAX, 2);
+    }
+#endif
+}
+
 /* Opens /dev/null in place of each closed standard stream. Some daemon wrappers close these
  * streams. The next file or socket opened would then reuse the descriptor and receive the program's
  * output. */
@@ -244,6 +256,7 @@ int main(int argc, char **argv)
     first_process_supervise();
     main_hold_descriptors(&process);
     main_raise_descriptor_limit();
+    main_share_heaps();
     msy_fs_assume_no_locks();
     (void)signal(SIGXFSZ, SIG_IGN); /* Treat an exceeded file size limit as a write error, like a
                                        full disk. */
