@@ -55,7 +55,15 @@ static void a_second_hand_over_replaces_a_missing_object(void **state)
     for (int i = 0; i < 2; i++) {
         hub_freeze();
         assert_int_equal(unlink(objects_largest()), 0);
-        hand_over(i == 0 ? "first" : "second", 1, 100 * KIB, &a);
+        objects.fault = OBJECTS_HANG;
+        site_want(FOUNDER, MESHSYNC_WANT_ALL, 0); /* The change must precede the hand-over. */
+        site_put_random(FOUNDER, i == 0 ? "first" : "second", 1, 100 * KIB, &a);
+        site_settle(FOUNDER, HUB);
+        EVENTUALLY(hub_status()->pending_count == 1);
+        site_want(FOUNDER, MESHSYNC_WANT_ASK, 1);
+        (void)usleep(500000);
+        objects.fault = OBJECTS_WORK;
+        EVENTUALLY(!site_has(FOUNDER, &a));
         hub_freeze();
         site_check(HUB, &a, 1, 100 * KIB);
     }
