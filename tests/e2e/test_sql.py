@@ -343,7 +343,8 @@ def abandoned(sql):
 
 def literals(sql):
     """SQLite alone reads 32.345167 and a few of the others as a neighbour."""
-    numbers = [32.345167, *(round(n * 0.002311 + 0.000001, 6) for n in range(1, 20_000))]
+    numbers = [32.345167, *(round(n * 0.002311 + 0.000001, 6) for n in range(1, 19_800)),
+               *(n / 7e300 for n in range(1, 201))]
     sql.table("places", "--key id:i8 --columns lat:f8",
               [{"id": at, "lat": number} for at, number in enumerate(numbers)])
     for first in range(0, len(numbers), 4000):

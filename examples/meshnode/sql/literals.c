@@ -2,6 +2,7 @@
 /* Makes the numbers in a query equal to those that an import stores. On x86-64, SQLite rounds
  * twice, and reads about one decimal in 5,000 as its neighbour. Further digits prevent that. */
 #include <ctype.h>
+#include <float.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -50,22 +51,31 @@ static bool literals_is_misread(struct sql_query *query, const char *text, size_
                                 double number)
 {
     sqlite3_stmt *parse = query->to_number;
-    const bool differs = sqlite3_bind_text(parse, 1, text, (int)len, SQLITE_STATIC) == SQLITE_OK &&
+    const bool differs = number <= DBL_MAX &&
+                         sqlite3_bind_text(parse, 1, text, (int)len, SQLITE_STATIC) == SQLITE_OK &&
                          sqlite3_step(parse) == SQLITE_ROW &&
                          sqlite3_column_double(parse, 0) != number;
     return (sqlite3_reset(parse) == SQLITE_OK || sql_no_memory(query)) && differs;
+}
+
+/* SQLite misreads the tiniest numbers with any digits, so they become an exact product. */
+static bool literals_append(struct sql_buffer *out, double number)
+{
+    char text[64];
+    const int len = number < 1e-280
+                        ? snprintf(text, sizeof text, "(%.18e*%.18e)", number * 0x1p256, 0x1p-256)
+                        : snprintf(text, sizeof text, "%.18e", number);
+    return sql_append(out, text, (size_t)len);
 }
 
 bool sql_widen_literals(struct sql_query *query, struct sql_buffer *out)
 {
     bool good = sql_append(out, "", 0);
     for (const char *at = query->text; good && *at != '\0';) {
-        char digits[32];
         double number = 0;
         size_t len = literals_number(at, &number);
         if (len > 0 && literals_is_misread(query, at, len, number)) {
-            good =
-                sql_append(out, digits, (size_t)snprintf(digits, sizeof digits, "%.18e", number));
+            good = literals_append(out, number);
         } else {
             len = len > 0 ? len : literals_skip(at);
             good = sql_append(out, at, len);
