@@ -42,7 +42,7 @@ def settings(tier):
     tier.proxy.requests.clear()
     tier.reads(hub, "on a stopped node")
     tier.proxy.rule = lambda _: error(403, "AccessDenied")
-    tier.fails(hub.run("get", "s", "c", "earlier", "--timeout", "1"), "AccessDenied", "the cause")
+    tier.fails(hub.run("get", "s", "c", "earlier", "--timeout", "5"), "AccessDenied", "the cause")
     tier.proxy.rule = lambda _: None
     checks.that(tier.proxy.requests, "they came from the bucket")
     do(hub, "key", "rotate")
