@@ -357,7 +357,7 @@ static int files_argument(struct cli_context *ctx, struct files *files)
         return cli_usage(ctx, "the file name is empty; give a path, or '-' for a standard stream");
     }
     if (handler == cmd_backup && cli_given(&ctx->args, CLI_OPT_PLAINTEXT) && !bucket_is_url(name)) {
-        return cli_usage(ctx, "--plaintext applies only to a backup to an s3:// URL; omit it");
+        cli_warn(ctx, "--plaintext has no effect without an s3:// URL");
     }
     int code = bucket_is_url(name) ? files_object(ctx, files, &name)
                : reads             ? files_read(ctx, files, &name)

@@ -68,7 +68,8 @@ def round_trips(case):
     source = Source(case)
     source.refuses(source.run("backup", source.url("x")), "--plaintext")
     source.refuses(source.run("backup", source.url(""), "--plaintext"), "names no object")
-    source.refuses(source.run("backup", "-", "--plaintext"), "only to a backup to an s3:// URL")
+    case.equal("has no effect" in source.run("backup", "/dev/null", "--plaintext").err, True,
+               "a warning without a bucket")
     source.refuses(source.run("bundle", "create", "s", source.url("x")), "only 'backup'")
     source.refuses(source.run("backup", f"s3://id:{s3_kit.s3_servers.SECRET_KEY}@bucket/x",
                               "--plaintext"), "credentials")
