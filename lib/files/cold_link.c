@@ -138,11 +138,14 @@ static meshsync_status cold_check_done(struct msy_files_space *own, uint64_t fla
         cold->is_scanned && totals.cold.found_objects == own->found_objects &&
         msy_follower_is_idle(own) &&
         (msy_eraser_is_idle(own) || own->outcomes[MSY_FILES_ERASURE].status != MESHSYNC_OK);
+    /* An erasure that ended before the tier was attached has asked for no purge. */
+    const bool has_found_none =
+        totals.cold.found_objects == 0 && (cold->is_scanned || (flags & MSY_FILES_ERASING) == 0);
     state->left_count = totals.cold.unsent_count;
     state->left_bytes = totals.cold.unsent_bytes;
     state->is_done = (flags & MSY_FILES_UPLOADS) != 0
                          ? is_settled && is_purged && totals.cold.unsent_count == 0
-                         : is_purged && (is_settled || totals.cold.found_objects == 0);
+                         : is_purged && (is_settled || has_found_none);
     state->activity = msy_cold_space_activity(cold);
     state->stall =
         cold->error.status != MESHSYNC_OK ? MESHSYNC_STALL_COLD_TIER : MESHSYNC_STALL_NONE;

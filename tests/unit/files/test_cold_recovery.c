@@ -174,7 +174,16 @@ static void an_old_erasure_spares_the_file_of_a_later_member(void **state)
     hub_freeze();
     site_close(LATE);
     lose_disk();
+    sites[HUB].tier = NULL; /* The old erasure ends before the tier is attached. */
     hub_open();
+    site_put_random(HUB, "other", 3, SMALL, &c);
+    API_OK(site_erase(HUB, NULL, &error));
+    sites[HUB].tier = &objects_tier;
+    objects.fault = OBJECTS_DOWN;
+    hub_open();
+    SAYS(MESHSYNC_E_UNREACHABLE, "not yet in its cold tier", site_erase(HUB, NULL, &error));
+    objects.fault = OBJECTS_WORK;
+    EVENTUALLY(hub_status()->state == MESHSYNC_COLD_READY);
     SAYS(MESHSYNC_E_STATE, "sync it with all members", site_erase(HUB, NULL, &error));
     site_check(HUB, &b, 2, 200 * KIB);
 }
