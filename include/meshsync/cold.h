@@ -61,7 +61,8 @@ typedef struct meshsync_cold_tier {
 
 /**
  * Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before
- * starting the node. Without it, files that are only in the tier cannot be read or erased.
+ * starting the node. The store and its backups record that the node has a tier. While the tier is
+ * not attached, files that are only there cannot be read, and erasures fail.
  *
  * The node finds its earlier objects by itself, also after a restore. Releases before 0.4 refuse
  * the stored files of a space that has used a cold tier.
@@ -76,10 +77,25 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cold_attach(meshsync_no
                                                                      const meshsync_cold_tier *tier,
                                                                      meshsync_error *error);
 
+/**
+ * Give up a node's cold tier, so that erasures no longer need it. The tier must not be attached.
+ *
+ * A restored node that has not scanned the tier does not know its objects. They then stay in the
+ * storage, where no erasure reaches them.
+ *
+ * @retval MESHSYNC_OK           Also if the node has no cold tier.
+ * @retval MESHSYNC_E_STATE      The tier is attached, or is known to have objects.
+ * @retval MESHSYNC_E_READ_ONLY  This process does not own the node.
+ * @threads Any. Blocks on the disk.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_cold_abandon(meshsync_node *node,
+                                                                      meshsync_error *error);
+
 /** The state of a space's cold tier. */
 typedef enum meshsync_cold_state {
-    MESHSYNC_COLD_NONE = 0,     /**< The space has never used a cold tier on this node. */
-    MESHSYNC_COLD_DETACHED = 1, /**< It has, but no owner of the node has the tier attached. */
+    MESHSYNC_COLD_NONE = 0,     /**< The space uses no cold tier on this node. */
+    MESHSYNC_COLD_DETACHED = 1, /**< The node has a tier, but its owner has not attached it. */
     MESHSYNC_COLD_STARTING = 2, /**< The node is comparing the objects with its index. */
     MESHSYNC_COLD_READY = 3,    /**< The latest operations have succeeded. */
     MESHSYNC_COLD_FAILING = 4   /**< An operation has failed, and is being retried. */

@@ -98,7 +98,7 @@ static meshsync_status erase_merges(meshsync_space *space, meshsync_erasure eras
     }
     erasure.collection = MSY_BRANCHES;
     if (status == MESHSYNC_OK) {
-        status = msy_erasure_run(space, &erasure, msy_buf_bytes(&keys), &report, error);
+        status = msy_erasure_begin(space, &erasure, msy_buf_bytes(&keys), &report.version, error);
     }
     msy_buf_fini(&keys);
     return status;

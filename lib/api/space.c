@@ -42,11 +42,8 @@ meshsync_status meshsync_space_create(meshsync_node *node, const char *name, mes
 static meshsync_status space_ensure_local(meshsync_node *node, const char *name,
                                           meshsync_space **space, meshsync_error *error)
 {
-    meshsync_status status = msy_spaces_local_at(node, 0, space, error);
-    for (uint32_t i = 1; status == MESHSYNC_OK && strcmp((*space)->name, name) != 0; i++) {
-        status = msy_spaces_local_at(node, i, space, error);
-    }
-    if (status != MESHSYNC_E_END) {
+    meshsync_status status = msy_spaces_local_by_name(node, name, space, error);
+    if (status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
     status = msy_check_enter(node, error);

@@ -10,6 +10,7 @@
 
 #include "base/callback_wrappers.h"
 #include "base/interrupt.h"
+#include "files/cold_space.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
@@ -200,7 +201,11 @@ meshsync_status msy_content_cold_status(meshsync_space *space, meshsync_cold_sta
     meshsync_status result = msy_files_acquire(space, false, &own, error);
     result = result == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : result;
     msy_files_release(own);
-    if (result == MESHSYNC_OK && totals.cold.state != MSY_CSTORE_COLD_OFF) {
+    bool has_tier = totals.cold.state != MSY_CSTORE_COLD_OFF;
+    if ((result == MESHSYNC_OK || result == MESHSYNC_E_NOT_FOUND) && !has_tier) {
+        result = msy_cold_space_has_tier(space, &has_tier, error);
+    }
+    if (result == MESHSYNC_OK && has_tier) {
         result = msy_requests_call(space, &request, status, sizeof *status, error);
     }
     status->size = sizeof *status;

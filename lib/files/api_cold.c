@@ -13,6 +13,7 @@
 #include "files/worker.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
+#include "node/space_create_join_leave.h"
 
 static void attach_wake(void *user)
 {
@@ -86,37 +87,125 @@ static void attach_open_spaces(meshsync_node *node)
     }
 }
 
+/* After success, call msy_progress_leave(). */
+static meshsync_status cold_enter_owner(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_status status = msy_node_not_simulated(node, "a real node", error);
+    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
+    if (status == MESHSYNC_OK && node->read_only) {
+        return msy_fail(error, MESHSYNC_E_READ_ONLY,
+                        "only the node's owner sets up a cold tier, and its clients then use it");
+    }
+    return status == MESHSYNC_OK && msy_progress_enter(&node->progress) != MESHSYNC_OK
+               ? msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing")
+               : status;
+}
+
 meshsync_status meshsync_cold_attach(meshsync_node *node, const meshsync_cold_tier *tier,
                                      meshsync_error *error)
 {
     meshsync_cold_tier full = {.size = sizeof full};
-    meshsync_status status = msy_check_node(node, &node, error);
+    meshsync_space *record = NULL;
+    meshsync_node *handle = node;
+    meshsync_status status = msy_check_node(handle, &node, error);
     status = status == MESHSYNC_OK ? msy_check_given(tier, "tier", error) : status;
     status = status == MESHSYNC_OK ? msy_check_read_sized(tier, &full, sizeof full, "tier", error)
                                    : status;
-    status = status == MESHSYNC_OK ? msy_node_not_simulated(node, "a real node", error) : status;
-    status = status == MESHSYNC_OK ? msy_node_may_block(node, false, error) : status;
+    if (status == MESHSYNC_OK &&
+        (full.put == NULL || full.get == NULL || full.remove == NULL || full.list == NULL)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "the tier needs put, get, remove and list");
+    }
+    status = status == MESHSYNC_OK ? cold_enter_owner(node, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (full.put == NULL || full.get == NULL || full.remove == NULL || full.list == NULL) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the tier needs put, get, remove and list");
+    status = meshsync_local_ensure(handle, MSY_COLD_RECORD, &record, error);
+    if (status == MESHSYNC_OK) {
+        msy_files_take_turn(node->files);
+        status = attach_tier(node->files, &full, error);
+        msy_files_end_turn(node->files);
     }
-    if (node->read_only) {
-        return msy_fail(error, MESHSYNC_E_READ_ONLY,
-                        "only the node's owner attaches a cold tier, and its clients then use it");
-    }
-    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
-        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
-    }
-    msy_files_take_turn(node->files);
-    status = attach_tier(node->files, &full, error);
-    msy_files_end_turn(node->files);
     if (status == MESHSYNC_OK) {
         attach_open_spaces(node);
     }
     msy_progress_leave(&node->progress);
     return status;
+}
+
+static meshsync_status abandon_check(meshsync_space *space, meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    meshsync_cold_status cold;
+    const meshsync_status status = msy_content_cold_status(space, &cold, error);
+    return status == MESHSYNC_OK &&
+                   (cold.object_count > 0 ||
+                    (cold.erasure_pending != 0 && msy_cold_space_is_named(space, path)))
+               ? msy_fail(error, MESHSYNC_E_STATE,
+                          "the cold tier still has objects of space \"%s\": empty it first, as "
+                          "docs/guides/cold-tier.md describes",
+                          space->name)
+               : status;
+}
+
+static meshsync_status abandon_names(meshsync_space *space, meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    return msy_cold_space_is_named(space, path) &&
+                   (unlink(path) != 0 || msy_fs_sync_parent(path) != 0)
+               ? msy_files_fail_errno(error, "delete", path)
+               : MESHSYNC_OK;
+}
+
+static meshsync_status abandon_each(meshsync_node *node,
+                                    meshsync_status (*visit)(meshsync_space *, meshsync_error *),
+                                    meshsync_error *error)
+{
+    meshsync_space *space = NULL;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        status = msy_spaces_at(node, i, &space, error);
+        status = status == MESHSYNC_OK ? visit(space, error) : status;
+    }
+    return msy_files_ended(status);
+}
+
+static meshsync_status abandon_tier(meshsync_node *node, uint32_t erased_spaces,
+                                    meshsync_error *error)
+{
+    meshsync_space *record = NULL;
+    if (node->files->cold != NULL) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "the cold tier is attached: open the node without it first");
+    }
+    if (erased_spaces > 0) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "the cold tier still has objects of an erased space: run the node until "
+                        "it has deleted them");
+    }
+    meshsync_status status = abandon_each(node, abandon_check, error);
+    status = status == MESHSYNC_OK ? abandon_each(node, abandon_names, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_spaces_local_by_name(node, MSY_COLD_RECORD, &record, error);
+    return status == MESHSYNC_OK            ? msy_admin_leave(record, true, error)
+           : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                            : status;
+}
+
+meshsync_status meshsync_cold_abandon(meshsync_node *node, meshsync_error *error)
+{
+    meshsync_error inner;
+    uint32_t erased_spaces = 0;
+    meshsync_status status = meshsync_cold_count_erased_spaces(node, &erased_spaces, error);
+    status = status == MESHSYNC_OK ? msy_check_node(node, &node, error) : status;
+    status = status == MESHSYNC_OK ? cold_enter_owner(node, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = abandon_tier(node, erased_spaces, msy_check_inner(&inner));
+    msy_progress_leave(&node->progress);
+    return msy_check_forward(status, &inner, "giving up the cold tier", error);
 }
 
 meshsync_status meshsync_cold_get_status(meshsync_space *space, meshsync_cold_status *status,
@@ -221,7 +310,11 @@ meshsync_status msy_cold_await_purge(meshsync_space *space, bool is_erasure, mes
     meshsync_cold_status cold;
     meshsync_error cause = {.status = MESHSYNC_OK};
     meshsync_status status = msy_content_cold_status(space, &cold, &cause);
-    result.is_done = cold.state == MESHSYNC_COLD_NONE;
+    bool has_tier = cold.state != MESHSYNC_COLD_NONE;
+    if (status == MESHSYNC_OK && is_erasure && !has_tier) { /* The space may await its scan. */
+        status = msy_cold_space_has_tier(space, &has_tier, &cause);
+    }
+    result.is_done = !has_tier;
     request.number = cold.failures;
     while (status == MESHSYNC_OK && !result.is_done &&
            (status = msy_interrupt_poll(&cause)) == MESHSYNC_OK) {
@@ -255,5 +348,5 @@ meshsync_status msy_cold_verify(struct msy_content_call *call, meshsync_content_
         request.number = state.resume;
         request.flags = 0;
     }
-    return status;
+    return msy_files_ended(status);
 }

@@ -15,10 +15,14 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "state/state.h"
 
 #define COLD_DETACHED                                                                              \
     "the cold tier is not attached: "                                                              \
     "run the node with it, as meshnode does, and use it as a client"
+#define COLD_UNKNOWN                                                                               \
+    "the cold tier that this node had is not attached: "                                           \
+    "call meshsync_cold_attach(), or give it up with meshsync_cold_abandon()"
 
 /* ---- Steps ---- */
 
@@ -87,18 +91,45 @@ meshsync_status msy_cold_link_step(struct msy_files_space *own, uint64_t *due_ms
 
 /* ---- Requests ---- */
 
-meshsync_status msy_cold_link_status(struct msy_files_space *own, meshsync_cold_status *status)
+/* Without an index, any erasure may have left bytes in the tier. */
+static meshsync_status cold_describe_unknown(meshsync_space *space, meshsync_cold_status *status,
+                                             meshsync_error *error)
 {
-    struct msy_cold_state state = {.is_scanned = false};
-    struct msy_cstore_totals totals;
-    const meshsync_status result = msy_cstore_totals(own->store, &totals);
-    if (result != MESHSYNC_OK || totals.cold.state == MSY_CSTORE_COLD_OFF) {
+    uint64_t newest = 0;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status result = msy_node_begin_read(space->node, &txn, error);
+    if (result != MESHSYNC_OK) {
         return result;
     }
-    if (own->cold != NULL) {
+    result = msy_erased_newest(txn, &space->node->alloc, msy_space_in(txn, space->number), &newest);
+    msy_node_end_read(txn);
+    status->state = MESHSYNC_COLD_DETACHED;
+    status->erasure_pending = newest != 0;
+    (void)msy_fail(&status->error, MESHSYNC_E_STATE, COLD_UNKNOWN);
+    return result;
+}
+
+meshsync_status msy_cold_link_status(meshsync_space *space, struct msy_files_space *own,
+                                     meshsync_cold_status *status, meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    struct msy_cold_state state = {.is_scanned = false};
+    struct msy_cstore_totals totals = {.bytes_max = 0};
+    bool has_tier = false;
+    meshsync_status result = msy_cold_space_has_tier(space, &has_tier, error);
+    result = result == MESHSYNC_OK && own != NULL ? msy_cstore_totals(own->store, &totals) : result;
+    if (result != MESHSYNC_OK) {
+        return result;
+    }
+    if (own != NULL && own->cold != NULL) {
         msy_cold_describe(own->cold, &state);
-    } else {
+    } else if (own != NULL &&
+               (totals.cold.object_count > 0 || msy_cold_space_is_named(space, path))) {
         (void)msy_fail(&state.error, MESHSYNC_E_STATE, COLD_DETACHED);
+    } else {
+        return has_tier && (own != NULL || space->node->files->cold == NULL)
+                   ? cold_describe_unknown(space, status, error)
+                   : MESHSYNC_OK;
     }
     *status = (meshsync_cold_status){
         .count = totals.cold.count,
@@ -152,6 +183,21 @@ static meshsync_status cold_check_done(struct msy_files_space *own, uint64_t fla
     return MESHSYNC_OK;
 }
 
+/* The index may lack objects, so an erasure always needs the tier. */
+static meshsync_status cold_wait_detached(struct msy_files_space *own, uint64_t flags,
+                                          struct msy_files_state *state, meshsync_error *error)
+{
+    meshsync_cold_status cold = {.state = MESHSYNC_COLD_NONE};
+    const meshsync_status status = msy_cold_link_status(own->space, own, &cold, error);
+    const bool has_tier = cold.state != MESHSYNC_COLD_NONE;
+    state->is_done = status == MESHSYNC_OK && (flags & MSY_FILES_UPLOADS) == 0 &&
+                     ((flags & MSY_FILES_ERASING) != 0 ? !has_tier : cold.object_count == 0);
+    return status != MESHSYNC_OK || state->is_done
+               ? status
+               : msy_fail(error, MESHSYNC_E_STATE, "%s",
+                          has_tier ? cold.error.message : COLD_DETACHED);
+}
+
 meshsync_status msy_cold_link_wait(struct msy_files_space *own,
                                    const struct msy_files_request *request, uint64_t deadline_ms,
                                    struct msy_files_state *state, meshsync_error *error)
@@ -159,13 +205,9 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     struct msy_cstore_totals totals;
     struct msy_cold_state cold;
     const bool uploads = (request->flags & MSY_FILES_UPLOADS) != 0;
-    meshsync_status status = msy_cstore_totals(own->store, &totals);
-    if (status != MESHSYNC_OK || own->cold == NULL) {
-        state->is_done =
-            status == MESHSYNC_OK && !uploads && totals.cold.purged >= totals.cold.purges;
-        return status != MESHSYNC_OK || state->is_done
-                   ? status
-                   : msy_fail(error, MESHSYNC_E_STATE, COLD_DETACHED);
+    meshsync_status status = MESHSYNC_OK;
+    if (own->cold == NULL) {
+        return cold_wait_detached(own, request->flags, state, error);
     }
     if ((request->flags & MSY_FILES_FIRST) != 0) {
         msy_cold_hurry(own->cold);
@@ -229,13 +271,40 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
 
 /* ---- Erased spaces ---- */
 
-void msy_cold_link_leaving(meshsync_space *space)
+/* True if a join has brought nothing yet, so that leaving only takes the join back. */
+static bool cold_is_unjoined(meshsync_space *space)
 {
+    struct msy_store_txn *txn = NULL;
+    uint64_t genesis = 0;
+    if (msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const meshsync_status status =
+        msy_access_genesis(txn, msy_space_in(txn, space->number), &genesis);
+    msy_node_end_read(txn);
+    return status == MESHSYNC_OK && genesis == 0;
+}
+
+meshsync_status msy_cold_link_leaving(meshsync_space *space, meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
     struct msy_files_space *own = NULL;
-    if (msy_files_acquire(space, false, &own, NULL) == MESHSYNC_OK && own->cold != NULL) {
+    const bool is_attached = space->node->files->cold != NULL;
+    bool has_tier = false;
+    const meshsync_status status = msy_cold_space_has_tier(space, &has_tier, error);
+    has_tier = has_tier && !cold_is_unjoined(space);
+    if (is_attached && msy_files_acquire(space, has_tier, &own, NULL) == MESHSYNC_OK &&
+        own->cold != NULL) {
         msy_cold_space_name_objects(own->cold);
     }
     msy_files_release(own);
+    if (status != MESHSYNC_OK || !has_tier || msy_cold_space_is_named(space, path)) {
+        return status;
+    }
+    return msy_fail(error, MESHSYNC_E_STATE, "the space was not erased, because %s",
+                    is_attached ? "the names of its objects in the cold tier cannot be saved: "
+                                  "check the disk that holds the node's files"
+                                : COLD_UNKNOWN);
 }
 
 meshsync_status msy_cold_link_discard(const meshsync_node *node, const char *directory,

@@ -3,11 +3,32 @@
 #include "files/cold_space.h"
 
 #include <meshsync/sync.h>
+#include <unistd.h>
 
 #include "files/fetch_queue.h"
 #include "node/key_rotation.h"
 
 enum { COLD_READ_BYTES_MAX = 4 << 20 }; /* More than any read of the store. */
+
+bool msy_cold_space_is_named(meshsync_space *space, char path[MSY_FILES_PATH_BYTES_MAX])
+{
+    msy_files_path(space, "/" MSY_COLD_NAMES_FILE, path);
+    return path[0] != '\0' && access(path, F_OK) == 0;
+}
+
+meshsync_status msy_cold_space_has_tier(meshsync_space *space, bool *has_tier,
+                                        meshsync_error *error)
+{
+    char path[MSY_FILES_PATH_BYTES_MAX];
+    meshsync_space *record = NULL;
+    /* A new space has no earlier objects, and its first upload follows the file of names. */
+    const meshsync_status status =
+        space->local || atomic_load(&space->is_new)
+            ? MESHSYNC_E_NOT_FOUND
+            : msy_spaces_local_by_name(space->node, MSY_COLD_RECORD, &record, error);
+    *has_tier = status == MESHSYNC_OK || msy_cold_space_is_named(space, path);
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
 
 static meshsync_status cold_version(void *user, meshsync_token *version)
 {

@@ -297,15 +297,16 @@ static meshsync_status files_add_usage(meshsync_space *space, struct msy_files_u
 
 /* ---- Erasing a space ---- */
 
-static void files_leaving(meshsync_space *space)
+static meshsync_status files_leaving(meshsync_space *space, meshsync_error *error)
 {
     char path[MSY_FILES_PATH_BYTES_MAX];
     msy_files_path(space, MSY_FILES_LEAVING, path);
-    if (path[0] == '\0' || space->node->read_only || !msy_files_space_exists(space)) {
-        return;
+    if (path[0] == '\0' || space->node->read_only) {
+        return MESHSYNC_OK;
     }
-    if (space->node->files->cold != NULL) {
-        msy_cold_link_leaving(space);
+    const meshsync_status status = msy_cold_link_leaving(space, error);
+    if (status != MESHSYNC_OK || !msy_files_space_exists(space)) {
+        return status;
     }
     /* Failure is ignored, because erasing a space is a way to free a full disk. */
     const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
@@ -314,6 +315,7 @@ static void files_leaving(meshsync_space *space)
         (void)close(fd);
         (void)msy_fs_sync_parent(path);
     }
+    return MESHSYNC_OK;
 }
 
 /* Contents are deleted by path, so those of a moved node would seem to be gone already. */

@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Has one handler for each request, and carries requests over the commit socket. A client's request
- * is foreign input. */
+/* Has one handler for each request. A client's request is foreign input. */
 #include "files/requests.h"
 
 #include <sys/stat.h>
@@ -29,8 +28,7 @@
 
 enum {
     REQUEST_VERIFY_BYTES = 64 << 20, /* About a tenth of a second of hashing. */
-    REQUEST_UPLOAD_MS = 30000,       /* The longest wait for room without progress. */
-    REQUEST_NUMBERS = 7
+    REQUEST_UPLOAD_MS = 30000        /* The longest wait for room without progress. */
 };
 
 struct call {
@@ -56,7 +54,7 @@ struct call {
     meshsync_error *error;
 };
 
-static meshsync_status requests_malformed(meshsync_error *error)
+meshsync_status msy_requests_malformed(meshsync_error *error)
 {
     return msy_fail(error, MESHSYNC_E_PROTOCOL, "the owner refused a malformed request");
 }
@@ -79,7 +77,7 @@ static meshsync_status call_add_once(struct call *call)
     struct msy_cstore_spool spool;
     if (request->op == MSY_FILES_ADD_FILE && request->data.len > 0) {
         if (request->data.len != sizeof spool) {
-            return requests_malformed(call->error);
+            return msy_requests_malformed(call->error);
         }
         memcpy(&spool, request->data.data, sizeof spool);
         source.spool = &spool;
@@ -106,7 +104,7 @@ static meshsync_status call_add(struct call *call)
         return msy_files_fail_errno(call->error, "read", "the file");
     }
     if (request->op == MSY_FILES_ADD_FILE && !S_ISREG(file.st_mode)) {
-        return requests_malformed(call->error);
+        return msy_requests_malformed(call->error);
     }
     meshsync_status status = call_add_once(call);
     while (status == MESHSYNC_E_STORE_FULL &&
@@ -157,7 +155,7 @@ static meshsync_status call_demand(struct call *call)
     if (range->end == 0 ? range->first != 0
                         : range->first >= range->end || range->end > call->root.size ||
                               request->data.len != MSY_ROOT_BYTES) {
-        return requests_malformed(call->error);
+        return msy_requests_malformed(call->error);
     }
     if ((request->flags & MSY_FILES_SUSPECT) != 0) {
         status =
@@ -318,7 +316,7 @@ static meshsync_status call_set_rules(struct call *call)
     struct msy_files_space *own = call->own;
     const meshsync_bytes rules = call->request->data;
     meshsync_status status = msy_rules_valid(rules) ? msy_buf_reserve(&own->row, rules.len)
-                                                    : requests_malformed(call->error);
+                                                    : msy_requests_malformed(call->error);
     status = status == MESHSYNC_OK ? msy_files_settings_changed(own) : status;
     status = status == MESHSYNC_OK ? msy_follower_rejudge(own) : status;
     status = status == MESHSYNC_OK
@@ -550,7 +548,7 @@ static meshsync_status call_cold_read(struct call *call)
 
 static meshsync_status call_cold_status(struct call *call)
 {
-    return msy_cold_link_status(call->own, &call->as.cold);
+    return msy_cold_link_status(call->space, call->own, &call->as.cold, call->error);
 }
 
 static meshsync_status call_cold_wait(struct call *call)
@@ -651,9 +649,8 @@ static meshsync_status requests_dispatch(struct call *call, const struct request
                                                     : status;
 }
 
-static meshsync_status requests_execute(meshsync_space *space,
-                                        const struct msy_files_request *request, bool is_remote,
-                                        struct msy_buf *reply, meshsync_error *error)
+meshsync_status msy_requests_execute(meshsync_space *space, const struct msy_files_request *request,
+                                     bool is_remote, struct msy_buf *reply, meshsync_error *error)
 {
     if (request->op == MSY_FILES_FOLDER) {
         struct msy_tag_risks risks = {.count = 0};
@@ -680,89 +677,15 @@ static meshsync_status requests_execute(meshsync_space *space,
     call->error = error;
     meshsync_status status = requests_read_roots(request->data, type->traits, &call->root)
                                  ? msy_files_acquire(space, creates, &call->own, error)
-                                 : requests_malformed(error);
-    status = status == MESHSYNC_E_NOT_FOUND && !creates ? MESHSYNC_E_END : status;
+                                 : msy_requests_malformed(error);
+    if (status == MESHSYNC_E_NOT_FOUND && !creates) { /* A tier outlives a lost content store. */
+        status = request->op == MSY_FILES_COLD_STATUS ? type->handle(call) : MESHSYNC_E_END;
+    }
     status = call->own != NULL ? requests_dispatch(call, type) : status;
     status = status == MESHSYNC_OK ? msy_buf_append(reply, &call->as, type->result_size) : status;
     msy_files_release(call->own);
     msy_free(&space->node->alloc, call, sizeof *call);
     return status;
-}
-
-/* ---- The commit socket ---- */
-
-/* Both processes share the offset of the passed file, so it serves to report the progress. */
-static meshsync_status requests_report_remotely(void *user, uint64_t done_bytes,
-                                                uint64_t total_bytes)
-{
-    const struct msy_files_request *request = (const struct msy_files_request *)user;
-    (void)total_bytes;
-    if (request->op == MSY_FILES_ADD_FILE) {
-        (void)msy_fs_seek(request->fd, (off_t)done_bytes, SEEK_SET);
-    }
-    return msy_interrupt_poll(NULL);
-}
-
-static meshsync_status requests_poll(const void *user)
-{
-    const struct msy_files_request *request = (const struct msy_files_request *)user;
-    const off_t done =
-        request->op == MSY_FILES_ADD_FILE ? msy_fs_seek(request->fd, 0, SEEK_CUR) : 0;
-    return msy_files_report(&request->progress, done > 0 ? (uint64_t)done : 0, 0);
-}
-
-meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share_message *message,
-                                   int fd, struct msy_buf *reply, meshsync_error *error)
-{
-    if (message->a >= MSY_FILES_FIRST_FOLDER_OP) {
-        return msy_folder_hooks.request(space, message, fd, reply, error);
-    }
-    struct msy_files_request request = {.data = message->data, .fd = fd};
-    uint64_t *const numbers[REQUEST_NUMBERS] = {
-        &request.flags,     &request.number,    &request.wait_ms,   &request.range.first,
-        &request.range.end, &request.scope.lsn, &request.scope.copy};
-    struct msy_cursor in;
-    msy_cursor_init(&in, message->text);
-    for (size_t i = 0; i < REQUEST_NUMBERS; i++) {
-        (void)msy_cursor_varint(&in, numbers[i]);
-    }
-    if (in.failed || msy_cursor_left(&in) > MESHSYNC_NAME_BYTES_MAX ||
-        message->a >= MSY_FILES_OPS) {
-        return requests_malformed(error);
-    }
-    request.op = (enum msy_files_op)message->a;
-    request.name = request.scope.collection = msy_bytes(in.at, msy_cursor_left(&in));
-    request.progress =
-        (struct msy_cstore_progress){.report = requests_report_remotely, .user = &request};
-    return requests_execute(space, &request, true, reply, error);
-}
-
-static meshsync_status requests_send(meshsync_space *space, const struct msy_files_request *request,
-                                     void *result, size_t result_size, meshsync_error *error)
-{
-    const uint64_t numbers[REQUEST_NUMBERS] = {
-        request->flags,     request->number,    request->wait_ms,   request->range.first,
-        request->range.end, request->scope.lsn, request->scope.copy};
-    uint8_t text[REQUEST_NUMBERS * MSY_VARINT_BYTES_MAX + MESHSYNC_NAME_BYTES_MAX];
-    size_t len = 0;
-    for (size_t i = 0; i < REQUEST_NUMBERS; i++) {
-        len += msy_put_varint(text + len, numbers[i]);
-    }
-    if (request->name.len > 0) {
-        memcpy(text + len, request->name.data, request->name.len);
-    }
-    struct msy_client_call call = {.request = {.code = MSY_SHARE_FILES,
-                                               .space = space->number,
-                                               .a = request->op,
-                                               .text = {text, len + request->name.len},
-                                               .data = request->data},
-                                   .fd = request->op == MSY_FILES_ADD_FILE ? &request->fd : NULL,
-                                   .result = result,
-                                   .result_size = result_size,
-                                   .poll = request->progress.report != NULL ? requests_poll : NULL,
-                                   .user = request,
-                                   .until_ms = request->until_ms};
-    return msy_client_call(space->node, &call, error);
 }
 
 bool msy_requests_have_owner(const meshsync_node *node)
@@ -781,7 +704,7 @@ meshsync_status msy_requests_call(meshsync_space *space, const struct msy_files_
     struct msy_thread_guard guard;
     struct msy_buf reply;
     if (node->client != NULL && (!is_query || msy_requests_have_owner(node))) {
-        return requests_send(space, request, result, result_size, error);
+        return msy_requests_send(space, request, result, result_size, error);
     }
     meshsync_status status = is_query ? MESHSYNC_OK : msy_node_may_write(node, error);
     if (status != MESHSYNC_OK) {
@@ -789,7 +712,7 @@ meshsync_status msy_requests_call(meshsync_space *space, const struct msy_files_
     }
     msy_buf_init(&reply, &node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
     msy_thread_guard_files(&guard);
-    status = requests_execute(space, request, false, &reply, error);
+    status = msy_requests_execute(space, request, false, &reply, error);
     msy_thread_unguard(&guard);
     if (status == MESHSYNC_OK && reply.len > 0 && result_size > 0) {
         memcpy(result, reply.data, (size_t)msy_files_min(reply.len, result_size));

@@ -91,4 +91,11 @@ bool msy_requests_have_owner(const meshsync_node *node);
 meshsync_status msy_requests_serve(meshsync_space *space, const struct msy_share_message *message,
                                    int fd, struct msy_buf *reply, meshsync_error *error);
 
+/* Shared by requests.c and requests_socket.c. */
+meshsync_status msy_requests_malformed(meshsync_error *error);
+meshsync_status msy_requests_execute(meshsync_space *space, const struct msy_files_request *request,
+                                     bool is_remote, struct msy_buf *reply, meshsync_error *error);
+meshsync_status msy_requests_send(meshsync_space *space, const struct msy_files_request *request,
+                                  void *result, size_t result_size, meshsync_error *error);
+
 #endif

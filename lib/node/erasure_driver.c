@@ -130,27 +130,42 @@ static meshsync_status erasure_report_blocker(meshsync_space *space, meshsync_er
     return status;
 }
 
+static meshsync_status erasure_begin(meshsync_space *space, const meshsync_erasure *erasure,
+                                     meshsync_bytes keys, struct msy_answer *answer,
+                                     meshsync_token *version, meshsync_error *error)
+{
+    struct msy_cursor cursor;
+    msy_cursor_init(&cursor, keys);
+    /* Finish earlier erasures first. Ignore a failure, because a failed earlier erasure must not
+     * prevent the new keys from being deleted. */
+    meshsync_status status = msy_erasure_steps(space, answer, error);
+    /* This also indexes the references to files while they can still be read. */
+    status = status == MESHSYNC_E_CANCELLED ? status : msy_files_hooks.erase(space, error);
+    status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
+    while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
+        status = msy_interrupt_poll(error);
+        if (status == MESHSYNC_OK) {
+            status = erasure_commit(space, erasure, &cursor, version, error);
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_erasure_begin(meshsync_space *space, const meshsync_erasure *erasure,
+                                  meshsync_bytes keys, meshsync_token *version,
+                                  meshsync_error *error)
+{
+    return erasure_begin(space, erasure, keys, &(struct msy_answer){.space = 0}, version, error);
+}
+
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
                                 meshsync_bytes keys, meshsync_erase_report *report,
                                 meshsync_error *error)
 {
     struct msy_answer answer = {.space = 0};
-    struct msy_cursor cursor;
     uint32_t waited_ms = 0;
-    msy_cursor_init(&cursor, keys);
-    /* Finish earlier erasures first. Ignore a failure, because a failed earlier erasure must not
-     * prevent the new keys from being deleted. */
-    meshsync_status status = msy_erasure_steps(space, &answer, error);
-    /* This also indexes the references to files while they can still be read. */
-    status = status == MESHSYNC_E_CANCELLED ? status : msy_files_hooks.erase(space, error);
-    status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
+    meshsync_status status = erasure_begin(space, erasure, keys, &answer, &report->version, error);
     const uint32_t before = answer.received.accepted;
-    while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
-        status = msy_interrupt_poll(error);
-        if (status == MESHSYNC_OK) {
-            status = erasure_commit(space, erasure, &cursor, &report->version, error);
-        }
-    }
     for (bool again = true; again && status == MESHSYNC_OK;) {
         status = msy_erasure_steps(space, &answer, error);
         again = status == MESHSYNC_OK && answer.received.pending != 0 &&

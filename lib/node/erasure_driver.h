@@ -21,6 +21,10 @@ meshsync_status msy_erasure_steps(meshsync_space *space, struct msy_answer *answ
 meshsync_status msy_erasure_run(meshsync_space *space, const meshsync_erasure *erasure,
                                 meshsync_bytes keys, meshsync_erase_report *report,
                                 meshsync_error *error);
+/* Only commits an erasure. The next msy_erasure_run() completes it. */
+meshsync_status msy_erasure_begin(meshsync_space *space, const meshsync_erasure *erasure,
+                                  meshsync_bytes keys, meshsync_token *version,
+                                  meshsync_error *error);
 /* Carries out the erasures that have arrived, before the node closes. A node that was opened only
  * for a bundle or one sync would otherwise keep the bytes until its next run. */
 void msy_erasure_settle(meshsync_node *node);

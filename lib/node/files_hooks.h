@@ -39,8 +39,8 @@ struct msy_files_hooks {
     bool (*remain)(meshsync_node *node, uint64_t in_bytes, uint64_t out_bytes);
     /* Adds a space to `usage`, if it has contents. */
     meshsync_status (*add_usage)(meshsync_space *space, struct msy_files_usage *usage);
-    /* Called before an attempt to erase a space, and after it has succeeded. */
-    void (*leaving)(meshsync_space *space);
+    /* Called before an attempt to erase a space, which it may refuse, and after its success. */
+    meshsync_status (*leaving)(meshsync_space *space, meshsync_error *error);
     meshsync_status (*left)(meshsync_space *space, meshsync_error *error);
     /* Waits until the cold tier has deleted the objects of an erased space. */
     meshsync_status (*await_left)(meshsync_space *space, meshsync_error *error);

@@ -94,6 +94,9 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
     if (status == MESHSYNC_OK) {
         status = msy_spaces_by_number(node, answer.space, space, error);
     }
+    if (status == MESHSYNC_OK) {
+        atomic_store(&(*space)->is_new, true);
+    }
     if (key != NULL) {
         key[0] = '\0';
     }
@@ -272,7 +275,10 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
     struct msy_client_call call = {
         .request = {.code = MSY_SHARE_LEAVE, .space = space->number, .a = erase ? 1 : 0}};
     if (erase && !space->local) {
-        msy_files_hooks.leaving(space);
+        const meshsync_status refusal = msy_files_hooks.leaving(space, error);
+        if (refusal != MESHSYNC_OK) {
+            return refusal;
+        }
         (void)msy_derived_remove_space(space, false, NULL); /* In case of a crash below. */
     }
     meshsync_status status = space->node->client != NULL

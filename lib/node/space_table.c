@@ -187,24 +187,36 @@ static meshsync_status spaces_refresh(meshsync_node *node, meshsync_error *error
     return MESHSYNC_OK;
 }
 
-meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
-                                   meshsync_error *error)
+static meshsync_status spaces_by_name(meshsync_node *node, bool local, const char *name,
+                                      meshsync_space **space, meshsync_error *error)
 {
     struct msy_spaces *spaces = &node->spaces;
     *space = NULL;
     (void)pthread_mutex_lock(&spaces->lock);
     meshsync_status status = spaces_refresh(node, error);
     for (uint32_t i = 0; i < spaces->count && status == MESHSYNC_OK && *space == NULL; i++) {
-        if (!atomic_load(&spaces->items[i]->erased) && !spaces->items[i]->local &&
+        if (!atomic_load(&spaces->items[i]->erased) && spaces->items[i]->local == local &&
             strcmp(spaces->items[i]->name, name) == 0) {
             *space = spaces->items[i];
         }
     }
     (void)pthread_mutex_unlock(&spaces->lock);
-    if (status == MESHSYNC_OK && *space == NULL) {
-        status = msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no space \"%s\" here", name);
-    }
-    return status;
+    return status == MESHSYNC_OK && *space == NULL ? MESHSYNC_E_NOT_FOUND : status;
+}
+
+meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
+                                   meshsync_error *error)
+{
+    const meshsync_status status = spaces_by_name(node, false, name, space, error);
+    return status == MESHSYNC_E_NOT_FOUND
+               ? msy_fail(error, status, "there is no space \"%s\" here", name)
+               : status;
+}
+
+meshsync_status msy_spaces_local_by_name(meshsync_node *node, const char *name,
+                                         meshsync_space **space, meshsync_error *error)
+{
+    return spaces_by_name(node, true, name, space, error);
 }
 
 meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,

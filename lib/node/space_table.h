@@ -32,6 +32,7 @@ struct meshsync_space {
     _Atomic bool heard;  /* True once this process has synced the space. */
     _Atomic bool erased; /* True if the space was erased. The object is kept, so that later calls
                             get an error. */
+    _Atomic bool is_new; /* True if this process has founded the space. */
     _Atomic bool has_new_erasure;   /* True if no call has waited for the last erasure. */
     uint64_t derived_lsns[2];       /* The writer's last handled erasures: unfinished, finished. */
     _Atomic int derived_status;     /* See msy_derived_check(). */
@@ -54,6 +55,9 @@ void msy_spaces_fini(struct msy_spaces *spaces, struct msy_alloc *alloc);
  * changed. */
 meshsync_status msy_spaces_by_name(meshsync_node *node, const char *name, meshsync_space **space,
                                    meshsync_error *error);
+/* Like msy_spaces_by_name(), among the local spaces. */
+meshsync_status msy_spaces_local_by_name(meshsync_node *node, const char *name,
+                                         meshsync_space **space, meshsync_error *error);
 meshsync_status msy_spaces_by_number(meshsync_node *node, uint32_t number, meshsync_space **space,
                                      meshsync_error *error);
 /* Like msy_access_may(), but uses cached permissions. The cache is valid until a grant or

@@ -64,6 +64,10 @@ static const struct remedy {
     {NULL, "run the node with it, as meshnode does, and use it as a client",
      "run the node with 'meshnode run --cold-tier URL'",
      "start the command `meshnode run --cold-tier URL`, and open the node with client=True"},
+    {NULL, "call meshsync_cold_attach(), or give it up with meshsync_cold_abandon()",
+     "set its URL with 'meshnode init --cold-tier URL', or give it up with '--cold-tier off'",
+     "start `meshnode run --cold-tier URL` and pass client=True, or give it up with "
+     "`meshnode init --cold-tier off`"},
     {NULL, "raise content_bytes_max", "raise 'meshnode run --content-bytes-max'",
      "pass a larger content_bytes_max to meshsync.open()"},
     {NULL, "raise the option content_bytes_max", "raise 'meshnode run --content-bytes-max'",

@@ -231,8 +231,8 @@ def lost_disk(tier):
 
     checks.that(tier.url in hub.run("restore", place.path("backup")).err, "restore has the URL")
     tier.finds(hub, "cold-detached", says="--cold-tier")
-    for words in (("erase", "s", "c", "older"), ("space", "leave", "s", "--erase")):
-        tier.fails(hub.run(*words), "would miss the cold tier", "an erasure needs the URL")
+    for words in (("erase", "s"), ("space", "leave", "s", "--erase")):
+        tier.fails(hub.run(*words), "init --cold-tier URL", "an erasure needs the URL")
     checks.that(tier.url in hub.run("init", "--cold-tier", "s3://lake/typo").err, "so does init")
     do(hub, "init", "--cold-tier", tier.url)
     tier.reads(hub, "that the backup refers to", ["older"])

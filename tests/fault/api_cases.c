@@ -951,7 +951,7 @@ const struct api_case api_cases[] = {
      "meshsync_space_relay_wait",
      case_space_relay},
     {"meshsync_cold_attach meshsync_cold_get_status meshsync_cold_flush "
-     "meshsync_cold_count_erased_spaces",
+     "meshsync_cold_count_erased_spaces meshsync_cold_abandon",
      api_case_cold},
 };
 const uint32_t api_cases_count = sizeof api_cases / sizeof api_cases[0];

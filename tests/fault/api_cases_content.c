@@ -146,6 +146,7 @@ meshsync_status api_case_cold(struct api_world *world)
     THEN(meshsync_content_pin(world->spaces[0], "cold", &reference.value, 1, &world->error));
     THEN(meshsync_cold_flush(world->spaces[0], &options, &world->error));
     THEN(meshsync_cold_count_erased_spaces(world->nodes[0], &(uint32_t){0}, &world->error));
+    THEN(meshsync_cold_abandon(world->nodes[1], &world->error));
     THEN(meshsync_cold_get_status(world->spaces[0], &cold, &world->error));
     assert_true(status != MESHSYNC_OK || (cold.count > 0 && cold.damaged_count == 0));
     return THEN(content_check(world, 0, &reference.value));

@@ -11,7 +11,6 @@
 #include "ml/dependents.h"
 #include "print.h"
 #include "tables/tables.h"
-#include "tier/setup.h"
 
 static json_t *erase_json(const meshsync_erase_report *report, const struct dependents *copies)
 {
@@ -208,10 +207,6 @@ static int erase_keys(struct cli_context *ctx, size_t keys_count, char **argv,
 int cmd_erase(struct cli_context *ctx, int argc, char **argv)
 {
     const struct cli_args *args = &ctx->args;
-    const int refusal = cold_tier_check_erasure(ctx);
-    if (refusal != CLI_EXIT_DONE) {
-        return refusal;
-    }
     if (argc == 1 && !cli_given(args, CLI_OPT_HEX) && !cli_given(args, CLI_OPT_FIELD) &&
         !cli_given(args, CLI_OPT_WHY)) {
         return erase_run(ctx, argv[0], NULL);

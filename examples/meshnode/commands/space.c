@@ -15,7 +15,6 @@
 #include "input.h"
 #include "lookup.h"
 #include "print.h"
-#include "tier/setup.h"
 #include "values/values.h"
 
 static json_t *space_json(const meshsync_space_info *info)
@@ -285,9 +284,6 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     bool erase = cli_given(&ctx->args, CLI_OPT_ERASE);
-    if (erase && (code = cold_tier_check_erasure(ctx)) != CLI_EXIT_DONE) {
-        return code;
-    }
     tokens_migrate(ctx->node);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =

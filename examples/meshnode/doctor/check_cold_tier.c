@@ -39,8 +39,7 @@ void check_cold_tier(struct probe *probe)
     struct report *report = probe->report;
     meshsync_cold_status cold = {.size = sizeof cold};
     if (!probe_ok(probe, meshsync_cold_get_status(probe->space, &cold, &probe->error)) ||
-        (!cold_is_in_use(&cold, probe->subject->dir) &&
-         !cold_location_is_lost(probe->subject->node, probe->subject->dir))) {
+        !cold_is_in_use(&cold, probe->subject->dir)) {
         return;
     }
     check_cold_state(probe, &cold);

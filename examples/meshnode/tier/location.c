@@ -15,7 +15,7 @@
 
 #define LOCATION_URL "cold.url"
 #define LOCATION_BACKUP "cold.backup"
-#define LOCATION_SPACE "_cold"
+#define LOCATION_SPACE "_cold" /* Its existence tells the library that the node has a tier. */
 #define LOCATION_COLLECTION "state"
 #define LOCATION_KEY "url"
 
@@ -96,13 +96,6 @@ meshsync_status cold_location_recall(meshsync_node *node, char url[COLD_URL_BYTE
     }
     meshsync_snapshot_close(snapshot);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
-bool cold_location_is_lost(meshsync_node *node, const char *dir)
-{
-    char url[COLD_URL_BYTES];
-    return !cold_location_exists(dir) && cold_location_recall(node, url, NULL) == MESHSYNC_OK &&
-           url[0] != '\0';
 }
 
 static meshsync_status location_record(meshsync_node *node, const char *url, meshsync_error *error)

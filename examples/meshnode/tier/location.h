@@ -21,9 +21,6 @@ meshsync_status cold_location_write(meshsync_node *node, const char *dir, const 
 meshsync_status cold_location_recall(meshsync_node *node, char url[COLD_URL_BYTES],
                                      meshsync_error *error);
 
-/* Returns true if the store was used with a tier, but the folder has no URL, as after a restore. */
-bool cold_location_is_lost(meshsync_node *node, const char *dir);
-
 /* Notes that a backup has the node's current key. */
 meshsync_status cold_backup_note(meshsync_node *node, const char *dir, meshsync_error *error);
 bool cold_backup_is_current(meshsync_node *node, const char *dir);

@@ -56,35 +56,15 @@ int cold_tier_check(struct cli_context *ctx)
                                           : cli_error(ctx, status, &error);
 }
 
-static int tier_check_empty(struct cli_context *ctx, const char *url)
+static int tier_abandon(struct cli_context *ctx, const char *url)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_space *space = NULL;
-    const char *unknown = NULL;
-    uint32_t erased = 0;
-    meshsync_status status = meshsync_cold_count_erased_spaces(ctx->node, &erased, &error);
-    if (erased > 0) {
-        return cli_fail(ctx, MESHSYNC_E_STATE,
-                        "the cold tier still has objects of an erased space; run the node until "
-                        "it has deleted them");
-    }
-    for (uint32_t i = 0;
-         status == MESHSYNC_OK && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
-        meshsync_cold_status cold = {.size = sizeof cold};
-        status = meshsync_cold_get_status(space, &cold, &error);
-        if (cold.object_count > 0 || cold.erasure_pending != 0) {
-            return cli_fail(ctx, MESHSYNC_E_STATE,
-                            "the cold tier still has objects of space '%s'; empty it first, as "
-                            "docs/guides/cold-tier.md describes",
-                            meshsync_space_name(space));
-        }
-        unknown = cold.state == MESHSYNC_COLD_NONE ? meshsync_space_name(space) : unknown;
-    }
-    if (status == MESHSYNC_OK && unknown != NULL && url[0] != '\0') {
+    const meshsync_status status = meshsync_cold_abandon(ctx->node, &error);
+    if (status == MESHSYNC_OK && url[0] != '\0') {
         cli_warn(ctx,
-                 "this node has no index of the objects of space '%s', so any that exist stay at "
-                 "%s, where no erasure reaches them; to find them, set that URL and run the node",
-                 unknown, url);
+                 "no erasure reaches %s any more; if this node has no index of the objects there, "
+                 "as after a restore, set that URL and run the node to find them",
+                 url);
     }
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
 }
@@ -102,7 +82,7 @@ int cold_tier_set(struct cli_context *ctx)
         (void)cold_location_recall(ctx->node, old, &(meshsync_error){0}); /* After a restore. */
     }
     const bool is_off = strcmp(url, TIER_OFF) == 0;
-    const int code = is_off ? tier_check_empty(ctx, old) : CLI_EXIT_DONE;
+    const int code = is_off ? tier_abandon(ctx, old) : CLI_EXIT_DONE;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
@@ -166,16 +146,6 @@ bool cold_tier_is_unready(const struct cli_context *ctx, meshsync_error *cause)
         }
     }
     return false;
-}
-
-int cold_tier_check_erasure(struct cli_context *ctx)
-{
-    return cold_location_is_lost(ctx->node, ctx->dir)
-               ? cli_fail(ctx, MESHSYNC_E_STATE,
-                          "the erasure would miss the cold tier that this node had; set its URL "
-                          "with 'meshnode init --cold-tier URL', or give it up with "
-                          "'--cold-tier " TIER_OFF "'")
-               : CLI_EXIT_DONE;
 }
 
 bool cold_tier_flush(struct cli_context *ctx, uint64_t until_ms, uint64_t *uploaded_bytes)

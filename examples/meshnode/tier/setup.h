@@ -18,8 +18,6 @@ int cold_tier_attach(struct cli_context *ctx);
 /* Returns true if the tier that this command has attached is starting, or fails with `cause`. */
 bool cold_tier_is_unready(const struct cli_context *ctx, meshsync_error *cause);
 
-/* Refuses an erasure that could not reach the tier of a restored node. */
-int cold_tier_check_erasure(struct cli_context *ctx);
 /* Waits for the uploads of all spaces until a monotonic time, and warns if it returns false. Sets
  * *uploaded_bytes to their total since the tier was attached. */
 bool cold_tier_flush(struct cli_context *ctx, uint64_t until_ms, uint64_t *uploaded_bytes);

@@ -11,8 +11,7 @@
 
 bool cold_is_in_use(const meshsync_cold_status *cold, const char *dir)
 {
-    return cold->state > MESHSYNC_COLD_DETACHED || cold->object_count > 0 ||
-           cold->erasure_pending != 0 || cold_location_exists(dir);
+    return cold->state != MESHSYNC_COLD_NONE || cold_location_exists(dir);
 }
 
 static const char *cold_state_name(int32_t state)

@@ -30,6 +30,7 @@ static void hand_over(const char *key, uint64_t seed, size_t len, meshsync_refer
 
 static void back_up(void)
 {
+    (void)unlink(sites_scratch("backup"));
     API_OK(meshsync_node_backup(sites[HUB].node, sites_scratch("backup"), &error));
 }
 
@@ -177,7 +178,7 @@ static void an_old_erasure_spares_the_file_of_a_later_member(void **state)
     sites[HUB].tier = NULL; /* The old erasure ends before the tier is attached. */
     hub_open();
     site_put_random(HUB, "other", 3, SMALL, &c);
-    API_OK(site_erase(HUB, NULL, &error));
+    SAYS(MESHSYNC_E_STATE, "not attached", site_erase(HUB, NULL, &error));
     sites[HUB].tier = &objects_tier;
     objects.fault = OBJECTS_DOWN;
     hub_open();
@@ -427,6 +428,75 @@ static void a_wrong_location_does_not_end_the_erasure_of_a_space(void **state)
     assert_int_equal(objects_count(), 0);
 }
 
+static void restore_without_tier(void)
+{
+    hub_open();
+    site_put_random(HUB, "kept", 1, 100 * KIB, &a);
+    site_put_random(HUB, "secret", 2, 500 * KIB, &b);
+    hub_freeze();
+    back_up();
+    lose_disk();
+    sites[HUB].tier = NULL;
+    hub_open();
+}
+
+static void a_restored_node_needs_its_tier_to_erase(void **state)
+{
+    (void)state;
+    restore_without_tier();
+    assert_true(hub_status()->state == MESHSYNC_COLD_DETACHED && !hub_status()->erasure_pending);
+    for (int i = 0; i < 2; i++) {
+        SAYS(MESHSYNC_E_STATE, "the space was not erased",
+             meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+        SAYS(MESHSYNC_E_STATE, "not yet in its cold tier", site_erase(HUB, "secret", &error));
+        assert_true(hub_status()->erasure_pending);
+        back_up(); /* A backup of the restored node knows of the tier too. */
+        lose_disk();
+        hub_open();
+    }
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_in_range(objects_bytes(), 100 * KIB, 105 * KIB);
+    site_check(HUB, &a, 1, 100 * KIB);
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+    assert_int_equal(objects_count(), 0);
+}
+
+static void a_restored_copy_can_give_up_the_tier(void **state)
+{
+    (void)state;
+    restore_without_tier();
+    SAYS(MESHSYNC_E_STATE, "meshsync_cold_abandon", site_erase(HUB, "secret", &error));
+    API_OK(meshsync_cold_abandon(sites[HUB].node, &error));
+    assert_int_equal(hub_status()->state, MESHSYNC_COLD_NONE);
+    API_OK(site_erase(HUB, NULL, &error));
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+}
+
+static void a_node_that_has_left_its_tier_erases_without_it(void **state)
+{
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    SAYS(MESHSYNC_E_STATE, "is attached", meshsync_cold_abandon(sites[HUB].node, &error));
+    sites[HUB].tier = NULL;
+    hub_open();
+    SAYS(MESHSYNC_E_STATE, "still has objects", meshsync_cold_abandon(sites[HUB].node, &error));
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    API_OK(site_erase(HUB, "a", &error));
+    sites[HUB].tier = NULL;
+    hub_open();
+    API_OK(meshsync_cold_abandon(sites[HUB].node, &error));
+    site_put_random(HUB, "b", 2, SMALL, &b);
+    API_OK(site_erase(HUB, "b", &error));
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    assert_true(hub_status()->state == MESHSYNC_COLD_NONE && !site_has(HUB, &b));
+    API_OK(meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error));
+}
+
 static void a_backup_with_contents_needs_no_tier(void **state)
 {
     const meshsync_content_options with_files = {.size = sizeof with_files,
@@ -490,6 +560,9 @@ int main(int argc, char **argv)
         COLD_TEST(encrypting_the_node_keeps_its_tier),
         COLD_TEST(a_wrong_location_changes_nothing),
         COLD_TEST(a_wrong_location_does_not_end_the_erasure_of_a_space),
+        COLD_TEST(a_restored_node_needs_its_tier_to_erase),
+        COLD_TEST(a_restored_copy_can_give_up_the_tier),
+        COLD_TEST(a_node_that_has_left_its_tier_erases_without_it),
         COLD_TEST(a_backup_with_contents_needs_no_tier),
         COLD_TEST(the_kept_store_and_objects_open)};
     if (argc > 1) {

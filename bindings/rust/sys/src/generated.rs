@@ -3820,8 +3820,10 @@ unsafe extern "C" {
     pub fn meshsync_cell_text(cell: *const meshsync_cell, out: *mut c_char, len: *mut usize, error: *mut meshsync_error) -> meshsync_status;
     /// Parse text as a scalar of the given type. This accepts the results of meshsync_cell_text(), JSON numbers, `NaN` and `Infinity`, `true` and `false`, and ISO 8601 dates, times and durations. A time without an offset is in UTC.
     pub fn meshsync_cell_parse(text: meshsync_bytes, type_: *const meshsync_type, digits: *mut u8, cell: *mut meshsync_cell, error: *mut meshsync_error) -> meshsync_status;
-    /// Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before starting the node. Without it, files that are only in the tier cannot be read or erased.
+    /// Give a node a cold tier for all its spaces, until it closes. Call this after each opening, before starting the node. The store and its backups record that the node has a tier. While the tier is not attached, files that are only there cannot be read, and erasures fail.
     pub fn meshsync_cold_attach(node: *mut meshsync_node, tier: *const meshsync_cold_tier, error: *mut meshsync_error) -> meshsync_status;
+    /// Give up a node's cold tier, so that erasures no longer need it. The tier must not be attached.
+    pub fn meshsync_cold_abandon(node: *mut meshsync_node, error: *mut meshsync_error) -> meshsync_status;
     /// Describe a space's cold tier, without contacting it.
     pub fn meshsync_cold_get_status(space: *mut meshsync_space, status: *mut meshsync_cold_status, error: *mut meshsync_error) -> meshsync_status;
     /// Count the spaces that were erased on this node, and may still have objects in its cold tier. The node deletes these objects while the tier is attached.
