@@ -11,6 +11,7 @@
 #include "archive/sealed_file.h"
 #include "fs/fs.h"
 #include "node/backup_copy.h"
+#include "node/cold_record.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
 #include "node/share_client.h"
@@ -277,9 +278,21 @@ static meshsync_status restore_copy(struct restore *restore)
     return status;
 }
 
+static meshsync_status restore_find_tier(struct msy_store_txn *txn, bool *has_tier)
+{
+    struct msy_space_row_descriptor row;
+    uint32_t number = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (!*has_tier && (status = msy_history_next_space(txn, &number, &row)) == MESHSYNC_OK) {
+        *has_tier = row.local && strcmp(row.name, MSY_COLD_RECORD) == 0;
+    }
+    msy_wipe(&row, sizeof row);
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* Gives the restored store a new id. The restored store then refuses feed cursors and causal
  * contexts that came from the original store. */
-static meshsync_status restore_new_id(struct restore *restore)
+static meshsync_status restore_new_id(struct restore *restore, bool *has_tier)
 {
     struct msy_store *store = NULL;
     struct msy_store_txn *txn = NULL;
@@ -310,6 +323,7 @@ static meshsync_status restore_new_id(struct restore *restore)
             status =
                 msy_gap_open_all(restore->alloc, txn, MESHSYNC_GAP_RESTORED, msy_clock_unix_ms());
         }
+        status = status == MESHSYNC_OK ? restore_find_tier(txn, has_tier) : status;
         if (status == MESHSYNC_OK) {
             status = msy_store_commit(txn);
         } else {
@@ -322,10 +336,9 @@ static meshsync_status restore_new_id(struct restore *restore)
                                             meshsync_strerror(status));
 }
 
-static meshsync_status restore_mark(const struct restore *restore)
+static meshsync_status restore_mark(const struct restore *restore, const char *name)
 {
-    const int fd = openat(restore->folder_fd, MSY_RESTORED_FILE,
-                          O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    const int fd = openat(restore->folder_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0) {
         return msy_file_fail(&restore->file, errno, "cannot mark the folder as restored",
                              restore->error);
@@ -336,8 +349,9 @@ static meshsync_status restore_mark(const struct restore *restore)
 
 static void restore_undo(const struct restore *restore)
 {
-    static const char *const names[] = {"data.mdb",     "lock.mdb",        "writer.lock",
-                                        "identity.key", MSY_ADDRFILE_NAME, MSY_RESTORED_FILE};
+    static const char *const names[] = {
+        "data.mdb",        "lock.mdb",        "writer.lock",         "identity.key",
+        MSY_ADDRFILE_NAME, MSY_RESTORED_FILE, MSY_COLD_EXPECTED_FILE};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
@@ -363,12 +377,16 @@ static meshsync_status restore_files(const struct restore *restore)
 
 static meshsync_status restore_fill(struct restore *restore)
 {
+    bool has_tier = false;
     meshsync_status status = restore->job->prepare(restore->job->user);
     status = status == MESHSYNC_OK ? restore_copy(restore) : status;
     if (status == MESHSYNC_OK) {
-        status = restore_new_id(restore);
+        status = restore_new_id(restore, &has_tier);
     }
-    status = status == MESHSYNC_OK ? restore_mark(restore) : status;
+    status = status == MESHSYNC_OK ? restore_mark(restore, MSY_RESTORED_FILE) : status;
+    if (status == MESHSYNC_OK && has_tier) {
+        status = restore_mark(restore, MSY_COLD_EXPECTED_FILE);
+    }
     status = status == MESHSYNC_OK ? restore_files(restore) : status;
     if (status == MESHSYNC_OK) {
         status = msy_addrfile_import(restore->alloc, restore->folder,

@@ -35,13 +35,16 @@ struct msy_cold_options {
     const struct msy_tier_secrets *secrets;
     /* Gets the current version of the space, on a thread of this module. */
     meshsync_status (*version)(void *user, meshsync_token *version);
+    /* True while a restored node has yet to find its tier. `found` ends that. Neither locks. */
+    bool (*is_expected)(void *user);
+    meshsync_status (*found)(void *user, meshsync_error *error);
     void *user;
 };
 /* Borrows the store. Cancels the discarding of the space's earlier objects. */
 meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_options *options,
                                    struct msy_cold_space **space);
-/* Makes sure that the file with the names of the objects exists. Waits for the storage if that
- * has yet to tell the key. */
+/* Writes the file with the names of the objects if they can be known. Waits for the storage if
+ * that has yet to tell the key. */
 void msy_cold_space_name_objects(struct msy_cold_space *space);
 /* Waits for the space's running jobs. Later reads fail. Both accept NULL. */
 void msy_cold_space_stop(struct msy_cold_space *space);

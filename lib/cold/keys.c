@@ -133,7 +133,8 @@ void msy_cold_space_name_objects(struct msy_cold_space *space)
         (void)pthread_cond_timedwait(&cold->has_ended, &cold->lock, &until);
     }
     /* The presumed key is right unless the device key was rotated. The lock holds scans back. */
-    if (!space->is_named && !space->is_scanning) {
+    if (!space->is_named && !space->is_scanning && space->keys->wraps_count == 1 &&
+        !space->is_expected(space->user)) {
         (void)keys_save_names(space, NULL);
     }
     msy_cold_unlock(cold);

@@ -65,14 +65,24 @@ meshsync_status msy_cold_scan(struct msy_cold_space *space, bool writes_off, str
     status = status == MESHSYNC_OK
                  ? scan_compare(space, msy_buf_bytes(&listing), items, &needed, &present)
                  : status;
+    const bool is_found = is_known || listing.len > 0;
     msy_buf_fini(&listing);
+    /* A restored node has no index that would show that an empty location is the wrong one. */
+    const bool is_expected = status == MESHSYNC_OK && space->is_expected(space->user);
+    if (is_expected && !is_found) {
+        return msy_fail(
+            error, MESHSYNC_E_STATE,
+            "the cold tier has nothing from before the restore: correct its location, or "
+            "call meshsync_cold_abandon() to start a new one");
+    }
     if (status == MESHSYNC_OK && needed > 0 && present == 0 && !is_known && !writes_off) {
         return msy_fail(error, MESHSYNC_E_STATE,
                         "the cold tier has none of this node's %llu objects: correct its location, "
                         "or verify the files to accept their loss",
                         (unsigned long long)needed);
     }
-    return status == MESHSYNC_OK ? msy_cold_keys_save(space, is_wrapped, error) : status;
+    status = status == MESHSYNC_OK ? msy_cold_keys_save(space, is_wrapped, error) : status;
+    return status == MESHSYNC_OK && is_expected ? space->found(space->user, error) : status;
 }
 
 /* ---- Adopting ---- */

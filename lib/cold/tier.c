@@ -154,6 +154,8 @@ meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_
     space->store = options->store;
     space->alloc = alloc;
     space->version = options->version;
+    space->is_expected = options->is_expected;
+    space->found = options->found;
     space->user = options->user;
     space->wants_scan = space->is_flushing = true;
     space->late_at_ms = msy_clock_mono_ms() + MSY_COLD_LATE_MS;

@@ -61,6 +61,8 @@ struct msy_cold_space {
     struct msy_cstore *store;
     struct msy_alloc *alloc;
     meshsync_status (*version)(void *user, meshsync_token *version);
+    bool (*is_expected)(void *user);
+    meshsync_status (*found)(void *user, meshsync_error *error);
     void *user;
     struct msy_buf directory;   /* Zero-terminated. */
     struct msy_cold_keys *keys; /* They change only while the store has no objects. */

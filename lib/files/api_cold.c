@@ -184,6 +184,7 @@ static meshsync_status abandon_tier(meshsync_node *node, uint32_t erased_spaces,
     }
     meshsync_status status = abandon_each(node, abandon_check, error);
     status = status == MESHSYNC_OK ? abandon_each(node, abandon_names, error) : status;
+    status = status == MESHSYNC_OK ? msy_cold_space_end_search(node, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -15,6 +15,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "node/catch_up.h"
 #include "state/state.h"
 
 #define COLD_DETACHED                                                                              \
@@ -271,12 +272,14 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
 
 /* ---- Erased spaces ---- */
 
-/* True if a join has brought nothing yet, so that leaving only takes the join back. */
+/* True if a join has brought nothing yet, so that leaving only takes the join back. A node that
+ * has lost its store may have been a member before. */
 static bool cold_is_unjoined(meshsync_space *space)
 {
     struct msy_store_txn *txn = NULL;
     uint64_t genesis = 0;
-    if (msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
+    if (msy_catch_up_join_cause(space->node) != MESHSYNC_GAP_JOINED ||
+        msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
         return false;
     }
     const meshsync_status status =
@@ -289,6 +292,7 @@ meshsync_status msy_cold_link_leaving(meshsync_space *space, meshsync_error *err
 {
     char path[MSY_FILES_PATH_BYTES_MAX];
     struct msy_files_space *own = NULL;
+    struct msy_cold_state state = {.has_scan_failed = false};
     const bool is_attached = space->node->files->cold != NULL;
     bool has_tier = false;
     const meshsync_status status = msy_cold_space_has_tier(space, &has_tier, error);
@@ -296,10 +300,15 @@ meshsync_status msy_cold_link_leaving(meshsync_space *space, meshsync_error *err
     if (is_attached && msy_files_acquire(space, has_tier, &own, NULL) == MESHSYNC_OK &&
         own->cold != NULL) {
         msy_cold_space_name_objects(own->cold);
+        msy_cold_describe(own->cold, &state);
     }
     msy_files_release(own);
     if (status != MESHSYNC_OK || !has_tier || msy_cold_space_is_named(space, path)) {
         return status;
+    }
+    if (state.has_scan_failed) {
+        return msy_fail(error, state.error.status, "the space was not erased: %s",
+                        state.error.message);
     }
     return msy_fail(error, MESHSYNC_E_STATE, "the space was not erased, because %s",
                     is_attached ? "the names of its objects in the cold tier cannot be saved: "

@@ -2,10 +2,12 @@
 /* Opens the cold tier of a space, and answers the questions of the worker's parts about it. */
 #include "files/cold_space.h"
 
+#include <errno.h>
 #include <meshsync/sync.h>
 #include <unistd.h>
 
 #include "files/fetch_queue.h"
+#include "fs/fs.h"
 #include "node/key_rotation.h"
 
 enum { COLD_READ_BYTES_MAX = 4 << 20 }; /* More than any read of the store. */
@@ -16,6 +18,22 @@ bool msy_cold_space_is_named(meshsync_space *space, char path[MSY_FILES_PATH_BYT
     return path[0] != '\0' && access(path, F_OK) == 0;
 }
 
+static bool cold_is_expected(const meshsync_node *node)
+{
+    return node->simulation == NULL &&
+           faccessat(node->folder_fd, MSY_COLD_EXPECTED_FILE, F_OK, 0) == 0;
+}
+
+meshsync_status msy_cold_space_end_search(const meshsync_node *node, meshsync_error *error)
+{
+    const int result = unlinkat(node->folder_fd, MSY_COLD_EXPECTED_FILE, 0) == 0
+                           ? msy_fs_sync_dir(node->folder_fd)
+                           : errno;
+    return result == 0 || result == ENOENT
+               ? MESHSYNC_OK
+               : msy_fs_fail(MSY_COLD_EXPECTED_FILE, result, "cannot delete the file", error);
+}
+
 meshsync_status msy_cold_space_has_tier(meshsync_space *space, bool *has_tier,
                                         meshsync_error *error)
 {
@@ -23,8 +41,9 @@ meshsync_status msy_cold_space_has_tier(meshsync_space *space, bool *has_tier,
     meshsync_space *record = NULL;
     /* A new space has no earlier objects, and its first upload follows the file of names. */
     const meshsync_status status =
-        space->local || atomic_load(&space->is_new)
-            ? MESHSYNC_E_NOT_FOUND
+        space->local || atomic_load(&space->is_new) ? MESHSYNC_E_NOT_FOUND
+        : cold_is_expected(space->node)
+            ? MESHSYNC_OK /* A repair may have lost the record. */
             : msy_spaces_local_by_name(space->node, MSY_COLD_RECORD, &record, error);
     *has_tier = status == MESHSYNC_OK || msy_cold_space_is_named(space, path);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -34,6 +53,18 @@ static meshsync_status cold_version(void *user, meshsync_token *version)
 {
     const struct msy_files_space *own = user;
     return meshsync_space_version((meshsync_space *)own->space->handle, version, NULL);
+}
+
+static bool cold_expects(void *user)
+{
+    const struct msy_files_space *own = user;
+    return cold_is_expected(own->files->node);
+}
+
+static meshsync_status cold_found(void *user, meshsync_error *error)
+{
+    const struct msy_files_space *own = user;
+    return msy_cold_space_end_search(own->files->node, error);
 }
 
 meshsync_status msy_cold_space_open(struct msy_files_space *own)
@@ -51,6 +82,8 @@ meshsync_status msy_cold_space_open(struct msy_files_space *own)
                                              .id = {own->space->id, sizeof own->space->id},
                                              .secrets = &secrets,
                                              .version = cold_version,
+                                             .is_expected = cold_expects,
+                                             .found = cold_found,
                                              .user = own};
     meshsync_status status = msy_store_begin(own->files->node->store, MSY_TXN_READ, &txn);
     status = status == MESHSYNC_OK ? msy_key_tier_secrets(own->files->node, txn, &secrets) : status;

@@ -5,15 +5,16 @@
 
 #include "cold/cold.h"
 #include "files/common.h"
-
-/* This local space exists while the node has a tier. Backups have it, but not the index. */
-#define MSY_COLD_RECORD "_cold"
+#include "node/cold_record.h"
 
 /* Gets the path of the file that names the space's objects. Returns true if it exists. */
 bool msy_cold_space_is_named(meshsync_space *space, char path[MSY_FILES_PATH_BYTES_MAX]);
 /* Finds out whether a tier may have objects of the space, whatever the index says. */
 meshsync_status msy_cold_space_has_tier(meshsync_space *space, bool *has_tier,
                                         meshsync_error *error);
+
+/* Records that a restored node has found its tier, or has given it up. */
+meshsync_status msy_cold_space_end_search(const meshsync_node *node, meshsync_error *error);
 
 /* Gives a space the node's tier, if it has one. */
 meshsync_status msy_cold_space_open(struct msy_files_space *own);

@@ -68,6 +68,9 @@ static const struct remedy {
      "set its URL with 'meshnode init --cold-tier URL', or give it up with '--cold-tier off'",
      "start `meshnode run --cold-tier URL` and pass client=True, or give it up with "
      "`meshnode init --cold-tier off`"},
+    {NULL, "call meshsync_cold_abandon() to start a new one",
+     "run 'meshnode init --cold-tier off' to start a new one",
+     "run `meshnode init --cold-tier off` to start a new one"},
     {NULL, "raise content_bytes_max", "raise 'meshnode run --content-bytes-max'",
      "pass a larger content_bytes_max to meshsync.open()"},
     {NULL, "raise the option content_bytes_max", "raise 'meshnode run --content-bytes-max'",

@@ -96,6 +96,8 @@ def hand_over(tier):
     tier.proxy.rule = lambda request: request.method == "DELETE" and error(403, "Locked") or None
     tier.fails(hub.run("space", "leave", "s", "--erase"), "keeps trying", "a refused deletion")
     tier.finds(hub, "cold-erased-space")
+    checks.that("of an erased space" in hub.run("backup", tier.place.path("backup")).err,
+                "a backup lacks the pending deletion, and says so")
     tier.fails(hub.run("init", "--cold-tier", "off"), "of an erased space", "the tier stays")
     tier.proxy.rule = lambda _: None
     tier.start()
@@ -233,7 +235,10 @@ def lost_disk(tier):
     tier.finds(hub, "cold-detached", says="--cold-tier")
     for words in (("erase", "s"), ("space", "leave", "s", "--erase")):
         tier.fails(hub.run(*words), "init --cold-tier URL", "an erasure needs the URL")
-    checks.that(tier.url in hub.run("init", "--cold-tier", "s3://lake/typo").err, "so does init")
+    wrong = tier.url.replace("?", "-wrong?")
+    checks.that(tier.url in hub.run("init", "--cold-tier", wrong).err, "so does init")
+    for line in ("erase s", "space leave s --erase", "content verify s"):
+        tier.fails(hub.run(*line.split()), "init --cold-tier off", f"{line} at a wrong URL")
     do(hub, "init", "--cold-tier", tier.url)
     tier.reads(hub, "that the backup refers to", ["older"])
     tier.start()

@@ -9,6 +9,7 @@
 #include "config/folders.h"
 #include "config/relay_ticket.h"
 #include "daemon/daemon.h"
+#include "tier/location.h"
 
 static meshsync_status spaces_use_ticket(meshsync_node *node, const struct settings_space *wanted,
                                          meshsync_error *error)
@@ -73,7 +74,8 @@ static uint32_t spaces_count(meshsync_node *node)
     return count;
 }
 
-/* A new space has no data and has contacted nobody, so a wrong one is simply removed. */
+/* A new space has no data and has contacted nobody, so a wrong one is simply removed. A cold
+ * tier may have its files from before a restore, which that would delete. */
 static int spaces_check_label(struct cli_context *ctx, const struct settings_space *wanted,
                               bool is_new)
 {
@@ -87,6 +89,7 @@ static int spaces_check_label(struct cli_context *ctx, const struct settings_spa
                         error.message);
     }
     if (is_new && info.joined == 0 && strcmp(info.label, wanted->label) != 0 &&
+        !cold_location_exists(ctx->dir) &&
         meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, NULL) == MESHSYNC_OK) {
         return cli_fail(ctx, MESHSYNC_E_INVALID,
                         "[space %s]: the ticket's space does not require the label %.80s, so the "

@@ -174,6 +174,11 @@ bool cold_tier_flush(struct cli_context *ctx, uint64_t until_ms, uint64_t *uploa
 void cold_tier_after_backup(struct cli_context *ctx)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
+    uint32_t erased = 0;
+    if (meshsync_cold_count_erased_spaces(ctx->node, &erased, NULL) == MESHSYNC_OK && erased > 0) {
+        cli_warn(ctx, "the cold tier still has objects of an erased space, and a node that is "
+                      "restored from this backup will not delete them; run this node until it has");
+    }
     if (cold_location_exists(ctx->dir) &&
         cold_backup_note(ctx->node, ctx->dir, &error) != MESHSYNC_OK) {
         cli_warn(ctx, "the backup is complete, but 'meshnode doctor' will not know of it: %s",

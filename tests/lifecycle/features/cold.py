@@ -35,6 +35,8 @@ class Cold(Feature):
 
     def after(self, step: str, device: Device) -> None:
         if self.has_state(device) and step in ("newcomer", "restore"):
+            if step == "restore" and not self.bucket.list(self.prefix(device)):
+                device.cli("init --cold-tier off")  # It would take the location for a wrong one.
             self.attach(device)
         elif step == "leave --erase":
             expect("the objects of an erased space", self.bucket.list(self.prefix(device)), {})

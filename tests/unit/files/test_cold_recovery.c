@@ -4,6 +4,7 @@
 #include "unit/files/objects.h"
 
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "unit/api/vault_kit.h"
@@ -463,6 +464,92 @@ static void a_restored_node_needs_its_tier_to_erase(void **state)
     assert_int_equal(objects_count(), 0);
 }
 
+static meshsync_status erase_space(void)
+{
+    return meshsync_space_leave(sites[HUB].space, MESHSYNC_LEAVE_ERASE, &error);
+}
+
+static void a_restored_node_refuses_a_wrong_location(void **state)
+{
+    char right[API_PATH_BYTES_MAX];
+    (void)state;
+    restore_without_tier();
+    memcpy(right, objects.path, sizeof right);
+    api_folder(objects.path);
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    site_put_random(HUB, "new", 3, SMALL, &c);
+    SAYS(MESHSYNC_E_STATE, "correct its location", site_erase(HUB, "secret", &error));
+    SAYS(MESHSYNC_E_STATE, "the space was not erased", erase_space());
+    site_close(HUB);
+    assert_int_equal(rmdir(objects.path), 0);
+    memcpy(objects.path, right, sizeof right);
+    hub_open();
+    API_OK(site_erase(HUB, NULL, &error));
+    hub_freeze();
+    assert_in_range(objects_bytes(), 100 * KIB, 110 * KIB);
+    site_check(HUB, &c, 3, SMALL);
+
+    /* The location is now known to be right, also for a space that has nothing there. */
+    API_OK(meshsync_space_create(sites[HUB].node, "later", &sites[HUB].space, &error));
+    API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
+}
+
+static void a_restored_node_can_start_a_new_tier(void **state)
+{
+    (void)state;
+    restore_without_tier();
+    api_remove(objects.path);
+    assert_int_equal(mkdir(objects.path, 0700), 0);
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    SAYS(MESHSYNC_E_STATE, "meshsync_cold_abandon", site_erase(HUB, "secret", &error));
+    sites[HUB].tier = NULL;
+    hub_open();
+    API_OK(meshsync_cold_abandon(sites[HUB].node, &error));
+    sites[HUB].tier = &objects_tier;
+    hub_open();
+    site_put_random(HUB, "new", 3, SMALL, &c);
+    hub_freeze();
+    site_check(HUB, &c, 3, SMALL);
+}
+
+/* The join brings nothing, so the node cannot tell that it had the space before. */
+static void a_repair_after_a_restore_keeps_the_tier(void **state)
+{
+    static char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
+    (void)state;
+    start();
+    hand_over("secret", 1, SMALL, &a);
+    back_up();
+    lose_disk();
+    API_OK(meshsync_space_invite(sites[FOUNDER].space, 0, ticket, &error));
+    site_close(FOUNDER);
+    API_OK(meshsync_set_aside(sites[HUB].path, &error));
+    API_OK(meshsync_node_open(&sites[HUB].options, &sites[HUB].node, &error));
+    API_OK(meshsync_space_join(sites[HUB].node, ticket, NULL, &sites[HUB].space, &error));
+    SAYS(MESHSYNC_E_STATE, "the space was not erased", erase_space());
+    API_OK(meshsync_cold_attach(sites[HUB].node, &objects_tier, &error));
+    API_OK(erase_space());
+    assert_int_equal(objects_count(), 0);
+}
+
+static void erasing_a_space_does_not_guess_a_rotated_key(void **state)
+{
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    rotate();
+    objects.fault = OBJECTS_DOWN;
+    lose_files();
+    SAYS(MESHSYNC_E_UNREACHABLE, "the space was not erased", erase_space());
+    objects.fault = OBJECTS_WORK;
+    EVENTUALLY(hub_status()->state == MESHSYNC_COLD_READY);
+    API_OK(erase_space());
+    assert_int_equal(objects_count(), 0);
+}
+
 static void a_restored_copy_can_give_up_the_tier(void **state)
 {
     (void)state;
@@ -561,6 +648,10 @@ int main(int argc, char **argv)
         COLD_TEST(a_wrong_location_changes_nothing),
         COLD_TEST(a_wrong_location_does_not_end_the_erasure_of_a_space),
         COLD_TEST(a_restored_node_needs_its_tier_to_erase),
+        COLD_TEST(a_restored_node_refuses_a_wrong_location),
+        COLD_TEST(a_restored_node_can_start_a_new_tier),
+        COLD_TEST(a_repair_after_a_restore_keeps_the_tier),
+        COLD_TEST(erasing_a_space_does_not_guess_a_rotated_key),
         COLD_TEST(a_restored_copy_can_give_up_the_tier),
         COLD_TEST(a_node_that_has_left_its_tier_erases_without_it),
         COLD_TEST(a_backup_with_contents_needs_no_tier),
