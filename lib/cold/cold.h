@@ -69,6 +69,9 @@ bool msy_cold_take_finished(struct msy_cold_space *space, struct msy_content_roo
 /* Implements `read_cold` of the store. If `waits`, it waits for up to a tenth of a second. */
 meshsync_status msy_cold_read(struct msy_cold_space *space, const struct msy_content_root *root,
                               struct msy_cstore_range range, void *buffer, bool waits);
+/* Returns OK if the index is up to date about the objects of a content. After E_TIMEOUT, call it
+ * again at `has_loads`. Any other result means that the storage has not answered in time. */
+meshsync_status msy_cold_vouch(struct msy_cold_space *space, const struct msy_content_root *root);
 /* Copies a cold content into the store in the background. Returns E_LIMIT if too many wait. */
 meshsync_status msy_cold_fetch(struct msy_cold_space *space, const struct msy_content_root *root);
 /* Uploads what there is without waiting for more, and retries what has failed. */

@@ -190,6 +190,9 @@ static jobs_fn jobs_choose(struct msy_cold_space *space, uint64_t now_ms)
                                                : now_ms >= space->probe_at_ms)) {
         return jobs_probe;
     }
+    if (space->wants_vouch && !space->is_vouching) {
+        return msy_cold_vouch_job;
+    }
     if (space->wants_purge && (may_sweep || space->is_sweeping)) {
         return may_sweep && space->uploads == 0 ? jobs_sweep : NULL;
     }

@@ -15,6 +15,7 @@ enum {
     TIER_OBJECT_BYTES = 16 << 20,
     TIER_OBJECT_BYTES_MIN = 256 << 10,
     TIER_FETCHES_MAX = 256,
+    TIER_QUESTIONS_MAX = 1024, /* The batches of four peers. */
     TIER_FINISHED_MAX = 65536
 };
 
@@ -162,6 +163,7 @@ meshsync_status msy_cold_space_new(struct msy_cold *cold, const struct msy_cold_
     msy_buf_init(&space->directory, alloc, MSY_COLD_PATH_BYTES - sizeof MSY_COLD_DISCARD_SUFFIX);
     msy_buf_init(&space->finished, alloc, TIER_FINISHED_MAX * sizeof(struct msy_cold_finished));
     msy_buf_init(&space->fetches, alloc, TIER_FETCHES_MAX * sizeof(struct msy_content_root));
+    msy_buf_init(&space->questions, alloc, TIER_QUESTIONS_MAX * sizeof(struct msy_cold_question));
     msy_buf_init(&space->items, alloc, SIZE_MAX / 2);
     meshsync_status status =
         msy_buf_append(&space->directory, options->directory, strlen(options->directory) + 1);
@@ -215,6 +217,7 @@ void msy_cold_space_free(struct msy_cold_space *space)
         msy_buf_fini(&space->directory);
         msy_buf_fini(&space->finished);
         msy_buf_fini(&space->fetches);
+        msy_buf_fini(&space->questions);
         msy_buf_fini(&space->items);
         msy_free(space->alloc, space, sizeof *space);
     }

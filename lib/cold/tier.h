@@ -17,6 +17,7 @@ enum {
     MSY_COLD_LOAD_THREADS = 4,
     MSY_COLD_SLOTS = 256,
     MSY_COLD_STREAMS = 16,
+    MSY_COLD_SEEN_MAX = 256, /* A collision only costs a request. */
     MSY_COLD_WAIT_MS = 100,
     MSY_COLD_LATE_MS = 300000, /* By then, an upload that was cut off has arrived or failed. */
     MSY_COLD_PATH_BYTES = 2048
@@ -55,6 +56,17 @@ struct msy_cold_cursor {
     uint64_t offset;
 };
 
+/* An object that is taken to exist. */
+struct msy_cold_seen {
+    uint64_t number, until_ms;
+};
+/* A content that a peer wants to hand over. */
+struct msy_cold_question {
+    struct msy_content_root root;
+    uint64_t until_ms; /* The end of the peer's wait, and then of the result's validity. */
+    enum { MSY_COLD_UNUSED, MSY_COLD_ASKED, MSY_COLD_LOOKING, MSY_COLD_LOOKED } state;
+};
+
 struct msy_cold_space {
     struct msy_cold_space *next;
     struct msy_cold *cold;
@@ -73,7 +85,7 @@ struct msy_cold_space {
     struct msy_cold_state state;
     struct msy_cold_news news;
     struct msy_buf finished, fetches; /* Arrays of struct msy_cold_finished, and of roots. */
-    uint64_t resume_at_ms;            /* When reads that found no free slot try again, or 0. */
+    uint64_t resume_at_ms;            /* When waiting reads and hand-overs try again, or 0. */
 
     /* A scan runs alone, so that its listing agrees with the index. */
     struct msy_buf items; /* struct msy_cold_item. */
@@ -90,6 +102,10 @@ struct msy_cold_space {
     uint64_t object_bytes;
     uint64_t offered_bytes, full_at_bytes; /* An object is full at this total. */
     uint64_t unsent_since_ms, offered_at_ms;
+
+    struct msy_cold_seen seen[MSY_COLD_SEEN_MAX];
+    struct msy_buf questions; /* struct msy_cold_question. */
+    bool wants_vouch, is_vouching;
 
     bool wants_sweep, wants_purge, is_sweeping;
     uint64_t swept_changes, sweep_at_ms;
@@ -220,6 +236,14 @@ meshsync_status msy_cold_upload(struct msy_cold_space *space, meshsync_error *er
 /* Moves the good extents of an object to new ones. */
 meshsync_status msy_cold_rewrite(struct msy_cold_space *space, uint64_t number,
                                  meshsync_error *error);
+
+/* vouch.c */
+void msy_cold_note_seen(struct msy_cold_space *space, uint64_t number);
+/* Reads the last byte of an object, and checks all of it if that is missing. */
+meshsync_status msy_cold_look_for(struct msy_cold_space *space, uint64_t number,
+                                  meshsync_error *error);
+/* Needs the lock, and releases it while it works. */
+void msy_cold_vouch_job(struct msy_cold_space *space);
 
 /* sweep.c */
 meshsync_status msy_cold_sweep(struct msy_cold_space *space, bool purges, meshsync_error *error);

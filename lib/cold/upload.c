@@ -138,25 +138,14 @@ static meshsync_status upload_free_window(struct msy_cold_space *space,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Reads the last byte of an object, and checks all of it if that is missing. */
 static meshsync_status upload_look_for(struct upload *upload, uint64_t number)
 {
-    struct msy_cold_space *space = upload->space;
-    struct msy_cstore_object object;
-    struct msy_cold_checked checked;
-    char name[MSY_COLD_NAME_BYTES];
     uint64_t *seen = &upload->seen[number % UPLOAD_SEEN_MAX];
     if (*seen == number) {
         return MESHSYNC_OK;
     }
     *seen = number;
-    msy_cold_name(space->keys->names, number, name);
-    meshsync_status status = msy_cstore_object_get(space->store, number, &object);
-    status = status == MESHSYNC_OK
-                 ? msy_cold_has_byte(space->cold, name, object.bytes - 1, upload->error)
-                 : status;
-    return status == MESHSYNC_E_NOT_FOUND ? msy_cold_check(space, number, &checked, upload->error)
-                                          : status;
+    return msy_cold_look_for(upload->space, number, upload->error);
 }
 
 /* A cold content that was written again needs an upload only where its objects are missing. */
@@ -279,7 +268,10 @@ static meshsync_status upload_send(struct upload *upload, const struct msy_cold_
     msy_cold_name(space->keys->names, blocks->number, name);
     meshsync_status status =
         msy_cold_put(space, name, msy_bytes(blocks->data, blocks->bytes), upload->error);
-    status = status == MESHSYNC_OK ? msy_cstore_object_add(space->store, &upload->catalog) : status;
+    if (status == MESHSYNC_OK) {
+        msy_cold_note_seen(space, blocks->number);
+        status = msy_cstore_object_add(space->store, &upload->catalog);
+    }
     if (status != MESHSYNC_OK) {
         /* The object may exist nevertheless, so it is recorded as garbage. If that fails too, or
          * if the object arrives only after its deletion, a scan finds it. */

@@ -3,7 +3,9 @@
 #include "files/cold_space.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <meshsync/sync.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "files/fetch_queue.h"
@@ -20,8 +22,9 @@ bool msy_cold_space_is_named(meshsync_space *space, char path[MSY_FILES_PATH_BYT
 
 static bool cold_is_expected(const meshsync_node *node)
 {
+    struct stat found;
     return node->simulation == NULL &&
-           faccessat(node->folder_fd, MSY_COLD_EXPECTED_FILE, F_OK, 0) == 0;
+           fstatat(node->folder_fd, MSY_COLD_EXPECTED_FILE, &found, AT_SYMLINK_NOFOLLOW) == 0;
 }
 
 meshsync_status msy_cold_space_end_search(const meshsync_node *node, meshsync_error *error)

@@ -54,6 +54,19 @@ static bool worker_policy(void *user, uint32_t space, const struct msy_content_r
     return msy_holders_decide(worker_space(user, space), root, question);
 }
 
+static meshsync_status worker_vouch(void *user, uint32_t space, const uint8_t *id)
+{
+    struct msy_files_space *own = worker_space(user, space);
+    struct msy_cstore_info info;
+    if (own == NULL || own->cold == NULL) {
+        return MESHSYNC_OK;
+    }
+    return msy_cstore_find(own->store, id, &info) == MESHSYNC_OK &&
+                   msy_holders_decide(own, &info.root, MSY_TRANSFER_TAKES_OVER)
+               ? msy_cold_vouch(own->cold, &info.root)
+               : MESHSYNC_OK;
+}
+
 static void worker_readable(void *user, uint32_t space, const struct msy_content_root *root)
 {
     struct msy_files_space *own = worker_space(user, space);
@@ -162,6 +175,7 @@ static meshsync_status worker_prepare(struct msy_files *files)
     struct msy_transfer_port port = {.user = files,
                                      .send = worker_send,
                                      .policy = worker_policy,
+                                     .vouch = worker_vouch,
                                      .readable = worker_readable,
                                      .finished = worker_finished,
                                      .guess = worker_guess,

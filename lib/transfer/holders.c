@@ -245,9 +245,19 @@ void msy_xfer_serve_query(struct xfer_job *job)
 {
     struct xfer_space *space = job->peer->space;
     const struct msy_get_record *get = &job->get;
+    const struct msy_transfer_port *port = &space->transfer->port;
+    const bool is_last = get->kind == MSY_GET_TAKE_OVER && (!get->has_base || get->base.size <= 1);
+    const meshsync_status vouched = is_last && port->vouch != NULL
+                                        ? port->vouch(port->user, space->number, get->root.id)
+                                        : MESHSYNC_OK;
+    if (vouched == MESHSYNC_E_TIMEOUT) {
+        msy_xfer_append(&job->peer->parked, &job->in_peer, job);
+        return;
+    }
     const unsigned before = get->has_base ? holders_visit(space->transfer, get) : 0;
     const enum msy_have_state state =
-        before == 0 || holders_same(job->peer->info.device, get->base.id)
+        vouched == MESHSYNC_OK &&
+                (before == 0 || holders_same(job->peer->info.device, get->base.id))
             ? holders_own_state(space, get)
             : MSY_HAVE_NOTHING;
     const struct xfer_peer *other = msy_xfer_first(&space->peers);

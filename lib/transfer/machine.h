@@ -225,7 +225,7 @@ struct xfer_peer {
     struct xfer_slots jobs;
     struct msy_get_context received_roots;
     struct xfer_queue serving[XFER_LANES];
-    struct xfer_queue parked;    /* Jobs whose bytes are on their way from the cold tier. */
+    struct xfer_queue parked;    /* Jobs that wait for the cold tier. */
     struct xfer_queue reporting; /* Watches with unreported spans. */
     struct xfer_rate send_rate;
     struct msy_codec_choice small_choice;

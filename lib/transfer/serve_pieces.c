@@ -249,10 +249,16 @@ void msy_xfer_unpark(struct xfer_peer *peer)
             first[lane]->is_checked = first[lane]->is_checked && peer->parked.count == 0;
         }
     }
-    XFER_EACH (xfer_job, job, &peer->parked, in_peer) {
+    uint32_t left = peer->parked.count; /* A query may park again. */
+    for (struct xfer_job *job = NULL; left > 0 && (job = msy_xfer_first(&peer->parked)) != NULL;
+         left--) {
+        msy_xfer_unlink(&job->in_peer);
+        if (job->get.kind == MSY_GET_TAKE_OVER) {
+            msy_xfer_serve_query(job);
+            continue;
+        }
         const uint8_t lane = xfer_lane(job->get.priority, &job->get.root);
         job->is_checked = false;
-        msy_xfer_unlink(&job->in_peer);
         msy_xfer_insert(&peer->serving[lane], first[lane] != NULL ? &first[lane]->in_peer : NULL,
                         &job->in_peer, job);
     }

@@ -114,13 +114,16 @@ struct msy_transfer_query {
     uint32_t wanted; /* The query ends once this many devices say yes. 0 lists all holders. */
 };
 
-/* All functions are required. They may use the content store, but must not call msy_transfer_*. */
+/* Only `vouch` may be NULL. All may use the content store, but must not call msy_transfer_*. */
 struct msy_transfer_port {
     void *user;
     /* Passes SEND, CLOSE or BUSY to the mesh. If SEND fails, the peer is closed. */
     meshsync_status (*send)(void *user, const struct msy_content_link *link);
     bool (*policy)(void *user, uint32_t space, const struct msy_content_root *root,
                    enum msy_transfer_question question);
+    /* Precedes `policy` if a peer would leave this node the last copy. E_TIMEOUT defers the answer
+     * until msy_transfer_resume(), and any other failure makes it no. */
+    meshsync_status (*vouch)(void *user, uint32_t space, const uint8_t *id);
     /* More bytes of a content that is being fetched can be read. */
     void (*readable)(void *user, uint32_t space, const struct msy_content_root *root);
     /*

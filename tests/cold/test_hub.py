@@ -9,6 +9,7 @@ import importlib
 import os
 import shutil
 import sys
+import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -107,6 +108,22 @@ def hand_over(tier):
                  "only the foreign objects stay")
     do(hub, "init", "--cold-tier", "off")
     checks.that(not os.path.exists(f"{hub.folder}/cold.url"), "an empty tier can be removed")
+
+
+def slow_hand_over(tier):
+    """The bucket answers later than the hub lets a peer wait."""
+    hub = tier.hub
+    edge = tier.member(hub, "edge")
+    tier.put(edge, "file", 100_000)
+    tier.start()
+    assert edge.start(peers=[hub.address()])
+    tier.eventually(lambda: tier.cold()["count"] == 1, "the hub uploads the file")
+    time.sleep(5.5)  # Until then, the upload itself shows that the object exists.
+    tier.proxy.requests.clear()
+    tier.proxy.rule = lambda _: time.sleep(3)
+    do(edge, "content", "want", "s", "ask", "--until", "1")
+    tier.eventually(lambda: tier.proxy.requests, "the hub looks for the object")
+    tier.eventually(lambda: do(edge, "content", "info", "s")["handover"] == 0, "and confirms it")
 
 
 def through_a_relay(tier):
@@ -319,7 +336,7 @@ SCENARIOS = {
     "throttling": functools.partial(fault, error(503, "SlowDown"), "SlowDown"),
     "expiry": functools.partial(fault, error(400, "ExpiredToken"), "ExpiredToken"),
     **{run.__name__: run for run in (settings, hand_over, erasure, damage, lost_disk, old_backup,
-                                     folder, python, through_a_relay)}}
+                                     folder, python, through_a_relay, slow_hand_over)}}
 
 
 def test(checks):

@@ -71,6 +71,32 @@ static void a_second_hand_over_replaces_a_missing_object(void **state)
     }
 }
 
+/* No change tells the hub that these files are about to lose their other copy. */
+static void a_late_hand_over_looks_for_the_objects(void **state)
+{
+    (void)state;
+    start();
+    site_want(FOUNDER, MESHSYNC_WANT_ALL, 0);
+    site_put_random(FOUNDER, "missing", 1, 100 * KIB, &a);
+    site_settle(FOUNDER, HUB);
+    hub_freeze();
+    site_put_random(FOUNDER, "intact", 2, SMALL, &b);
+    site_settle(FOUNDER, HUB);
+    hub_freeze();
+    hub_open(); /* It forgets that it has just seen the objects. */
+    catch_up();
+    assert_int_equal(unlink(objects_largest()), 0);
+    objects.fault = OBJECTS_DOWN;
+    site_want(FOUNDER, MESHSYNC_WANT_ASK, 1);
+    EVENTUALLY(hub_status()->state == MESHSYNC_COLD_FAILING);
+    assert_true(site_has(FOUNDER, &a) && site_has(FOUNDER, &b));
+    objects.fault = OBJECTS_WORK;
+    EVENTUALLY(!site_has(FOUNDER, &a) && !site_has(FOUNDER, &b));
+    hub_freeze();
+    site_check(HUB, &a, 1, 100 * KIB);
+    site_check(HUB, &b, 2, SMALL);
+}
+
 static void a_backup_from_before_the_first_file_suffices(void **state)
 {
     (void)state;
@@ -529,7 +555,7 @@ static void a_repair_after_a_restore_keeps_the_tier(void **state)
     API_OK(meshsync_node_open(&sites[HUB].options, &sites[HUB].node, &error));
     API_OK(meshsync_space_join(sites[HUB].node, ticket, NULL, &sites[HUB].space, &error));
     SAYS(MESHSYNC_E_STATE, "the space was not erased", erase_space());
-    API_OK(meshsync_cold_attach(sites[HUB].node, &objects_tier, &error));
+    hub_open();
     API_OK(erase_space());
     assert_int_equal(objects_count(), 0);
 }
@@ -632,6 +658,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         COLD_TEST(a_second_hand_over_replaces_a_missing_object),
+        COLD_TEST(a_late_hand_over_looks_for_the_objects),
         COLD_TEST(a_backup_from_before_the_first_file_suffices),
         COLD_TEST(an_erasure_during_the_outage_reaches_the_tier),
         COLD_TEST(an_old_erasure_spares_a_later_file_of_its_key),
