@@ -563,8 +563,8 @@ meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry 
     return status;
 }
 
-meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
-                                 meshsync_error *error)
+static __attribute__((noinline)) meshsync_status
+scan_search(struct msy_scanner *walk, meshsync_entry *entry, meshsync_error *error)
 {
     walk->unread.key.data = NULL;
     if (!walk->conflicts && !walk->done && !scan_has_schema(walk)) {
@@ -619,4 +619,27 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
     }
     walk->done = true;
     return MESHSYNC_E_END;
+}
+
+meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry,
+                                 meshsync_error *error)
+{
+    /* In most scans, the entry is simply the next row. */
+    if (walk->stepped && !walk->done && walk->left > 0 && !walk->conflicts &&
+        walk->quarantine == NULL && walk->base_len == MSY_STATE_PREFIX_BYTES &&
+        scan_has_schema(walk)) {
+        struct msy_store_row row;
+        meshsync_status status = scan_candidate(walk, &row.key, &row.value);
+        if (status != MESHSYNC_OK) {
+            walk->done = status == MESHSYNC_E_END;
+            return walk->done ? status : msy_fail(error, status, "the scan cannot continue");
+        }
+        status = scan_load(walk, row.key, row.value, error);
+        status = status == MESHSYNC_OK ? msy_view_show(walk->view, entry, error) : status;
+        if (status != MESHSYNC_E_NOT_FOUND) {
+            walk->left -= status == MESHSYNC_OK;
+            return status;
+        }
+    }
+    return scan_search(walk, entry, error);
 }

@@ -92,7 +92,7 @@ static void iter_next_memory(struct journaled_iter *iter)
 }
 
 /* Steps in the current direction. */
-static void iter_step_merged(struct journaled_iter *iter)
+static inline __attribute__((always_inline)) void iter_step_merged(struct journaled_iter *iter)
 {
     if (iter->in_tree.taken) {
         iter_move_tree(iter, iter->back ? MSY_MOVE_PREV : MSY_MOVE_NEXT, iter->in_tree.row.key);

@@ -21,7 +21,7 @@ enum { TREE_LAST_PROBES = 2 };
 enum { TREE_HINTS_PER_POLL = 16 };
 
 /* Prefetches a page, because a search would otherwise wait for memory at the header, at each probe
- * and at the value. It starts in the middle, like the search of a page that was filled in order. */
+ * and at the value. The entries fill a page from its end, and nearly always half of it. */
 static void tree_prefetch(const struct msy_lmdb_txn *txn, uint64_t number)
 {
     const size_t half = TREE_USUAL_PAGE_BYTES / 2;
@@ -30,11 +30,14 @@ static void tree_prefetch(const struct msy_lmdb_txn *txn, uint64_t number)
     }
     const uint8_t *page = txn->store->map + number * TREE_USUAL_PAGE_BYTES;
     __builtin_prefetch(page);
-    __builtin_prefetch(page + TREE_LINE_BYTES);
 #pragma GCC unroll 32
-    for (size_t at = 0; at < half; at += TREE_LINE_BYTES) {
-        __builtin_prefetch(page + half + at);
-        __builtin_prefetch(page + half - at - TREE_LINE_BYTES);
+    for (size_t at = TREE_USUAL_PAGE_BYTES - TREE_LINE_BYTES; at >= half; at -= TREE_LINE_BYTES) {
+        __builtin_prefetch(page + at);
+    }
+    __builtin_prefetch(page + TREE_LINE_BYTES);
+    const size_t first = msy_page_entries_at(page);
+    for (size_t at = first - first % TREE_LINE_BYTES; at < half; at += TREE_LINE_BYTES) {
+        __builtin_prefetch(page + at);
     }
     __asm__ volatile(""); /* GCC may drop the calls of a function that only prefetches. */
 }

@@ -107,6 +107,12 @@ static inline uint32_t msy_page_count_within(const uint8_t *bytes, size_t page_b
     return count < most ? count : most;
 }
 
+/* Returns the unchecked offset at which the free space ends and the entries begin. */
+static inline size_t msy_page_entries_at(const uint8_t *bytes)
+{
+    return msy_page_u16(bytes + 14);
+}
+
 /* Returns the unchecked offset of an entry's key. */
 static inline size_t msy_page_key_at(const uint8_t *bytes, uint32_t index)
 {

@@ -607,9 +607,26 @@ void msy_memtable_prefetch(const struct msy_memtable *memtable, const meshsync_b
     }
 }
 
+/* Rows lie in the order of writing, so a scan would wait for memory at each one. While it reads one
+ * leaf, this fetches the rows of the next leaf, and the leaf after that. */
+static void memtable_prefetch_siblings(const struct msy_memtable_place *parent)
+{
+    for (uint32_t rank = parent->rank + (parent->rank > 0);
+         rank <= parent->rank + 2 && rank < order_count(parent->order); rank++) {
+        const struct msy_memtable_node *leaf = __atomic_load_n(
+            &parent->node->children[order_slot(parent->order, rank)], __ATOMIC_ACQUIRE);
+        const uint64_t order = rank <= parent->rank + 1 ? node_order(leaf) : 0;
+        node_prefetch(leaf);
+        for (uint32_t i = 0; i < order_count(order); i++) {
+            entry_prefetch(node_entry(leaf, order, i));
+        }
+    }
+}
+
 /* Finds the first row of the snapshot at or after a place, which may be the end of its leaf. */
 static inline bool memtable_forward(const struct msy_memtable *memtable, uint64_t snapshot,
-                                    struct msy_memtable_place place, struct msy_memtable_row *row)
+                                    struct msy_memtable_place place, bool is_step,
+                                    struct msy_memtable_row *row)
 {
     for (;; place.rank++) {
         if (place.rank == order_count(place.order)) {
@@ -618,8 +635,13 @@ static inline bool memtable_forward(const struct msy_memtable *memtable, uint64_
             if (bound == NULL) {
                 return false;
             }
-            place = *memtable_search(memtable_root(memtable, (enum msy_table)bound->table),
-                                     GOAL_AT_MOST, entry_key(bound), &path);
+            const struct msy_memtable_place *found =
+                memtable_search(memtable_root(memtable, (enum msy_table)bound->table), GOAL_AT_MOST,
+                                entry_key(bound), &path);
+            place = *found;
+            if (is_step && found != path.places) {
+                memtable_prefetch_siblings(found - 1);
+            }
         }
         if (place_row(place, snapshot, row)) {
             return true;
@@ -659,7 +681,7 @@ bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, e
     key.len = move == MSY_MOVE_FIRST ? 0 : key.len;
     struct msy_memtable_place place = *memtable_search(root, GOAL_AT_MOST, key, &path);
     place.rank += !path.equal || move == MSY_MOVE_NEXT;
-    return memtable_forward(memtable, snapshot, place, row);
+    return memtable_forward(memtable, snapshot, place, false, row);
 }
 
 bool msy_memtable_next(const struct msy_memtable *memtable, uint64_t snapshot,
@@ -671,8 +693,6 @@ bool msy_memtable_next(const struct msy_memtable *memtable, uint64_t snapshot,
         __atomic_load_n(&place.node->replaced, __ATOMIC_RELAXED)) {
         return msy_memtable_find(memtable, snapshot, row->table, MSY_MOVE_NEXT, row->key, row);
     }
-    if (++place.rank < order_count(place.order)) {
-        __builtin_prefetch(node_entry(place.node, place.order, place.rank + 1));
-    }
-    return memtable_forward(memtable, snapshot, place, row);
+    return (++place.rank < order_count(place.order) && place_row(place, snapshot, row)) ||
+           memtable_forward(memtable, snapshot, place, true, row);
 }

@@ -9,6 +9,7 @@
 
 /* A leaf with this many keys fills four cache lines. */
 enum { NODE_KEYS_MAX = 14, NODE_LINE_BYTES = 64, NODE_COUNT_SHIFT = 60 };
+enum { ENTRY_PREFETCH_BYTES = 4 * NODE_LINE_BYTES };
 /* Inner nodes are at least half full, so this height suffices for 2^32 entries. */
 enum { MEMTABLE_HEIGHT_MAX = 14 };
 
@@ -87,6 +88,15 @@ static inline void entry_row(const struct msy_memtable_entry *entry, struct msy_
     row->place.node = NULL;
 }
 
+/* Covers a typical row. Its length is unknown until its first line has arrived. */
+static inline void entry_prefetch(const struct msy_memtable_entry *entry)
+{
+#pragma GCC unroll 4
+    for (size_t at = 0; at < ENTRY_PREFETCH_BYTES; at += NODE_LINE_BYTES) {
+        __builtin_prefetch((const uint8_t *)entry + at);
+    }
+}
+
 /* Returns the eight bytes at an offset as a number. Zeros pad the key. */
 static inline uint64_t key_digit(meshsync_bytes key, size_t at)
 {
@@ -159,6 +169,9 @@ static inline uint32_t node_floor(const struct msy_memtable_node *node, uint64_t
     *equal = false;
     if (node->digits[order_slot(order, from)] != digit) {
         return from - 1;
+    }
+    if (node->is_leaf && from < order_count(order)) {
+        entry_prefetch(node_entry(node, order, from));
     }
     uint32_t to =
         digit == UINT64_MAX ? order_count(order) : node_count_below(node, order, digit + 1);
