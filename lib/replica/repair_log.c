@@ -14,6 +14,7 @@
 #include "replica/compact.h"
 #include "replica/compact_trim.h"
 #include "replica/erasure.h"
+#include "replica/repair_state.h"
 #include "state/state.h"
 
 /* Maximum number of log records that a repair scans. A damaged record beyond this position is not
@@ -320,6 +321,7 @@ static meshsync_status repair_write(struct msy_replica *replica, uint32_t space,
         status = repair_previous(replica, space, lsn, &paths);
     }
     repair_paths_free(replica, &paths);
+    msy_repair_drop(replica); /* The ops of the copy may have other offsets. */
     return status == MESHSYNC_OK
                ? msy_apply_put_log(replica, space, lsn, &replica->change, hash, flags)
                : status;

@@ -5,13 +5,16 @@
  * checks its own state. Each tick replays a part of the log into a separate copy of the state,
  * called the model:
  *
- *            replayed up to the last               all dots counted
- *   REPLAY  ---------------------------->  COUNT  ------------------>  COMPARE  -> next pass or end
- *            change at the start                                       (also replays new changes)
+ *   SAMPLE -> LIST -> REPLAY -> COUNT -> CATCH_UP -> COMPARE -> DONE
+ *              ^        ^                               |
+ *              +--------+---------- next pass ----------+
  *
- * Each pass covers a subset of the leaves, which bounds memory. A stored leaf that differs from the
- * model is rewritten. A digest is a sum, so later writes do not change the amount by which it is
- * wrong. That amount is computed for the state at the start of the repair, and subtracted at the
+ * SAMPLE divides the keys into ranges, and LIST finds the ops of as many ranges as memory allows.
+ * REPLAY and COUNT cover the changes from before the repair, and the next two phases the rest.
+ *
+ * Each pass covers one range of the leaves, which bounds memory. A stored leaf that differs from
+ * the model is rewritten. A digest is a sum, so later writes do not change the amount by which it
+ * is wrong. That amount is computed for the state at the start of the repair, and subtracted at the
  * end.
  */
 #include "replica/repair_state.h"
@@ -23,7 +26,15 @@
 #include "verify/compacted.h"
 #include "verify/compare.h"
 
-enum repair_phase { REPAIR_REPLAY, REPAIR_COUNT, REPAIR_COMPARE, REPAIR_DONE };
+enum repair_phase {
+    REPAIR_SAMPLE,
+    REPAIR_LIST,
+    REPAIR_REPLAY,
+    REPAIR_COUNT,
+    REPAIR_CATCH_UP,
+    REPAIR_COMPARE,
+    REPAIR_DONE
+};
 
 struct repair_sum {
     uint32_t collection;
@@ -34,12 +45,11 @@ struct repair_sum {
 struct msy_repair {
     uint32_t space;
     enum repair_phase phase;
-    uint32_t pass, passes;
     struct msy_replay *replay;
     uint64_t until;       /* Last LSN when the repair started. */
     uint64_t changes;     /* Number of changes in the space when the repair started. */
-    uint64_t seen;        /* Number of changes replayed in this pass. */
-    uint64_t lsn;         /* Next record to replay. */
+    uint64_t seen;        /* Number of changes in this scan of the log. */
+    uint64_t lsn;         /* Next record to scan. */
     uint64_t compactions; /* Value of msy_store_compactions() when the repair started. */
     uint8_t cursor[MSY_KEY_BYTES_MAX + 1];
     size_t cursor_len;
@@ -64,17 +74,25 @@ void msy_repair_drop(struct msy_replica *replica)
 
 static void repair_rewind(struct msy_repair *repair)
 {
+    const meshsync_bytes first = msy_replay_first_key(repair->replay);
     msy_put_be32(repair->cursor, repair->space);
     repair->cursor_len = 4;
+    if (first.len > 0) {
+        memcpy(repair->cursor, first.data, first.len);
+        repair->cursor_len = first.len;
+    }
 }
 
-static meshsync_status repair_begin_pass(struct msy_replica *replica, struct msy_repair *repair)
+static meshsync_status repair_next_pass(struct msy_replica *replica, struct msy_repair *repair)
 {
-    repair->phase = REPAIR_REPLAY;
-    repair->lsn = 1;
-    repair->seen = 0;
-    repair_rewind(repair);
-    return msy_replay_pass(repair->replay, replica->txn, repair->pass);
+    bool scans = false;
+    const meshsync_status status = msy_replay_next_pass(repair->replay, replica->txn, &scans);
+    repair->phase = status == MESHSYNC_E_END ? REPAIR_DONE : scans ? REPAIR_LIST : REPAIR_REPLAY;
+    if (scans) {
+        repair->lsn = 1;
+        repair->seen = 0;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 static meshsync_status repair_keep_sum(struct msy_replica *replica, struct msy_repair *repair,
@@ -128,7 +146,6 @@ static meshsync_status repair_keep_sums(struct msy_replica *replica, struct msy_
 static meshsync_status repair_begin(struct msy_replica *replica,
                                     const struct msy_space_state *space)
 {
-    struct msy_store_stats stats;
     struct msy_repair *repair = (struct msy_repair *)msy_new(replica->alloc, sizeof *repair);
     if (repair == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -138,15 +155,10 @@ static meshsync_status repair_begin(struct msy_replica *replica,
     repair->until = replica->lsn_last;
     repair->changes = space->changes;
     repair->compactions = msy_store_compactions(replica->store);
-    meshsync_status status = msy_store_get_stats(replica->store, &stats);
-    if (status == MESHSYNC_OK) {
-        repair->passes = (uint32_t)(stats.entries[MSY_TABLE_STATE] / replica->repair_pass_max) + 1;
-        status = msy_replay_open(replica->alloc, repair->space, repair->passes, &repair->replay);
-    }
-    if (status == MESHSYNC_OK) {
-        status = repair_keep_sums(replica, repair);
-    }
-    return status == MESHSYNC_OK ? repair_begin_pass(replica, repair) : status;
+    repair->lsn = 1;
+    const meshsync_status status =
+        msy_replay_open(replica->alloc, repair->space, replica->repair_pass_max, &repair->replay);
+    return status == MESHSYNC_OK ? repair_keep_sums(replica, repair) : status;
 }
 
 /* ---- Replaying ---- */
@@ -165,18 +177,18 @@ static meshsync_status repair_follow(struct msy_replica *replica, struct msy_rep
         msy_store_release(replica->txn, mark);
         struct msy_record record;
         uint64_t lsn = repair->lsn;
-        uint32_t ops = 0;
+        uint32_t work = 0;
         status = msy_history_record_from(replica->txn, &lsn, &record);
         if (status == MESHSYNC_E_END || (status == MESHSYNC_OK && lsn > until)) {
             repair->lsn = until + 1;
             return MESHSYNC_OK;
         }
         if (status == MESHSYNC_OK && record.space == repair->space) {
-            status = msy_replay_record(repair->replay, replica->txn, lsn, &record, &ops);
+            status = msy_replay_record(repair->replay, replica->txn, lsn, &record, &work);
             repair->seen += 1;
         }
         repair->lsn = lsn + 1;
-        repair_spend(left, ops + 1);
+        repair_spend(left, work + 1);
     }
     return status;
 }
@@ -203,15 +215,37 @@ static meshsync_status repair_check_complete(struct msy_replica *replica,
                                                                  : row.status;
 }
 
+static meshsync_status repair_scan_log(struct msy_replica *replica, struct msy_repair *repair,
+                                       uint32_t *left)
+{
+    meshsync_status status = repair_follow(replica, repair, repair->until, left);
+    if (status != MESHSYNC_OK || repair->lsn <= repair->until) {
+        return status;
+    }
+    status = repair_check_complete(replica, repair);
+    if (status == MESHSYNC_OK && repair->phase == REPAIR_SAMPLE) {
+        return repair_next_pass(replica, repair);
+    }
+    repair->phase = REPAIR_REPLAY;
+    return status;
+}
+
 static meshsync_status repair_replay(struct msy_replica *replica, struct msy_repair *repair,
                                      uint32_t *left)
 {
-    meshsync_status status = repair_follow(replica, repair, repair->until, left);
-    if (status == MESHSYNC_OK && repair->lsn > repair->until) {
-        status = repair_check_complete(replica, repair);
-        repair->phase = REPAIR_COUNT;
+    const bool counted = repair->phase == REPAIR_CATCH_UP;
+    const uint32_t mark = msy_store_mark(replica->txn);
+    uint32_t work = 0;
+    const meshsync_status status = msy_replay_listed(repair->replay, replica->txn,
+                                                     counted ? UINT64_MAX : repair->until, &work);
+    msy_store_release(replica->txn, mark);
+    repair_spend(left, work);
+    if (status != MESHSYNC_E_END) {
+        return status;
     }
-    return status;
+    repair_rewind(repair);
+    repair->phase = counted ? REPAIR_COMPARE : REPAIR_COUNT;
+    return MESHSYNC_OK;
 }
 
 /* Moves the cursor past `key`. */
@@ -243,8 +277,7 @@ static meshsync_status repair_count(struct msy_replica *replica, struct msy_repa
     msy_store_iter_close(iter);
     if (status == MESHSYNC_E_END) {
         msy_replay_counted(repair->replay);
-        repair_rewind(repair);
-        repair->phase = REPAIR_COMPARE;
+        repair->phase = REPAIR_CATCH_UP;
         status = MESHSYNC_OK;
     }
     return status;
@@ -252,49 +285,33 @@ static meshsync_status repair_count(struct msy_replica *replica, struct msy_repa
 
 /* ---- Comparing ---- */
 
-/* Finds the next leaf at or after the cursor, skipping leaves that the current repair pass does not
- * cover. Sets *key to empty if there is none. Returns E_BUSY if the work budget runs out first. */
+/* Finds the pass's next leaf at or after the cursor. Sets *key to empty if there is none. */
 static meshsync_status repair_next(const struct msy_repair *repair, struct msy_store_iter *iter,
-                                   meshsync_bytes *key, meshsync_bytes *value, uint32_t *left)
+                                   meshsync_bytes *key, meshsync_bytes *value)
 {
-    meshsync_status status =
+    const meshsync_status status =
         msy_store_seek(iter, msy_bytes(repair->cursor, repair->cursor_len), key, value);
-    while (status == MESHSYNC_OK && memcmp(key->data, repair->cursor, 4) == 0) {
-        if (msy_replay_has(repair->replay, *key)) {
-            return MESHSYNC_OK;
-        }
-        repair_spend(left, 1);
-        status = *left > 0 ? msy_store_next(iter, key, value) : MESHSYNC_E_BUSY;
+    if (status != MESHSYNC_OK || memcmp(key->data, repair->cursor, 4) != 0 ||
+        !msy_replay_has(repair->replay, *key)) {
+        *key = (meshsync_bytes){NULL, 0};
     }
-    if (status == MESHSYNC_E_BUSY) {
-        return status;
-    }
-    *key = (meshsync_bytes){NULL, 0};
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 /* Compares and repairs one leaf. Sets *end if no leaf remains. */
 static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repair *repair,
                                    struct msy_store_iter *stored, struct msy_store_iter *model,
-                                   uint32_t *left, bool *end)
+                                   bool *end)
 {
     meshsync_bytes has = {NULL, 0}, has_value = {NULL, 0};
     meshsync_bytes should = {NULL, 0}, should_value = {NULL, 0};
-    meshsync_status status = repair_next(repair, stored, &has, &has_value, left);
-    const bool others = status == MESHSYNC_E_BUSY; /* True if the search ran out of budget at the
-                                                      key `has` without finding a leaf. */
-    if (status == MESHSYNC_OK || others) {
-        status = repair_next(repair, model, &should, &should_value, left);
+    meshsync_status status = repair_next(repair, stored, &has, &has_value);
+    if (status == MESHSYNC_OK) {
+        status = repair_next(repair, model, &should, &should_value);
     }
     *end = has.len == 0 && should.len == 0;
     if (status != MESHSYNC_OK || *end) {
         return status;
-    }
-    /* Move the cursor past the key `has`, unless the replayed state has a leaf in the skipped
-     * range. Such a leaf is missing from the store and must be added. */
-    if (others && (should.len == 0 || msy_bytes_compare(has, should) < 0)) {
-        repair_skip(repair, has);
-        return MESHSYNC_OK;
     }
     const meshsync_bytes none = {NULL, 0};
     bool same = false;
@@ -303,7 +320,8 @@ static meshsync_status repair_leaf(struct msy_replica *replica, struct msy_repai
     const meshsync_bytes key = msy_bytes(repair->cursor, repair->cursor_len - 1);
     status = msy_compacted_same(replica->txn, key, order <= 0 ? has_value : none,
                                 order >= 0 ? should_value : none, &same);
-    if (status != MESHSYNC_OK || same) {
+    if (status != MESHSYNC_OK || same ||
+        (order < 0 && msy_replay_omitted(repair->replay, key, has_value))) {
         return status;
     }
     repair->repaired += 1;
@@ -327,17 +345,12 @@ static meshsync_status repair_compare(struct msy_replica *replica, struct msy_re
     const uint32_t mark = msy_store_mark(replica->txn);
     while (status == MESHSYNC_OK && *left > 0 && !end) {
         msy_store_release(replica->txn, mark);
-        status = repair_leaf(replica, repair, stored, model, left, &end);
+        status = repair_leaf(replica, repair, stored, model, &end);
         repair_spend(left, 1);
     }
     msy_store_iter_close(model);
     msy_store_iter_close(stored);
-    if (status == MESHSYNC_OK && end) {
-        repair->pass += 1;
-        repair->phase = REPAIR_DONE;
-        status = repair->pass < repair->passes ? repair_begin_pass(replica, repair) : status;
-    }
-    return status;
+    return status == MESHSYNC_OK && end ? repair_next_pass(replica, repair) : status;
 }
 
 /* ---- Digests ---- */
@@ -440,7 +453,10 @@ static meshsync_status repair_slice(struct msy_replica *replica, struct msy_repa
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && left > 0 && repair->phase != REPAIR_DONE) {
         switch (repair->phase) {
-        case REPAIR_REPLAY: status = repair_replay(replica, repair, &left); break;
+        case REPAIR_SAMPLE:
+        case REPAIR_LIST: status = repair_scan_log(replica, repair, &left); break;
+        case REPAIR_REPLAY:
+        case REPAIR_CATCH_UP: status = repair_replay(replica, repair, &left); break;
         case REPAIR_COUNT: status = repair_count(replica, repair, &left); break;
         case REPAIR_COMPARE: status = repair_compare(replica, repair, &left); break;
         case REPAIR_DONE: break;

@@ -41,7 +41,11 @@ static meshsync_status compacted_lacks_ops(struct msy_store_txn *txn, uint32_t s
                                            bool *name)
 {
     struct msy_record record;
-    meshsync_status status = msy_history_follow(txn, space, lsn, &record);
+    /* The scan of the log has verified the checksum, which would cost too much for each leaf. */
+    meshsync_status status = msy_history_record_head(txn, lsn, &record);
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
+        status = msy_history_follow(txn, space, lsn, &record);
+    }
     *name = status == MESHSYNC_E_FORGOTTEN ||
             (status == MESHSYNC_OK && record.space == space && msy_record_lacks_ops(&record));
     return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK

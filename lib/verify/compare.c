@@ -18,7 +18,11 @@
 /* These limits bound memory use. A pass replays about REPLAY_PASS_OPS ops, at about 400 bytes each.
  * The op lists of the coming passes may take REPLAY_LIST_BYTES for each of these ops. */
 enum { REPLAY_PASS_OPS = 200000, REPLAY_LIST_BYTES = 256 };
-/* A change is read ahead if the pass has one op per REPLAY_DENSE_BYTES of it. */
+/* An incremental replay has smaller passes, but as much space for lists. */
+enum { REPLAY_INCREMENTAL_LIST_BYTES = 4 * REPLAY_LIST_BYTES };
+/* Replaying one op takes as long as hashing or listing this many. */
+enum { REPLAY_HASHED_OPS = 4, REPLAY_LISTED_OPS = 16 };
+/* A change is read whole if the pass has one op per REPLAY_DENSE_BYTES of it. */
 enum { REPLAY_DENSE_BYTES = 2048 };
 
 meshsync_status msy_verify_progress(struct msy_verify_watch *watch, uint32_t from, uint32_t to,
@@ -49,11 +53,60 @@ static meshsync_status replay_numbers(struct msy_model *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Replays those ops of one change whose paths are in the partition being verified. */
+/* Decrypts only the listed parts of a change. The gaps between them stay undefined. */
+static meshsync_status replay_copy_parts(struct msy_model *at, uint32_t count,
+                                         meshsync_bytes *change)
+{
+    const struct msy_passes *list = &at->pass_ops;
+    const size_t len = (size_t)list->places[count - 1].at + list->lens[count - 1];
+    meshsync_status status = msy_buf_reserve(&at->parts, len);
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + (size_t)list->places[i].at,
+                                        .len = list->lens[i]};
+        uint8_t key[8];
+        meshsync_bytes part;
+        status =
+            msy_store_get_range(at->txn, MSY_TABLE_LOG, msy_key_log(key, at->lsn), &range, &part);
+        status =
+            status == MESHSYNC_OK && part.len != list->lens[i] ? MESHSYNC_E_STORE_CORRUPT : status;
+        if (status == MESHSYNC_OK) {
+            memcpy(at->parts.data + list->places[i].at, part.data, part.len);
+        }
+    }
+    *change = msy_bytes(at->parts.data, len);
+    return status;
+}
+
+/* Reads at least the listed parts of the record at at->lsn. The checksum of the list protects
+ * them, because that of the record would cost a read of the whole log in each pass. */
+static meshsync_status replay_read_parts(struct msy_model *at, uint32_t count,
+                                         struct msy_record *record)
+{
+    const struct msy_passes *list = &at->pass_ops;
+    const size_t end = (size_t)list->places[count - 1].at + list->lens[count - 1];
+    meshsync_status status = msy_history_record_head(at->txn, at->lsn, record);
+    if (status == MESHSYNC_OK && count > record->all.len / REPLAY_DENSE_BYTES) {
+        status =
+            record->change.len < end ? msy_history_record_raw(at->txn, at->lsn, record) : status;
+        if (status == MESHSYNC_OK) {
+            msy_store_prefetch(record->change);
+        }
+    }
+    if (status == MESHSYNC_OK && record->change.len < end) {
+        status = replay_copy_parts(at, count, &record->change);
+    }
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        at->pass_crc =
+            msy_crc32c(at->pass_crc, record->change.data + list->places[i].at, list->lens[i]);
+    }
+    return status;
+}
+
+/* Replays the `count` listed ops of one change. */
 static meshsync_status replay_some(struct msy_model *at, const struct msy_record *record,
                                    uint32_t count)
 {
-    const struct msy_op_place *places = at->pass_ops.places;
+    const struct msy_op_place *places = at->pass_ops.places + 1;
     meshsync_status status = msy_change_parse_some(at->change, record->change, places, count);
     if (status != MESHSYNC_OK) { /* The change parsed earlier, so a failure now means corruption. */
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
@@ -66,39 +119,44 @@ static meshsync_status replay_some(struct msy_model *at, const struct msy_record
     if (status == MESHSYNC_OK) {
         status = replay_numbers(at);
     }
+    status = status == MESHSYNC_OK ? msy_model_note_tip(at, record->hash) : status;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         status = msy_model_op(at, i, places[i].index);
     }
     return status;
 }
 
-/* Parses a change and replays all its ops. Verifies its Merkle root, unless the check of the log
- * has already reported on it. */
-static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record,
-                                     bool checked)
+static meshsync_status replay_parse(struct msy_model *at, const struct msy_record *record)
 {
-    uint8_t root[MSY_CHANGE_HASH_BYTES];
-    if (msy_record_is_stub(record)) {
-        at->change->ops_count = 0;
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = msy_change_parse(at->change, record->change, NULL);
+    const meshsync_status status = msy_change_parse(at->change, record->change, NULL);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NO_MEMORY ? status : MESHSYNC_E_STORE_CORRUPT;
     }
+    return replay_numbers(at);
+}
+
+/* Hashes all ops of the parsed change. Verifies its Merkle root, unless that was done before. */
+static meshsync_status replay_hash(struct msy_model *at, bool checked)
+{
+    uint8_t root[MSY_CHANGE_HASH_BYTES];
     msy_buf_reset(&at->hashes);
-    status = msy_buf_reserve(&at->hashes, (size_t)at->change->ops_count * MSY_CHANGE_HASH_BYTES);
-    if (status != MESHSYNC_OK) {
-        return status;
+    meshsync_status status =
+        msy_buf_reserve(&at->hashes, (size_t)at->change->ops_count * MSY_CHANGE_HASH_BYTES);
+    if (status == MESHSYNC_OK) {
+        status = msy_change_op_hashes(&msy_hasher_default, at->change, at->hashes.data, root);
     }
-    status = msy_change_op_hashes(&msy_hasher_default, at->change, at->hashes.data, root);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    if (!checked && memcmp(root, at->change->header.root, sizeof root) != 0) {
-        return MESHSYNC_E_STORE_CORRUPT;
-    }
-    status = replay_numbers(at);
+    return status == MESHSYNC_OK && !checked &&
+                   memcmp(root, at->change->header.root, sizeof root) != 0
+               ? MESHSYNC_E_STORE_CORRUPT
+               : status;
+}
+
+/* Replays all ops of the parsed change. */
+static meshsync_status replay_change(struct msy_model *at, const struct msy_record *record,
+                                     bool checked)
+{
+    meshsync_status status = replay_hash(at, checked);
+    status = status == MESHSYNC_OK ? msy_model_note_tip(at, record->hash) : status;
     for (uint32_t i = 0; i < at->change->ops_count && status == MESHSYNC_OK; i++) {
         status = msy_model_op(at, i, i);
     }
@@ -138,25 +196,50 @@ static uint32_t replay_passes_of(const struct msy_model *at, const struct msy_op
     return op->kind == MSY_OP_CLEAR ? msy_key_ranges_last(at->ranges, key, *first) - *first + 1 : 1;
 }
 
+/* Returns true if a pass has a list that it has not read yet. */
+static bool replay_awaits(const struct msy_model *at, uint32_t pass)
+{
+    return msy_passes_has(&at->pass_ops, pass) && (!at->counted || pass > at->pass);
+}
+
+static meshsync_status replay_assign_op(struct msy_model *at, uint32_t pass, uint32_t index)
+{
+    const struct msy_change *change = at->change;
+    const struct msy_op_place place = {.index = index, .at = change->ops[index].at};
+    const size_t end =
+        index + 1 < change->ops_count ? change->ops[index + 1].at : change->bytes.len;
+    meshsync_status status = MESHSYNC_OK;
+    if (msy_passes_list(&at->pass_ops, pass)->lsn != at->lsn) {
+        status = msy_passes_add(&at->pass_ops, pass, at->lsn, (struct msy_op_place){.at = 0},
+                                msy_bytes(change->bytes.data, change->ops[0].at));
+    }
+    return status == MESHSYNC_OK
+               ? msy_passes_add(&at->pass_ops, pass, at->lsn, place,
+                                msy_bytes(change->bytes.data + place.at, end - place.at))
+               : status;
+}
+
 /* Appends each op of the current change to the lists of the passes that will replay it. */
 static meshsync_status replay_assign_ops(struct msy_model *at)
 {
     const struct msy_change *change = at->change;
     meshsync_status status = MESHSYNC_OK;
     uint32_t pass = 0;
-    bool whole = change->ops_count > 1;
+    bool whole = true;
     for (uint32_t i = 0; i < change->ops_count && whole; i++) {
         const uint32_t before = pass;
         whole = replay_passes_of(at, &change->ops[i], &pass) == 1 && (i == 0 || pass == before);
     }
     if (whole) {
-        return msy_passes_add(&at->pass_ops, pass, at->lsn, (struct msy_op_place){.at = 0});
+        return replay_awaits(at, pass)
+                   ? msy_passes_add(&at->pass_ops, pass, at->lsn, (struct msy_op_place){.at = 0},
+                                    msy_bytes(NULL, 0))
+                   : MESHSYNC_OK;
     }
     for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
-        const struct msy_op_place place = {.index = i, .at = change->ops[i].at};
         const uint32_t count = replay_passes_of(at, &change->ops[i], &pass);
         for (uint32_t k = 0; k < count && status == MESHSYNC_OK; k++) {
-            status = msy_passes_add(&at->pass_ops, pass + k, at->lsn, place);
+            status = replay_awaits(at, pass + k) ? replay_assign_op(at, pass + k, i) : MESHSYNC_OK;
         }
     }
     return status;
@@ -194,34 +277,72 @@ static meshsync_status replay_scan(struct msy_model *at, replay_visit_fn visit)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Replays the next listed change. Returns E_END after the last one. */
+static meshsync_status replay_next(struct msy_model *at)
+{
+    struct msy_record record;
+    uint32_t count = 0;
+    meshsync_status status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
+    if (status != MESHSYNC_OK) {
+        const bool intact = at->pass_crc == msy_passes_list(&at->pass_ops, at->pass)->crc;
+        return status == MESHSYNC_E_END && !intact ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    status = count > 1 ? replay_read_parts(at, count, &record)
+                       : msy_history_record(at->txn, at->lsn, &record);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+    }
+    if (count > 1) {
+        return replay_some(at, &record, count - 1);
+    }
+    status = replay_parse(at, &record);
+    return status == MESHSYNC_OK ? replay_change(at, &record, true) : status;
+}
+
 static meshsync_status replay_listed(struct msy_model *at, struct msy_verify_watch *watch)
 {
-    uint32_t count = 0;
     msy_passes_begin(&at->pass_ops, at->pass);
-    const uint64_t all = at->pass_ops.lists[at->pass - at->pass_ops.first].bytes.len;
-    meshsync_status status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
+    const uint64_t all = msy_passes_list(&at->pass_ops, at->pass)->bytes.len;
     const uint32_t mark = msy_store_mark(at->txn);
-    while (status == MESHSYNC_OK) {
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = replay_next(at)) == MESHSYNC_OK) {
         msy_store_release(at->txn, mark);
-        struct msy_record record;
-        status = msy_history_record_raw(at->txn, at->lsn, &record);
-        const bool whole = at->pass_ops.places[0].at == 0;
-        if (status == MESHSYNC_OK && (whole || count >= record.change.len / REPLAY_DENSE_BYTES)) {
-            msy_store_prefetch(record.change);
-        }
-        if (status == MESHSYNC_OK) {
-            status = whole ? replay_change(at, &record, true) : replay_some(at, &record, count);
-        }
-        if (status == MESHSYNC_OK) {
-            uint64_t done = all - msy_cursor_left(&at->pass_ops.cursor);
-            status = msy_verify_progress(watch, MSY_VERIFY_LOG_PERMILLE, 1000,
-                                         at->pass * all + done, at->passes * all);
-        }
-        if (status == MESHSYNC_OK) {
-            status = msy_passes_next(&at->pass_ops, &at->lsn, &count);
-        }
+        const uint64_t done = all - msy_cursor_left(&at->pass_ops.cursor);
+        status = msy_verify_progress(watch, MSY_VERIFY_LOG_PERMILLE, 1000, at->pass * all + done,
+                                     at->passes * all);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static void replay_end_pass(struct msy_model *at)
+{
+    msy_store_abort(at->model);
+    msy_store_close(at->memory);
+    at->model = NULL;
+    at->memory = NULL;
+}
+
+/* Empties the model. Sets *scans if the pass has no list yet, so that a scan must fill it. */
+static meshsync_status replay_begin_pass(struct msy_model *at, size_t list_bytes_per_op,
+                                         bool *scans)
+{
+    replay_end_pass(at);
+    at->counted = false;
+    at->pass_crc = 0;
+    at->tips_count = 0;
+    at->omitted_lsn = 0;
+    at->new_paths_left = at->ranges->range_ops;
+    *scans = !msy_passes_has(&at->pass_ops, at->pass);
+    meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model);
+    }
+    if (status == MESHSYNC_OK && *scans) {
+        msy_passes_close(&at->pass_ops);
+        status = msy_passes_open(&at->pass_ops, at->alloc, at->pass, at->passes,
+                                 at->ranges->range_ops * list_bytes_per_op);
+    }
+    return status == MESHSYNC_OK ? msy_model_begin_pass(at) : status;
 }
 
 /* ---- Comparing ---- */
@@ -233,10 +354,10 @@ static meshsync_status replay_count_leaf(struct msy_model *at, meshsync_bytes ke
     meshsync_status status = msy_leaf_read(&at->leaf, key, value);
     for (uint32_t i = 0; i < at->leaf.entries_count && status == MESHSYNC_OK; i++) {
         const struct msy_leaf_entry *entry = &at->leaf.entries[i];
-        struct msy_model_author *name = NULL;
-        status = msy_model_author_of(at, entry->lsn, &name);
+        struct msy_tip tip;
+        status = msy_model_tip(at, entry->lsn, &tip);
         if (status == MESHSYNC_OK) {
-            status = msy_model_count_dot(at, msy_get_be32(key.data + 4), &name->actor, name->seq,
+            status = msy_model_count_dot(at, msy_get_be32(key.data + 4), &tip.actor, tip.seq,
                                          entry->index, entry->op_hash);
         }
     }
@@ -358,25 +479,16 @@ static meshsync_status replay_pass(struct msy_model *at, struct msy_verify_watch
 {
     uint64_t known = 0;
     uint64_t stored = 0;
-    meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
-    if (status != MESHSYNC_OK) {
-        return status;
+    bool scans = false;
+    meshsync_status status = replay_begin_pass(at, REPLAY_LIST_BYTES, &scans);
+    status = status == MESHSYNC_OK && scans ? replay_scan(at, replay_assign_ops) : status;
+    status = status == MESHSYNC_OK ? replay_listed(at, watch) : status;
+    status = status == MESHSYNC_OK ? replay_count_stored(at, &stored) : status;
+    status = status == MESHSYNC_OK ? replay_compare_model(at, &known) : status;
+    if (status == MESHSYNC_OK && stored > known) {
+        at->report->damaged_leaves += stored - known;
+        status = at->mode == MSY_VERIFY_REPAIR ? replay_drop_stored(at) : status;
     }
-    status = msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model);
-    if (status == MESHSYNC_OK) {
-        status = msy_model_begin_pass(at);
-        status = status == MESHSYNC_OK ? replay_listed(at, watch) : status;
-        status = status == MESHSYNC_OK ? replay_count_stored(at, &stored) : status;
-        if (status == MESHSYNC_OK) {
-            status = replay_compare_model(at, &known);
-        }
-        if (status == MESHSYNC_OK && stored > known) {
-            at->report->damaged_leaves += stored - known;
-            status = at->mode == MSY_VERIFY_REPAIR ? replay_drop_stored(at) : status;
-        }
-        msy_store_abort(at->model);
-    }
-    msy_store_close(at->memory);
     return status;
 }
 
@@ -427,14 +539,13 @@ static meshsync_status replay_compare_digests(struct msy_model *at)
 static meshsync_status replay_init(struct msy_model *at)
 {
     msy_buf_init(&at->hashes, at->alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
+    msy_buf_init(&at->parts, at->alloc, MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&at->value, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
     msy_buf_init(&at->encoded, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
     msy_leaf_init(&at->leaf, at->alloc);
     at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
     at->header = (struct msy_change_header *)msy_new(at->alloc, sizeof *at->header);
-    at->authors =
-        (struct msy_model_author *)msy_new_array(at->alloc, MSY_MODEL_AUTHORS, sizeof *at->authors);
-    if (at->change == NULL || at->header == NULL || at->authors == NULL) {
+    if (at->change == NULL || at->header == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(at->change, at->alloc);
@@ -443,7 +554,12 @@ static meshsync_status replay_init(struct msy_model *at)
 
 static void replay_fini(struct msy_model *at)
 {
+    replay_end_pass(at);
     msy_model_fold_end(at);
+    msy_passes_close(&at->pass_ops);
+    msy_passes_close(&at->pass_sums);
+    msy_key_ranges_fini(at->ranges);
+    msy_buf_fini(&at->parts);
     msy_leaf_fini(&at->leaf);
     msy_buf_fini(&at->value);
     msy_buf_fini(&at->encoded);
@@ -452,10 +568,10 @@ static void replay_fini(struct msy_model *at)
         msy_free(at->alloc, at->digests[i], sizeof **at->digests);
     }
     msy_free(at->alloc, at->digests, at->digests_cap * sizeof(struct msy_model_digest *));
-    if (at->change != NULL && at->header != NULL && at->authors != NULL) {
+    if (at->change != NULL && at->header != NULL) {
         msy_change_fini(at->change);
     }
-    msy_free(at->alloc, at->authors, MSY_MODEL_AUTHORS * sizeof *at->authors);
+    msy_free(at->alloc, at->tips, at->tips_cap * sizeof *at->tips);
     msy_free(at->alloc, at->change, sizeof *at->change);
     msy_free(at->alloc, at->header, sizeof *at->header);
 }
@@ -481,20 +597,11 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
     const uint32_t mark = msy_store_mark(at.txn);
     for (at.pass = 0; at.pass < at.passes && status == MESHSYNC_OK; at.pass++) {
         msy_store_release(at.txn, mark);
-        if (!msy_passes_has(&at.pass_ops, at.pass)) {
-            msy_passes_close(&at.pass_ops);
-            status = msy_passes_open(&at.pass_ops, at.alloc, at.pass, at.passes,
-                                     (size_t)pass_ops * REPLAY_LIST_BYTES);
-            status = status == MESHSYNC_OK ? replay_scan(&at, replay_assign_ops) : status;
-        }
-        status = status == MESHSYNC_OK ? replay_pass(&at, job->watch) : status;
+        status = replay_pass(&at, job->watch);
     }
     if (status == MESHSYNC_OK) {
         status = replay_compare_digests(&at);
     }
-    msy_passes_close(&at.pass_ops);
-    msy_passes_close(&at.pass_sums);
-    msy_key_ranges_fini(&ranges);
     replay_fini(&at);
     return status;
 }
@@ -503,17 +610,11 @@ meshsync_status msy_verify_state(const struct msy_verify_job *job)
 
 struct msy_replay {
     struct msy_model at;
+    struct msy_key_ranges ranges;
+    bool reads_list; /* True once the pass has begun to read its list. */
 };
 
-static void replay_end_pass(struct msy_model *at)
-{
-    msy_store_abort(at->model);
-    msy_store_close(at->memory);
-    at->model = NULL;
-    at->memory = NULL;
-}
-
-meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t passes,
+meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t pass_ops,
                                 struct msy_replay **out)
 {
     struct msy_replay *replay = (struct msy_replay *)msy_new(alloc, sizeof *replay);
@@ -523,7 +624,8 @@ meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_
     }
     replay->at.alloc = alloc;
     replay->at.space = space;
-    replay->at.passes = passes;
+    replay->at.ranges = &replay->ranges;
+    msy_key_ranges_init(&replay->ranges, alloc, pass_ops);
     meshsync_status status = replay_init(&replay->at);
     if (status != MESHSYNC_OK) {
         msy_replay_close(replay);
@@ -535,34 +637,74 @@ meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_
 void msy_replay_close(struct msy_replay *replay)
 {
     if (replay != NULL) {
-        replay_end_pass(&replay->at);
         replay_fini(&replay->at);
         msy_free(replay->at.alloc, replay, sizeof *replay);
     }
 }
 
-meshsync_status msy_replay_pass(struct msy_replay *replay, struct msy_store_txn *txn, uint32_t pass)
-{
-    struct msy_model *at = &replay->at;
-    replay_end_pass(at);
-    at->pass = pass;
-    at->counted = false;
-    meshsync_status status = msy_store_open_memory(at->alloc, &at->memory, NULL);
-    status =
-        status == MESHSYNC_OK ? msy_store_begin(at->memory, MSY_TXN_WRITE, &at->model) : status;
-    at->txn = txn;
-    return status == MESHSYNC_OK ? msy_model_begin_pass(at) : status;
-}
-
 meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,
-                                  uint64_t lsn, const struct msy_record *record, uint32_t *ops)
+                                  uint64_t lsn, const struct msy_record *record, uint32_t *work)
 {
     struct msy_model *at = &replay->at;
     at->txn = txn;
     at->lsn = lsn;
-    meshsync_status status = replay_change(at, record, false);
-    *ops = at->change->ops_count;
+    *work = 0;
+    if (msy_record_is_stub(record)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = replay_parse(at, record);
+    if (status == MESHSYNC_OK && at->passes == 0) {
+        *work = at->change->ops_count / REPLAY_HASHED_OPS;
+        status = replay_hash(at, false);
+        return status == MESHSYNC_OK ? replay_sample_ops(at) : status;
+    }
+    *work = at->change->ops_count / (at->counted ? 1 : REPLAY_LISTED_OPS);
+    status = status == MESHSYNC_OK ? replay_assign_ops(at) : status;
+    return status == MESHSYNC_OK && at->counted ? replay_change(at, record, false) : status;
+}
+
+meshsync_status msy_replay_next_pass(struct msy_replay *replay, struct msy_store_txn *txn,
+                                     bool *scans)
+{
+    struct msy_model *at = &replay->at;
+    meshsync_status status = MESHSYNC_OK;
+    at->txn = txn;
+    replay->reads_list = false;
+    if (at->passes == 0) {
+        status = msy_model_sample_sums(at);
+        at->passes = msy_key_ranges_choose(at->ranges);
+    } else if (++at->pass == at->passes) {
+        return MESHSYNC_E_END;
+    }
+    return status == MESHSYNC_OK ? replay_begin_pass(at, REPLAY_INCREMENTAL_LIST_BYTES, scans)
+                                 : status;
+}
+
+meshsync_status msy_replay_listed(struct msy_replay *replay, struct msy_store_txn *txn,
+                                  uint64_t until, uint32_t *work)
+{
+    struct msy_model *at = &replay->at;
+    at->txn = txn;
+    if (!replay->reads_list) {
+        replay->reads_list = true;
+        msy_passes_begin(&at->pass_ops, at->pass);
+    }
+    const meshsync_status status =
+        msy_passes_peek(&at->pass_ops) <= until ? replay_next(at) : MESHSYNC_E_END;
+    *work = status == MESHSYNC_OK ? at->change->ops_count : 0;
     return status;
+}
+
+meshsync_bytes msy_replay_first_key(const struct msy_replay *replay)
+{
+    return replay->at.pass > 0 ? replay->ranges.keys[replay->at.pass - 1] : msy_bytes(NULL, 0);
+}
+
+bool msy_replay_omitted(struct msy_replay *replay, meshsync_bytes key, meshsync_bytes stored)
+{
+    struct msy_model *at = &replay->at;
+    return at->omitted_lsn != 0 && (msy_leaf_read(&at->leaf, key, stored) != MESHSYNC_OK ||
+                                    at->leaf.last_lsn >= at->omitted_lsn);
 }
 
 struct msy_store_txn *msy_replay_model(const struct msy_replay *replay)

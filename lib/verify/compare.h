@@ -51,20 +51,29 @@ struct msy_verify_job {
 meshsync_status msy_verify_state(const struct msy_verify_job *job);
 
 /* An incremental replay of the log, for repairing the state while writes continue. Each pass
- * replays one hash partition of the paths into an in-memory store. The digests (LtHash sums of the
- * live values) accumulate over all passes. */
+ * replays one range of keys into an in-memory store. The digests (LtHash sums of the live values)
+ * accumulate over all passes. `txn` is always a transaction on the real store, and *work receives
+ * the cost of a call, in replayed ops. No record may be rewritten during the replay. */
 struct msy_replay; /* Opaque. */
-meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t passes,
+meshsync_status msy_replay_open(struct msy_alloc *alloc, uint32_t space, uint32_t pass_ops,
                                 struct msy_replay **replay);
 /* Accepts NULL. */
 void msy_replay_close(struct msy_replay *replay);
-/* Begins a replay pass with an empty in-memory store. */
-meshsync_status msy_replay_pass(struct msy_replay *replay, struct msy_store_txn *txn,
-                                uint32_t pass);
-/* Replays the space's next log record, and sets *ops to the number of ops in it. In this and the
- * following functions, `txn` is a transaction on the real store. */
+/* Takes the next record of a scan of the space's log. The scan before the first pass chooses the
+ * ranges, and a later one lists the ops of the coming passes. After msy_replay_counted(), the
+ * record is also replayed, so msy_replay_listed() must have reached the end of its list. */
 meshsync_status msy_replay_record(struct msy_replay *replay, struct msy_store_txn *txn,
-                                  uint64_t lsn, const struct msy_record *record, uint32_t *ops);
+                                  uint64_t lsn, const struct msy_record *record, uint32_t *work);
+/* Begins the next pass, or returns E_END. Sets *scans if it first needs a new scan of the log. */
+meshsync_status msy_replay_next_pass(struct msy_replay *replay, struct msy_store_txn *txn,
+                                     bool *scans);
+/* Replays the next listed change of this pass. Returns E_END if none is left up to `until`. */
+meshsync_status msy_replay_listed(struct msy_replay *replay, struct msy_store_txn *txn,
+                                  uint64_t until, uint32_t *work);
+/* Returns the key at which the range of this pass starts. It is empty for the first pass. */
+meshsync_bytes msy_replay_first_key(const struct msy_replay *replay);
+/* Returns true if a stored leaf may be missing from the replayed state only because it is new. */
+bool msy_replay_omitted(struct msy_replay *replay, meshsync_bytes key, meshsync_bytes stored);
 /* Returns the transaction on the in-memory store that holds the replayed state. It is valid until
  * the next pass begins. */
 struct msy_store_txn *msy_replay_model(const struct msy_replay *replay);

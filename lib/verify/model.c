@@ -9,11 +9,12 @@
 #include "verify/model_folded.h"
 #include "wire/msgpack_check.h"
 
+/* A smaller change is cheap to read again. Only a pass with a very busy key has more changes. */
+enum { MODEL_TIP_CHANGE_BYTES_MIN = 1024, MODEL_TIPS_MAX = 1 << 18 };
+
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
 {
-    static const uint8_t seed[] = "replay-partition";
-    return at->ranges != NULL ? msy_key_ranges_has(at->ranges, at->pass, key)
-                              : msy_hash_short(seed, key) % at->passes == at->pass;
+    return msy_key_ranges_has(at->ranges, at->pass, key);
 }
 
 static int model_digest_order(const void *item, const void *collection)
@@ -83,46 +84,46 @@ meshsync_status msy_model_count_totals(struct msy_model *at, meshsync_bytes key)
     return status;
 }
 
-/* Reads the header of the change at an LSN into at->header. */
-static meshsync_status model_header(struct msy_model *at, uint64_t lsn)
+static struct msy_tip model_tip_of(const struct msy_change_header *header, const uint8_t *hash)
 {
-    struct msy_record record;
-    meshsync_bytes header_bytes;
-    meshsync_bytes body;
-    const uint8_t *signature = NULL;
-    meshsync_status status = msy_history_record(at->txn, lsn, &record);
-    return status == MESHSYNC_OK ? msy_change_parse_header(record.change, at->header, &header_bytes,
-                                                           &signature, &body)
-                                 : status;
+    struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
+    memcpy(tip.hash, hash, sizeof tip.hash);
+    return tip;
 }
 
-meshsync_status msy_model_author_of(struct msy_model *at, uint64_t lsn,
-                                    struct msy_model_author **name)
+meshsync_status msy_model_note_tip(struct msy_model *at, const uint8_t *hash)
 {
-    *name = &at->authors[lsn & (MSY_MODEL_AUTHORS - 1)];
-    if ((*name)->lsn == lsn) {
+    if (at->change->bytes.len < MODEL_TIP_CHANGE_BYTES_MIN || at->tips_count == MODEL_TIPS_MAX) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = model_header(at, lsn);
-    if (status == MESHSYNC_OK) {
-        **name = (struct msy_model_author){
-            .lsn = lsn, .actor = at->header->actor, .seq = at->header->seq};
+    if (!msy_array_grow(at->alloc, &at->tips, &at->tips_cap, at->tips_count + 1,
+                        sizeof *at->tips)) {
+        return MESHSYNC_E_NO_MEMORY;
     }
-    return status;
+    at->tips[at->tips_count++] =
+        (struct msy_model_tip){at->lsn, model_tip_of(&at->change->header, hash)};
+    return MESHSYNC_OK;
 }
 
-/* Gets the actor, seq and hash of the change at an LSN. */
-static meshsync_status model_tip(struct msy_model *at, uint64_t lsn, struct msy_tip *tip)
+static int model_tip_order(const void *item, const void *lsn)
+{
+    const uint64_t own = ((const struct msy_model_tip *)item)->lsn;
+    const uint64_t sought = *(const uint64_t *)lsn;
+    return own < sought ? -1 : own > sought;
+}
+
+meshsync_status msy_model_tip(struct msy_model *at, uint64_t lsn, struct msy_tip *tip)
 {
     struct msy_record record;
-    meshsync_status status = model_header(at, lsn);
-    tip->actor = at->header->actor;
-    tip->seq = at->header->seq;
-    if (status == MESHSYNC_OK) {
-        status = msy_history_record(at->txn, lsn, &record);
+    uint32_t index = 0;
+    if (msy_array_find(at->tips, at->tips_count, sizeof *at->tips, &lsn, model_tip_order, &index)) {
+        *tip = at->tips[index].tip;
+        return MESHSYNC_OK;
     }
+    meshsync_status status = msy_history_record(at->txn, lsn, &record);
+    status = status == MESHSYNC_OK ? msy_control_header(&record, at->header) : status;
     if (status == MESHSYNC_OK) {
-        memcpy(tip->hash, record.hash, sizeof tip->hash);
+        *tip = model_tip_of(at->header, record.hash);
     }
     return status;
 }
@@ -363,11 +364,11 @@ static meshsync_bytes model_undone_key(uint8_t key[20], meshsync_bytes state)
 }
 
 /* Sets *undone to true if this op or an earlier op is an undo of this counter. In that case, *reset
- * tells whether the current change also resets the counter. */
+ * tells whether the current change has reset the counter so far. */
 static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes state,
                                         const struct msy_op *op, bool *reset, bool *undone)
 {
-    static const uint8_t mark[1] = {1};
+    uint8_t lsn[8];
     uint8_t key[20];
     meshsync_bytes found;
     *reset = false;
@@ -377,17 +378,14 @@ static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes sta
     }
     meshsync_status status =
         msy_store_get(at->model, MSY_TABLE_PEERS, model_undone_key(key, state), &found);
-    *undone = status == MESHSYNC_OK;
-    if (status == MESHSYNC_E_NOT_FOUND &&
-        msy_rewind_is_undo(op->kind, op->kills_count, op->payload)) {
+    *undone = status == MESHSYNC_OK || (status == MESHSYNC_E_NOT_FOUND &&
+                                        msy_rewind_is_undo(op->kind, op->kills_count, op->payload));
+    *reset = status == MESHSYNC_OK && msy_get_be64(found.data) == at->lsn;
+    if (*undone && op->kind == MSY_OP_RESET) {
+        *reset = true;
+        msy_put_be64(lsn, at->lsn);
         status = msy_store_put(at->model, MSY_TABLE_PEERS, model_undone_key(key, state),
-                               msy_bytes(mark, 1), MSY_PUT_ANY);
-        *undone = true;
-    }
-    for (uint32_t i = 0; i < at->change->ops_count && *undone && !*reset; i++) {
-        const struct msy_op *other = &at->change->ops[i];
-        *reset = other->kind == MSY_OP_RESET && other->collection == op->collection &&
-                 msy_bytes_equal(other->path, op->path);
+                               msy_bytes(lsn, sizeof lsn), MSY_PUT_ANY);
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -396,13 +394,12 @@ static meshsync_status model_check_undo(struct msy_model *at, meshsync_bytes sta
  * change. */
 static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
 {
-    struct msy_rewind rewind;
     struct msy_leaf sums;
     msy_leaf_init(&sums, at->alloc);
     sums.last_lsn = at->lsn;
-    meshsync_status status = msy_rewind_init(&rewind, at->alloc, at->txn, at->space);
+    meshsync_status status = msy_model_rewind(at);
     if (status == MESHSYNC_OK) {
-        status = msy_rewind_counter(&rewind, state, &sums);
+        status = msy_rewind_counter(at->rewind, state, &sums);
     }
     at->leaf.resets_count = 0;
     for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
@@ -411,7 +408,6 @@ static meshsync_status model_counter(struct msy_model *at, meshsync_bytes state)
     at->leaf.plus = sums.plus;
     at->leaf.minus = sums.minus;
     at->leaf.has_counter = sums.has_counter;
-    msy_rewind_fini(&rewind);
     msy_leaf_fini(&sums);
     return status;
 }
@@ -429,7 +425,7 @@ static meshsync_status model_clear_leaf(struct msy_model *at, meshsync_bytes key
         if (lsn == at->lsn) {
             continue;
         }
-        status = model_tip(at, lsn, &tip);
+        status = msy_model_tip(at, lsn, &tip);
         if (status == MESHSYNC_OK) {
             status = msy_clear_covers(past, vector, &tip, lsn, &covers);
         }
@@ -581,6 +577,22 @@ static meshsync_status model_excluded_op(struct msy_model *at, meshsync_bytes ke
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_model_save(at, key) : status;
 }
 
+/* Returns false if the path is newer than the digests, and the model has no capacity for it. */
+static bool model_admits(struct msy_model *at, meshsync_bytes key)
+{
+    meshsync_bytes value;
+    if (!at->counted ||
+        msy_store_get(at->model, MSY_TABLE_STATE, key, &value) != MESHSYNC_E_NOT_FOUND) {
+        return true;
+    }
+    if (at->new_paths_left > 0) {
+        at->new_paths_left -= 1;
+        return true;
+    }
+    at->omitted_lsn = at->omitted_lsn == 0 ? at->lsn : at->omitted_lsn;
+    return false;
+}
+
 meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
 {
     const struct msy_op *op = &at->change->ops[i];
@@ -592,7 +604,7 @@ meshsync_status msy_model_op(struct msy_model *at, uint32_t i, uint32_t index)
     meshsync_bytes key = msy_key_state(bytes, at->space, at->numbers[op->collection], op->path);
     const bool counts =
         at->authorized || msy_control_is_exempt(at->change->collections[op->collection], op->path);
-    if (msy_model_has(at, key)) {
+    if (msy_model_has(at, key) && model_admits(at, key)) {
         meshsync_status status =
             counts ? model_op(at, key, op, index, op_hash) : model_excluded_op(at, key, op, index);
         if (status != MESHSYNC_OK) {

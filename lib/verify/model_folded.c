@@ -23,7 +23,7 @@ void msy_model_fold_end(struct msy_model *at)
     }
 }
 
-static meshsync_status folded_derive(struct msy_model *at, meshsync_bytes key)
+meshsync_status msy_model_rewind(struct msy_model *at)
 {
     meshsync_status status = MESHSYNC_OK;
     if (at->rewind_lsn != at->lsn) { /* The transaction may have changed. */
@@ -35,6 +35,12 @@ static meshsync_status folded_derive(struct msy_model *at, meshsync_bytes key)
         status = at->rewind != NULL ? msy_rewind_init(at->rewind, at->alloc, at->txn, at->space)
                                     : MESHSYNC_E_NO_MEMORY;
     }
+    return status;
+}
+
+static meshsync_status folded_derive(struct msy_model *at, meshsync_bytes key)
+{
+    meshsync_status status = msy_model_rewind(at);
     status = status == MESHSYNC_OK ? msy_rewind_enter(at->rewind, key) : status;
     return status == MESHSYNC_OK ? msy_folded_derive(at->rewind, &at->leaf, NULL) : status;
 }
@@ -68,7 +74,8 @@ static meshsync_status folded_assign(struct msy_model *at, uint32_t slot, meshsy
                                      const struct msy_image_row *row)
 {
     return msy_passes_add(&at->pass_sums, msy_key_ranges_find(at->ranges, key, 0),
-                          msy_get_be32(row->key.data + 1), (struct msy_op_place){.index = slot});
+                          msy_get_be32(row->key.data + 1), (struct msy_op_place){.index = slot},
+                          msy_bytes(NULL, 0));
 }
 
 /* `key` is the state key of the row's counter. */
@@ -174,8 +181,7 @@ meshsync_status msy_model_begin_pass(struct msy_model *at)
     if (status != MESHSYNC_OK || at->version < 3) {
         return status;
     }
-    return at->ranges != NULL && at->passes > 1 ? folded_start_listed(at)
-                                                : folded_visit_all(at, folded_start);
+    return at->passes > 1 ? folded_start_listed(at) : folded_visit_all(at, folded_start);
 }
 
 /* Sets *summed if the sum that the counter started from includes the change `tip`. */
@@ -200,7 +206,7 @@ static meshsync_status folded_increment(struct msy_model *at, meshsync_bytes key
     struct msy_tip tip = {.actor = at->change->header.actor, .seq = at->change->header.seq};
     struct msy_record record;
     bool summed = false;
-    meshsync_status status = msy_history_record_raw(at->txn, at->lsn, &record);
+    meshsync_status status = msy_history_record_head(at->txn, at->lsn, &record);
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -11,7 +11,9 @@ meshsync_status msy_model_begin_pass(struct msy_model *at);
 /* Applies an ADD or RESET op of the current change to at->leaf, whose state key is `key`. */
 meshsync_status msy_model_fold(struct msy_model *at, meshsync_bytes key, const struct msy_op *op,
                                uint32_t index);
-/* Frees what msy_model_fold() has cached. */
+/* Prepares at->rewind, which all ops of the current change share. */
+meshsync_status msy_model_rewind(struct msy_model *at);
+/* Frees at->rewind. */
 void msy_model_fold_end(struct msy_model *at);
 /* Adds the counters of the held images to the sample in at->ranges. They may have no op left. */
 meshsync_status msy_model_sample_sums(struct msy_model *at);

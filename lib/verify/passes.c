@@ -35,20 +35,17 @@ void msy_passes_close(struct msy_passes *passes)
     }
     msy_free(passes->alloc, passes->lists, passes->lists_cap * sizeof *passes->lists);
     msy_free(passes->alloc, passes->places, passes->places_cap * sizeof *passes->places);
-    passes->lists = NULL;
-    passes->lists_count = 0;
-    passes->lists_cap = 0;
-    passes->places = NULL;
-    passes->places_cap = 0;
+    msy_free(passes->alloc, passes->lens, passes->lens_cap * sizeof *passes->lens);
+    *passes = (struct msy_passes){.alloc = passes->alloc};
 }
 
 meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t pass, uint64_t lsn,
-                               struct msy_op_place place)
+                               struct msy_op_place place, meshsync_bytes part)
 {
     if (!msy_passes_has(passes, pass)) {
         return MESHSYNC_OK;
     }
-    struct msy_passes_list *to = &passes->lists[pass - passes->first];
+    struct msy_passes_list *to = msy_passes_list(passes, pass);
     const size_t cap = to->bytes.cap;
     const struct msy_op_place none = {.index = 0};
     const struct msy_op_place before = lsn == to->lsn ? to->last : none;
@@ -59,6 +56,10 @@ meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t pass, uint64_
     if (status == MESHSYNC_OK) {
         status = msy_buf_append_varint(&to->bytes, place.at - before.at);
     }
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append_varint(&to->bytes, part.len);
+    }
+    to->crc = part.len > 0 ? msy_crc32c(to->crc, part.data, part.len) : to->crc;
     to->lsn = lsn;
     to->last = place;
     passes->bytes += to->bytes.cap - cap;
@@ -72,7 +73,7 @@ meshsync_status msy_passes_add(struct msy_passes *passes, uint32_t pass, uint64_
 
 void msy_passes_begin(struct msy_passes *passes, uint32_t pass)
 {
-    msy_cursor_init(&passes->cursor, msy_buf_bytes(&passes->lists[pass - passes->first].bytes));
+    msy_cursor_init(&passes->cursor, msy_buf_bytes(&msy_passes_list(passes, pass)->bytes));
     passes->lsn = 0;
     passes->step = 0;
     if (msy_cursor_left(&passes->cursor) > 0) {
@@ -92,12 +93,17 @@ meshsync_status msy_passes_next(struct msy_passes *passes, uint64_t *lsn, uint32
     do {
         uint64_t index = 0;
         uint64_t at = 0;
+        uint64_t len = 0;
         if (!msy_array_grow(passes->alloc, &passes->places, &passes->places_cap, *count + 1,
-                            sizeof *passes->places)) {
+                            sizeof *passes->places) ||
+            !msy_array_grow(passes->alloc, &passes->lens, &passes->lens_cap, *count + 1,
+                            sizeof *passes->lens)) {
             return MESHSYNC_E_NO_MEMORY;
         }
         (void)msy_cursor_varint(&passes->cursor, &index);
         (void)msy_cursor_varint(&passes->cursor, &at);
+        (void)msy_cursor_varint(&passes->cursor, &len);
+        passes->lens[*count] = (uint32_t)len;
         place.index += (uint32_t)index;
         place.at += (uint32_t)at;
         passes->places[*count] = place;

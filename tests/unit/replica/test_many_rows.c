@@ -123,7 +123,8 @@ static void test_op_lists_are_bounded(void **state)
     msy_alloc_init(&alloc, NULL, NULL, (size_t)2 * BYTES_MAX);
     OK(msy_passes_open(&passes, &alloc, 0, PASSES, BYTES_MAX));
     for (uint32_t i = 0; i < PASSES * OPS; i++) {
-        OK(msy_passes_add(&passes, i % PASSES, 1, (struct msy_op_place){.index = i, .at = i + 1}));
+        OK(msy_passes_add(&passes, i % PASSES, 1, (struct msy_op_place){.index = i, .at = i + 1},
+                          msy_bytes(one, 1)));
     }
     assert_in_range(passes.lists_count, 2, PASSES - 1);
     msy_passes_begin(&passes, passes.lists_count - 1);
