@@ -224,6 +224,7 @@ TESTS := \
     tests/unit/replica/test_compact_damage.c \
     tests/unit/replica/test_cost.c \
     tests/unit/replica/test_digest_totals.c \
+    tests/unit/replica/test_bulk_cost.c \
     tests/unit/replica/test_many_rows.c \
     tests/unit/replica/test_discarded_changes.c \
     tests/unit/replica/test_early_push.c \

@@ -179,6 +179,8 @@ static meshsync_status history_start(meshsync_history *history, const char *coll
     msy_node_end_read(txn);
     if (status != MESHSYNC_OK) {
         msy_keylog_fini(&history->trace);
+    } else {
+        msy_keylog_narrow(&history->trace);
     }
     return msy_check_forward(status, &inner, "opening the history", error);
 }

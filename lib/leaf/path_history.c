@@ -63,6 +63,12 @@ void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, con
     back->wants_user = user;
 }
 
+void msy_pathlog_expire(struct msy_pathlog *back)
+{
+    back->round += 1;
+    back->generation += 1;
+}
+
 void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b)
 {
     const struct msy_pathlog was = *a;
@@ -71,6 +77,7 @@ void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b)
     b->slots = was.slots;
     b->bytes_kept = was.bytes_kept;
     a->round = b->round = 1 + (was.round > b->round ? was.round : b->round);
+    a->swapped = b->swapped = true;
     a->generation += 1;
     b->generation += 1;
 }
@@ -299,17 +306,23 @@ static bool pathlog_is_current(const struct msy_pathlog *back,
                                             change->releases == msy_store_releases(back->txn));
 }
 
-/* Points a change that is not current at its record. Returns false if it must be loaded again. */
-static bool pathlog_renew(struct msy_pathlog *back, struct msy_pathlog_change *change)
+/* Points a change that is not current at its record. Returns E_NOT_FOUND if it must be loaded
+ * again. */
+static meshsync_status pathlog_renew(struct msy_pathlog *back, struct msy_pathlog_change *change)
 {
     struct msy_record record;
-    if (change->discarded ||
-        msy_history_record_raw(back->txn, change->lsn, &record) != MESHSYNC_OK ||
-        msy_record_is_stub(&record) || record.change.len != change->bytes.len ||
-        pathlog_checksum(&record) != change->checksum ||
-        msy_history_authorized(back->txn, back->space, change->lsn, &change->authorized) !=
-            MESHSYNC_OK) {
-        return false;
+    meshsync_status status = change->discarded
+                                 ? MESHSYNC_E_NOT_FOUND
+                                 : msy_history_record_raw(back->txn, change->lsn, &record);
+    if (status == MESHSYNC_OK) {
+        const bool same = !msy_record_is_stub(&record) && record.change.len == change->bytes.len &&
+                          pathlog_checksum(&record) == change->checksum;
+        status =
+            same ? msy_history_authorized(back->txn, back->space, change->lsn, &change->authorized)
+                 : MESHSYNC_E_NOT_FOUND;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
     }
     for (uint32_t i = 0; i < change->collections_count; i++) {
         meshsync_bytes *name = &change->collections[i];
@@ -319,7 +332,7 @@ static bool pathlog_renew(struct msy_pathlog *back, struct msy_pathlog_change *c
     change->bytes = record.change;
     change->releases = msy_store_releases(back->txn);
     change->round = back->round;
-    return true;
+    return MESHSYNC_OK;
 }
 
 static meshsync_status pathlog_load(struct msy_pathlog *back, uint64_t lsn,
@@ -389,23 +402,24 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
     struct msy_pathlog_change **slot = &back->slots[lsn % PATHLOG_EXCERPT_SLOT];
     struct msy_pathlog_change *change = pathlog_find(back, lsn);
     /* A stale entry stays behind its replacement until the cache is emptied. */
-    *out = change != NULL && (pathlog_is_current(back, change) || pathlog_renew(back, change))
-               ? change
-               : NULL;
-    if (*out != NULL) {
-        return MESHSYNC_OK;
+    meshsync_status status = change == NULL                     ? MESHSYNC_E_NOT_FOUND
+                             : pathlog_is_current(back, change) ? MESHSYNC_OK
+                                                                : pathlog_renew(back, change);
+    *out = status == MESHSYNC_OK ? change : NULL;
+    if (status != MESHSYNC_E_NOT_FOUND) {
+        return status;
     }
     if (back->bytes_kept >= PATHLOG_BYTES_MAX || back->copy != NULL) {
         msy_pathlog_reset(back);
     }
-    const meshsync_status status = pathlog_load(back, lsn, &change);
+    status = pathlog_load(back, lsn, &change);
     if (status != MESHSYNC_OK) {
         return status;
     }
     change->lsn = lsn;
     change->releases = msy_store_releases(back->txn);
     change->round = back->round;
-    back->bytes_kept += back->round > 0 && change->size < PATHLOG_SWAPPED_BYTES_MIN
+    back->bytes_kept += back->swapped && change->size < PATHLOG_SWAPPED_BYTES_MIN
                             ? PATHLOG_SWAPPED_BYTES_MIN
                             : change->size;
     change->next = *slot;

@@ -54,8 +54,9 @@ struct msy_pathlog {
     struct msy_pathlog_change **slots; /* Hash table of cached changes by LSN. Owned. */
     size_t bytes_kept;
     uint64_t bytes_read;               /* Size of all changes that were loaded. */
-    uint64_t round;                    /* Incremented by msy_pathlog_swap(). */
+    uint64_t round;                    /* Incremented by msy_pathlog_expire() and by a swap. */
     uint32_t generation;               /* Incremented whenever the cache is emptied. */
+    bool swapped;                      /* True after msy_pathlog_swap(). */
     struct msy_change *parsed;         /* Scratch, owned; too large for a stack frame. */
     struct msy_pathlog_sorted *sorted; /* Scratch. */
     uint32_t sorted_cap;
@@ -75,6 +76,9 @@ void msy_pathlog_reset(struct msy_pathlog *back);
  * the filter are indexed. If `wants` is NULL, all ops are indexed. With a filter, large changes
  * load about ten times faster. The `user` pointer is borrowed until the next call. */
 void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, const void *user);
+/* Call this after a write to the store. The cached changes keep their indexes, and find their
+ * records again when they are next used. */
+void msy_pathlog_expire(struct msy_pathlog *back);
 /* Exchanges the cached changes of two logs without a filter or `copy`. This keeps their indexes for
  * a later transaction, which uses each only if its record has not been rewritten. */
 void msy_pathlog_swap(struct msy_pathlog *a, struct msy_pathlog *b);

@@ -635,6 +635,7 @@ meshsync_status msy_commit_group(struct msy_replica *replica, struct msy_space_s
             msy_builder_bound(&replica->builder);
         }
     }
+    msy_commit_reset_end(&at);
     if (status == MESHSYNC_OK && replica->builder.ops_count > 0) {
         status = commit_finish(&at, &tip);
     }

@@ -132,7 +132,7 @@ static meshsync_status fold_flush(struct fold *at, bool always)
     if (status == MESHSYNC_OK && set->count >= FOLD_LEAVES_MAX) {
         msy_writeset_drop_leaves(set);
     }
-    msy_rewind_invalidate(&at->rewind);
+    msy_rewind_expire(&at->rewind);
     return status;
 }
 

@@ -11,6 +11,9 @@
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 
+/* The resets of one commit keep this much of the indexes of the changes that they read. */
+enum { RESET_HISTORY_BYTES_MAX = 16 << 20 };
+
 struct reset_sums {
     struct msy_leaf_reset *items;
     uint32_t count, cap;
@@ -70,89 +73,75 @@ static meshsync_status reset_add_listed(struct reset_sums *sums, meshsync_bytes 
     return status;
 }
 
-/* The current position in a backward scan of a path's history. */
-struct reset_place {
-    meshsync_bytes collection; /* Name of the collection. */
-    meshsync_bytes path;
-    uint64_t lsn;
-};
-
-static bool reset_is_at(const struct msy_change *change, uint32_t index,
-                        const struct reset_place *place)
-{
-    const struct msy_op *op = &change->ops[index];
-    return msy_bytes_equal(op->path, place->path) &&
-           msy_bytes_equal(change->collections[op->collection], place->collection);
-}
-
 /* Adds up the increments that one change made at the path. Sets *before to the LSN of the previous
  * change that wrote the path. A local reset ends the scan, because it lists all earlier amounts. */
-static meshsync_status reset_visit(struct reset_sums *sums, const struct msy_change *change,
-                                   const struct reset_place *place, const struct msy_record *record,
-                                   uint64_t *before)
+static meshsync_status reset_visit(struct reset_sums *sums, const struct msy_pathlog_change *change,
+                                   meshsync_bytes collection, meshsync_bytes path, uint64_t *before)
 {
-    const bool local = (record->flags & (MSY_RECORD_LOCAL | MSY_RECORD_EXACT)) == MSY_RECORD_LOCAL;
-    struct msy_cursor cursor;
+    const struct msy_pathlog_op *ops = NULL;
+    uint32_t count = 0;
     meshsync_status status = MESHSYNC_OK;
     *before = 0;
-    for (uint32_t i = change->ops_count; i > 0 && status == MESHSYNC_OK; i--) {
-        const struct msy_op *op = &change->ops[i - 1];
-        if (op->kind == MSY_OP_RESET && local && reset_is_at(change, i - 1, place)) {
-            return reset_add_listed(sums, op->payload);
+    msy_pathlog_ops(change, collection, path, &ops, &count);
+    for (uint32_t i = count; i > 0 && status == MESHSYNC_OK; i--) {
+        struct msy_pathlog_decoded op;
+        msy_pathlog_read(change, &ops[i - 1], &op);
+        if (op.kind == MSY_OP_RESET && change->local && !change->exact) {
+            *before = 0;
+            return reset_add_listed(sums, op.payload);
         }
-        if (op->kind == MSY_OP_ADD && reset_is_at(change, i - 1, place)) {
-            status = reset_add(sums, &change->header.actor, change->header.seq,
-                               msy_totals_of_op(op->payload));
+        if (op.kind == MSY_OP_ADD) {
+            status = reset_add(sums, &change->actor, change->seq, msy_totals_of_op(op.payload));
         }
-    }
-    msy_cursor_init(&cursor, record->trailer);
-    for (uint32_t i = 0; i < change->ops_count && status == MESHSYNC_OK; i++) {
-        uint64_t previous = 0;
-        if (!msy_cursor_varint(&cursor, &previous)) {
-            return MESHSYNC_E_STORE_CORRUPT;
-        }
-        if (previous < place->lsn && previous > *before && reset_is_at(change, i, place)) {
-            *before = previous;
-        }
+        *before = ops[i - 1].before > *before ? ops[i - 1].before : *before;
     }
     return status;
 }
 
+static bool reset_wants(const void *wanted, meshsync_bytes path)
+{
+    return msy_bytes_equal(*(const meshsync_bytes *)wanted, path);
+}
+
+/* A path's history is never compacted after its first increment, so a discarded change ends it. */
 static meshsync_status reset_history(struct msy_commit *at, meshsync_bytes path, uint64_t lsn,
                                      struct reset_sums *sums)
 {
-    struct msy_change *change = (struct msy_change *)msy_new(at->replica->alloc, sizeof *change);
+    struct msy_replica *replica = at->replica;
+    const bool first = at->history == NULL;
     meshsync_status status = MESHSYNC_OK;
-    if (change == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
+    if (first) { /* Indexing all paths pays only from the second reset on. */
+        at->history = (struct msy_pathlog *)msy_new(replica->alloc, sizeof *at->history);
+        if (at->history == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        msy_pathlog_init(at->history, replica->alloc, replica->txn, at->space->number);
+        msy_pathlog_filter(at->history, reset_wants, &path);
     }
-    msy_change_init(change, at->replica->alloc);
-    const uint32_t mark = msy_store_mark(at->replica->txn);
+    msy_pathlog_expire(at->history);
+    const uint32_t mark = msy_store_mark(replica->txn);
     while (lsn != 0 && status == MESHSYNC_OK) {
-        msy_store_release(at->replica->txn, mark);
-        struct msy_record record;
-        uint64_t before = 0;
-        status = msy_history_follow(at->replica->txn, at->space->number, lsn, &record);
-        if (status == MESHSYNC_E_FORGOTTEN) {
-            status = MESHSYNC_OK;
-            break; /* A path's history is never compacted after its first increment. */
+        msy_store_release(replica->txn, mark);
+        struct msy_pathlog_change *change = NULL;
+        if (at->history->bytes_kept > RESET_HISTORY_BYTES_MAX) {
+            msy_pathlog_reset(at->history);
         }
-        if (status == MESHSYNC_OK) {
-            status = msy_change_parse(change, record.change, NULL);
-            status = status == MESHSYNC_OK || status == MESHSYNC_E_NO_MEMORY
-                         ? status
-                         : MESHSYNC_E_STORE_CORRUPT;
-        }
-        if (status != MESHSYNC_OK) {
-            break;
-        }
-        const struct reset_place place = {.collection = at->name, .path = path, .lsn = lsn};
-        status = reset_visit(sums, change, &place, &record, &before);
-        lsn = before;
+        status = msy_pathlog_change(at->history, lsn, &change);
+        status = status == MESHSYNC_OK ? reset_visit(sums, change, at->name, path, &lsn) : status;
     }
-    msy_change_fini(change);
-    msy_free(at->replica->alloc, change, sizeof *change);
+    if (first) {
+        msy_pathlog_filter(at->history, NULL, NULL);
+    }
     return status;
+}
+
+void msy_commit_reset_end(struct msy_commit *at)
+{
+    if (at->history != NULL) {
+        msy_pathlog_fini(at->history);
+        msy_free(at->replica->alloc, at->history, sizeof *at->history);
+        at->history = NULL;
+    }
 }
 
 /* Returns the LSN of the last change that wrote the path, not counting the change being built. */
@@ -232,18 +221,14 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
 
 /* ---- Recomputing counters ---- */
 
-static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct msy_ws_leaf *at)
+static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct msy_rewind *rewind,
+                                            struct msy_ws_leaf *at)
 {
-    struct msy_rewind rewind_state;
     struct msy_leaf sums;
     struct msy_leaf *leaf = &at->leaf;
     msy_leaf_init(&sums, replica->alloc);
     sums.last_lsn = leaf->last_lsn;
-    meshsync_status status =
-        msy_rewind_init(&rewind_state, replica->alloc, replica->txn, msy_get_be32(at->key));
-    if (status == MESHSYNC_OK) {
-        status = msy_rewind_counter(&rewind_state, msy_bytes(at->key, at->key_len), &sums);
-    }
+    meshsync_status status = msy_rewind_counter(rewind, msy_bytes(at->key, at->key_len), &sums);
     leaf->resets_count = 0;
     for (uint32_t i = 0; i < sums.resets_count && status == MESHSYNC_OK; i++) {
         status = msy_leaf_add_reset(leaf, &sums.resets[i]);
@@ -252,7 +237,6 @@ static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct 
     leaf->minus = sums.minus;
     leaf->has_counter = sums.has_counter;
     at->dirty = true;
-    msy_rewind_fini(&rewind_state);
     msy_leaf_fini(&sums);
     return status;
 }
@@ -265,6 +249,8 @@ meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_spac
     }
     const uint32_t count =
         reset_sums_partial(replica, space->row.version > 1) ? change->ops_count : 0;
+    struct msy_rewind rewind;
+    bool rewinds = false;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &change->ops[i];
@@ -280,9 +266,16 @@ meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_spac
             status = msy_writeset_leaf(&replica->set, space->number, collection->number, op->path,
                                        &leaf);
         }
-        if (status == MESHSYNC_OK) {
-            status = reset_recompute_leaf(replica, leaf);
+        if (status == MESHSYNC_OK && !rewinds) {
+            rewinds = true;
+            status = msy_rewind_init(&rewind, replica->alloc, replica->txn, space->number);
         }
+        if (status == MESHSYNC_OK) {
+            status = reset_recompute_leaf(replica, &rewind, leaf);
+        }
+    }
+    if (rewinds) {
+        msy_rewind_fini(&rewind);
     }
     return status;
 }

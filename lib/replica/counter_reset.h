@@ -9,6 +9,8 @@
  * `path`. The amounts come from the path's history and from the change being built. */
 meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_leaf *leaf,
                                          meshsync_bytes path, struct msy_buf *payload);
+/* Frees at->history, which msy_commit_reset_payload() allocates. */
+void msy_commit_reset_end(struct msy_commit *at);
 
 /*
  * Recomputes each counter that `change` resets, using the counter's history

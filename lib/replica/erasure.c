@@ -27,7 +27,8 @@
 
 enum {
     ERASURE_SLICE_WORK = 8192, /* Work per slice, in the units of struct msy_trim; about 10 ms. */
-    ERASURE_TRACE_BYTES = 256, /* Reading this many bytes of a key's history is one unit of work. */
+    ERASURE_TRACE_OPS = 8,     /* Indexing this many ops of a change is one unit of work. */
+    ERASURE_VISITED = 1024,    /* Changes that are remembered as redacted. */
     ERASURE_ASK_MS = 3000,     /* Minimum wait before a member requests a checkpoint. */
     ERASURE_ASK_SPREAD_MS = 15000,
     ERASURE_KEYS_ENOUGH = 65536 /* Further erasures wait once this many keys are in progress. */
@@ -54,10 +55,12 @@ struct msy_erasure {
     uint32_t traced; /* Number of keys whose history has been processed. */
     bool tracing;
     struct msy_keylog trace;
-    uint64_t found;                 /* LSN of the next change to redact, or 0 if none. */
-    uint64_t scanned;               /* Next LSN to scan before the watermark. */
-    uint64_t until;                 /* The scan of the log must reach at least this LSN. */
-    uint32_t work;                  /* Valid for the current slice of work. */
+    struct msy_pathlog indexed; /* Keeps the changes of one key's history for the next keys. */
+    uint64_t visited[ERASURE_VISITED]; /* LSNs. One visit of a change serves all keys. */
+    uint64_t found;                    /* LSN of the next change to redact, or 0 if none. */
+    uint64_t scanned;                  /* Next LSN to scan before the watermark. */
+    uint64_t until;                    /* The scan of the log must reach at least this LSN. */
+    uint32_t work;                     /* Valid for the current slice of work. */
     const struct erasure_key *read; /* The key whose erasing op is loaded in `change` and `vector`,
                                        or NULL. */
     bool scrubs;                    /* True once the current copy is done. */
@@ -76,6 +79,7 @@ void msy_erasure_drop(struct msy_replica *replica)
     if (job->tracing) {
         msy_keylog_fini(&job->trace);
     }
+    msy_pathlog_fini(&job->indexed);
     msy_vector_fini(&job->vector);
     msy_change_fini(&job->change);
     msy_arena_fini(&job->arena);
@@ -192,6 +196,7 @@ static meshsync_status erasure_new(struct msy_replica *replica, struct msy_space
     job->space = space;
     job->number = space->number;
     msy_arena_init(&job->arena, replica->alloc);
+    msy_pathlog_init(&job->indexed, replica->alloc, NULL, space->number);
     msy_vector_init(&job->vector, replica->alloc);
     msy_change_init(&job->change, replica->alloc);
     replica->erasure = job;
@@ -259,20 +264,19 @@ static meshsync_status erasure_covers(struct msy_erasure *job, const struct eras
                              .scratch = &replica->scratch_header};
     meshsync_status status = MESHSYNC_OK;
     memcpy(tip.hash, op->hash, sizeof tip.hash);
-    if (job->read != key && (job->read == NULL || job->read->lsn != key->lsn ||
-                             job->change.ops[key->index].kind == MSY_OP_CLEAR)) {
-        job->read = NULL;
+    if (job->read == NULL || job->read->lsn != key->lsn) {
         status = msy_history_record(replica->txn, key->lsn, &record);
         if (status == MESHSYNC_OK) {
             status = msy_change_parse(&job->change, record.change, NULL);
         }
-        if (status == MESHSYNC_OK && job->change.ops[key->index].kind == MSY_OP_CLEAR) {
-            status = msy_clear_read_vector(job->change.ops[key->index].payload, &job->vector);
-        }
-        if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
-        }
-        job->read = key;
+    }
+    if (status == MESHSYNC_OK && job->read != key &&
+        job->change.ops[key->index].kind == MSY_OP_CLEAR) {
+        status = msy_clear_read_vector(job->change.ops[key->index].payload, &job->vector);
+    }
+    job->read = status == MESHSYNC_OK ? key : NULL;
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
     }
     if (job->change.ops[key->index].kind == MSY_OP_ERASE) {
         *covers = erasure_references(&job->change, &job->change.ops[key->index], op);
@@ -318,6 +322,9 @@ static meshsync_status erasure_visit(struct msy_erasure *job, uint64_t lsn)
     struct msy_record record;
     struct msy_trim trim = {.lsn = lsn, .choose = erasure_choose, .user = job};
     meshsync_status status = msy_history_record_raw(job->replica->txn, lsn, &record);
+    if (job->read != NULL && job->change.ops[job->read->index].kind == MSY_OP_CLEAR) {
+        job->read = NULL; /* The last rewrite may have moved the vectors of its change. */
+    }
     const bool stored = status == MESHSYNC_OK;
     if (stored && record.space == job->number && !msy_record_is_stub(&record)) {
         status = msy_trim(job->replica, job->space, &trim);
@@ -357,11 +364,19 @@ static meshsync_status erasure_trace(struct msy_erasure *job, uint64_t past)
         status = MESHSYNC_E_END;
     }
     if (status == MESHSYNC_OK) {
+        struct msy_pathlog *log = &job->trace.pathlog;
+        log->copy = NULL;
+        log->bytes_read = 0;
+        msy_pathlog_swap(log, &job->indexed);
         status = msy_keylog_next(&job->trace, of.txn, &change, NULL);
-        job->work += 1 + (uint32_t)(job->trace.pathlog.bytes_kept / ERASURE_TRACE_BYTES);
+        msy_pathlog_swap(log, &job->indexed);
+        job->work += 1 + (log->bytes_read > 0 ? 1 + log->parsed->ops_count / ERASURE_TRACE_OPS : 0);
     }
     if (status == MESHSYNC_OK && change.lsn >= past) {
-        job->found = erasure_has_value(&change) ? change.lsn : 0;
+        uint64_t *visited = &job->visited[change.lsn % ERASURE_VISITED];
+        if (*visited != change.lsn && erasure_has_value(&change)) {
+            job->found = *visited = change.lsn;
+        }
     } else if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
         msy_keylog_fini(&job->trace);
         job->tracing = false;

@@ -17,7 +17,7 @@ enum {
     MSY_REF_CACHE_SLOTS = 4096, /* Must be a power of two. */
     MSY_DEVICE_CACHE_SLOTS = 1024,
     MSY_COLLECTION_CACHE_SLOTS = 1024,
-    /* Limits for state repair. One pass over the log keeps at most MSY_REPAIR_PASS_MAX leaves in
+    /* Limits for state repair. One pass replays about MSY_REPAIR_PASS_MAX ops into leaves in
      * memory, and each leaf takes at least 150 bytes. One tick processes at most
      * MSY_REPAIR_SLICE_MAX ops, dots and leaves, which takes about 20 ms. */
     MSY_REPAIR_PASS_MAX = 50000,
@@ -382,6 +382,7 @@ struct msy_kill_budget {
 /* A local change that is being built. */
 struct msy_commit {
     struct msy_replica *replica;
+    struct msy_pathlog *history; /* Owned, or NULL. The changes that counter resets have read. */
     struct msy_space_state *space;
     struct msy_collection_state *collection; /* Collection of the current intent. */
     meshsync_bytes name;                     /* Name of the current intent's collection. */

@@ -349,7 +349,7 @@ static meshsync_status exclude_flush(struct exclude *at)
 {
     struct msy_writeset *set = &at->replica->set;
     meshsync_status status = msy_writeset_flush_leaves(set);
-    msy_rewind_invalidate(&at->rewind);
+    msy_rewind_expire(&at->rewind);
     for (size_t i = 0; i < at->due.len && status == MESHSYNC_OK; i += 16) {
         status = msy_ttl_schedule(at->replica, msy_get_be64(at->due.data + i),
                                   msy_get_be64(at->due.data + i + 8), 0);

@@ -4,16 +4,11 @@
 
 #include "leaf/control.h"
 
-static meshsync_bytes erased_path(void)
-{
-    return msy_bytes("erased\0\1", 8);
-}
-
 meshsync_status msy_erased_add(struct msy_request *request)
 {
     static const uint8_t record[] = {0xd5, 2, 0x91, 1}; /* The MSGPACK value [1]. */
     const struct msy_intent intent = {
-        .type = MSY_INTENT_PUT, .path = erased_path(), .payload = {record, sizeof record}};
+        .type = MSY_INTENT_PUT, .path = msy_erased_path(), .payload = {record, sizeof record}};
     request->explicit_txn = true;
     return msy_request_add(request, &intent);
 }
@@ -23,7 +18,7 @@ meshsync_status msy_erased_newest(struct msy_store_txn *txn, struct msy_alloc *a
 {
     struct msy_leaf leaf;
     msy_leaf_init(&leaf, alloc);
-    meshsync_status status = msy_control_leaf(txn, space, erased_path(), &leaf);
+    meshsync_status status = msy_control_leaf(txn, space, msy_erased_path(), &leaf);
     *lsn = status == MESHSYNC_OK ? leaf.last_lsn : 0;
     msy_leaf_fini(&leaf);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -46,7 +41,7 @@ bool msy_erased_is(const struct msy_pathlog_change *change)
 {
     const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
-    msy_pathlog_ops(change, msy_key_name(""), erased_path(), &ops, &count);
+    msy_pathlog_ops(change, msy_key_name(""), msy_erased_path(), &ops, &count);
     return count > 0;
 }
 
@@ -54,7 +49,7 @@ uint64_t msy_erased_before(const struct msy_pathlog_change *change)
 {
     const struct msy_pathlog_op *ops = NULL;
     uint32_t count = 0;
-    msy_pathlog_ops(change, msy_key_name(""), erased_path(), &ops, &count);
+    msy_pathlog_ops(change, msy_key_name(""), msy_erased_path(), &ops, &count);
     return count > 0 ? ops[0].before : 0;
 }
 

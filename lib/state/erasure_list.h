@@ -46,4 +46,10 @@ meshsync_status msy_erased_within(struct msy_store_txn *txn, struct msy_alloc *a
 meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
                                 struct msy_tip *tip);
 
+/* Returns the path of the control record that marks an erasure. */
+static inline meshsync_bytes msy_erased_path(void)
+{
+    return msy_bytes("erased\0\1", 8);
+}
+
 #endif

@@ -111,6 +111,18 @@ static meshsync_status keylog_leaves(struct msy_keylog *keylog, struct msy_store
     return status;
 }
 
+static bool keylog_wants(const void *user, meshsync_bytes path)
+{
+    const struct msy_keylog *keylog = user;
+    const size_t len = path.len < keylog->path_len ? path.len : keylog->path_len;
+    return memcmp(path.data, keylog->path, len) == 0 || msy_bytes_equal(path, msy_erased_path());
+}
+
+void msy_keylog_narrow(struct msy_keylog *keylog)
+{
+    msy_pathlog_filter(&keylog->pathlog, keylog_wants, keylog);
+}
+
 meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
                                 const struct msy_keylog_query *of, meshsync_error *error)
 {

@@ -46,6 +46,8 @@ struct msy_keylog_query {
  * msy_keylog_fini() may be called. */
 meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
                                 const struct msy_keylog_query *of, meshsync_error *error);
+/* Leaves the ops of other keys out of keylog->pathlog, which loads large changes much faster. */
+void msy_keylog_narrow(struct msy_keylog *keylog);
 void msy_keylog_fini(struct msy_keylog *keylog);
 /* Gets the next change, whose pointers are valid until the next call. Returns E_END after the
  * last. */

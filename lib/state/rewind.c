@@ -69,6 +69,12 @@ void msy_rewind_invalidate(struct msy_rewind *rewind)
 {
     msy_pathlog_reset(&rewind->pathlog);
     msy_writers_fini(&rewind->writers);
+    msy_rewind_expire(rewind);
+}
+
+void msy_rewind_expire(struct msy_rewind *rewind)
+{
+    msy_pathlog_expire(&rewind->pathlog);
     rewind->above_down_to = UINT64_MAX;
     rewind->vector_of = NULL;
     rewind->early = MSY_REWIND_UNKNOWN;

@@ -177,6 +177,8 @@ void msy_rewind_fini(struct msy_rewind *rewind);
 /* Drops all cached pointers into the store. Call this after any put or delete in the transaction,
  * because a write invalidates such pointers. */
 void msy_rewind_invalidate(struct msy_rewind *rewind);
+/* Like msy_rewind_invalidate(), if only leaves were written. Keeps the indexes of the log. */
+void msy_rewind_expire(struct msy_rewind *rewind);
 /* Rebuilds a leaf in place, so that it reflects only the changes selected by rewind->counts and
  * rewind->until. key is the leaf's key in the STATE table. Restored entries have a zero op hash,
  * and their payloads always point into the log. */

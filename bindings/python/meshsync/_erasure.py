@@ -77,6 +77,7 @@ def log_notes(notes: list[str]) -> None:
 def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]:
     """Replace the long paths of files by their keys, and warn of directories and links."""
     found = list(keys)
+    paths = {key for key in keys if isinstance(key, str)}
     with contextlib.suppress(Error, ValueError):  # Not every table can hold files.
         files = Files(space, table, None)
         for at, path in enumerate(keys):
@@ -91,7 +92,7 @@ def _file_keys(space: Any, table: str, keys: tuple[Any, ...]) -> tuple[Any, ...]
                      "each file")
             with contextlib.suppress(Error):  # The text of a long link may not be here.
                 target = None if key is None else files._links(0).resolve(path)
-                if target is not None and not target.error and target.path not in keys:
+                if target is not None and not target.error and target.path not in paths:
                     warn(f"{path!r} leads through a symbolic link to {target.path!r}, which is not "
                          "erased: pass that path too")
     return tuple(found)
