@@ -25,10 +25,10 @@ MARKS = re.compile(r"(<!-- figures: (\w+) -->\n).*?(<!-- figures end -->)", re.D
 # The parts of bench/run.py. The performance page shows the first two groups.
 GROUPS = {
     "main": ("writes", "read", "python", "local", "replicate", "memory", "instructions", "peers"),
-    "large": ("rows", "mesh"),
+    "large": ("rows", "random_rows", "mesh"),
     "features": ("catchup", "heal", "session", "idle", "turns", "client", "arrow", "encrypted",
                  "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile",
-                 "bindings"),
+                 "bindings", "growth", "replay"),
 }
 FORMATTERS = {"files": files_table, "http": http_table, "kafka": kafka_table, "cdc": cdc_table}
 PHASES = {"load": "Load", "scan": "Ordered scan", "get": "Random get", "verify": "Verify",
@@ -117,6 +117,16 @@ def rows_tables(results):
                               "Private memory, MiB", "Store, MiB"], full),
             "summary_rows": lines_of(["Phase", f"µs per row at {base:,} rows", f"At {count:,}",
                                       "Growth", "Private memory, MiB"], short)}, misses
+
+
+def growth_table(results):
+    def row(one):
+        small, large = one["cpu_us_each"]
+        return [f"{one['workload'].capitalize()}: {one['what']}", f"{one['n']:,}", number(small),
+                number(large),
+                f"{large / small:.2f}" + ": **missed**" * (large > targets.GROWTH_MAX * small)]
+    return lines_of(["Operation", "Items", "CPU µs per item", "At ten times the items", "Growth"],
+                    map(row, results))
 
 
 def mesh_tables(results):
@@ -222,6 +232,10 @@ def figures(root):
         blocks |= formatter(stored[part]) if part in stored else {}
     for name in {"rows", "mesh", "profile", "peers_rates"} & set(blocks):
         blocks[name] += ["", *provenance(conditions, [name.split("_")[0]])]
+    for part, formatter in (("growth", growth_table), ("replay", growth_table),
+                            ("random_rows", lambda results: rows_tables(results)[0]["rows"])):
+        if part in stored:
+            blocks[part] = [*formatter(stored[part]), "", *provenance(conditions, [part])]
     if unknown := set(named) - set(targets.LABELS):
         print(f"bench/targets.py has no table for {', '.join(sorted(unknown))}", file=sys.stderr)
     for name, names in targets.TABLES.items():

@@ -88,6 +88,7 @@ def python_reads(build):
 
 def measure(part, given):
     build, small = given.build, given.trial is not None
+    rows = 10000 if small else given.rows
 
     def program(options="--puts 10000 --rounds 10"):
         path = f"{build}/bench/bench_{part}"
@@ -117,6 +118,10 @@ def measure(part, given):
         "webhook": lambda: webhook.measure(build, given.dir),
         "mesh": lambda: program(""),
         "rows": lambda: program(str(given.rows)),
+        "random_rows": lambda: results_of(f"{build}/bench/bench_rows", str(rows),
+                                          str(min(rows // 10, 1000000)), "random"),
+        "growth": lambda: results_of(sys.executable, "bench/growth.py", "--build", build, "--scale",
+                                     "0.1" if small else "1", PYTHONPATH=f"{build}/python"),
     }.get(part, program)()
 
 
@@ -140,7 +145,8 @@ def main():
     parser.add_argument("--build", type=os.path.abspath, default=str(ROOT / "build"))
     parser.add_argument("--dir", type=os.path.abspath, default=tempfile.gettempdir(),
                         help="where the stores are created")
-    parser.add_argument("--rows", type=int, default=50000000, help="the size of the part 'rows'")
+    parser.add_argument("--rows", type=int, default=50000000,
+                        help="the size of the parts 'rows' and 'random_rows'")
     parser.add_argument("--trial", type=Path, metavar="FOLDER",
                         help="use small sizes, and write the results and pages to this folder")
     parser.add_argument("parts", nargs="+", help=f"groups or their parts: {choices}")

@@ -20,6 +20,8 @@ CEILINGS = {"writes: pause": 10, "instructions: batched": 22000, "instructions: 
 ROWS_PHASES = ("load", "scan", "get", "verify", "install")
 ROWS_GROWTH_MAX = 2
 ROWS_MIB_MAX = 256
+# The limit for the growth of the CPU time per item of a bulk operation at ten times the size.
+GROWTH_MAX = 2
 # The lowest acceptable rate of each binding, as a ratio to C.
 BINDINGS = {f"{language} {what}": target for language, target in {"Go": 0.6, "Rust": 0.9}.items()
             for what in ("gets", "batched puts")} | {"Go gets into a buffer": 0.6}
