@@ -206,6 +206,40 @@ static void profile_counters(uint64_t ops)
     mesh_close_all(nodes, 2);
 }
 
+/* Puts a field in each row of a map, or deletes the rows, in one transaction. */
+static void profile_write_rows(meshsync_space *space, uint64_t rows, const meshsync_value *value)
+{
+    meshsync_error error = {0};
+    meshsync_txn *txn = NULL;
+    kit_ok(meshsync_txn_begin(space, &txn, &error), &error, "begin");
+    for (uint64_t i = 0; i < rows; i++) {
+        char key[KIT_KEY_BYTES + 1];
+        kit_key(1, i, key);
+        const meshsync_bytes parts[] = {{(const uint8_t *)key, KIT_KEY_BYTES},
+                                        {(const uint8_t *)"x", 1}};
+        const meshsync_path path = {parts, value != NULL ? 2 : 1};
+        kit_ok(value != NULL ? meshsync_txn_put(txn, "rows", &path, value, NULL, &error)
+                             : meshsync_txn_delete(txn, "rows", &path, NULL, &error),
+               &error, "write");
+    }
+    kit_ok(meshsync_txn_commit(txn, NULL, NULL, &error), &error, "commit");
+}
+
+static void profile_deletes(uint64_t ops)
+{
+    struct mesh_node nodes[2];
+    meshsync_error error = {0};
+    const meshsync_value value = meshsync_value_bytes("v", 1);
+    mesh_open_all(nodes, 2);
+    kit_ok(meshsync_collection_create(nodes[0].space, "rows", MESHSYNC_MAP, MESHSYNC_VIEW_LWW, NULL,
+                                      0, &error),
+           &error, "collection");
+    profile_write_rows(nodes[0].space, ops, &value);
+    profile_write_rows(nodes[0].space, ops, NULL);
+    mesh_wait(&nodes[1], &nodes[0]);
+    mesh_close_all(nodes, 2);
+}
+
 static const struct profile_work {
     const char *name;
     void (*run)(uint64_t ops);
@@ -224,6 +258,7 @@ static const struct profile_work {
     {"catchup", profile_catchup, PROFILE_BATCH},
     {"heal", profile_heal, PROFILE_BATCH * 2},
     {"counters", profile_counters, PROFILE_BATCH},
+    {"deletes", profile_deletes, PROFILE_BATCH},
     {"chained", profile_chained, 1},
 };
 

@@ -19,7 +19,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(HERE)
 OPS = {True: 100, False: 4000}  # N for workloads with single operations, and with batches.
 CALLS_SHOWN = 3
-PERF_OPS = 100000
+PERF_OPS = 50000  # Fits in one transaction.
 
 
 def run(command, folder):

@@ -321,7 +321,10 @@ def bench_small():
                    environment_of("plain", MESHSYNC_BENCH_SMALL=1, PYTHONPATH=f"{BUILD}/python"),
                    plain(program, *(["python"] if helper else [])))
 
-    return [*map(job, stems("bench/bench_*.c"))]
+    counted = f"{BUILD}/bench/bench_profile"
+    return [*map(job, stems("bench/bench_*.c")),
+            Job("linear deletes", [sys.executable, "tests/linear_deletes.py", counted], 300,
+                environment_of("plain"), plain(counted))]
 
 
 # Scripts that run real nodes.

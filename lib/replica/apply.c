@@ -66,7 +66,7 @@ meshsync_status msy_apply_touch(struct msy_replica *replica, struct msy_ws_leaf 
         leaf->lsn_before = leaf->leaf.last_lsn;
     }
     leaf->leaf.last_lsn = lsn;
-    leaf->dirty = true;
+    msy_writeset_mark(&replica->set, leaf);
     return MESHSYNC_OK;
 }
 

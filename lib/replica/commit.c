@@ -318,7 +318,7 @@ static meshsync_status commit_complete_entries(struct msy_commit *at,
                 entry->payload_crc = msy_crc32c(0, payload.data, payload.len);
                 entry->payload = msy_bytes(NULL, 0);
             }
-            added->leaf->dirty = true;
+            msy_writeset_mark(&replica->set, added->leaf);
         }
         const struct msy_dot dot = {
             .actor = change->header.actor, .seq = change->header.seq, .index = added->index};

@@ -66,7 +66,7 @@ static meshsync_status trim_leaves(struct msy_replica *replica, uint32_t space,
             status == MESHSYNC_OK && moves ? msy_leaf_find(&leaf->leaf, range.lsn, i) : -1;
         if (at >= 0) {
             leaf->leaf.entries[at].payload_at = (uint32_t)(op->payload.data - change->bytes.data);
-            leaf->dirty = true;
+            msy_writeset_mark(&replica->set, leaf);
         }
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;

@@ -100,7 +100,7 @@ static meshsync_status fold_leaf(struct fold *at, const struct msy_change *chang
 static meshsync_status fold_derive(struct fold *at, struct msy_ws_leaf *leaf)
 {
     bool ignored = false;
-    leaf->dirty = true;
+    msy_writeset_mark(&at->replica->set, leaf);
     meshsync_status status = msy_rewind_enter(&at->rewind, msy_bytes(leaf->key, leaf->key_len));
     status = status == MESHSYNC_OK ? msy_folded_derive(&at->rewind, &leaf->leaf, &ignored) : status;
     if (status != MESHSYNC_OK || !ignored || !at->alarms) {
@@ -154,7 +154,7 @@ static meshsync_status fold_stored_op(struct fold *at, const struct msy_change *
     if (status != MESHSYNC_OK || dead || (op->kind == MSY_OP_RESET && !authorized)) {
         return status;
     }
-    leaf->dirty = true;
+    msy_writeset_mark(&at->replica->set, leaf);
     status = msy_apply_counter(at->space, &leaf->leaf, &dot, place.lsn, op->kind, op->payload);
     if (status != MESHSYNC_OK || authorized) {
         return status;
@@ -340,7 +340,7 @@ meshsync_status msy_fold_sum(struct msy_replica *replica, struct msy_space_state
     }
     status = status == MESHSYNC_OK ? msy_folded_raise(&leaf->leaf, &sum) : status;
     if (status == MESHSYNC_OK) {
-        leaf->dirty = true;
+        msy_writeset_mark(&replica->set, leaf);
     }
     return status;
 }

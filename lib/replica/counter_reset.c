@@ -236,7 +236,7 @@ static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct 
     leaf->plus = sums.plus;
     leaf->minus = sums.minus;
     leaf->has_counter = sums.has_counter;
-    at->dirty = true;
+    msy_writeset_mark(&replica->set, at);
     msy_leaf_fini(&sums);
     return status;
 }

@@ -628,7 +628,7 @@ static meshsync_status apply_drop_counter_op(struct msy_install_job *job, uint32
     if (status != MESHSYNC_OK) {
         return status;
     }
-    leaf->dirty = true;
+    msy_writeset_mark(&job->replica->set, leaf);
     if (change->inert) {
         const struct msy_folded_omitted add = {
             .lsn = change->lsn,

@@ -42,7 +42,9 @@ static meshsync_status range_visit(struct msy_replica *replica, meshsync_bytes k
     meshsync_status status;
     if (cached != NULL) {
         status = visit(user, key, &cached->leaf, &changed);
-        cached->dirty = cached->dirty || changed;
+        if (changed) {
+            msy_writeset_mark(&replica->set, cached);
+        }
         return status;
     }
     status = msy_store_get(replica->txn, MSY_TABLE_STATE, key, &value);
@@ -77,12 +79,13 @@ meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefi
                                struct msy_range_slice *slice, msy_range_fn visit, void *user)
 {
     uint8_t from_bytes[MSY_KEY_BYTES_MAX];
-    struct range_portion *portion =
-        (struct range_portion *)msy_new(replica->alloc, sizeof *portion);
+    /* Zeroing the keys would take longer than visiting a small range. */
+    struct range_portion *portion = msy_resize(replica->alloc, NULL, 0, sizeof *portion);
     meshsync_status status = MESHSYNC_E_NO_MEMORY;
     if (portion == NULL) {
         return status;
     }
+    portion->count = 0;
     meshsync_bytes from = prefix;
     bool skip = false;
     if (msy_range_is_paused(slice)) {

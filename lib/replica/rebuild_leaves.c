@@ -388,7 +388,7 @@ static meshsync_status exclude_leaf(struct exclude *at, meshsync_bytes key)
     }
     status = msy_rewind(&at->rewind, key, &leaf->leaf);
     leaf->leaf.last_lsn = last_lsn != 0 ? last_lsn : at->rewind.newest;
-    leaf->dirty = true;
+    msy_writeset_mark(&at->replica->set, leaf);
     if (status == MESHSYNC_OK) {
         status = exclude_diff(at, key, &leaf->leaf, count);
     }

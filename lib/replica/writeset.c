@@ -64,7 +64,7 @@ void msy_writeset_fini(struct msy_writeset *set)
         msy_free(set->alloc, set->pool[row], MSY_WS_POOL_LEAVES * sizeof **set->pool);
     }
     msy_free(set->alloc, set->slots, set->slots_cap * sizeof *set->slots);
-    msy_free(set->alloc, set->sorted, set->sorted_cap * sizeof *set->sorted);
+    msy_free(set->alloc, set->marked, set->marked_cap * sizeof *set->marked);
     msy_free(set->alloc, set->digests, set->digests_cap * sizeof *set->digests);
     msy_free(set->alloc, set->dots, set->dots_cap * sizeof *set->dots);
     msy_free(set->alloc, set->parts, set->parts_cap * sizeof *set->parts);
@@ -90,6 +90,7 @@ void msy_writeset_drop_leaves(struct msy_writeset *set)
     }
     set->count = 0;
     set->linked = 0;
+    set->marked_count = 0;
     set->missing_count = 0;
     set->gap.verified = false;
 }
@@ -179,7 +180,8 @@ __attribute__((always_inline)) static inline void writeset_fetch(const void *dat
 static struct msy_ws_leaf *writeset_new_leaf(struct msy_writeset *set)
 {
     uint32_t row = set->count / MSY_WS_POOL_LEAVES;
-    if (row >= MSY_WS_POOL_ROWS) {
+    if (row >= MSY_WS_POOL_ROWS || !msy_array_grow(set->alloc, &set->marked, &set->marked_cap,
+                                                   set->count + 1, sizeof *set->marked)) {
         return NULL;
     }
     if (row == set->pool_rows) {
@@ -199,7 +201,7 @@ static struct msy_ws_leaf *writeset_new_leaf(struct msy_writeset *set)
         msy_leaf_init(&leaf->leaf, set->alloc);
     }
     msy_leaf_reset(&leaf->leaf);
-    leaf->dirty = false;
+    leaf->marked = false;
     leaf->existed = false;
     leaf->own_lsn = 0;
     leaf->in_sum = false;
@@ -376,6 +378,14 @@ meshsync_status msy_writeset_leaf(struct msy_writeset *set, uint32_t space, uint
         return MESHSYNC_E_LIMIT;
     }
     return msy_writeset_leaf_key(set, msy_key_state(key, space, collection, path), leaf);
+}
+
+void msy_writeset_mark(struct msy_writeset *set, struct msy_ws_leaf *leaf)
+{
+    if (!leaf->marked) {
+        leaf->marked = true;
+        set->marked[set->marked_count++] = (struct msy_ws_rank){.leaf = leaf};
+    }
 }
 
 meshsync_status msy_writeset_digest(struct msy_writeset *set, uint32_t space, uint32_t collection,
@@ -601,9 +611,9 @@ static meshsync_status writeset_move_total(struct msy_writeset *set, struct msy_
 static meshsync_status writeset_move_totals(struct msy_writeset *set)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < set->count && status == MESHSYNC_OK; i++) {
-        struct msy_ws_leaf *leaf = writeset_at(set, i);
-        if (leaf->dirty && (leaf->in_sum || leaf->leaf.has_counter)) {
+    for (uint32_t i = 0; i < set->marked_count && status == MESHSYNC_OK; i++) {
+        struct msy_ws_leaf *leaf = set->marked[i].leaf;
+        if (leaf->in_sum || leaf->leaf.has_counter) {
             status = writeset_move_total(set, leaf);
         }
     }
@@ -626,34 +636,42 @@ writeset_fetch_ahead(const struct msy_ws_rank *next)
     }
 }
 
+static bool writeset_is_sorted(const struct msy_writeset *set)
+{
+    bool sorted = true;
+    for (uint32_t i = 1; i < set->marked_count && sorted; i++) {
+        sorted =
+            set->ascending && set->marked[i - 1].leaf->position < set->marked[i].leaf->position;
+    }
+    return sorted;
+}
+
 static meshsync_status writeset_write_leaves(struct msy_writeset *set)
 {
-    uint32_t dirty = 0;
-    if (!msy_array_grow(set->alloc, &set->sorted, &set->sorted_cap,
-                        set->count * (set->ascending ? 1 : 2), sizeof *set->sorted)) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    for (uint32_t i = 0; i < set->count; i++) {
-        struct msy_ws_leaf *leaf = writeset_at(set, i);
-        if (leaf->dirty) {
-            set->sorted[dirty].leaf = leaf;
-            dirty += 1;
+    const uint32_t count = set->marked_count;
+    const struct msy_ws_rank *sorted = set->marked;
+    if (!writeset_is_sorted(set)) {
+        if (!msy_array_grow(set->alloc, &set->marked, &set->marked_cap, 2 * count,
+                            sizeof *set->marked)) {
+            return MESHSYNC_E_NO_MEMORY;
         }
+        sorted = writeset_sort(set->marked, count);
     }
-    const struct msy_ws_rank *sorted =
-        dirty > 1 && !set->ascending ? writeset_sort(set->sorted, dirty) : set->sorted;
-    meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < dirty && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; i < count; i++) {
         struct msy_ws_leaf *leaf = sorted[i].leaf;
-        if (i + 3 * WRITESET_LEAD < dirty) {
+        if (i + 3 * WRITESET_LEAD < count) {
             writeset_fetch_ahead(&sorted[i]);
         }
-        status = msy_writeset_put(set, msy_bytes(leaf->key, leaf->key_len), &leaf->leaf);
-        if (status == MESHSYNC_OK) {
-            leaf->dirty = false;
+        const meshsync_status status = msy_writeset_put(set, writeset_key(leaf), &leaf->leaf);
+        if (status != MESHSYNC_OK) {
+            set->marked_count = count - i;
+            memmove(set->marked, sorted + i, set->marked_count * sizeof *sorted);
+            return status;
         }
+        leaf->marked = false;
     }
-    return status;
+    set->marked_count = 0;
+    return MESHSYNC_OK;
 }
 
 meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set)

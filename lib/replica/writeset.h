@@ -26,7 +26,7 @@ struct msy_ws_leaf {
     struct msy_totals own; /* What that change added. */
     uint8_t total[32];     /* Key of the counter's digest element; valid if in_sum is set. */
     bool in_sum;
-    bool dirty;
+    bool marked; /* Set only by msy_writeset_mark(). */
     bool existed;
     bool below; /* True if the batch has written a descendant of this path. */
 };
@@ -67,8 +67,8 @@ struct msy_writeset {
     uint32_t missing_count; /* Number of consecutive new leaves that the store lacked. */
     uint32_t *slots;        /* Open-addressing hash table of the leaves. 0 is a free slot. */
     uint32_t slots_cap;
-    struct msy_ws_rank *sorted;
-    uint32_t sorted_cap;
+    struct msy_ws_rank *marked; /* The leaves that await a flush. It has capacity for all leaves. */
+    uint32_t marked_count, marked_cap;
     struct msy_ws_digest *digests;
     uint32_t digests_count, digests_cap;
     const struct msy_helper *helper; /* Borrowed; may be NULL. */
@@ -94,6 +94,8 @@ void msy_writeset_begin(struct msy_writeset *set, struct msy_store_txn *txn);
  * msy_writeset_begin() or msy_writeset_drop_leaves(). Returns E_STORE_CORRUPT if it is damaged. */
 meshsync_status msy_writeset_leaf(struct msy_writeset *set, uint32_t space, uint32_t collection,
                                   meshsync_bytes path, struct msy_ws_leaf **leaf);
+/* Notes that a leaf was modified, so that the next flush writes it. */
+void msy_writeset_mark(struct msy_writeset *set, struct msy_ws_leaf *leaf);
 /* Announces the next calls of msy_writeset_leaf(), for up to MSY_STORE_PREFETCH_KEYS_MAX paths. A
  * wrong hint only costs time. */
 void msy_writeset_prefetch(struct msy_writeset *set, uint32_t space, uint32_t collection,
@@ -119,7 +121,7 @@ meshsync_status msy_writeset_make_room(struct msy_writeset *set);
 /* Copies `bytes` into the batch's arena. The result's data is NULL if out of memory. */
 meshsync_bytes msy_writeset_keep(struct msy_writeset *set, meshsync_bytes bytes);
 /* Writes every modified leaf in key order; the leaves remain usable. Call before a range scan of
- * the state and at the end of the batch. */
+ * the state and at the end of the batch. It visits only those leaves. */
 meshsync_status msy_writeset_flush_leaves(struct msy_writeset *set);
 meshsync_status msy_writeset_flush(struct msy_writeset *set);
 
