@@ -222,6 +222,7 @@ TESTS := \
     tests/unit/replica/test_clock_held.c \
     tests/unit/replica/test_compact.c \
     tests/unit/replica/test_compact_damage.c \
+    tests/unit/replica/test_batch.c \
     tests/unit/replica/test_cost.c \
     tests/unit/replica/test_digest_totals.c \
     tests/unit/replica/test_bulk_cost.c \

@@ -97,15 +97,28 @@ uint32_t msy_crc32c_portable(uint32_t crc, const void *data, size_t n)
 }
 
 #if defined(__x86_64__)
+__attribute__((target("sse4.2,crc32"), always_inline)) static inline uint64_t
+crc32c_words(uint64_t sum, const uint8_t **at, size_t count)
+{
+#pragma GCC unroll 4
+    for (size_t i = 0; i < count; i++) {
+        uint64_t word;
+        memcpy(&word, *at + i * sizeof word, sizeof word);
+        sum = _mm_crc32_u64(sum, word);
+    }
+    *at += count * sizeof sum;
+    return sum;
+}
+
 __attribute__((target("sse4.2,crc32"))) static uint32_t crc32c_sse42(uint32_t crc,
                                                                      const uint8_t *at, size_t n)
 {
     uint64_t sum = ~crc;
-    for (; n >= 8; n -= 8, at += 8) {
-        uint64_t block;
-        memcpy(&block, at, sizeof block);
-        sum = _mm_crc32_u64(sum, block);
+    for (; n >= 32; n -= 32) {
+        sum = crc32c_words(sum, &at, 4);
     }
+    sum = (n & 16) != 0 ? crc32c_words(sum, &at, 2) : sum;
+    sum = (n & 8) != 0 ? crc32c_words(sum, &at, 1) : sum;
     uint32_t tail = (uint32_t)sum;
     if ((n & 4) != 0) {
         uint32_t block;
@@ -143,6 +156,7 @@ crc32c_striped(uint32_t crc, const uint8_t *at, size_t n)
     for (; n >= CRC_BLOCK_BYTES; n -= CRC_BLOCK_BYTES, at += CRC_BLOCK_BYTES) {
         uint64_t second = 0;
         uint64_t third = 0;
+#pragma GCC unroll 16
         for (size_t i = 0; i < CRC_STRIPE_BYTES; i += sizeof sum) {
             uint64_t words[3];
             memcpy(&words[0], at + i, sizeof sum);

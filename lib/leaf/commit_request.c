@@ -91,19 +91,25 @@ static inline bool request_read_part(struct msy_cursor *cursor, meshsync_bytes *
     return true;
 }
 
+/* Another core usually wrote the request. */
+__attribute__((always_inline)) static inline void request_prefetch(const uint8_t *at,
+                                                                   const uint8_t *end)
+{
+    if (end - at > REQUEST_LEAD_BYTES) {
+        __builtin_prefetch(at + REQUEST_LEAD_BYTES);
+        __builtin_prefetch(at + REQUEST_LEAD_BYTES - 64);
+    }
+}
+
 bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_intent *intent)
 {
     if (*at + INTENT_HEAD_BYTES > request->bytes.len) {
         return false;
     }
     const uint8_t *start = request->bytes.data + *at;
-    if (request->bytes.len - *at >
-        REQUEST_LEAD_BYTES) { /* Another core usually wrote the request. */
-        __builtin_prefetch(start + REQUEST_LEAD_BYTES);
-        __builtin_prefetch(start + REQUEST_LEAD_BYTES - 64);
-    }
     struct msy_cursor cursor = {start + INTENT_HEAD_BYTES, request->bytes.data + request->bytes.len,
                                 false};
+    request_prefetch(start, cursor.end);
     intent->type = (enum msy_intent_type)start[0];
     intent->condition = (enum meshsync_condition_kind)(start[1] & ~INTENT_EXACT);
     intent->exact = (start[1] & INTENT_EXACT) != 0;
@@ -115,6 +121,30 @@ bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_
     }
     *at = (size_t)(cursor.at - request->bytes.data);
     return true;
+}
+
+void msy_request_skip_alike(const struct msy_request *request, size_t *at,
+                            const struct msy_intent *intent)
+{
+    const uint8_t head[] = {(uint8_t)intent->type,
+                            (uint8_t)(intent->condition | (intent->exact ? INTENT_EXACT : 0)),
+                            (uint8_t)intent->collection.len};
+    const meshsync_bytes name = intent->collection;
+    const uint8_t *next = request->bytes.data + *at;
+    const uint8_t *end = request->bytes.data + request->bytes.len;
+    while (name.len < 0x80 && (size_t)(end - next) > sizeof head + name.len && next[0] == head[0] &&
+           next[1] == head[1] && next[2] == head[2] &&
+           msy_bytes_equal(msy_bytes(next + sizeof head, name.len), name)) {
+        struct msy_cursor cursor = {next + sizeof head + name.len, end, false};
+        meshsync_bytes path, payload, context;
+        if (!request_read_part(&cursor, &path) || !request_read_part(&cursor, &payload) ||
+            !request_read_part(&cursor, &context)) {
+            break;
+        }
+        next = cursor.at;
+        request_prefetch(next, end);
+    }
+    *at = (size_t)(next - request->bytes.data);
 }
 
 bool msy_exact_read(meshsync_bytes context, struct msy_exact *exact)

@@ -80,6 +80,10 @@ void msy_request_reset(struct msy_request *request);
 meshsync_status msy_request_add(struct msy_request *request, const struct msy_intent *intent);
 /* Reads the next intent. Start with *at = 0. Returns false at the end. */
 bool msy_request_next(const struct msy_request *request, size_t *at, struct msy_intent *intent);
+/* Advances *at past the intents that have the same type, kind of condition and collection as
+ * `intent`, which was read last. It may stop earlier. */
+void msy_request_skip_alike(const struct msy_request *request, size_t *at,
+                            const struct msy_intent *intent);
 /* Format of a causal context: u8 1, the first bytes of the store id, then a varint LSN and a varint
  * index for each dot. */
 enum { MSY_CONTEXT_STORE_BYTES = 8, MSY_CONTEXT_HEAD_BYTES = 1 + MSY_CONTEXT_STORE_BYTES };

@@ -222,6 +222,10 @@ static meshsync_status commit_check(struct msy_commit *at, const struct msy_requ
         if (status != MESHSYNC_OK) {
             return status;
         }
+        if (!control && intent.type == MSY_INTENT_PUT && intent.condition == MESHSYNC_IF_ANY) {
+            /* These checks depend on neither the path nor the value of a plain put. */
+            msy_request_skip_alike(request, &position, &intent);
+        }
     }
     return highest - lowest >= MSY_CHANGE_COLLECTIONS_MAX ? commit_check_names(at, request, error)
                                                           : MESHSYNC_OK;

@@ -87,6 +87,7 @@ meshsync_status msy_confirm_and_commit(struct msy_replica *replica, struct msy_s
                 last = intent.collection;
                 status = confirm_collection(replica, space, last);
             }
+            msy_request_skip_alike(events[i].request, &at, &intent);
         }
     }
     return status == MESHSYNC_OK ? msy_commit_group(replica, space, events, count) : status;

@@ -5,6 +5,7 @@
 
 #include "base/dynamic_array.h"
 #include "base/error.h"
+#include "replica/writeset_sort.h"
 #include "state/state.h"
 #include "store/prefetch.h"
 
@@ -20,12 +21,6 @@ enum { WRITESET_RUN_MIN = 8 };
 /* At most WRITESET_DOTS_MAX digest updates are queued, one per dot. The helper thread sums them in
  * chunks. An offer of more chunks may cost a system call. */
 enum { WRITESET_DOTS_MAX = 16384, WRITESET_CHUNK_DOTS = 64, WRITESET_OFFER_DOTS = 256 };
-
-/* A leaf to be sorted. Most comparisons need only `word`. */
-struct msy_ws_rank {
-    uint64_t word; /* The eight bytes of the key after those that all keys share. */
-    struct msy_ws_leaf *leaf;
-};
 
 static void writeset_sum_chunk(void *user, uint32_t chunk);
 
@@ -417,27 +412,23 @@ meshsync_status msy_writeset_digest(struct msy_writeset *set, uint32_t space, ui
 
 /* ---- Sums ---- */
 
-static void writeset_sum(struct msy_lthash *sum, const struct msy_ws_dot *dot)
-{
-    if (dot->add) {
-        msy_lthash_add(sum, dot->key, dot->nonce);
-    } else {
-        msy_lthash_remove(sum, dot->key, dot->nonce);
-    }
-}
-
 /* Sums those dots of a full chunk that belong to the same digest as its first. */
 static void writeset_sum_chunk(void *user, uint32_t chunk)
 {
     const struct msy_writeset *set = (const struct msy_writeset *)user;
     const struct msy_ws_dot *first = &set->dots[(size_t)chunk * WRITESET_CHUNK_DOTS];
     struct msy_lthash *part = &set->parts[chunk];
-    memset(part, 0, sizeof *part);
+    struct msy_lthash_element elements[WRITESET_CHUNK_DOTS]; /* Removals fill it from its end. */
+    size_t added = 0;
+    size_t removals = WRITESET_CHUNK_DOTS;
     for (const struct msy_ws_dot *dot = first; dot < first + WRITESET_CHUNK_DOTS; dot++) {
         if (dot->digest == first->digest) {
-            writeset_sum(part, dot);
+            elements[dot->add ? added++ : --removals] = dot->element;
         }
     }
+    memset(part, 0, sizeof *part);
+    msy_lthash_update(part, elements, added, 1);
+    msy_lthash_update(part, elements + removals, WRITESET_CHUNK_DOTS - removals, -1);
 }
 
 static void writeset_sum_offer(struct msy_writeset *set)
@@ -454,7 +445,7 @@ static void writeset_sum_finish(struct msy_writeset *set)
         if (i / WRITESET_CHUNK_DOTS == chunks ||
             dot->digest != set->dots[i - i % WRITESET_CHUNK_DOTS].digest) {
             set->digests[dot->digest].summed = true;
-            writeset_sum(&set->digests[dot->digest].sum, dot);
+            msy_lthash_update(&set->digests[dot->digest].sum, &dot->element, 1, dot->add ? 1 : -1);
         }
     }
     msy_job_finish(set->helper, &set->summing, chunks);
@@ -487,8 +478,8 @@ meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_d
         return MESHSYNC_E_NO_MEMORY;
     }
     struct msy_ws_dot *dot = &set->dots[set->dots_count];
-    memcpy(dot->key, key, sizeof dot->key);
-    memcpy(dot->nonce, nonce, sizeof dot->nonce);
+    memcpy(dot->element.key, key, sizeof dot->element.key);
+    memcpy(dot->element.nonce, nonce, sizeof dot->element.nonce);
     dot->digest = (uint32_t)(digest - set->digests);
     dot->add = add;
     set->dots_count += 1;
@@ -499,65 +490,6 @@ meshsync_status msy_writeset_dot(struct msy_writeset *set, const struct msy_ws_d
 }
 
 /* ---- Writing leaves ---- */
-
-/* Sets the word of each rank. Short keys are padded with zeros. */
-static void writeset_rank(struct msy_ws_rank *ranks, size_t count)
-{
-    const uint8_t *first = ranks[0].leaf->key;
-    size_t shared = ranks[0].leaf->key_len;
-    for (size_t i = 1; i < count; i++) {
-        const struct msy_ws_leaf *leaf = ranks[i].leaf;
-        while (shared > leaf->key_len || memcmp(leaf->key, first, shared) != 0) {
-            shared--;
-        }
-    }
-    for (size_t i = 0; i < count; i++) {
-        const uint8_t *bytes = ranks[i].leaf->key + shared;
-        const size_t left = ranks[i].leaf->key_len - shared;
-        uint8_t padded[8] = {0};
-        ranks[i].word = msy_get_be64(left >= sizeof padded ? bytes : memcpy(padded, bytes, left));
-    }
-}
-
-/* Merges two adjacent runs. The choice is arithmetic, since no processor could predict it. */
-static void writeset_merge(const struct msy_ws_rank *left, const struct msy_ws_rank *middle,
-                           const struct msy_ws_rank *end, struct msy_ws_rank *to)
-{
-    const struct msy_ws_rank *right = middle;
-    while (left < middle && right < end) {
-        size_t side = right->word < left->word;
-        if (right->word == left->word) {
-            side = msy_bytes_compare(writeset_key(right->leaf), writeset_key(left->leaf)) < 0;
-        }
-        *to++ = left[(size_t)(right - left) & (0 - side)];
-        right += side;
-        left += 1 - side;
-    }
-    while (left < middle) {
-        *to++ = *left++;
-    }
-    while (right < end) {
-        *to++ = *right++;
-    }
-}
-
-/* Sorts the first half of an array of 2 * count ranks by key. Returns the half with the result. */
-static struct msy_ws_rank *writeset_sort(struct msy_ws_rank *from, size_t count)
-{
-    struct msy_ws_rank *to = from + count;
-    writeset_rank(from, count);
-    for (size_t run = 1; run < count; run *= 2) {
-        struct msy_ws_rank *merged = to;
-        for (size_t at = 0; at < count; at += 2 * run) {
-            const size_t middle = at + run < count ? at + run : count;
-            const size_t end = middle + run < count ? middle + run : count;
-            writeset_merge(from + at, from + middle, from + end, to + at);
-        }
-        to = from;
-        from = merged;
-    }
-    return from;
-}
 
 struct msy_ws_leaf *msy_writeset_cached(struct msy_writeset *set, meshsync_bytes key)
 {
@@ -655,7 +587,7 @@ static meshsync_status writeset_write_leaves(struct msy_writeset *set)
                             sizeof *set->marked)) {
             return MESHSYNC_E_NO_MEMORY;
         }
-        sorted = writeset_sort(set->marked, count);
+        sorted = msy_writeset_sort(set->marked, count);
     }
     for (uint32_t i = 0; i < count; i++) {
         struct msy_ws_leaf *leaf = sorted[i].leaf;
@@ -721,8 +653,9 @@ static meshsync_status writeset_note(struct msy_writeset *set, uint32_t i)
     for (uint32_t k = 0; k < set->dots_count; k++) {
         const struct msy_ws_dot *dot = &set->dots[k];
         if (dot->digest == i) {
-            memcpy(notes + len, dot->key, sizeof dot->key);
-            memcpy(notes + len + sizeof dot->key, dot->nonce, sizeof dot->nonce);
+            memcpy(notes + len, dot->element.key, sizeof dot->element.key);
+            memcpy(notes + len + sizeof dot->element.key, dot->element.nonce,
+                   sizeof dot->element.nonce);
             notes[len + MSY_SUMS_DELTA_BYTES - 1] = dot->add ? 1 : 0;
             len += MSY_SUMS_DELTA_BYTES;
         }

@@ -45,8 +45,7 @@ struct msy_ws_digest {
 
 /* A dot to add to or remove from the digest of a collection. */
 struct msy_ws_dot {
-    uint8_t key[32];
-    uint8_t nonce[12];
+    struct msy_lthash_element element;
     uint32_t digest; /* Index in the set's `digests`. */
     bool add;
 };

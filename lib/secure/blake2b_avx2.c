@@ -231,9 +231,9 @@ LANES_TARGET static inline void lanes_pad(uint8_t *block, size_t len)
 
 /* Selects the block at offset `at` of a lane's message. A lane that has ended repeats a block. */
 LANES_TARGET static inline void lanes_select(struct lanes *lanes, size_t k,
-                                             struct msy_short *message, size_t at)
+                                             struct msy_short *message, size_t at, size_t longest)
 {
-    const bool last = message->len <= at + LANES_BLOCK_BYTES;
+    const bool last = longest <= LANES_BLOCK_BYTES || message->len <= at + LANES_BLOCK_BYTES;
     lanes->hashed[k] = last ? message->len : at + LANES_BLOCK_BYTES;
     lanes->block[k] = last || at == 0 ? message->bytes : message->rest + (at - LANES_BLOCK_BYTES);
     lanes->last[k] = 0;
@@ -246,7 +246,8 @@ LANES_TARGET static inline void lanes_select(struct lanes *lanes, size_t k,
     }
 }
 
-LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS], size_t longest)
+LANES_TARGET __attribute__((always_inline)) static inline void
+lanes_hash_blocks(struct msy_short four[MSY_SHORTS], size_t longest)
 {
     struct lanes lanes;
 #pragma GCC unroll 8
@@ -257,7 +258,7 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS], size_t lo
     for (size_t at = 0; at == 0 || at < longest; at += LANES_BLOCK_BYTES) {
 #pragma GCC unroll 4
         for (size_t k = 0; k < MSY_SHORTS; k++) {
-            lanes_select(&lanes, k, &four[k], at);
+            lanes_select(&lanes, k, &four[k], at, longest);
         }
         lanes_compress(&lanes);
         __m256i hashes[] = {lanes_load(lanes.state[0]), lanes_load(lanes.state[1]),
@@ -269,6 +270,15 @@ LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS], size_t lo
                 _mm256_storeu_si256((void *)four[k].hash, hashes[k]);
             }
         }
+    }
+}
+
+LANES_TARGET static void lanes_hash(struct msy_short four[MSY_SHORTS], size_t longest)
+{
+    if (longest <= LANES_BLOCK_BYTES) { /* The usual case gets a copy without the loop. */
+        lanes_hash_blocks(four, LANES_BLOCK_BYTES);
+    } else {
+        lanes_hash_blocks(four, longest);
     }
 }
 #endif

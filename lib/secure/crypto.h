@@ -56,10 +56,16 @@ struct msy_lthash {
 };
 void msy_lthash_add(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12]);
 void msy_lthash_remove(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12]);
-/* The fast path of both functions, with a factor of 1 or -1. Returns false, and changes nothing, if
- * the processor lacks AVX2. */
-bool msy_lthash_avx2(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12],
-                     int16_t factor);
+struct msy_lthash_element {
+    uint8_t key[32];
+    uint8_t nonce[12];
+};
+/* Adds elements if `factor` is 1, or removes them if it is -1. It is faster than single calls. */
+void msy_lthash_update(struct msy_lthash *sum, const struct msy_lthash_element *elements,
+                       size_t count, int16_t factor);
+/* Its fast path. Returns false, and changes nothing, if the processor lacks AVX2. */
+bool msy_lthash_avx2(struct msy_lthash *sum, const struct msy_lthash_element *elements,
+                     size_t count, int16_t factor);
 /* Adds all elements of `other` to `sum`. */
 void msy_lthash_merge(struct msy_lthash *sum, const struct msy_lthash *other);
 

@@ -28,19 +28,30 @@ static inline void lthash_store(uint8_t *bytes, uint16_t value)
 #endif
 }
 
+void msy_lthash_update(struct msy_lthash *sum, const struct msy_lthash_element *elements,
+                       size_t count, int16_t factor)
+{
+    uint8_t stream[MSY_LTHASH_BYTES];
+    uint8_t *restrict sums = sum->sums;
+    if (count == 0 || msy_lthash_avx2(sum, elements, count, factor)) {
+        return;
+    }
+    for (size_t k = 0; k < count; k++) {
+        msy_stream(stream, sizeof stream, elements[k].key, elements[k].nonce);
+        for (size_t i = 0; i < LTHASH_SUMS; i++) {
+            unsigned term = (unsigned)factor * lthash_load(stream + 2 * i);
+            lthash_store(sums + 2 * i, (uint16_t)(lthash_load(sums + 2 * i) + term));
+        }
+    }
+}
+
 static void lthash_update(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12],
                           int16_t factor)
 {
-    uint8_t element[MSY_LTHASH_BYTES];
-    uint8_t *restrict sums = sum->sums;
-    if (msy_lthash_avx2(sum, key, nonce, factor)) {
-        return;
-    }
-    msy_stream(element, sizeof element, key, nonce);
-    for (size_t i = 0; i < LTHASH_SUMS; i++) {
-        unsigned term = (unsigned)factor * lthash_load(element + 2 * i);
-        lthash_store(sums + 2 * i, (uint16_t)(lthash_load(sums + 2 * i) + term));
-    }
+    struct msy_lthash_element element;
+    memcpy(element.key, key, sizeof element.key);
+    memcpy(element.nonce, nonce, sizeof element.nonce);
+    msy_lthash_update(sum, &element, 1, factor);
 }
 
 void msy_lthash_add(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12])

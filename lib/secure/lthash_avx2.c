@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Expands an LtHash element with ChaCha20 (RFC 8439) and adds it to a sum in one pass. Each group
- * of eight blocks is computed at once, one in each 32-bit lane of an AVX2 register. The result
- * equals that of msy_stream() followed by the addition. */
+/* Expands LtHash elements with ChaCha20 (RFC 8439) and adds them to a sum. Each group of eight
+ * blocks is computed at once, one in each 32-bit lane of an AVX2 register. The elements are summed
+ * in that layout, so only their total is transposed. The result equals that of msy_stream()
+ * followed by the addition. */
 #include <string.h>
 
 #include "secure/crypto.h"
@@ -13,56 +14,111 @@ enum { CHACHA_WORDS = 16, CHACHA_BLOCK_BYTES = 64, CHACHA_LANES = 8, CHACHA_DOUB
 enum { CHACHA_COUNTER = 12, CHACHA_GROUPS = MSY_LTHASH_BYTES / CHACHA_BLOCK_BYTES / CHACHA_LANES };
 #define CHACHA_INLINE __attribute__((target("avx2"), always_inline)) static inline
 
-CHACHA_INLINE __m256i chacha_rotate(__m256i x, int bits)
+/* Byte shuffles that rotate each word by 16 and by 8 bits. */
+static const __m256i chacha_masks[2] = {
+    {0x0504070601000302, 0x0d0c0f0e09080b0a, 0x0504070601000302, 0x0d0c0f0e09080b0a},
+    {0x0605040702010003, 0x0e0d0c0f0a09080b, 0x0605040702010003, 0x0e0d0c0f0a09080b}};
+
+/* Computes one half of each quarter round whose bit is set in `which`. `slant` is 0 for columns and
+ * 1 for diagonals. The quarter rounds advance together, so that the processor overlaps them. The
+ * assembler statements fix that order, and keep the masks out of the registers. */
+CHACHA_INLINE void chacha_half_round(__m256i *x, unsigned which, size_t slant, size_t half)
 {
-    return _mm256_or_si256(_mm256_slli_epi32(x, bits), _mm256_srli_epi32(x, 32 - bits));
+    const int bits = half == 0 ? 12 : 7;
+#pragma GCC unroll 12
+    for (size_t step = 0; step < 12; step++) {
+        const size_t i = step % 4;
+        __m256i *b = &x[4 + (i + slant) % 4];
+        __m256i *c = &x[8 + (i + 2 * slant) % 4];
+        __m256i *d = &x[12 + (i + 3 * slant) % 4];
+        if ((which >> i & 1) == 0) {
+            continue;
+        }
+        if (step < 4) {
+            x[i] = _mm256_add_epi32(x[i], *b);
+            *d = _mm256_xor_si256(*d, x[i]);
+            __asm__ volatile("vpshufb %1, %0, %0" : "+x"(*d) : "m"(chacha_masks[half]));
+        } else if (step < 8) {
+            *c = _mm256_add_epi32(*c, *d);
+            *b = _mm256_xor_si256(*b, *c);
+        } else {
+            *b = _mm256_or_si256(_mm256_slli_epi32(*b, bits), _mm256_srli_epi32(*b, 32 - bits));
+            __asm__ volatile("" : "+x"(*b));
+        }
+    }
 }
 
-CHACHA_INLINE void chacha_quarter_round(__m256i *x, size_t i, size_t j, size_t k, size_t l)
+CHACHA_INLINE void chacha_quarter_rounds(__m256i *x, unsigned which, size_t slant)
 {
-    const __m256i by_16 = _mm256_setr_epi8(2, 3, 0, 1, 6, 7, 4, 5, 10, 11, 8, 9, 14, 15, 12, 13, 2,
-                                           3, 0, 1, 6, 7, 4, 5, 10, 11, 8, 9, 14, 15, 12, 13);
-    const __m256i by_8 = _mm256_setr_epi8(3, 0, 1, 2, 7, 4, 5, 6, 11, 8, 9, 10, 15, 12, 13, 14, 3,
-                                          0, 1, 2, 7, 4, 5, 6, 11, 8, 9, 10, 15, 12, 13, 14);
-    const __m256i a = _mm256_add_epi32(x[i], x[j]);
-    const __m256i d = _mm256_shuffle_epi8(_mm256_xor_si256(x[l], a), by_16);
-    const __m256i c = _mm256_add_epi32(x[k], d);
-    const __m256i b = chacha_rotate(_mm256_xor_si256(x[j], c), 12);
-    x[i] = _mm256_add_epi32(a, b);
-    x[l] = _mm256_shuffle_epi8(_mm256_xor_si256(d, x[i]), by_8);
-    x[k] = _mm256_add_epi32(c, x[l]);
-    x[j] = chacha_rotate(_mm256_xor_si256(b, x[k]), 7);
+    chacha_half_round(x, which, slant, 0);
+    chacha_half_round(x, which, slant, 1);
 }
 
-/* Computes two rounds, of which `from` already has the last `done` columns. */
-CHACHA_INLINE void chacha_double_round(__m256i *to, const __m256i *from, size_t done)
+/* The state and one temporary need 17 registers, so words 8 and 10 take turns in `parked`. Left to
+ * choose, compilers move many words in and out in each round. */
+CHACHA_INLINE void chacha_round(__m256i *x, __m256i parked[2], size_t slant)
+{
+    chacha_half_round(x, 0xb, slant, 0);
+    chacha_half_round(x, 0x1, slant, 1);
+    parked[slant] = x[8 + 2 * slant];
+    __asm__ volatile("" : "+m"(parked[0]), "+m"(parked[1]));
+    x[10 - 2 * slant] = parked[1 - slant];
+    chacha_half_round(x, 0x4, slant, 0);
+    chacha_half_round(x, 0xe, slant, 1);
+}
+
+/* Adds one group to its total. `shared` is `start` after the first round of the last three
+ * columns. */
+__attribute__((target("avx2"), noinline)) static void
+chacha_group(__m256i *total, const __m256i *start, const __m256i *shared)
 {
     __m256i x[CHACHA_WORDS];
+    __m256i parked[2] = {{0}};
 #pragma GCC unroll 16
     for (size_t i = 0; i < CHACHA_WORDS; i++) {
-        x[i] = from[i];
+        x[i] = shared[i];
     }
-#pragma GCC unroll 4
-    for (size_t i = 0; i < 4 - done; i++) {
-        chacha_quarter_round(x, i, 4 + i, 8 + i, 12 + i);
-    }
-#pragma GCC unroll 4
-    for (size_t i = 0; i < 4; i++) {
-        chacha_quarter_round(x, i, 4 + (i + 1) % 4, 8 + (i + 2) % 4, 12 + (i + 3) % 4);
+    chacha_quarter_rounds(x, 0x1, 0);
+    parked[0] = x[8];
+    chacha_round(x, parked, 1);
+#pragma GCC unroll 9
+    for (size_t round = 1; round < CHACHA_DOUBLE_ROUNDS; round++) {
+        chacha_round(x, parked, 0);
+        chacha_round(x, parked, 1);
     }
 #pragma GCC unroll 16
     for (size_t i = 0; i < CHACHA_WORDS; i++) {
-        to[i] = x[i];
+        const __m256i word = _mm256_add_epi32(i == 10 ? parked[1] : x[i], start[i]);
+        total[i] = _mm256_add_epi16(total[i], word);
+    }
+}
+
+CHACHA_INLINE void chacha_element(__m256i totals[CHACHA_GROUPS][CHACHA_WORDS],
+                                  const struct msy_lthash_element *element)
+{
+    int32_t words[CHACHA_WORDS] = {0x61707865, 0x3320646e, 0x79622d32, 0x6b206574};
+    __m256i start[CHACHA_WORDS];
+    __m256i shared[CHACHA_WORDS];
+    memcpy(words + 4, element->key, sizeof element->key);
+    memcpy(words + 13, element->nonce, sizeof element->nonce);
+#pragma GCC unroll 16
+    for (size_t i = 0; i < CHACHA_WORDS; i++) {
+        shared[i] = start[i] = _mm256_set1_epi32(words[i]);
+    }
+    /* Only the first column has the block counter. */
+    chacha_quarter_rounds(shared, 0xe, 0);
+#pragma GCC unroll 4
+    for (int group = 0; group < CHACHA_GROUPS; group++) {
+        shared[CHACHA_COUNTER] = start[CHACHA_COUNTER] = _mm256_add_epi32(
+            _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7), _mm256_set1_epi32(group * CHACHA_LANES));
+        chacha_group(totals[group], start, shared);
     }
 }
 
 /* Transposes the four words in each half of four registers. */
-CHACHA_INLINE void chacha_transpose(const __m256i *x, const __m256i *start, __m256i out[4])
+CHACHA_INLINE void chacha_transpose(const __m256i *x, __m256i out[4])
 {
-    const __m256i a = _mm256_add_epi32(x[0], start[0]);
-    const __m256i b = _mm256_add_epi32(x[1], start[1]);
-    const __m256i c = _mm256_add_epi32(x[2], start[2]);
-    const __m256i d = _mm256_add_epi32(x[3], start[3]);
+    const __m256i a = x[0], b = x[1], c = x[2], d = x[3];
     out[0] = _mm256_unpacklo_epi64(_mm256_unpacklo_epi32(a, b), _mm256_unpacklo_epi32(c, d));
     out[1] = _mm256_unpackhi_epi64(_mm256_unpacklo_epi32(a, b), _mm256_unpacklo_epi32(c, d));
     out[2] = _mm256_unpacklo_epi64(_mm256_unpackhi_epi32(a, b), _mm256_unpackhi_epi32(c, d));
@@ -77,13 +133,12 @@ CHACHA_INLINE void chacha_add(uint8_t *sums, __m256i stream, __m256i sign)
 }
 
 /* Adds eight words of each of the eight blocks to the sums. */
-CHACHA_INLINE void chacha_add_half(uint8_t *sums, const __m256i *x, const __m256i *start,
-                                   __m256i sign)
+CHACHA_INLINE void chacha_add_half(uint8_t *sums, const __m256i *x, __m256i sign)
 {
     __m256i low[4];
     __m256i high[4];
-    chacha_transpose(x, start, low);
-    chacha_transpose(x + 4, start + 4, high);
+    chacha_transpose(x, low);
+    chacha_transpose(x + 4, high);
 #pragma GCC unroll 4
     for (size_t i = 0; i < 4; i++) {
         chacha_add(sums + i * CHACHA_BLOCK_BYTES, _mm256_permute2x128_si256(low[i], high[i], 0x20),
@@ -93,71 +148,33 @@ CHACHA_INLINE void chacha_add_half(uint8_t *sums, const __m256i *x, const __m256
     }
 }
 
-/* Returns the block counters of a group. */
-CHACHA_INLINE __m256i chacha_counters(size_t group)
-{
-    return _mm256_add_epi32(_mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7),
-                            _mm256_set1_epi32((int)group * CHACHA_LANES));
-}
-
-/* The groups take turns after two rounds. Their rounds are independent, so the processor can
- * overlap them, which gains more than keeping one group in registers. */
-__attribute__((target("avx2"), noinline)) static void
-chacha_rounds(__m256i x[CHACHA_GROUPS][CHACHA_WORDS], const __m256i *start)
-{
-    __m256i shared[CHACHA_WORDS];
-#pragma GCC unroll 16
-    for (size_t i = 0; i < CHACHA_WORDS; i++) {
-        shared[i] = start[i];
-    }
-#pragma GCC unroll 3
-    for (size_t i = 1; i < 4; i++) { /* Only the first column has the block counter. */
-        chacha_quarter_round(shared, i, 4 + i, 8 + i, 12 + i);
-    }
-    for (size_t group = 0; group < CHACHA_GROUPS; group++) {
-        shared[CHACHA_COUNTER] = chacha_counters(group);
-        chacha_double_round(x[group], shared, 3);
-    }
-    for (size_t round = 1; round < CHACHA_DOUBLE_ROUNDS; round++) {
-        for (size_t group = 0; group < CHACHA_GROUPS; group++) {
-            chacha_double_round(x[group], x[group], 0);
-        }
-    }
-}
-
-__attribute__((target("avx2"))) static void chacha_sum(uint8_t *sums, const int32_t *words,
-                                                       int16_t factor)
+__attribute__((target("avx2"))) static void
+chacha_sum(uint8_t *sums, const struct msy_lthash_element *elements, size_t count, int16_t factor)
 {
     const __m256i sign = _mm256_set1_epi16(factor);
-    __m256i start[CHACHA_WORDS];
-    __m256i x[CHACHA_GROUPS][CHACHA_WORDS];
-#pragma GCC unroll 16
-    for (size_t i = 0; i < CHACHA_WORDS; i++) {
-        start[i] = _mm256_set1_epi32(words[i]);
+    __m256i totals[CHACHA_GROUPS][CHACHA_WORDS];
+    memset(totals, 0, sizeof totals);
+    for (size_t i = 0; i < count; i++) {
+        chacha_element(totals, &elements[i]);
     }
-    chacha_rounds(x, start);
     for (size_t group = 0; group < CHACHA_GROUPS; group++) {
         uint8_t *blocks = sums + group * CHACHA_LANES * CHACHA_BLOCK_BYTES;
-        start[CHACHA_COUNTER] = chacha_counters(group);
-        chacha_add_half(blocks, x[group], start, sign);
-        chacha_add_half(blocks + CHACHA_BLOCK_BYTES / 2, x[group] + 8, start + 8, sign);
+        chacha_add_half(blocks, totals[group], sign);
+        chacha_add_half(blocks + CHACHA_BLOCK_BYTES / 2, totals[group] + 8, sign);
     }
 }
 #endif
 
-bool msy_lthash_avx2(struct msy_lthash *sum, const uint8_t key[32], const uint8_t nonce[12],
-                     int16_t factor)
+bool msy_lthash_avx2(struct msy_lthash *sum, const struct msy_lthash_element *elements,
+                     size_t count, int16_t factor)
 {
 #if defined(__x86_64__)
     if (__builtin_cpu_supports("avx2")) {
-        int32_t words[CHACHA_WORDS] = {0x61707865, 0x3320646e, 0x79622d32, 0x6b206574};
-        memcpy(words + 4, key, 32);
-        memcpy(words + 13, nonce, 12);
-        chacha_sum(sum->sums, words, factor);
+        chacha_sum(sum->sums, elements, count, factor);
         return true;
     }
 #else
-    (void)sum, (void)key, (void)nonce, (void)factor;
+    (void)sum, (void)elements, (void)count, (void)factor;
 #endif
     return false;
 }

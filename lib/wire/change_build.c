@@ -217,8 +217,13 @@ static void builder_draft_op(struct msy_change_builder *builder, const struct ms
     if (ahead->collections[op->collection].data == NULL) {
         ahead->collections[op->collection] = msy_key_name(builder->collections[op->collection]);
     }
-    draft->ops[ahead->ops_count] = *op;
-    draft->ops[ahead->ops_count++].kills_first = ahead->kills_count;
+    /* Copying the whole struct would wait for all earlier stores, which often miss the cache. */
+    draft->ops[ahead->ops_count++] = (struct msy_op){.collection = op->collection,
+                                                     .kind = op->kind,
+                                                     .path = {op->path.data, op->path.len},
+                                                     .payload = {op->payload.data, op->payload.len},
+                                                     .kills_first = ahead->kills_count,
+                                                     .kills_count = op->kills_count};
     for (size_t k = 0; k < op->kills_count; k++) {
         const uint8_t *pair = builder->kills.data + k * 8;
         const uint32_t ref = msy_get_be32(pair);

@@ -212,6 +212,15 @@ static void the_digest_is_the_sum_of_what_is_in_it(void **state)
         assert_memory_equal(&sum, &model, sizeof sum);
     }
     assert_memory_equal(&sum, &zero, sizeof sum);
+    struct msy_lthash_element elements[40];
+    for (uint32_t i = 0; i < 40; i++) {
+        element_of(i, elements[i].key, elements[i].nonce);
+    }
+    msy_lthash_update(&sum, elements, 40, 1);
+    assert_memory_equal(&sum, &backwards, sizeof sum);
+    msy_lthash_update(&sum, elements + 1, 39, -1);
+    lthash_by_words(&model, 0, true);
+    assert_memory_equal(&sum, &model, sizeof sum);
 }
 
 /* RFC 8032, 7.1, tests 1 to 3. */
