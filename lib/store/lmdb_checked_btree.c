@@ -15,8 +15,8 @@ enum tree_side { TREE_FIRST, TREE_LAST, TREE_KEY };
 enum { TREE_LINE_BYTES = 64, TREE_USUAL_PAGE_BYTES = 4096 };
 /* Fewer pages than this mostly stay in the processor's cache, so prefetching would gain nothing. */
 enum { TREE_COLD_PAGES_MIN = 256 };
-/* Prefetching this many keys is cheaper than choosing among them. */
-enum { TREE_LAST_PROBES = 2 };
+/* Only this much of a value is prefetched. The processor reads ahead in a longer one. */
+enum { TREE_WARM_VALUE_BYTES = 256 };
 /* While pages are in memory, one hint in this many asks the system whether they still are. */
 enum { TREE_HINTS_PER_POLL = 16 };
 
@@ -73,42 +73,26 @@ static inline __attribute__((always_inline)) bool tree_less(meshsync_bytes a, me
     return x != y ? be64toh(x) < be64toh(y) : a.len < b.len;
 }
 
-/* The indexes that a binary search has still to examine. */
-struct tree_range {
-    uint32_t from, to;
-};
-
-/* Halves a range that is not empty. Returns false if the page is corrupt. */
-static inline __attribute__((always_inline)) bool tree_probe(const uint8_t *page, size_t page_bytes,
-                                                             bool leaf, meshsync_bytes key,
-                                                             struct tree_range *range)
-{
-    const uint32_t middle = (range->from + range->to) / 2;
-    meshsync_bytes found;
-    if (!msy_page_key(page, page_bytes, middle, &found)) {
-        return false;
-    }
-    if (leaf ? tree_less(found, key) : !tree_less(key, found)) {
-        range->from = middle + 1;
-    } else {
-        range->to = middle;
-    }
-    return true;
-}
-
 /* Finds the index for a key in a page. In a leaf page, this is the first entry with a key >= `key`.
  * If there is none, the index is the entry count. In a branch page, it is the last entry with a key
  * <= `key`. The first entry of a branch page has no key. */
 static inline __attribute__((always_inline)) bool
 tree_search(const uint8_t *page, size_t page_bytes, bool leaf, meshsync_bytes key, uint32_t *index)
 {
-    struct tree_range range = {leaf ? 0 : 1, msy_page_count_within(page, page_bytes)};
-    while (range.from < range.to) {
-        if (!tree_probe(page, page_bytes, leaf, key, &range)) {
+    uint32_t from = leaf ? 0 : 1;
+    for (uint32_t to = msy_page_count_within(page, page_bytes); from < to;) {
+        const uint32_t middle = (from + to) / 2;
+        meshsync_bytes found;
+        if (!msy_page_key(page, page_bytes, middle, &found)) {
             return false;
         }
+        if (leaf ? tree_less(found, key) : !tree_less(key, found)) {
+            from = middle + 1;
+        } else {
+            to = middle;
+        }
     }
-    *index = leaf ? range.from : range.from - 1;
+    *index = leaf ? from : from - 1;
     return true;
 }
 
@@ -358,36 +342,56 @@ struct tree_group {
     uint64_t numbers[MSY_STORE_PREFETCH_KEYS_MAX];
 };
 
-/* Brings the entries that the searches will probe into the cache. The searches take turns, so that
- * each waits for memory while the others run. This fetches far less than tree_prefetch(). */
-static void tree_warm_group(const struct tree_group *group, size_t page_bytes)
+/* A lookup verifies the row that it finds, or the two around a missing key. */
+static inline void tree_warm_row(const uint8_t *page, size_t page_bytes, uint32_t index)
 {
-    struct tree_range ranges[MSY_STORE_PREFETCH_KEYS_MAX];
-    for (bool first = true, more = true; more; first = false) {
-        more = false;
-        for (size_t i = 0; i < group->count; i++) {
-            const uint8_t *page = group->pages[i];
-            struct tree_range *range = &ranges[i];
-            if (first) {
-                *range = (struct tree_range){0, msy_page_count_within(page, page_bytes)};
-            } else if (range->from == range->to) {
-                continue;
-            } else if (!tree_probe(page, page_bytes, true, group->keys[i], range)) {
-                return;
-            }
-            const bool last = range->to - range->from <= TREE_LAST_PROBES;
-            const uint32_t middle = (range->from + range->to) / 2;
-            for (uint32_t at = last ? range->from : middle; at < (last ? range->to : middle + 1);
-                 at++) {
-                const uint8_t *key = page + msy_page_key_at(page, at); /* Harmless if wrong. */
-                __builtin_prefetch(key - sizeof(uint16_t));
-                __builtin_prefetch(key + group->keys[i].len);
-            }
-            range->from = last ? range->to : range->from;
-            more = more || !last;
+    struct msy_store_row row;
+    if (index < msy_page_count_within(page, page_bytes) &&
+        msy_page_entry(page, page_bytes, index, &row.key, &row.value)) {
+        for (size_t at = TREE_LINE_BYTES; at < row.value.len && at < TREE_WARM_VALUE_BYTES;
+             at += TREE_LINE_BYTES) {
+            __builtin_prefetch(row.value.data + at);
         }
+        __builtin_prefetch(row.value.data + row.value.len);
     }
     __asm__ volatile(""); /* As in tree_prefetch(). */
+}
+
+/* Finds the last entry that is at most its key, or else the first, in each page of a group. The
+ * searches take turns, so that each waits for memory while the others run. This fetches far less
+ * than tree_prefetch(). */
+static bool tree_search_group(const struct tree_group *group, size_t page_bytes, bool leaf,
+                              uint32_t *indexes)
+{
+    uint32_t widths[MSY_STORE_PREFETCH_KEYS_MAX]; /* Number of indexes that are still possible. */
+    uint32_t widest = 0;
+    for (size_t i = 0; i < group->count; i++) {
+        const uint32_t count = msy_page_count_within(group->pages[i], page_bytes);
+        if (count == 0 || !msy_page_is(group->pages[i], group->numbers[i], leaf)) {
+            return false;
+        }
+        indexes[i] = 0;
+        widths[i] = count;
+        widest = count > widest ? count : widest;
+        __builtin_prefetch(group->pages[i] + msy_page_key_at(group->pages[i], count / 2));
+    }
+    for (; widest > 1; widest -= widest / 2) {
+        for (size_t i = 0; i < group->count; i++) {
+            const uint8_t *page = group->pages[i];
+            const uint32_t half = widths[i] / 2;
+            meshsync_bytes found;
+            if (!msy_page_key(page, page_bytes, indexes[i] + half, &found)) {
+                return false;
+            }
+            /* The choice is arithmetic, since no processor could predict it. */
+            indexes[i] += half & ((uint32_t)tree_less(group->keys[i], found) - 1);
+            widths[i] -= half;
+            const uint8_t *key = page + msy_page_key_at(page, indexes[i] + widths[i] / 2);
+            __builtin_prefetch(key - sizeof(uint16_t)); /* Harmless if wrong. */
+            __builtin_prefetch(key + group->keys[i].len);
+        }
+    }
+    return true;
 }
 
 void msy_lmdb_prefetch(struct msy_store_txn *base, const meshsync_bytes *keys, size_t count)
@@ -395,7 +399,7 @@ void msy_lmdb_prefetch(struct msy_store_txn *base, const meshsync_bytes *keys, s
     struct msy_lmdb_txn *txn = (struct msy_lmdb_txn *)base;
     struct msy_lmdb_position way;
     if (!msy_lmdb_walks(txn) || msy_tree_enter(txn, MSY_TABLE_STATE, &way) != MDB_SUCCESS ||
-        way.depth < 2 || way.cold_levels == 0) {
+        way.depth < 2 || way.cold_levels == 0 || way.root > txn->root.last_page) {
         return;
     }
     const size_t page_bytes = (size_t)txn->store->page_bytes;
@@ -407,27 +411,34 @@ void msy_lmdb_prefetch(struct msy_store_txn *base, const meshsync_bytes *keys, s
                          msy_store_reads_disk(&hints->disk_reads);
     hints->warm_count = on_disk ? 0 : hints->warm_count + 1;
     hints->next = hints->count = 0;
+    for (size_t i = 0; i < group.count; i++) {
+        group.numbers[i] = way.root;
+        group.pages[i] = txn->store->map + way.root * page_bytes;
+    }
     for (uint32_t level = 1; level < way.depth; level++) {
-        const bool cold = level + way.cold_levels >= way.depth;
+        if (!tree_search_group(&group, page_bytes, false, hints->indexes)) {
+            return; /* The lookup reports the damage. */
+        }
         for (size_t i = 0; i < group.count; i++) {
-            const uint8_t *page = tree_page(txn, level == 1 ? way.root : group.numbers[i], false);
-            if (page == NULL || msy_page_count(page) == 0 ||
-                !tree_find(page, page_bytes, false, keys[i], &hints->indexes[i]) ||
-                !msy_page_child(page, page_bytes, hints->indexes[i], &group.numbers[i]) ||
+            if (!msy_page_child(group.pages[i], page_bytes, hints->indexes[i], &group.numbers[i]) ||
                 group.numbers[i] > txn->root.last_page) {
-                return; /* The lookup reports the damage. */
+                return;
             }
-            hints->parents[i] = page;
+            hints->parents[i] = group.pages[i];
             group.pages[i] = txn->store->map + group.numbers[i] * page_bytes;
+        }
+        for (size_t i = 0; i < group.count; i++) { /* In a row, so that the TLB misses overlap. */
             __builtin_prefetch(group.pages[i]);
             __builtin_prefetch(group.pages[i] + TREE_LINE_BYTES);
-            if (on_disk && cold) {
+            if (on_disk && level + way.cold_levels >= way.depth) {
                 msy_store_read_ahead(msy_bytes(group.pages[i], page_bytes));
             }
         }
-        if (cold) {
-            tree_warm_group(&group, page_bytes);
-        }
+    }
+    uint32_t rows[MSY_STORE_PREFETCH_KEYS_MAX];
+    const bool found = tree_search_group(&group, page_bytes, true, rows);
+    for (size_t i = 0; found && i < 2 * group.count; i++) {
+        tree_warm_row(group.pages[i / 2], page_bytes, rows[i / 2] + i % 2);
     }
     hints->count = (uint32_t)group.count;
 }
@@ -482,7 +493,15 @@ static __attribute__((noinline)) int tree_neighbours(struct msy_lmdb_iter *iter,
     if (result != MDB_SUCCESS) {
         return result;
     }
-    return tree_less(beside->before.key, key) ? MDB_NOTFOUND : MDB_CORRUPTED;
+    if (!tree_less(beside->before.key, key)) {
+        return MDB_CORRUPTED;
+    }
+    if (checks && way->table == MSY_TABLE_STATE &&
+        msy_store_checks_keys(&way->txn->head, way->table)) {
+        way->txn->hints.before = beside->before.key;
+        way->txn->hints.after = beside->after.key;
+    }
+    return MDB_NOTFOUND;
 }
 
 /* Looks up a key with a single descent. The caller verifies `beside`, unless it is NULL. */
@@ -528,7 +547,14 @@ static __attribute__((flatten)) int tree_look(struct msy_lmdb_txn *txn, unsigned
 int msy_tree_seek(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key,
                   meshsync_bytes *value)
 {
-    return tree_look(txn, table, msy_bytes(key->mv_data, key->mv_size), value, NULL);
+    const struct msy_lmdb_hints *hints = &txn->hints;
+    const meshsync_bytes bytes = {key->mv_data, key->mv_size};
+    /* New keys often share a gap, such as the fields of a row or the rows of a new collection. */
+    if (table == MSY_TABLE_STATE && hints->before.data != NULL && tree_less(hints->before, bytes) &&
+        (hints->after.data == NULL || tree_less(bytes, hints->after))) {
+        return MDB_NOTFOUND;
+    }
+    return tree_look(txn, table, bytes, value, NULL);
 }
 
 int msy_tree_check_search(struct msy_lmdb_txn *txn, unsigned table, const MDB_val *key, int result)
@@ -559,6 +585,7 @@ static bool tree_read_root(struct msy_lmdb_txn *txn, uint64_t commit)
     const uint8_t *page = store->map + (commit & 1) * store->page_bytes;
     txn->trees_known = 0;
     txn->hints.count = 0;
+    txn->hints.before.data = NULL;
     return msy_page_root_read(page, commit & 1, &txn->root) == NULL && txn->root.txn_id == commit &&
            txn->root.page_bytes == store->page_bytes;
 }

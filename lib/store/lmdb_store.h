@@ -64,6 +64,7 @@ struct msy_lmdb_checked {
     meshsync_bytes end;  /* The first key of the next leaf page's range, or NULL after the last. */
     uint32_t index;      /* The position of the last key in the leaf. */
     bool beside;         /* True if the adjacent leaves were validated too. */
+    bool unordered;      /* True if an append after this leaf has failed. */
 };
 
 /* The branch entries that lead to the leaf pages of msy_store_prefetch_keys(). */
@@ -73,6 +74,9 @@ struct msy_lmdb_hints {
     uint32_t next, count; /* The range that is still unused. */
     uint32_t warm_count;  /* Number of hints since a read from the disk was noticed. */
     uint64_t disk_reads;  /* For msy_store_reads_disk(). */
+    /* The verified keys around the last missing key of STATE. `before` is NULL if there is none,
+     * and `after` at the end of the table. */
+    meshsync_bytes before, after;
 };
 
 struct msy_lmdb_txn {

@@ -13,9 +13,12 @@
 #include <string.h>
 
 #include "store/memtable_node.h"
+#include "store/store_ops.h"
 
 /* Memory is allocated in chunks of this size. A longer entry gets its own chunk. */
 enum { MEMTABLE_CHUNK_BYTES = 64 << 10 };
+/* A memtable of this size will fill its next chunk, so one call replaces its page faults. */
+enum { MEMTABLE_POPULATE_BYTES_MIN = 4 * MEMTABLE_CHUNK_BYTES };
 /* From this many rows on, a Bloom filter answers most lookups of absent keys. It has ten bits per
  * key of a typical full memtable. Its hash needs no secret: a collision only costs a search. */
 enum { FILTER_ENTRIES_MIN = 4096, FILTER_INDEX_BITS = 15, FILTER_BYTES = 8 << FILTER_INDEX_BITS };
@@ -62,6 +65,9 @@ static uint8_t *chunk_add(struct msy_memtable *memtable, size_t size)
         memtable->spare = chunk->next;
     } else {
         chunk = (struct memtable_chunk *)msy_resize(memtable->alloc, NULL, 0, size);
+        if (chunk != NULL && memtable->bytes >= MEMTABLE_POPULATE_BYTES_MIN) {
+            msy_store_populate(msy_bytes(chunk, size));
+        }
     }
     if (chunk == NULL) {
         return NULL;
@@ -206,12 +212,18 @@ static inline uint64_t filter_hash(meshsync_bytes key)
 {
     const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
     uint64_t hash = key.len;
-    size_t at = 0;
-    for (; at + sizeof hash < key.len; at += sizeof hash) {
-        hash = (hash ^ msy_get_be64(key.data + at)) * odd;
-        hash ^= hash >> 32;
+    uint64_t word = 0;
+    if (key.len < sizeof word) {
+        word = key_digit(key, 0);
+    } else {
+        const uint8_t *last = key.data + key.len - sizeof word;
+        for (const uint8_t *at = key.data; at < last; at += sizeof word) {
+            memcpy(&word, at, sizeof word);
+            hash = __builtin_bswap64((hash ^ word) * odd);
+        }
+        memcpy(&word, last, sizeof word);
     }
-    hash = (hash ^ key_digit(key, at)) * odd;
+    hash = (hash ^ word) * odd;
     return (hash ^ hash >> 32) * odd;
 }
 
@@ -221,9 +233,8 @@ static inline uint64_t filter_bits(uint64_t hash)
            UINT64_C(1) << (hash >> 44 & 63);
 }
 
-static inline void filter_add(uint64_t *filter, meshsync_bytes key)
+static inline void filter_add(uint64_t *filter, uint64_t hash)
 {
-    const uint64_t hash = filter_hash(key);
     uint64_t *word = &filter[hash >> (64 - FILTER_INDEX_BITS)];
     __atomic_store_n(word, *word | filter_bits(hash), __ATOMIC_RELAXED);
 }
@@ -243,7 +254,7 @@ static void filter_create(struct msy_memtable *memtable)
         memset(filter, 0, FILTER_BYTES);
         for (const struct msy_memtable_entry *at = memtable->head.after; at != NULL;
              at = at->after) {
-            filter_add(filter, entry_key(at));
+            filter_add(filter, filter_hash(entry_key(at)));
         }
         __atomic_store_n(&memtable->filter, filter, __ATOMIC_RELEASE);
     }
@@ -466,6 +477,11 @@ static inline struct msy_memtable_place *memtable_locate(struct msy_memtable *me
 
 uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtable_row *row)
 {
+    uint64_t hash = 0;
+    if (memtable->filter != NULL) {
+        hash = filter_hash(row->key);
+        __builtin_prefetch(&memtable->filter[hash >> (64 - FILTER_INDEX_BITS)]);
+    }
     struct msy_memtable_place *place = memtable_locate(memtable, row);
     const bool exists = memtable->path.equal;
     memtable->has_path = false;
@@ -492,7 +508,7 @@ uint8_t *msy_memtable_put(struct msy_memtable *memtable, const struct msy_memtab
     memtable->last->after = entry;
     memtable->last = entry;
     if (memtable->filter != NULL) {
-        filter_add(memtable->filter, row->key);
+        filter_add(memtable->filter, hash);
     } else if (entry->version == FILTER_ENTRIES_MIN) {
         filter_create(memtable);
     }

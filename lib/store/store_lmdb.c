@@ -505,10 +505,21 @@ meshsync_status msy_lmdb_put_next(struct msy_store_iter *iter, meshsync_bytes ke
 {
     MDB_val key_val = lmdb_val(key);
     MDB_val value_val = {value_len, NULL};
-    int result = lmdb_validate(lmdb_txn(iter->txn), iter->table, &key_val, false);
-    if (result == MDB_SUCCESS) {
-        result =
-            msy_lmdb_cursor_put(lmdb_iter(iter)->cursor, &key_val, &value_val, lmdb_flags(mode));
+    struct msy_lmdb_checked *checked = &lmdb_txn(iter->txn)->checked[iter->table];
+    MDB_cursor *cursor = lmdb_iter(iter)->cursor;
+    int result = MDB_KEYEXIST;
+    /* If the previous key was past the end of the table, the last pages are validated. An append
+     * then starts a new page instead of splitting a full one. */
+    if (checked->leaf != NULL && checked->end.data == NULL && !checked->unordered &&
+        checked->index == msy_page_count(checked->leaf)) {
+        result = msy_lmdb_cursor_put(cursor, &key_val, &value_val, lmdb_flags(MSY_PUT_APPEND));
+        checked->unordered = result == MDB_KEYEXIST;
+    }
+    if (result == MDB_KEYEXIST) {
+        result = lmdb_validate(lmdb_txn(iter->txn), iter->table, &key_val, false);
+        result = result == MDB_SUCCESS
+                     ? msy_lmdb_cursor_put(cursor, &key_val, &value_val, lmdb_flags(mode))
+                     : result;
     }
     if (result == MDB_SUCCESS) {
         *value = value_val.mv_data;
