@@ -3,11 +3,11 @@
 
 # The rows of the chart, each with its target and its long-term aim, as ratios to the baseline.
 HEADLINES = {
-    "writes: flight": (0.6, 1),
-    "writes: flight-sustained": (0.6, 1),
-    "writes: replicated": (0.5, 1),
-    "writes: replicated-sustained": (0.5, 1),
-    "writes: latency, p50": (1, 1.3),
+    "writes: flight": (1, 1.3),
+    "writes: flight-sustained": (0.8, 1.1),
+    "writes: replicated": (0.8, 1.1),
+    "writes: replicated-sustained": (0.65, 1.1),
+    "writes: latency, p50": (0.85, 1.1),
     "writes: latency, p99": (1, 1.3),
     "writes: attached": (0.8, 1),
     "read: random get": (0.75, 0.9),
@@ -15,7 +15,7 @@ HEADLINES = {
     "python: get from a snapshot": (0.7, 1),
 }
 # Upper limits for meshsync's own figure.
-CEILINGS = {"writes: pause": 10, "instructions: batched": 22000, "instructions: replicate": 45000}
+CEILINGS = {"writes: pause": 10, "instructions: batched": 17500, "instructions: replicate": 35000}
 # The phases of bench_rows whose time per row may grow by at most ROWS_GROWTH_MAX.
 ROWS_PHASES = ("load", "scan", "get", "verify", "install")
 ROWS_GROWTH_MAX = 2
@@ -232,4 +232,5 @@ WORKLOADS = {"batched": "Put in a batch", "threads": "Single put, 64 threads",
              "newest": "Get from a renewed snapshot", "scan": "Scan, per entry",
              "take": "Batched scan, per entry", "replicate": "Replicated put in a batch",
              "visible": "Replicated single put", "catchup": "Catch-up", "heal": "Healing",
-             "counters": "Counter increment", "chained": "Catch-up of single puts"}
+             "counters": "Counter increment", "chained": "Catch-up of single puts",
+             "deletes": "Replicated put and delete of a map row"}
