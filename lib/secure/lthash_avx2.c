@@ -13,6 +13,9 @@
 enum { CHACHA_WORDS = 16, CHACHA_BLOCK_BYTES = 64, CHACHA_LANES = 8, CHACHA_DOUBLE_ROUNDS = 10 };
 enum { CHACHA_COUNTER = 12, CHACHA_GROUPS = MSY_LTHASH_BYTES / CHACHA_BLOCK_BYTES / CHACHA_LANES };
 #define CHACHA_INLINE __attribute__((target("avx2"), always_inline)) static inline
+/* The rounds use only local arrays at fixed indexes. Sanitizers would make them 20 to 200 times
+ * slower. */
+#define CHACHA_UNCHECKED __attribute__((no_sanitize("address", "thread", "undefined")))
 
 /* Byte shuffles that rotate each word by 16 and by 8 bits. */
 static const __m256i chacha_masks[2] = {
@@ -22,7 +25,8 @@ static const __m256i chacha_masks[2] = {
 /* Computes one half of each quarter round whose bit is set in `which`. `slant` is 0 for columns and
  * 1 for diagonals. The quarter rounds advance together, so that the processor overlaps them. The
  * assembler statements fix that order, and keep the masks out of the registers. */
-CHACHA_INLINE void chacha_half_round(__m256i *x, unsigned which, size_t slant, size_t half)
+CHACHA_UNCHECKED CHACHA_INLINE void chacha_half_round(__m256i *x, unsigned which, size_t slant,
+                                                      size_t half)
 {
     const int bits = half == 0 ? 12 : 7;
 #pragma GCC unroll 12
@@ -48,7 +52,7 @@ CHACHA_INLINE void chacha_half_round(__m256i *x, unsigned which, size_t slant, s
     }
 }
 
-CHACHA_INLINE void chacha_quarter_rounds(__m256i *x, unsigned which, size_t slant)
+CHACHA_UNCHECKED CHACHA_INLINE void chacha_quarter_rounds(__m256i *x, unsigned which, size_t slant)
 {
     chacha_half_round(x, which, slant, 0);
     chacha_half_round(x, which, slant, 1);
@@ -56,7 +60,7 @@ CHACHA_INLINE void chacha_quarter_rounds(__m256i *x, unsigned which, size_t slan
 
 /* The state and one temporary need 17 registers, so words 8 and 10 take turns in `parked`. Left to
  * choose, compilers move many words in and out in each round. */
-CHACHA_INLINE void chacha_round(__m256i *x, __m256i parked[2], size_t slant)
+CHACHA_UNCHECKED CHACHA_INLINE void chacha_round(__m256i *x, __m256i parked[2], size_t slant)
 {
     chacha_half_round(x, 0xb, slant, 0);
     chacha_half_round(x, 0x1, slant, 1);
@@ -69,7 +73,7 @@ CHACHA_INLINE void chacha_round(__m256i *x, __m256i parked[2], size_t slant)
 
 /* Adds one group to its total. `shared` is `start` after the first round of the last three
  * columns. */
-__attribute__((target("avx2"), noinline)) static void
+CHACHA_UNCHECKED __attribute__((target("avx2"), noinline)) static void
 chacha_group(__m256i *total, const __m256i *start, const __m256i *shared)
 {
     __m256i x[CHACHA_WORDS];
