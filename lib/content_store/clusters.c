@@ -8,6 +8,7 @@ enum {
     CLUSTERS_HEAD_BYTES = 5,   /* The table and be32 number before a key in a cluster. */
     CLUSTERS_RECORDS_MIN = 64, /* Fewer records save less than the second lookup costs. */
     CLUSTERS_ROWS = 128,       /* A new cluster fills a few pages. */
+    CLUSTERS_PAGE_RECORDS = 4, /* Contents on one page of a cluster, even with long paths. */
     CLUSTERS_SLOTS = 16384     /* Holds the contents of several batches of a folder. */
 };
 /* Where the rows of a stem are. Only numbers from CLUSTER_FIRST are stored. */
@@ -50,6 +51,24 @@ void msy_cs_slots_free(struct msy_cstore *store)
 {
     msy_free(store->options.alloc, store->slots, CLUSTERS_SLOTS * sizeof *store->slots);
     store->slots = NULL;
+}
+
+void msy_cs_count_change(struct msy_cstore *store, meshsync_bytes key)
+{
+    const struct msy_cs_slot *slot = msy_cs_slot(store, key);
+    const uint32_t cluster = slot != NULL ? slot->cluster : CLUSTER_UNKNOWN;
+    if (store->last_record != msy_get_be64(key.data + 1)) {
+        store->batch_records++;
+        store->batch_neighbours += cluster >= CLUSTER_FIRST && cluster == store->last_cluster;
+    }
+    store->last_record = msy_get_be64(key.data + 1);
+    store->last_cluster = cluster;
+}
+
+uint64_t msy_cs_changed_pages(const struct msy_cstore *store)
+{
+    return store->batch_records - store->batch_neighbours +
+           store->batch_neighbours / CLUSTERS_PAGE_RECORDS;
 }
 
 static uint32_t clusters_remember(struct msy_cstore *store, meshsync_bytes key, uint32_t cluster)

@@ -24,6 +24,10 @@ struct msy_cs_slot {
 /* Returns the slot for a key of MSY_CS_CONTENTS, or NULL. Another content may lose it. */
 struct msy_cs_slot *msy_cs_slot(struct msy_cstore *store, meshsync_bytes key);
 void msy_cs_slots_free(struct msy_cstore *store);
+/* Counts a record that the batch changes. */
+void msy_cs_count_change(struct msy_cstore *store, meshsync_bytes key);
+/* Estimates how many pages of a large index those records are on. */
+uint64_t msy_cs_changed_pages(const struct msy_cstore *store);
 
 meshsync_status msy_cs_synced_get(struct msy_cstore *store, meshsync_bytes key,
                                   meshsync_bytes *value);

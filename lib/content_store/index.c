@@ -24,9 +24,9 @@ enum {
     CSTORE_UNSYNCED_BYTES_MAX = 48 << 20, /* Bounds what is fetched again after a crash. */
     INDEX_DIRTY_FILES_MAX = 256,          /* The list is searched at each write. */
     /* In an index of more than this many contents, each changed record can be on a page of its own,
-     * which a commit holds in memory. A batch is then limited to a number of records. */
+     * which a commit holds in memory. A batch is then limited to a number of pages. */
     INDEX_SMALL_CONTENTS = 16384,
-    INDEX_BATCH_RECORDS = 2048,
+    INDEX_BATCH_PAGES = 2048,
     INDEX_DIRECT_BYTES = 256 << 10, /* A larger batch is not copied into a second memtable. */
     INDEX_CHECK_MS = 10,            /* Operations are too short for a check of the files in each. */
     INDEX_NUMBERS_MAX = 24
@@ -442,7 +442,7 @@ void msy_cs_begin_update(struct msy_cstore *store)
     if (index_refuses_updates(store)) { /* Recovery calls this while it holds the sync lock. */
         (void)msy_cs_check(store, MESHSYNC_E_IO);
     } else if (msy_memtable_bytes(store->batch) >= INDEX_BATCH_BYTES_MAX ||
-               (store->batch_records >= INDEX_BATCH_RECORDS &&
+               (msy_cs_changed_pages(store) >= INDEX_BATCH_PAGES &&
                 store->meta.complete_count + store->meta.queued_count > INDEX_SMALL_CONTENTS) ||
                store->unsynced_bytes >= CSTORE_UNSYNCED_BYTES_MAX ||
                store->dirty.len / 8 >= INDEX_DIRTY_FILES_MAX) {
@@ -579,6 +579,7 @@ static void index_commit(struct msy_cstore *store)
         store->has_updates = false;
         store->unsynced_bytes = 0;
         store->batch_records = 0;
+        store->batch_neighbours = 0;
         empty = NULL;
     }
     if (!msy_cs_ok(store)) {

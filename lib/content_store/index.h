@@ -100,7 +100,9 @@ struct msy_cstore {
     struct msy_buf obsolete; /* be64: files to unlink afterwards. */
     uint64_t unsynced_bytes;
     uint64_t batch_records, last_record; /* Counts changed records, except immediate repeats. */
-    uint64_t reserved_bytes;             /* Written by unfinished writers. */
+    uint64_t batch_neighbours;           /* Those that were in the cluster of the one before. */
+    uint32_t last_cluster;
+    uint64_t reserved_bytes; /* Written by unfinished writers. */
     uint64_t refused_bytes;
     int unshare_errno;
     bool has_updates;

@@ -3,6 +3,7 @@
 #include "content_store/record.h"
 
 #include "base/dynamic_array.h"
+#include "content_store/clusters.h"
 #include "content_store/pieces.h"
 
 /* One operation updates the rows of all pieces of a content. */
@@ -187,11 +188,10 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
             msy_cs_put(store, msy_cs_bytes(&key), msy_bytes(root, sizeof root));
         }
     }
-    store->batch_records += store->last_record != msy_get_be64(record->root.id);
-    store->last_record = msy_get_be64(record->root.id);
     record_count(&store->meta, &record->was, record->root.size, UINT64_MAX);
     record_count(&store->meta, is, record->root.size, 1);
     msy_cs_key_content(&key, &record->root, MSY_CS_RECORD);
+    msy_cs_count_change(store, msy_cs_bytes(&key));
     if ((is->flags | is->file | is->lists | is->position | is->uses | is->pins | is->copies |
          is->stale_copies) == 0) {
         msy_cs_delete(store, msy_cs_bytes(&key));
