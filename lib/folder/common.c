@@ -439,6 +439,10 @@ void msy_folder_enqueue(struct msy_folder *folder, enum msy_row_kind queue,
     for (enum msy_row_kind other = MSY_ROW_FIRST; other <= MSY_ROW_REMOVED; other++) {
         meshsync_bytes value;
         if (msy_rows_get(&folder->rows, other, record->key, &value) && value.len > 1) {
+            if (other == MSY_ROW_CHANGED && queue == other && (flags & ~value.data[0]) == 0 &&
+                strlen(queued.path) <= record->key.len) {
+                return; /* The row says all of it already. */
+            }
             flags |= value.data[0];
             is_newly_missing &= (value.data[0] & MSY_QUEUED_MISSING) == 0;
             queued.path = value.data[1] != 0 ? (const char *)value.data + 1 : queued.path;

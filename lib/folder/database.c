@@ -52,12 +52,15 @@ static int database_peek(struct msy_folder *folder, const char *path, void *out,
     return msy_disk_is_absent(result) || result == ENAMETOOLONG ? 0 : result;
 }
 
-static bool database_has_magic(struct msy_folder *folder, const struct msy_folder_copy *file)
+static bool database_has_magic(struct msy_folder *folder, const struct msy_folder_copy *file,
+                               const int *fd)
 {
-    char magic[sizeof DATABASE_MAGIC];
+    char magic[sizeof DATABASE_MAGIC] = "";
+    size_t len = 0;
     return S_ISREG(file->stamp.mode) && file->stamp.size > 0 &&
            file->stamp.size % DATABASE_PAGE_BYTES_MIN == 0 &&
-           database_peek(folder, file->local, magic, sizeof magic) == 0 &&
+           (fd != NULL ? msy_fs_read_at(*fd, magic, sizeof magic, 0, &len)
+                       : database_peek(folder, file->local, magic, sizeof magic)) == 0 &&
            memcmp(magic, DATABASE_MAGIC, sizeof magic) == 0;
 }
 
@@ -70,9 +73,9 @@ static void database_date(struct msy_folder *folder, const char *log, struct msy
     }
 }
 
-bool msy_database_recognize(struct msy_folder *folder, struct msy_folder_copy *file)
+bool msy_database_recognize(struct msy_folder *folder, struct msy_folder_copy *file, const int *fd)
 {
-    if (!database_has_magic(folder, file)) {
+    if (!database_has_magic(folder, file, fd)) {
         return false;
     }
     database_date(folder, database_beside(folder, file->local, "-wal"), &file->stamp);
@@ -98,7 +101,7 @@ const char *msy_database_of_journal(struct msy_folder *folder, const char *local
         return NULL;
     }
     /* A database is empty during its first transaction. */
-    return database_has_magic(folder, &file) ||
+    return database_has_magic(folder, &file, NULL) ||
                    (file.stamp.size == 0 && msy_disk_is_open(&folder->disk, file.local, false))
                ? file.local
                : NULL;
@@ -127,7 +130,7 @@ static bool database_is_locked(int fd, short type, off_t byte)
 bool msy_database_is_in_use(struct msy_folder *folder, const struct msy_folder_copy *file)
 {
     int fd = -1;
-    if (!database_has_magic(folder, file) ||
+    if (!database_has_magic(folder, file, NULL) ||
         msy_disk_open(&folder->disk, file->local, O_RDONLY, &fd) != 0) {
         return false;
     }

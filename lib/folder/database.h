@@ -5,8 +5,9 @@
 
 #include "folder/common.h"
 
-/* True for a database. Writes to its write-ahead log then count towards file->stamp.ctime_ns. */
-bool msy_database_recognize(struct msy_folder *folder, struct msy_folder_copy *file);
+/* True for a database. Writes to its write-ahead log then count towards file->stamp.ctime_ns.
+ * `fd` is the file if it is open already, or NULL. */
+bool msy_database_recognize(struct msy_folder *folder, struct msy_folder_copy *file, const int *fd);
 /* Returns the path without "-journal", "-wal" or "-shm", or NULL if it has no such ending. */
 const char *msy_database_stem(struct msy_folder *folder, const char *local);
 /* The same, but also NULL unless a database is at that path. */

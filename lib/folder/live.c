@@ -8,6 +8,7 @@
 #include "folder/database.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
+#include "system/file_writers.h"
 
 enum {
     MSY_FOLDER_OPEN_MINUTES_MAX = 10, /* Downloads time out sooner, and a log is still recent. */
@@ -78,12 +79,13 @@ static bool live_is_open(struct msy_folder *folder, const struct msy_observation
     /* A writer may stall for long. Asking about every old file would slow the first scan. */
     const bool is_suspect = is_active || seen->open_ms != 0 || folder->capture.began_ms != 0 ||
                             live_has_ending(seen->found.local, LIVE_CHECKPOINTS);
+    const bool guess = is_active && (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
+                       ((seen->flags & MSY_QUEUED_OPEN) != 0 || seen->open_ms != 0);
     return is_suspect &&
            (seen->is_database || seen->known == NULL ||
             !msy_disk_same(&seen->known->stamp, stamp)) &&
-           msy_disk_is_open(&folder->disk, seen->found.local,
-                            is_active && (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
-                                ((seen->flags & MSY_QUEUED_OPEN) != 0 || seen->open_ms != 0));
+           (seen->fd != NULL ? msy_file_has_writers(*seen->fd, guess)
+                             : msy_disk_is_open(&folder->disk, seen->found.local, guess));
 }
 
 /* ---- Logs ---- */
@@ -321,6 +323,7 @@ static enum msy_observed live_observe_for_tag(struct msy_folder *folder,
         return MSY_SEEN_CAPTURED;
     }
     uint64_t wait_ms = LIVE_WAIT_MS;
+    seen->fd = NULL; /* Another file may take the path during the wait. */
     msy_folder_due(&wait_ms, folder->capture.patience_ms);
     const enum msy_observed result =
         seen->is_database ? live_copy(folder, seen, start_ms + wait_ms + LIVE_RETRY_MS)

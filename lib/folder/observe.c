@@ -50,6 +50,29 @@ static uint32_t observe_mode(const struct msy_folder *folder, const struct msy_f
                                 : plain;
 }
 
+static enum msy_observed observe_content(struct msy_folder *folder, struct msy_observation *seen)
+{
+    struct msy_folder_copy *found = &seen->found;
+    seen->is_database = msy_database_recognize(folder, found, seen->fd);
+    if (seen->known != NULL && msy_folder_is_unchanged(folder, seen->known, &found->stamp)) {
+        found->content = seen->known->content;
+        return MSY_SEEN_PRESENT;
+    }
+    msy_permissions_note(folder, found->local, seen->fd);
+    if (!seen->is_database && observe_moved(folder, found)) {
+        return MSY_SEEN_PRESENT;
+    }
+    if (seen->is_comparison) {
+        return msy_folder_ingest(folder, seen);
+    }
+    enum msy_observed live = MSY_SEEN_UNSETTLED;
+    return msy_folder_is_unsettled(folder, found->local) ||
+                   (S_ISREG(found->stamp.mode) && msy_live_observe(folder, seen, &live)) ||
+                   observe_is_fresh(folder, seen)
+               ? live
+               : msy_folder_ingest(folder, seen);
+}
+
 enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen)
 {
     struct msy_folder_copy *found = &seen->found;
@@ -81,22 +104,16 @@ enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_obser
         seen->problem = "devices, sockets and pipes are not synced: add the path to .meshignore";
         return MSY_SEEN_PROBLEM;
     }
-    seen->is_database = msy_database_recognize(folder, found);
-    if (seen->known != NULL && msy_folder_is_unchanged(folder, seen->known, &found->stamp)) {
-        found->content = seen->known->content;
-        return MSY_SEEN_PRESENT;
+    /* A file that is likely to be read is opened only once, for all questions about it. */
+    int fd = -1;
+    if (S_ISREG(found->stamp.mode) &&
+        !msy_folder_is_unchanged(folder, seen->known, &found->stamp) &&
+        !msy_folder_is_unsettled(folder, found->local) &&
+        msy_disk_open(&folder->disk, found->local, O_RDONLY, &fd) == 0) {
+        seen->fd = &fd;
     }
-    msy_permissions_note(folder, found->local);
-    if (!seen->is_database && observe_moved(folder, found)) {
-        return MSY_SEEN_PRESENT;
-    }
-    if (seen->is_comparison) {
-        return msy_folder_ingest(folder, seen);
-    }
-    enum msy_observed live = MSY_SEEN_UNSETTLED;
-    return msy_folder_is_unsettled(folder, found->local) ||
-                   (S_ISREG(found->stamp.mode) && msy_live_observe(folder, seen, &live)) ||
-                   observe_is_fresh(folder, seen)
-               ? live
-               : msy_folder_ingest(folder, seen);
+    const enum msy_observed observed = observe_content(folder, seen);
+    seen->fd = NULL;
+    msy_fs_close(fd);
+    return observed;
 }

@@ -22,6 +22,7 @@ struct msy_observation {
     struct msy_folder_copy found; /* In: `local`. Out: the rest, if the file is present. */
     const char *data;             /* The bytes of an inline content that was read. */
     const char *problem;
+    const int *fd;    /* Set internally: the file if it is open already, or NULL. */
     bool is_growing;  /* Set internally: the file is read although it is being written. */
     bool is_database; /* Set internally. */
     bool has_entries; /* True for a directory that is not empty. */

@@ -67,6 +67,7 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
 {
     struct msy_folder_copy *found = &seen->found;
     struct msy_cstore_source source = {
+        .fd = seen->fd != NULL ? *seen->fd : -1,
         .in_place = msy_rows_join(&folder->rows, folder->directory, found->local),
         .progress = msy_folder_long_call(folder, found->stamp.size)};
     struct msy_cstore_added added;
@@ -75,7 +76,8 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
     if (S_ISLNK(found->stamp.mode)) {
         return observe_link(folder, seen);
     }
-    const int result = msy_disk_open(&folder->disk, found->local, O_RDONLY, &source.fd);
+    const int result =
+        seen->fd != NULL ? 0 : msy_disk_open(&folder->disk, found->local, O_RDONLY, &source.fd);
     if (result != 0) {
         return msy_folder_unreadable(folder, seen, result);
     }
@@ -92,6 +94,8 @@ enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observ
         (added.stamp.size != found->stamp.size || added.stamp.mtime_ns != found->stamp.mtime_ns)) {
         status = MESHSYNC_E_BUSY;
     }
-    msy_fs_close(source.fd);
+    if (seen->fd == NULL) {
+        msy_fs_close(source.fd);
+    }
     return msy_folder_added(folder, seen, status, &added, &error);
 }

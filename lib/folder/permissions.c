@@ -270,10 +270,24 @@ static void perms_remember(struct msy_folder *folder, const char *local, const s
     perms_store(folder, local, perms_are_inherited(folder, local, of) ? NULL : of);
 }
 
-void msy_permissions_note(struct msy_folder *folder, const char *local)
+/* Reads the permissions of a regular file that has no ACL. Returns -1 for any other. */
+static int perms_read_plain(int fd, void *found)
+{
+    struct stat file;
+    if (fstat(fd, &file) != 0 || !S_ISREG(file.st_mode) || fgetxattr(fd, PERMS_ACL, NULL, 0) >= 0 ||
+        errno != ENODATA) {
+        return -1;
+    }
+    *(struct perms *)found =
+        (struct perms){.mode = file.st_mode, .uid = file.st_uid, .gid = file.st_gid};
+    return 0;
+}
+
+void msy_permissions_note(struct msy_folder *folder, const char *local, const int *fd)
 {
     struct perms found;
-    if (local[0] == 0 || !perms_read(folder, local, 0, &found)) {
+    const bool is_plain = fd != NULL && msy_fs_with(*fd, perms_read_plain, &found) == 0;
+    if (!is_plain && (local[0] == 0 || !perms_read(folder, local, 0, &found))) {
         return;
     }
     if (S_ISDIR(found.mode) || found.acl.len > 0 ||

@@ -11,8 +11,9 @@ void msy_permissions_prepare(struct msy_folder_batch *batch);
 /* Like msy_disk_make_directory(), but with the remembered permissions. */
 int msy_permissions_make_directory(struct msy_folder *folder, const char *local);
 
-/* Remembers what the records do not say about a file or directory, in case the user deletes it. */
-void msy_permissions_note(struct msy_folder *folder, const char *local);
+/* Remembers what the records do not say about a file or directory, in case the user deletes it.
+ * `fd` is the file if it is open already, or NULL. */
+void msy_permissions_note(struct msy_folder *folder, const char *local, const int *fd);
 void msy_permissions_note_missing(struct msy_folder *folder, const struct msy_folder_copy *copy);
 void msy_permissions_expire(struct msy_folder *folder);
 

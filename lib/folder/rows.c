@@ -10,6 +10,7 @@
 enum {
     ROWS_HEAD_BYTES = 5,
     ROWS_VALUE_BYTES = 16 << 20,
+    ROWS_FEW_MISSES = 256,   /* Fewer do not pay for a seek, which steps over deleted rows. */
     ROWS_DIRECT_WRITES = 256 /* A larger transaction would only fill the store's memtable. */
 };
 
@@ -92,6 +93,7 @@ bool msy_rows_commit(struct msy_rows *rows)
     }
     rows->txn = NULL;
     rows->writes = 0;
+    rows->kinds = (struct msy_rows_kinds){0};
     return msy_rows_ok(rows);
 }
 
@@ -155,14 +157,26 @@ static meshsync_bytes rows_key(const struct msy_rows *rows, enum msy_row_kind ki
     return msy_bytes(out->bytes, head + key.len);
 }
 
+static void rows_note_miss(struct msy_rows *rows, enum msy_row_kind kind)
+{
+    _Static_assert(MSY_ROW_KINDS <= 32, "each kind has a bit");
+    if (++rows->kinds.misses > ROWS_FEW_MISSES && (rows->kinds.checked & 1u << kind) == 0) {
+        rows->kinds.checked |= 1u << kind;
+        rows->kinds.empty |= msy_rows_any(rows, kind) ? 0 : 1u << kind;
+    }
+}
+
 bool msy_rows_get(struct msy_rows *rows, enum msy_row_kind kind, meshsync_bytes key,
                   meshsync_bytes *value)
 {
     struct rows_key full;
     meshsync_bytes found;
-    if (!rows_begin(rows) ||
-        !rows_check_store(
+    if ((rows->kinds.empty & 1u << kind) != 0 || !rows_begin(rows)) {
+        return false;
+    }
+    if (!rows_check_store(
             rows, msy_store_get(rows->txn, ROWS_TABLE, rows_key(rows, kind, key, &full), &found))) {
+        rows_note_miss(rows, kind);
         return false;
     }
     const char *copy = value != NULL ? msy_rows_text(rows, found) : NULL;
@@ -176,6 +190,7 @@ void msy_rows_put(struct msy_rows *rows, enum msy_row_kind kind, meshsync_bytes 
                   meshsync_bytes value)
 {
     struct rows_key full;
+    rows->kinds.empty &= ~(1u << kind);
     if (rows_begin(rows)) {
         key = rows_key(rows, kind, key, &full);
         rows->writes +=
@@ -246,6 +261,7 @@ bool msy_rows_next_folder(struct msy_rows *rows)
         return false;
     }
     rows->number = msy_get_be32(key.data);
+    rows->kinds = (struct msy_rows_kinds){0};
     return true;
 }
 

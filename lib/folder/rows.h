@@ -62,6 +62,11 @@ struct msy_rows {
     enum msy_txn_mode mode;
     uint32_t number; /* Of the folder. */
     uint32_t writes; /* In this transaction. */
+    /* Most kinds have no rows, which a transaction with many failed lookups finds out once. */
+    struct msy_rows_kinds {
+        uint32_t misses;
+        uint32_t checked, empty; /* One bit for each kind. */
+    } kinds;
     struct msy_arena arena;
     struct msy_buf value; /* The row that is being encoded. */
     meshsync_error error;

@@ -248,7 +248,7 @@ static void scan_directory(struct scan *scan, const char *path)
         scan_watch(folder, path, dirfd(listing),
                    IN_CREATE | IN_DELETE | IN_MOVE | IN_MODIFY | IN_ATTRIB | IN_CLOSE_WRITE |
                        (path[0] == 0 ? IN_MOVE_SELF : 0));
-        msy_permissions_note(folder, path);
+        msy_permissions_note(folder, path, NULL);
         scan->page->fd = dirfd(listing);
         while (msy_folder_ok(folder) && (name = msy_disk_next(listing, &result)) != NULL) {
             scan_add(scan, path, name);

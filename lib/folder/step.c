@@ -329,6 +329,15 @@ static uint64_t step_pending_ms(const struct msy_folder *folder)
     return folder->has_new_contents ? folder->pending_earliest_ms : folder->pending_ms;
 }
 
+/* True if the next queued key can be acted on. Behind a gate, it would only be noted as pending,
+ * and be examined a second time. */
+static bool step_has_ready_key(struct msy_folder *folder)
+{
+    struct msy_row row = {.kind = MSY_ROW_CHANGED};
+    return msy_rows_next(&folder->rows, &row) &&
+           !(folder->has_new_contents && msy_rows_get(&folder->rows, MSY_ROW_GATE, row.key, NULL));
+}
+
 static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
@@ -336,7 +345,7 @@ static void step_poll_pending(struct msy_folder *folder, struct msy_folder_entry
     /* Many pending keys are polled only between bursts of work, and at a bounded cost. */
     if (folder->is_erasing || (is_few && folder->has_new_contents) ||
         ((now_ms >= step_pending_ms(folder) || (folder->is_hurried && folder->has_new_contents)) &&
-         !msy_rows_any(&folder->rows, MSY_ROW_CHANGED))) {
+         !step_has_ready_key(folder))) {
         folder->has_new_contents = false;
         msy_folder_poll_pending(folder, entry);
         const uint64_t end_ms = msy_clock_mono_ms();

@@ -269,9 +269,7 @@ static void watch_close_files(struct msy_folder *folder, const char *directory)
     (void)snprintf(prefix, sizeof prefix, "%s/", directory);
     for (struct msy_row row = {.kind = MSY_ROW_CHANGED, .prefix = msy_key_name(prefix)};
          msy_folder_next(folder, &row);) {
-        struct msy_folder_record record;
-        (void)msy_folder_queued(folder, row.key, row.value, &record);
-        msy_folder_enqueue(folder, row.kind, &record, MSY_QUEUED_CLOSED);
+        msy_folder_add_flags(folder, &row, MSY_QUEUED_CLOSED);
     }
 }
 
