@@ -187,6 +187,7 @@ TESTS := \
     tests/unit/folder/test_folder_model.c \
     tests/unit/folder/test_folders.c \
     tests/unit/folder/test_paths.c \
+    tests/unit/folder/test_rows.c \
     tests/unit/leaf/test_leaf.c \
     tests/unit/log/test_compact_watermark.c \
     tests/unit/mesh/test_hostile.c \

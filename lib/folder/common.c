@@ -181,6 +181,7 @@ void msy_folder_close_snapshot(struct msy_folder *folder)
 {
     meshsync_snapshot_close(folder->snapshot);
     folder->snapshot = NULL;
+    folder->last_change.lsn = 0;
 }
 
 struct msy_cstore_progress msy_folder_long_call(struct msy_folder *folder, uint64_t size)

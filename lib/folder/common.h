@@ -76,6 +76,11 @@ struct msy_folder {
     struct msy_cstore *contents;
     meshsync_snapshot *snapshot; /* A handle, or NULL. Closed before anything slow. */
     meshsync_feed *feed;         /* NULL until the collection has been scanned. */
+    /* For folder/versions.c: the change that was read last in `snapshot`, unless `lsn` is 0. */
+    struct msy_folder_last_change {
+        uint64_t lsn, hlc;
+        uint8_t store_id[MSY_CONTEXT_STORE_BYTES], device[MESHSYNC_NODE_ID_BYTES];
+    } last_change;
     struct msy_folder_watch *watch;
     struct msy_folder_capture capture;
     struct msy_pathlog past; /* The cache of folder/past.h. */

@@ -8,6 +8,21 @@
 
 #include "folder/whole.h"
 #include "fs/fs.h"
+#include "system/thread.h"
+
+/* Writing this many files back takes longer than the flush that ends a sync. */
+enum { STAGE_FLUSH_FILES = 1024 };
+
+/* Writes staged files back while later ones are being created, so that the batch's own sync has
+ * little left to wait for. */
+struct stage_flusher {
+    struct msy_disk *disk;
+    pthread_t thread;
+    uint32_t files; /* Staged since the thread last started. */
+    bool has_thread;
+    _Atomic bool is_done;
+    int result; /* The first error. The kernel reports it only once. */
+};
 
 uint32_t msy_folder_local_mode(const struct msy_folder *folder, uint32_t mode,
                                const struct msy_folder_copy *previous)
@@ -130,9 +145,38 @@ static void stage_keep(struct msy_folder_batch *batch, struct msy_folder_action 
     }
 }
 
+static void *stage_flush(void *user)
+{
+    struct stage_flusher *flusher = user;
+    flusher->result = msy_disk_sync_all(flusher->disk);
+    atomic_store(&flusher->is_done, true);
+    return NULL;
+}
+
+static int stage_end_flush(struct stage_flusher *flusher)
+{
+    if (flusher->has_thread) {
+        (void)pthread_join(flusher->thread, NULL);
+    }
+    flusher->has_thread = false;
+    return flusher->result;
+}
+
+static void stage_count_file(struct stage_flusher *flusher)
+{
+    if (++flusher->files >= STAGE_FLUSH_FILES &&
+        (!flusher->has_thread || atomic_load(&flusher->is_done)) && stage_end_flush(flusher) == 0) {
+        flusher->files = 0;
+        atomic_store(&flusher->is_done, false);
+        flusher->has_thread = msy_thread_start(&flusher->thread, "msy-flush", false, stage_flush,
+                                               flusher, NULL) == MESHSYNC_OK;
+    }
+}
+
 void msy_batch_stage(struct msy_folder_batch *batch)
 {
     struct msy_folder *folder = batch->folder;
+    struct stage_flusher flusher = {.disk = &folder->disk};
     bool has_staged = false;
     int result = 0;
     msy_whole_plan(batch);
@@ -146,6 +190,7 @@ void msy_batch_stage(struct msy_folder_batch *batch)
         }
         if (!action->is_staged) {
             msy_batch_stage_one(batch, action, NULL);
+            stage_count_file(&flusher);
         }
         has_staged = true;
         if (batch->count <= MSY_BATCH_FEW_FILES && action->problem == NULL &&
@@ -156,6 +201,8 @@ void msy_batch_stage(struct msy_folder_batch *batch)
             result = msy_disk_sync_parents(&folder->disk, msy_batch_slot(batch, action));
         }
     }
+    const int flushed = stage_end_flush(&flusher);
+    result = result == 0 ? flushed : result;
     msy_whole_check_space(batch);
     if (has_staged && result == 0 && msy_folder_ok(folder)) {
         result = batch->count <= MSY_BATCH_FEW_FILES

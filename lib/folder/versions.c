@@ -133,6 +133,28 @@ static bool versions_sibling(struct msy_folder *folder, struct msy_view *view, u
     return msy_rows_check(&folder->rows, msy_view_sibling(view, index, sibling, NULL), NULL);
 }
 
+/* Reads the only value of a key. Adjacent keys mostly come from one change, and finding its time and
+ * device in the log takes longer than finding the key. */
+static void versions_read_single(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                 struct msy_view *view, const meshsync_value *value)
+{
+    struct msy_folder_last_change *last = &folder->last_change;
+    const struct msy_leaf_entry *op = &view->leaf.entries[0];
+    meshsync_sibling sibling = {.value = *value, .hlc = last->hlc};
+    if (last->lsn != 0 && last->lsn == op->lsn &&
+        memcmp(last->store_id, entry->store_id, sizeof last->store_id) == 0) {
+        memcpy(sibling.device, last->device, sizeof last->device);
+    } else if (versions_sibling(folder, view, 0, &sibling)) {
+        *last = (struct msy_folder_last_change){.lsn = op->lsn, .hlc = sibling.hlc};
+        memcpy(last->store_id, entry->store_id, sizeof last->store_id);
+        memcpy(last->device, sibling.device, sizeof last->device);
+    }
+    if (msy_folder_ok(folder)) {
+        entry->dots[entry->dots_count++] =
+            (struct msy_folder_dot){op->lsn, op->index, versions_add(folder, entry, &sibling)};
+    }
+}
+
 void msy_folder_read_versions(struct msy_folder *folder, struct msy_folder_entry *entry)
 {
     meshsync_entry found;
@@ -160,6 +182,10 @@ void msy_folder_read_versions(struct msy_folder *folder, struct msy_folder_entry
         }
     }
     entry->dots = msy_rows_take(&folder->rows, count * sizeof *entry->dots);
+    if (view->leaf.entries_count == 1 && view->schema.view == MESHSYNC_VIEW_LWW) {
+        versions_read_single(folder, entry, view, &found.value);
+        return;
+    }
     for (uint32_t i = count; i-- > 0 && versions_sibling(folder, view, i, &sibling);) {
         const struct msy_leaf_entry *op = &view->leaf.entries[view->order[i].entry];
         entry->dots[entry->dots_count++] =

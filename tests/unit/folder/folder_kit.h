@@ -32,6 +32,7 @@ extern struct shim {
     _Atomic bool is_basic; /* No openat2(), and no flags for renaming. */
     _Atomic bool folds;    /* Host B ignores the case of names. Needs `is_basic`. */
     _Atomic bool lacks_ctime, lacks_watches;
+    _Atomic bool fails_flush;  /* The next syncfs() fails, and clears it. */
     _Atomic int free_bytes;    /* What the folder threads see of the disk, unless it is 0. */
     _Atomic int minutes_ahead; /* Of the wall clock of the folder threads. */
     _Atomic int64_t fixed_ms;  /* The time at which that clock stands still, unless it is 0. */

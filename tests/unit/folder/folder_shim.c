@@ -183,6 +183,10 @@ int wrap_fsync(int fd)
 int wrap_syncfs(int fd)
 {
     (void)fd;
+    if (atomic_exchange(&shim.fails_flush, false)) {
+        errno = EIO;
+        return -1;
+    }
     return wrap_fsync(-1);
 }
 

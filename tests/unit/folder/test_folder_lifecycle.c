@@ -506,6 +506,32 @@ static void test_the_order_of_syncs(void **state)
     }
 }
 
+/* The kernel reports a failed write-back only once, so the batch's own sync would succeed. */
+static void test_a_failed_flush_installs_nothing(void **state)
+{
+    enum { FILES = 1100 };
+    char path[16];
+    (void)state;
+    hosts_begin(2);
+    API_OK(meshsync_folder_remove(hosts[B].space, "f", &error));
+    for (int i = 0; i < FILES; i++) {
+        (void)snprintf(path, sizeof path, "d/%d", i);
+        user_write_sized(A, path, "same", 2000);
+    }
+    host_sync(A);
+    hosts_exchange();
+    API_OK(meshsync_content_wait(hosts[B].space, NULL, 0, NULL, &error));
+    host_close(B);
+    host_open(B);
+    shim.fails_flush = true;
+    host_add(B, (meshsync_folder_options){0});
+    API_FAILS(MESHSYNC_E_IO, meshsync_folder_sync(hosts[B].space, "f", API_WAIT_MS, &error));
+    assert_false(user_sees(B, "d"));
+    host_sync(B);
+    assert_int_equal(host_info(B).files, FILES);
+    assert_string_equal(user_read(B, path), "same");
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -526,6 +552,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_a_camera_frees_its_files, hosts_end),
         cmocka_unit_test_teardown(test_a_restored_node_knows_its_folders, hosts_end),
         cmocka_unit_test_teardown(test_the_order_of_syncs, hosts_end),
+        cmocka_unit_test_teardown(test_a_failed_flush_installs_nothing, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");
     return cmocka_run_group_tests(tests, NULL, NULL);
