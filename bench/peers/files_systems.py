@@ -134,6 +134,14 @@ class Rsync(System):
         return self.total
 
 
+class RsyncThenSync(Rsync):
+    """The fastest way to a durable copy: one sync at the end, of only the target's file system."""
+
+    def sync(self):
+        super().sync()
+        output("sync", "--file-system", self.target)
+
+
 SYNCTHING_CONFIG = """<configuration version="36">
 <folder id="files" path="{directory}" rescanIntervalS="0" fsWatcherEnabled="false">
   <device id="{own}"/><device id="{other}"/>
@@ -209,6 +217,8 @@ class Syncthing(System):
 
 def start(name, folder):
     """The name of an rsync variant is its command line."""
+    if name == "rsync; sync":
+        return RsyncThenSync(folder, [])
     if name.startswith("rsync"):
         return Rsync(folder, name.split()[1:])
     return {"meshsync": Meshsync, "meshsync, tagged": Tagged, "Syncthing": Syncthing}[name](folder)

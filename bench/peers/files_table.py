@@ -3,7 +3,7 @@
 
 from .table import lines_of, number
 
-RSYNC, RSYNC_Z = "rsync --fsync", "rsync --fsync -z"
+RSYNC, RSYNC_Z, RSYNC_ONCE = "rsync --fsync", "rsync --fsync -z", "rsync; sync"
 # The workload, its title, the variant of meshsync, and the target in MB if there is a fixed one.
 EDITS = (("insert", "2.68 MB inserted into 256 MiB", "meshsync", 2.8),
          ("scatter", "The same, in 100 places", "meshsync", 3.3),
@@ -14,8 +14,8 @@ EDITS = (("insert", "2.68 MB inserted into 256 MiB", "meshsync", 2.8),
 # The workload, its title, the prefix of its keys, the baseline, and the target ratio.
 TIMES = (("insert", "2.68 MB inserted into 256 MiB", "", RSYNC, 1),
          ("insert", "First copy of 256 MiB", "first_", RSYNC, 1.5),
-         ("small", "First copy of 100,000 files of 2 KiB", "", "rsync", 1),
-         ("small", "Rescan of those files", "rescan_", "rsync", 1 / 3))
+         ("small", "First copy of 100,000 files of 2 KiB", "", RSYNC_ONCE, 1.5),
+         ("small", "Rescan of those files", "rescan_", RSYNC_ONCE, 1 / 3))
 
 
 def verdict(value, target):
@@ -30,19 +30,24 @@ def traffic(found):
                    f"{target or 'Below rsync'}: {verdict(mb[0], min(target or mb[1], *mb[1:3]))}"]
 
 
+def systems_of(found, name):
+    """Includes the systems that are too slow to be measured each time."""
+    return {**found.get(name + "-others", {}), **found[name]} if name in found else {}
+
+
 def times(found):
     for name, title, key, baseline, target in TIMES:
-        if run := found.get(name):
+        if baseline in (run := systems_of(found, name)):
             ratio = run["meshsync"][key + "s"] / run[baseline][key + "s"]
             cells = [f"{number(one[key + 's'])} ({number(one[key + 'cpu_s'])})" if one else "-"
-                     for one in map(run.get, ("meshsync", "rsync", RSYNC, "Syncthing"))]
+                     for one in map(run.get, ("meshsync", RSYNC_ONCE, RSYNC, "Syncthing"))]
             yield [title, *cells, f"{ratio:.2f} of `{baseline}`",
                    f"{target:.2g}: {verdict(ratio, target)}", f"{run['meshsync']['load']:.0f}"]
 
 
 def memory(found):
     for name, title in (("small", "100,000 of 2 KiB"), ("million", "1,000,000 of 256 bytes")):
-        for system, run in found.get(name, {}).items():
+        for system, run in systems_of(found, name).items():
             if "sender_anon" in run:
                 pairs = [(run["sender_" + key], run["receiver_" + key]) for key in ("anon", "rss")]
                 yield [title, system, *(f"{pair[0]:,.0f} / {pair[1]:,.0f}" + (
@@ -74,8 +79,8 @@ def document(found):
     return {
         "files_traffic": [*lines_of(["Edit", "meshsync", "`rsync`", "`rsync -z`", "Syncthing",
                                      "Target"], traffic(found)), "", versions],
-        "files_times": lines_of(["Workload", "meshsync", "`rsync`", f"`{RSYNC}`", "Syncthing",
-                                 "Ratio", "Target", "Load"], times(found)),
+        "files_times": lines_of(["Workload", "meshsync", f"`{RSYNC_ONCE}`", f"`{RSYNC}`",
+                                 "Syncthing", "Ratio", "Target", "Load"], times(found)),
         "files_memory": lines_of(["Files", "System", "Anonymous", "Total resident"], memory(found)),
         "files_latency": lines_of(["Round trip", "Idle, median / p99", "With files, median / p99",
                                    "Mbit/s", "Ratio of p99", "Target", "Load"], latency(found)),
