@@ -133,8 +133,8 @@ static bool versions_sibling(struct msy_folder *folder, struct msy_view *view, u
     return msy_rows_check(&folder->rows, msy_view_sibling(view, index, sibling, NULL), NULL);
 }
 
-/* Reads the only value of a key. Adjacent keys mostly come from one change, and finding its time and
- * device in the log takes longer than finding the key. */
+/* Reads the only value of a key. Adjacent keys mostly come from one change, and finding its time
+ * and device in the log takes longer than finding the key. */
 static void versions_read_single(struct msy_folder *folder, struct msy_folder_entry *entry,
                                  struct msy_view *view, const meshsync_value *value)
 {
