@@ -81,6 +81,7 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_compact(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */
 bool cmd_space_compact_reads(const struct cli_args *args);
+int cmd_migrate(struct cli_context *ctx, int argc, char **argv);
 int cmd_shrink(struct cli_context *ctx, int argc, char **argv);
 int cmd_erase(struct cli_context *ctx, int argc, char **argv);
 int cmd_collection(struct cli_context *ctx, int argc, char **argv);

@@ -26,7 +26,7 @@ static const struct {
     {"Relays and offline transfer", {"relay*", "bundle*"}},
     {"Connectors", {"connector*"}},
     {"Encryption, tokens and audit", {"encrypt", "key*", "token*", "audit*"}},
-    {"Backup and repair", {"backup", "restore", "verify", "repair", "shrink"}},
+    {"Backup and repair", {"backup", "restore", "verify", "repair", "shrink", "migrate"}},
     {"This node", {"*"}},
 };
 enum { HELP_GROUPS = sizeof help_groups / sizeof help_groups[0] };

@@ -19,6 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <meshsync/options.h>
 #include <meshsync/space.h>
 
 MESHSYNC_BEGIN_DECLS
@@ -152,6 +153,29 @@ meshsync_space_compact(meshsync_space *space, const meshsync_compact_options *op
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *folder,
                                                                 uint64_t *freed_bytes,
                                                                 meshsync_error *error);
+
+/**
+ * Convert the store in `options->path` to the format of a release, which the node then keeps
+ * writing. The format of 0.4 needs less disk space for tables, but release 0.3 cannot open it. No
+ * node may have the folder open, and the disk needs free space for a copy of the data. After a
+ * failure or a crash, this release still reads all data, and the call can be repeated.
+ *
+ * @param[in] options  The node's folder, and its secret if it is encrypted.
+ * @param[in] release  "0.4" or "0.3".
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_INVALID        The release is unknown.
+ * @retval MESHSYNC_E_NOT_FOUND      The folder contains no store.
+ * @retval MESHSYNC_E_SECRET         The secret is missing or wrong.
+ * @retval MESHSYNC_E_STORE_LOCKED   A node has the folder open, for writing or reading.
+ * @retval MESHSYNC_E_DISK_FULL      The copy does not fit on the disk.
+ * @retval MESHSYNC_E_STORE_CORRUPT  The store is damaged.
+ * @threads Any. Blocks while the data is converted.
+ * @since 0.4
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_migrate(const meshsync_options *options,
+                                                                 const char *release,
+                                                                 meshsync_error *error);
 
 MESHSYNC_END_DECLS
 

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Public functions that protect and encrypt a node, and others on a folder that need its secret. */
+#include <meshsync/compact.h>
+
 #include "api/check_arguments.h"
 #include "api/options.h"
 #include "node/protection.h"
@@ -90,6 +92,25 @@ meshsync_status meshsync_shrink_with(const meshsync_options *options, uint64_t *
         *freed_bytes = call.freed_bytes;
     }
     return status;
+}
+
+meshsync_status meshsync_migrate(const meshsync_options *options, const char *release,
+                                 meshsync_error *error)
+{
+    struct msy_protection_call call;
+    meshsync_status status = msy_check_given(options, "options", error);
+    status = status == MESHSYNC_OK ? msy_check_given(release, "release", error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool upgrades = strcmp(release, "0.4") == 0;
+    if (!upgrades && strcmp(release, "0.3") != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "unknown release: give 0.4 for the current format, or 0.3 for a rollback");
+    }
+    return encryption_run(&call, options,
+                          upgrades ? msy_protection_upgrade : msy_protection_downgrade, "migrate",
+                          error);
 }
 
 meshsync_status meshsync_salvage(const meshsync_options *options, meshsync_journal_damage *damage,

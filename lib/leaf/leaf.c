@@ -8,9 +8,16 @@
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "leaf/folded.h"
+#include "wire/change.h"
 
 enum { LEAF_VERSION = 1, LEAF_VERSION_MASK = 0x0f, LEAF_CRC_BYTES = 4 };
 enum { LEAF_COUNTER = 0x80, LEAF_FOLDED = 0x40 };
+/* A short leaf has only a reference to a bulk row. These are the offsets of its fields. */
+enum { SHORT_INDEX = 5, SHORT_PLACE = 7, SHORT_CRC = 11, SHORT_HASH = 15, SHORT_LSN = 31 };
+enum { SHORT_VERSION = 2 };
+_Static_assert(MSY_CHANGE_OPS_MAX <= 1 << 16 && MSY_CHANGE_BYTES_MAX <= 1 << 24 &&
+                   MSY_LEAF_INLINE_BYTES_MAX <= 1 << 8,
+               "the fields of a short leaf are too narrow");
 
 void msy_leaf_init(struct msy_leaf *leaf, struct msy_alloc *alloc)
 {
@@ -63,6 +70,62 @@ static meshsync_status leaf_reserve_resets(struct msy_leaf *leaf, uint32_t count
     return MESHSYNC_OK;
 }
 
+bool msy_leaf_read_entry(struct msy_cursor *cursor, struct msy_leaf_entry *entry)
+{
+    uint64_t index = 0;
+    uint64_t kind = 0;
+    uint64_t tagged = 0; /* Twice the payload length, plus 1 if the payload is inline. */
+    (void)msy_cursor_varint(cursor, &entry->lsn);
+    (void)msy_cursor_varint(cursor, &index);
+    (void)msy_cursor_varint(cursor, &kind);
+    (void)msy_cursor_copy(cursor, entry->op_hash, sizeof entry->op_hash);
+    (void)msy_cursor_varint(cursor, &tagged);
+    entry->index = (uint32_t)index;
+    entry->kind = (uint32_t)kind;
+    entry->payload_len = (uint32_t)(tagged >> 1);
+    entry->payload = (meshsync_bytes){NULL, 0};
+    if ((tagged & 1) != 0) {
+        (void)msy_cursor_bytes(cursor, entry->payload_len, &entry->payload);
+    } else {
+        uint64_t at = 0;
+        (void)msy_cursor_varint(cursor, &at);
+        (void)msy_cursor_be32(cursor, &entry->payload_crc);
+        entry->payload_at = (uint32_t)at;
+    }
+    return !cursor->failed;
+}
+
+bool msy_leaf_read_short(meshsync_bytes value, struct msy_leaf_entry *entry)
+{
+    struct msy_cursor cursor;
+    if (value.len <= SHORT_LSN || value.data[LEAF_CRC_BYTES] != SHORT_VERSION) {
+        return false;
+    }
+    const uint32_t place = msy_get_be32(value.data + SHORT_PLACE);
+    entry->index = msy_get_be16(value.data + SHORT_INDEX);
+    entry->kind = MSY_OP_VALUE;
+    entry->payload = msy_bytes(NULL, 0);
+    entry->payload_at = place >> 8;
+    entry->payload_len = (place & 0xff) + 1;
+    entry->payload_crc = msy_get_be32(value.data + SHORT_CRC);
+    memcpy(entry->op_hash, value.data + SHORT_HASH, sizeof entry->op_hash);
+    msy_cursor_init(&cursor, msy_bytes(value.data + SHORT_LSN, value.len - SHORT_LSN));
+    return msy_cursor_varint(&cursor, &entry->lsn) && msy_cursor_left(&cursor) == 0;
+}
+
+static meshsync_status leaf_read_short(struct msy_leaf *leaf, meshsync_bytes value)
+{
+    if (leaf->entries_cap == 0 && leaf_reserve_entries(leaf, 1) != MESHSYNC_OK) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    if (!msy_leaf_read_short(value, leaf->entries)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    leaf->last_lsn = leaf->entries->lsn;
+    leaf->entries_count = 1;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status leaf_read_entries(struct msy_leaf *leaf, struct msy_cursor *cursor)
 {
     uint64_t count = 0;
@@ -71,28 +134,8 @@ static meshsync_status leaf_read_entries(struct msy_leaf *leaf, struct msy_curso
     }
     meshsync_status status = leaf_reserve_entries(leaf, (uint32_t)count);
     for (uint64_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        struct msy_leaf_entry *entry = &leaf->entries[i];
-        uint64_t index = 0;
-        uint64_t kind = 0;
-        uint64_t tagged = 0; /* Twice the payload length, plus 1 if the payload is inline. */
-        (void)msy_cursor_varint(cursor, &entry->lsn);
-        (void)msy_cursor_varint(cursor, &index);
-        (void)msy_cursor_varint(cursor, &kind);
-        (void)msy_cursor_copy(cursor, entry->op_hash, sizeof entry->op_hash);
-        (void)msy_cursor_varint(cursor, &tagged);
-        entry->index = (uint32_t)index;
-        entry->kind = (uint32_t)kind;
-        entry->payload_len = (uint32_t)(tagged >> 1);
-        entry->payload = (meshsync_bytes){NULL, 0};
-        if ((tagged & 1) != 0) {
-            (void)msy_cursor_bytes(cursor, entry->payload_len, &entry->payload);
-        } else {
-            uint64_t at = 0;
-            (void)msy_cursor_varint(cursor, &at);
-            (void)msy_cursor_be32(cursor, &entry->payload_crc);
-            entry->payload_at = (uint32_t)at;
-        }
-        status = cursor->failed ? MESHSYNC_E_STORE_CORRUPT : MESHSYNC_OK;
+        status =
+            msy_leaf_read_entry(cursor, &leaf->entries[i]) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
     }
     leaf->entries_count = status == MESHSYNC_OK ? (uint32_t)count : 0;
     return status;
@@ -203,6 +246,9 @@ meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsyn
         return MESHSYNC_OK;
     }
     (void)msy_cursor_u8(&cursor, &head);
+    if (head == SHORT_VERSION) {
+        return leaf_read_short(leaf, value);
+    }
     if ((head & LEAF_VERSION_MASK) != LEAF_VERSION ||
         !msy_cursor_varint(&cursor, &leaf->last_lsn)) {
         return MESHSYNC_E_STORE_CORRUPT;
@@ -276,9 +322,28 @@ static void leaf_write_counter(const struct msy_leaf *leaf, struct msy_buf *out)
     }
 }
 
+static meshsync_status leaf_write_short(const struct msy_leaf_entry *entry, meshsync_bytes key,
+                                        struct msy_buf *out)
+{
+    uint8_t bytes[SHORT_LSN + MSY_VARINT_BYTES_MAX];
+    bytes[LEAF_CRC_BYTES] = SHORT_VERSION;
+    msy_put_be16(bytes + SHORT_INDEX, (uint16_t)entry->index);
+    msy_put_be32(bytes + SHORT_PLACE, entry->payload_at << 8 | (entry->payload_len - 1));
+    msy_put_be32(bytes + SHORT_CRC, entry->payload_crc);
+    memcpy(bytes + SHORT_HASH, entry->op_hash, sizeof entry->op_hash);
+    const size_t len = SHORT_LSN + msy_put_varint(bytes + SHORT_LSN, entry->lsn);
+    msy_put_be32(bytes, leaf_crc(key, bytes + LEAF_CRC_BYTES, len - LEAF_CRC_BYTES));
+    return msy_buf_append(out, bytes, len);
+}
+
 meshsync_status msy_leaf_write(const struct msy_leaf *leaf, meshsync_bytes key, struct msy_buf *out)
 {
     const bool folded = msy_leaf_is_folded(leaf);
+    if (leaf->entries_count == 1 && msy_entry_is_bulk(leaf->entries) &&
+        leaf->entries->kind == MSY_OP_VALUE && leaf->entries->lsn == leaf->last_lsn &&
+        !leaf->has_counter && !folded) {
+        return leaf_write_short(leaf->entries, key, out);
+    }
     size_t start = msy_buf_begin(out);
     uint8_t spare[LEAF_CRC_BYTES + 1 + 2 * MSY_VARINT_BYTES_MAX];
     uint8_t *head = leaf_write_begin(out, spare, sizeof spare);

@@ -11,6 +11,7 @@
 #include <stdbool.h>
 
 #include "base/buf.h"
+#include "base/limits.h"
 #include "clock/dot.h"
 
 enum { MSY_LEAF_HASH_BYTES = 16 };
@@ -26,6 +27,13 @@ struct msy_leaf_entry {
     uint32_t payload_at;  /* If the payload is not inline, its offset in the change. */
     uint32_t payload_crc; /* CRC32C of a payload that is not inline. */
 };
+
+/* True if the entry refers to a payload that is short enough to copy. See leaf/bulk_rows.h. */
+static inline bool msy_entry_is_bulk(const struct msy_leaf_entry *entry)
+{
+    return entry->payload.data == NULL && entry->payload_len > 0 &&
+           entry->payload_len <= MSY_LEAF_INLINE_BYTES_MAX;
+}
 
 /* A counter reset for one actor. It cancels the actor's increments up to sequence number `seq`. The
  * `plus` and `minus` fields hold the sums of the cancelled increments. A leaf keeps only the reset
@@ -58,6 +66,10 @@ void msy_leaf_reset(struct msy_leaf *leaf);
 /* Decodes a stored leaf. The entries point into value. Returns E_STORE_CORRUPT if the leaf is
  * malformed or has a wrong checksum. The checksum covers both the key and the content. */
 meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value);
+/* Decodes one entry of a leaf of version 1. Returns false if it is malformed. */
+bool msy_leaf_read_entry(struct msy_cursor *cursor, struct msy_leaf_entry *entry);
+/* Decodes the entry of a short leaf, without verifying it. Returns false for any other leaf. */
+bool msy_leaf_read_short(meshsync_bytes value, struct msy_leaf_entry *entry);
 /* Checks only the checksum of a stored leaf. */
 bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value);
 /* Appends the stored form of a leaf to out. */

@@ -10,6 +10,9 @@ enum { SLICES_AHEAD_BYTES = 4 * MSY_RECORD_SLICE_BYTES };
 /* This much of a record is in its first encrypted page. Up to twice as much is read whole. */
 enum { SLICES_HEAD_BYTES = 4000 };
 
+/* For bulk rows, the processor reads a few rows ahead, and the disk a slice at each stride. */
+enum { SLICES_CACHE_BYTES = 512, SLICES_STRIDE_BYTES = 64 << 10 };
+
 static size_t slices_min(size_t a, size_t b)
 {
     return a < b ? a : b;
@@ -123,27 +126,66 @@ static meshsync_status slices_payload_at(struct msy_store_txn *txn, uint64_t lsn
     return status;
 }
 
+/* Finds the change of a payload, and corrects *at if the record lists offsets. Otherwise sets
+ * found->lsn, because the result then serves all payloads of the change. */
+static meshsync_status slices_find(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
+                                   uint32_t *at, struct msy_store_recent *found)
+{
+    struct msy_record record;
+    found->lsn = 0;
+    const meshsync_status status = slices_start(txn, lsn, &record, &found->change_len);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const bool listed = (record.flags & MSY_RECORD_OFFSETS) != 0;
+    found->lsn = listed ? 0 : lsn;
+    found->change = record.change;
+    if (found->change_len == 0) {
+        *at = msy_record_payload_at(&record, index, *at);
+        found->change_len = record.change.len;
+        return MESHSYNC_OK;
+    }
+    return listed ? slices_payload_at(txn, lsn, &record, index, at) : MESHSYNC_OK;
+}
+
+/* A scan reads the rows of a change in order. The rule needs no state, so it also serves a scan
+ * that alternates between changes, and few random reads meet it. */
+static void slices_look_ahead(struct msy_store_txn *txn, meshsync_bytes change, size_t at)
+{
+    const size_t left = change.len - at;
+    if (left > SLICES_CACHE_BYTES + 64) {
+        __builtin_prefetch(change.data + at + SLICES_CACHE_BYTES);
+        __builtin_prefetch(change.data + at + SLICES_CACHE_BYTES + 64);
+    }
+    if (at % SLICES_STRIDE_BYTES < SLICES_CACHE_BYTES) {
+        msy_store_prefetch_cold(
+            txn, msy_bytes(change.data + at, slices_min(left, MSY_RECORD_SLICE_BYTES)));
+    }
+}
+
 meshsync_status msy_history_payload(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
                                     uint32_t leaf_at, uint32_t len, meshsync_bytes *payload)
 {
-    struct msy_record record;
-    size_t change_len = 0;
+    const bool bulk = len <= MSY_LEAF_INLINE_BYTES_MAX;
+    struct msy_store_recent once = {.lsn = 0};
+    struct msy_store_recent *found = bulk ? msy_store_recent(txn) : NULL;
     uint32_t at = leaf_at;
-    meshsync_status status = slices_start(txn, lsn, &record, &change_len);
-    if (status == MESHSYNC_OK && change_len == 0) {
-        at = msy_record_payload_at(&record, index, leaf_at);
-        change_len = record.change.len;
-    } else if (status == MESHSYNC_OK && (record.flags & MSY_RECORD_OFFSETS) != 0) {
-        status = slices_payload_at(txn, lsn, &record, index, &at);
+    found = found != NULL ? found : &once;
+    if (found->lsn != lsn || lsn == 0) {
+        const meshsync_status status = slices_find(txn, lsn, index, &at, found);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
+        }
     }
-    if (status != MESHSYNC_OK) {
-        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
-    }
-    if ((size_t)at + len <= record.change.len) {
-        *payload = msy_bytes(record.change.data + at, len);
+    if ((size_t)at + len <= found->change.len) {
+        *payload = msy_bytes(found->change.data + at, len);
+        if (bulk) {
+            slices_look_ahead(txn, found->change, at);
+        }
         return MESHSYNC_OK;
     }
     struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + (size_t)at, .len = len};
-    return (size_t)at + len <= change_len ? slices_get(txn, lsn, &range, payload)
-                                          : msy_store_suspect(txn, lsn, MESHSYNC_E_STORE_CORRUPT);
+    return (size_t)at + len <= found->change_len
+               ? slices_get(txn, lsn, &range, payload)
+               : msy_store_suspect(txn, lsn, MESHSYNC_E_STORE_CORRUPT);
 }

@@ -19,13 +19,18 @@ enum msy_need {
                                                       increments. */
     MSY_NEED_SNAPSHOTS = 128,                      /* Some space holds a signed snapshot. */
     MSY_NEED_LABELS = 512,                         /* Some space requires a label. */
+    MSY_NEED_BULK_ROWS = 1024,                     /* Leaves refer to short rows in the log. */
     MSY_NEED_ALL = MSY_NEED_COMPACTED | MSY_NEED_EXCLUDED | MSY_NEED_TRIMMED | MSY_NEED_WATERMARKS |
-                   MSY_NEED_TOTALS | MSY_NEED_SNAPSHOTS | MSY_NEED_LABELS
+                   MSY_NEED_TOTALS | MSY_NEED_SNAPSHOTS | MSY_NEED_LABELS | MSY_NEED_BULK_ROWS
 };
 
 /* Records that, from this commit on, only a library with the given feature can read the store. txn
  * must be a write transaction. Costs two reads if the feature is already recorded. */
 meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need);
+/* False if the store certainly lacks MSY_NEED_BULK_ROWS. */
+bool msy_log_has_bulk_rows(struct msy_store_txn *txn);
+/* Withdraws MSY_NEED_BULK_ROWS, once no leaf depends on it. */
+meshsync_status msy_log_drop_bulk_rows(struct msy_store_txn *txn);
 /* Checks that this library can read the store, and fills in `error` if it cannot. Returns
  * E_NOT_FOUND if the store has no format record yet, E_STORE_VERSION if it is too new, or
  * E_STORE_CORRUPT. */

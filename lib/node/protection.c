@@ -256,6 +256,27 @@ meshsync_status msy_protection_shrink(struct msy_protection_call *call)
     return protection_with_key(call, protection_shrink);
 }
 
+static meshsync_status protection_upgrade(struct msy_protection_call *call, const uint8_t *key)
+{
+    return msy_store_rewrite(call->alloc, call->options.path, key, msy_bulk_upgrade, &call->error);
+}
+
+meshsync_status msy_protection_upgrade(struct msy_protection_call *call)
+{
+    return protection_with_key(call, protection_upgrade);
+}
+
+static meshsync_status protection_downgrade(struct msy_protection_call *call, const uint8_t *key)
+{
+    return msy_store_rewrite(call->alloc, call->options.path, key, msy_bulk_downgrade,
+                             &call->error);
+}
+
+meshsync_status msy_protection_downgrade(struct msy_protection_call *call)
+{
+    return protection_with_key(call, protection_downgrade);
+}
+
 static meshsync_status protection_count(struct msy_protection_call *call, const uint8_t *key)
 {
     return msy_addrfile_count(call->options.path, key, &call->peers_count, &call->error);

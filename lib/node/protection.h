@@ -25,6 +25,9 @@ meshsync_status msy_protection_set(struct msy_protection_call *call);
 meshsync_status msy_protection_remove(struct msy_protection_call *call);
 meshsync_status msy_protection_encrypt(struct msy_protection_call *call);
 meshsync_status msy_protection_shrink(struct msy_protection_call *call);
+/* These migrate the store to the format of this release, and to that of release 0.3. */
+meshsync_status msy_protection_upgrade(struct msy_protection_call *call);
+meshsync_status msy_protection_downgrade(struct msy_protection_call *call);
 meshsync_status msy_protection_count_peers(struct msy_protection_call *call);
 
 #endif

@@ -91,7 +91,7 @@ static meshsync_status apply_write_record(struct msy_replica *replica, uint32_t 
     for (uint32_t i = change->ops_count;
          (flags & MSY_RECORD_OFFSETS) != 0 && i > 0 && status == MESHSYNC_OK; i--) {
         const meshsync_bytes payload = change->ops[i - 1].payload;
-        status = msy_buf_append_be32(record, payload.len > MSY_LEAF_INLINE_BYTES_MAX
+        status = msy_buf_append_be32(record, msy_stays_in_log(change, payload, true)
                                                  ? (uint32_t)(payload.data - change->bytes.data)
                                                  : 0);
     }
@@ -323,6 +323,7 @@ struct apply_op {
     uint32_t index;
     uint32_t collection; /* Local collection number. */
     bool control;        /* True if the op is in the control collection. */
+    bool bulk;           /* See msy_bulk_begin(). */
     uint64_t lsn;
     struct msy_range_slice *slice; /* NULL if a CLEAR op cannot pause. */
     const struct msy_op_range *range;
@@ -522,10 +523,8 @@ static meshsync_status apply_add_entry(const struct apply_op *at, struct msy_ws_
                                    .payload = at->op->payload,
                                    .payload_len = (uint32_t)at->op->payload.len};
     memcpy(entry.op_hash, at->op_hash, sizeof entry.op_hash);
-    if (entry.payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
-        entry.payload_at = (uint32_t)(at->op->payload.data - at->change->bytes.data);
-        entry.payload_crc = msy_crc32c(0, at->op->payload.data, at->op->payload.len);
-        entry.payload = msy_bytes(NULL, 0);
+    if (msy_stays_in_log(at->change, entry.payload, at->bulk)) {
+        msy_entry_refer(&entry, at->change->bytes, entry.payload);
     }
     meshsync_status status = msy_leaf_add(&leaf->leaf, &entry);
     if (status == MESHSYNC_OK && leaf->leaf.entries_count > 1) {
@@ -710,7 +709,7 @@ meshsync_status msy_apply_ops(struct msy_replica *replica, struct msy_space_stat
     at.slice = range.pause != NULL ? &range.pause->leaves : NULL;
     at.range = &range;
     at.saved = range.first + (msy_range_is_paused(at.slice) ? 1 : 0);
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_bulk_begin(replica->txn, change, range.first, range.end, &at.bulk);
     const uint32_t mark = msy_store_mark(replica->txn);
     uint32_t announced = 0;
     for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {

@@ -301,7 +301,8 @@ static meshsync_status commit_complete_entries(struct msy_commit *at,
                                                const struct msy_change *change)
 {
     struct msy_replica *replica = at->replica;
-    meshsync_status status = MESHSYNC_OK;
+    bool bulk = false;
+    meshsync_status status = msy_bulk_begin(replica->txn, change, 0, change->ops_count, &bulk);
     for (uint32_t i = 0; i < replica->added_count && status == MESHSYNC_OK; i++) {
         const struct msy_added *added = &replica->added[i];
         const uint8_t *op_hash =
@@ -316,11 +317,9 @@ static meshsync_status commit_complete_entries(struct msy_commit *at,
             }
             struct msy_leaf_entry *entry = &added->leaf->leaf.entries[found];
             memcpy(entry->op_hash, op_hash, sizeof entry->op_hash);
-            if (entry->payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
-                meshsync_bytes payload = change->ops[added->index].payload;
-                entry->payload_at = (uint32_t)(payload.data - change->bytes.data);
-                entry->payload_crc = msy_crc32c(0, payload.data, payload.len);
-                entry->payload = msy_bytes(NULL, 0);
+            const meshsync_bytes payload = change->ops[added->index].payload;
+            if (msy_stays_in_log(change, payload, bulk)) {
+                msy_entry_refer(entry, change->bytes, payload);
             }
             msy_writeset_mark(&replica->set, added->leaf);
         }

@@ -45,13 +45,14 @@ static meshsync_status trim_leaves(struct msy_replica *replica, uint32_t space,
                                    const struct msy_change *change, struct msy_op_range range,
                                    bool moves)
 {
+    const bool bulk = msy_bulk_in_use(replica->txn, change);
     uint32_t known = UINT32_MAX; /* The index of `collection` in the change. */
     uint32_t collection = 0;
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = range.first; i < range.end && status == MESHSYNC_OK; i++) {
         const struct msy_op *op = &change->ops[i];
         struct msy_ws_leaf *leaf = NULL;
-        if (op->payload.len <= MSY_LEAF_INLINE_BYTES_MAX) {
+        if (!msy_stays_in_log(change, op->payload, bulk)) {
             continue;
         }
         if (op->collection != known) {
@@ -130,6 +131,7 @@ static meshsync_status trim_choose(struct msy_trim_job *job)
     uint8_t bits[MSY_DEAD_PART_BYTES];
     size_t kept_bytes = 0; /* A lower bound. */
     uint32_t leaves = 0;
+    const bool bulk = msy_bulk_in_use(job->replica->txn, change);
     meshsync_status status = msy_buf_reserve(&job->forms, change->ops_count);
     for (; op.index < change->ops_count && status == MESHSYNC_OK; op.index++) {
         const uint32_t bit = op.index % MSY_DEAD_PART_OPS;
@@ -148,12 +150,12 @@ static meshsync_status trim_choose(struct msy_trim_job *job)
             form == MSY_OP_INTACT && op.op->form == form ? op.op->path.len + op.op->payload.len : 0;
         job->count += form > op.op->form ? 1 : 0;
         job->forms.data[op.index] = (uint8_t)(form > op.op->form ? form : op.op->form);
-        leaves += form == MSY_OP_INTACT && op.op->payload.len > MSY_LEAF_INLINE_BYTES_MAX ? 1 : 0;
+        leaves += form == MSY_OP_INTACT && msy_stays_in_log(change, op.op->payload, bulk) ? 1 : 0;
     }
-    /* Release 0.2 cannot read the offsets. It opens no store that has a snapshot, which compaction
-     * needs and an erasure does not. */
-    job->offsets = leaves > TRIM_LEAVES_MAX &&
-                   (job->trim->job != NULL || (job->record.flags & MSY_RECORD_OFFSETS) != 0);
+    /* Release 0.2 cannot read the offsets. It opens no store that has bulk rows or a snapshot,
+     * which compaction needs and an erasure does not. */
+    job->offsets = leaves > TRIM_LEAVES_MAX && (bulk || job->trim->job != NULL ||
+                                                (job->record.flags & MSY_RECORD_OFFSETS) != 0);
     job->stage = job->count > 0 && trim_pays(job, kept_bytes) ? TRIM_ENCODE : TRIM_DONE;
     return status;
 }

@@ -53,7 +53,7 @@ static meshsync_status open_new_store(struct msy_replica *replica)
         status = msy_store_put(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY),
                                msy_bytes(msy_identity_public(replica->identity), 32), MSY_PUT_ANY);
     }
-    return status;
+    return status == MESHSYNC_OK ? msy_bulk_allow(replica->txn, true) : status;
 }
 
 /* Fails unless the store is empty. This prevents a store that has lost its format record from being

@@ -281,9 +281,7 @@ static meshsync_status exclude_dot_added(struct exclude *at, meshsync_bytes key,
     memcpy(entry->op_hash, hash, sizeof entry->op_hash);
     msy_pathlog_read(found, op, &said);
     if (entry->payload_len > MSY_LEAF_INLINE_BYTES_MAX) {
-        entry->payload_at = (uint32_t)(said.payload.data - found->bytes.data);
-        entry->payload_crc = msy_crc32c(0, said.payload.data, said.payload.len);
-        entry->payload = msy_bytes(NULL, 0);
+        msy_entry_refer(entry, found->bytes, said.payload);
     } else {
         entry->payload = msy_writeset_keep(&at->replica->set, said.payload);
         if (entry->payload.data == NULL) {

@@ -24,6 +24,7 @@
 #include "access/record_history.h"
 #include "access/refusal_reasons.h"
 #include "access/rights_preview.h"
+#include "leaf/bulk_rows.h"
 #include "leaf/clear.h"
 #include "leaf/commit_request.h"
 #include "leaf/control.h"

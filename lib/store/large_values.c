@@ -48,6 +48,22 @@ bool msy_store_reads_disk(uint64_t *count)
     return *count != before;
 }
 
+void msy_store_prefetch_cold(struct msy_store_txn *txn, meshsync_bytes bytes)
+{
+    if (txn->pins == NULL && msy_store_reads_disk(&txn->disk_reads)) {
+        msy_store_read_ahead(bytes);
+    }
+}
+
+struct msy_store_recent *msy_store_recent(struct msy_store_txn *txn)
+{
+    if (txn->recent_releases != msy_store_releases(txn)) {
+        txn->recent_releases = msy_store_releases(txn);
+        txn->recent.lsn = 0;
+    }
+    return txn->mode == MSY_TXN_READ ? &txn->recent : NULL;
+}
+
 void msy_store_populate(meshsync_bytes bytes)
 {
 #ifdef MADV_POPULATE_WRITE

@@ -21,12 +21,15 @@
 
 /* A conversion commits this much at a time, because LMDB holds a transaction's pages in memory. */
 enum { CONVERT_COMMIT_BYTES = 16 << 20 };
+/* An edit may turn the shortest leaves into the longest, on half-full pages. */
+enum { EDIT_GROWTH_MAX = 4 };
 
 struct shrink {
     struct journaled_store *store;
     struct msy_lmdb_store *tree;
     int folder_fd;
     const uint8_t *key;
+    msy_store_edit_fn edit; /* May be NULL. */
     struct stat before, after;
     meshsync_error *error;
 };
@@ -121,6 +124,14 @@ static meshsync_status shrink_run(struct shrink *at)
     return status;
 }
 
+static meshsync_status shrink_edit(struct shrink *at, const char *folder)
+{
+    struct msy_store *store = &at->store->head;
+    meshsync_status status = shrink_bar_readers(at);
+    status = status == MESHSYNC_OK ? at->edit(at->store->alloc, store, at->error) : status;
+    return status == MESHSYNC_OK ? msy_store_convert(store, folder, at->key, at->error) : status;
+}
+
 static meshsync_status shrink_find(struct shrink *at)
 {
     if (fstatat(at->folder_fd, MSY_LMDB_DATA_NAME, &at->before, AT_SYMLINK_NOFOLLOW) != 0) {
@@ -143,10 +154,12 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
     if (status != MESHSYNC_OK) {
         return status;
     }
+    const uint64_t growth = at->edit != NULL ? EDIT_GROWTH_MAX : 1;
     const struct msy_store_options options = {.alloc = alloc,
                                               .path = folder,
                                               .key = at->key,
-                                              .map_bytes = (uint64_t)at->before.st_size +
+                                              .has_leaves = at->edit != NULL,
+                                              .map_bytes = growth * (uint64_t)at->before.st_size +
                                                            SHRINK_MAP_MORE_BYTES};
     status = msy_store_open_lmdb(&options, &store, at->error);
     if (status == MESHSYNC_E_STORE_LOCKED) {
@@ -157,23 +170,38 @@ static meshsync_status shrink_folder(struct shrink *at, struct msy_alloc *alloc,
     }
     at->store = (struct journaled_store *)store;
     at->tree = (struct msy_lmdb_store *)at->store->tree;
-    at->tree->unsure = true; /* Make the next open verify the log, since shrinking does not. */
-    status = shrink_run(at);
+    /* Make the next open verify the log, since shrinking does not. An edit that meets damage must
+     * leave a node that can start, so that a peer can repair it. */
+    at->tree->unsure |= at->edit == NULL || store->suspect;
+    status = at->edit != NULL ? shrink_edit(at, folder) : shrink_run(at);
     msy_store_close(store);
     return status;
+}
+
+static meshsync_status shrink_path(struct shrink *at, struct msy_alloc *alloc, const char *folder)
+{
+    at->folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (at->folder_fd < 0) {
+        return shrink_fail(at->error, "open the node's folder");
+    }
+    const meshsync_status status = shrink_folder(at, alloc, folder);
+    (void)close(at->folder_fd); /* Nothing was written, so a close error is harmless. */
+    return status;
+}
+
+meshsync_status msy_store_rewrite(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
+                                  msy_store_edit_fn edit, meshsync_error *error)
+{
+    struct shrink at = {.key = key, .edit = edit, .error = error};
+    return shrink_path(&at, alloc, folder);
 }
 
 meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
                                  uint64_t *freed_bytes, meshsync_error *error)
 {
-    struct shrink at = {
-        .folder_fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC), .key = key, .error = error};
+    struct shrink at = {.key = key, .error = error};
     *freed_bytes = 0;
-    if (at.folder_fd < 0) {
-        return shrink_fail(error, "open the node's folder");
-    }
-    meshsync_status status = shrink_folder(&at, alloc, folder);
-    (void)close(at.folder_fd); /* Nothing was written, so a close error is harmless. */
+    const meshsync_status status = shrink_path(&at, alloc, folder);
     if (status == MESHSYNC_OK && at.after.st_size < at.before.st_size) {
         *freed_bytes = (uint64_t)(at.before.st_size - at.after.st_size);
     }

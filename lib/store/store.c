@@ -118,6 +118,7 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
     begun->until_poll = 0;
     begun->changes_count = 0;
     begun->verified[0] = begun->verified[1] = NULL;
+    begun->recent.lsn = 0;
     begun->failed = MESHSYNC_OK;
     *txn = begun;
     return MESHSYNC_OK;
@@ -593,6 +594,7 @@ meshsync_status msy_store_share(struct msy_store_txn *txn, struct msy_store_txn 
         struct msy_page_pins *pins = made->pins;
         *made = *txn; /* Copy the common header. */
         made->pins = pins;
+        made->recent.lsn = 0;
         *out = made;
     }
     return status;

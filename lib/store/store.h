@@ -133,6 +133,11 @@ meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, co
  * keeps other writers out. Returns E_STORE_LOCKED if a reader has the store open. */
 meshsync_status msy_store_convert(struct msy_store *store, const char *folder, const uint8_t *key,
                                   meshsync_error *error);
+typedef meshsync_status (*msy_store_edit_fn)(struct msy_alloc *alloc, struct msy_store *store,
+                                             meshsync_error *error);
+/* Like msy_store_shrink(), but first calls `edit` with the store, and refills all pages. */
+meshsync_status msy_store_rewrite(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
+                                  msy_store_edit_fn edit, meshsync_error *error);
 bool msy_store_is_encrypted(const struct msy_store *store);
 /* Opens a store in memory, for the simulator. A simulated crash aborts any open transaction, but
  * committed data survives. */
@@ -316,6 +321,17 @@ struct msy_store_each {
  * cursor. To stop early, set row.status to E_END, which is then reset to OK.
  */
 bool msy_store_each(struct msy_store_each *row);
+
+/* The log record from which a reader last took a payload. See log/record_slices.c. */
+struct msy_store_recent {
+    uint64_t lsn;          /* 0 if there is none. */
+    meshsync_bytes change; /* Only its start, if the store is encrypted. */
+    size_t change_len;
+};
+/* Returns NULL for a writer. The store clears the record when its bytes become invalid. */
+struct msy_store_recent *msy_store_recent(struct msy_store_txn *txn);
+/* Starts reading mapped bytes, but only if the thread has lately read from a disk. */
+void msy_store_prefetch_cold(struct msy_store_txn *txn, meshsync_bytes bytes);
 
 meshsync_status msy_store_get_stats(struct msy_store *store, struct msy_store_stats *stats);
 /* Like msy_store_get_stats(), but does not set `entries`. This is faster, because counting the

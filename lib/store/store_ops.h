@@ -147,6 +147,9 @@ struct msy_store_txn {
     meshsync_status failed;  /* Set by an implementation when the transaction can only abort. */
     /* The last two large values that a writer has verified since it last changed a row. */
     const uint8_t *verified[2];
+    struct msy_store_recent recent;
+    uint64_t recent_releases;   /* msy_store_releases() when `recent` was last valid. */
+    uint64_t disk_reads;        /* For msy_store_prefetch_cold(). */
     struct msy_page_pins *pins; /* Set by an encrypted store, and otherwise NULL. */
 };
 

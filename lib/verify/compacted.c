@@ -11,28 +11,37 @@ enum { COMPACTED_COUNTER = 0x80 }; /* Flag in a leaf's version byte (docs/intern
 static const uint32_t compacted_part_count = UINT32_MAX; /* Special part number for the row that
                                                             counts a change's superseded ops. */
 
-/* A stored leaf, split into its version byte, last LSN and remaining bytes. */
+/* A stored leaf whose header has been read. A short leaf appears as one of version 1. */
 struct compacted_parts {
     uint8_t version;
+    bool is_short; /* If true, `entry` has been read too. */
     uint64_t last_lsn;
-    meshsync_bytes rest;
+    uint64_t count; /* Of entries. */
+    struct msy_leaf_entry entry;
+    struct msy_cursor rest;
 };
 
 static bool compacted_read(meshsync_bytes value, struct compacted_parts *parts)
 {
-    struct msy_cursor cursor;
+    struct msy_cursor *cursor = &parts->rest;
     uint32_t crc = 0;
-    msy_cursor_init(&cursor, value);
-    return msy_cursor_be32(&cursor, &crc) && msy_cursor_u8(&cursor, &parts->version) &&
-           msy_cursor_varint(&cursor, &parts->last_lsn) &&
-           msy_cursor_bytes(&cursor, msy_cursor_left(&cursor), &parts->rest);
+    *parts = (struct compacted_parts){.version = 1, .count = 1};
+    msy_cursor_init(cursor, value);
+    parts->is_short = msy_leaf_read_short(value, &parts->entry);
+    if (parts->is_short) {
+        parts->last_lsn = parts->entry.lsn;
+        cursor->at = cursor->end;
+        return true;
+    }
+    return msy_cursor_be32(cursor, &crc) && msy_cursor_u8(cursor, &parts->version) &&
+           msy_cursor_varint(cursor, &parts->last_lsn) && msy_cursor_varint(cursor, &parts->count);
 }
 
 /* Returns true if the leaf has no entries and no counter. */
 static bool compacted_is_empty(const struct compacted_parts *parts)
 {
-    return (parts->version & COMPACTED_COUNTER) == 0 && parts->rest.len == 1 &&
-           parts->rest.data[0] == 0;
+    return (parts->version & COMPACTED_COUNTER) == 0 && parts->count == 0 &&
+           msy_cursor_left(&parts->rest) == 0;
 }
 
 /* Sets *name to true if the change at `lsn` belongs to this space and has lost some or all of its
@@ -64,49 +73,55 @@ meshsync_status msy_compacted_leaf(struct msy_store_txn *txn, meshsync_bytes key
     return compacted_lacks_ops(txn, msy_get_be32(key.data), parts.last_lsn, spent);
 }
 
-/* Sets *same if the entries and counters of two leaves differ only in stale payload offsets. */
-static meshsync_status compacted_same_rest(struct msy_store_txn *txn, meshsync_bytes stored,
-                                           meshsync_bytes replayed, bool *same)
+/* Sets *same if a stored entry yields the value of a replayed one. It may have a stale
+ * offset, or refer to a bulk row, which the replay always copies. */
+static meshsync_status compacted_same_entry(struct msy_store_txn *txn,
+                                            const struct msy_leaf_entry *actual,
+                                            const struct msy_leaf_entry *expected, bool *same)
 {
-    struct msy_cursor actual;
-    struct msy_cursor expected;
-    const uint8_t *from = replayed.data; /* Earlier bytes have been compared. */
-    meshsync_bytes part;
-    uint64_t count = 0;
+    struct msy_record record;
+    meshsync_bytes payload = actual->payload;
+    meshsync_status status = MESHSYNC_OK;
     *same = false;
-    msy_cursor_init(&actual, stored);
-    msy_cursor_init(&expected, replayed);
-    (void)msy_cursor_varint(&expected, &count); /* The replay encoded these bytes itself. */
-    for (uint64_t i = 0; i < count; i++) {
-        uint64_t lsn = 0, index = 0, kind = 0, tagged = 0, stored_at = 0, at = 0;
-        (void)msy_cursor_varint(&expected, &lsn);
-        (void)msy_cursor_varint(&expected, &index);
-        (void)msy_cursor_varint(&expected, &kind);
-        (void)msy_cursor_bytes(&expected, MSY_LEAF_HASH_BYTES, &part);
-        (void)msy_cursor_varint(&expected, &tagged);
-        if ((tagged & 1) != 0) {
-            (void)msy_cursor_bytes(&expected, tagged >> 1, &part);
-            continue;
-        }
-        if (!msy_cursor_bytes(&actual, (size_t)(expected.at - from), &part) ||
-            memcmp(part.data, from, part.len) != 0 || !msy_cursor_varint(&actual, &stored_at)) {
-            return MESHSYNC_OK;
-        }
-        (void)msy_cursor_varint(&expected, &at);
-        from = expected.at;
-        (void)msy_cursor_bytes(&expected, sizeof(uint32_t), &part); /* The payload's checksum. */
-        struct msy_record record;
-        const meshsync_status status = msy_history_record_raw(txn, lsn, &record);
-        if (status != MESHSYNC_OK ||
-            msy_record_payload_at(&record, (uint32_t)index, (uint32_t)stored_at) != at) {
-            return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT
-                       ? MESHSYNC_OK
-                       : status;
-        }
+    if (actual->lsn != expected->lsn || actual->index != expected->index ||
+        actual->kind != expected->kind || actual->payload_len != expected->payload_len ||
+        memcmp(actual->op_hash, expected->op_hash, sizeof actual->op_hash) != 0) {
+        return MESHSYNC_OK;
     }
-    *same = msy_bytes_equal(msy_bytes(actual.at, msy_cursor_left(&actual)),
-                            msy_bytes(from, (size_t)(expected.end - from)));
-    return MESHSYNC_OK;
+    if (payload.data != NULL) {
+        *same = msy_bytes_equal(payload, expected->payload);
+    } else if (expected->payload.data != NULL) {
+        status = msy_history_payload(txn, actual->lsn, actual->index, actual->payload_at,
+                                     actual->payload_len, &payload);
+        *same = status == MESHSYNC_OK && msy_bytes_equal(payload, expected->payload) &&
+                msy_crc32c(0, payload.data, payload.len) == actual->payload_crc;
+    } else {
+        status = msy_history_record_raw(txn, actual->lsn, &record);
+        *same = status == MESHSYNC_OK && actual->payload_crc == expected->payload_crc &&
+                msy_record_payload_at(&record, actual->index, actual->payload_at) ==
+                    expected->payload_at;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                : status;
+}
+
+/* Sets *same if two leaves have equivalent entries and equal counters. */
+static meshsync_status compacted_same_rest(struct msy_store_txn *txn,
+                                           struct compacted_parts *stored,
+                                           struct compacted_parts *replayed, bool *same)
+{
+    struct msy_cursor *actual = &stored->rest;
+    struct msy_cursor *expected = &replayed->rest;
+    meshsync_status status = MESHSYNC_OK;
+    *same = stored->count == replayed->count;
+    for (uint64_t i = 0; i < replayed->count && *same; i++) {
+        *same = (stored->is_short || msy_leaf_read_entry(actual, &stored->entry)) &&
+                msy_leaf_read_entry(expected, &replayed->entry);
+        status = *same ? compacted_same_entry(txn, &stored->entry, &replayed->entry, same) : status;
+    }
+    *same = *same && msy_bytes_equal(msy_bytes(actual->at, msy_cursor_left(actual)),
+                                     msy_bytes(expected->at, msy_cursor_left(expected)));
+    return status;
 }
 
 meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key,
@@ -116,7 +131,7 @@ meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key
     struct compacted_parts expected;
     struct msy_watermark watermark;
     *same = stored.len == replayed.len && msy_bytes_equal(stored, replayed);
-    if (*same || !msy_store_has_compacted(txn)) {
+    if (*same || (stored.len == 0 && !msy_store_has_compacted(txn))) {
         return MESHSYNC_OK;
     }
     if (replayed.len == 0) {
@@ -132,10 +147,11 @@ meshsync_status msy_compacted_same(struct msy_store_txn *txn, meshsync_bytes key
         return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
     }
     if (!msy_leaf_intact(key, stored) || !compacted_read(stored, &actual) ||
-        actual.version != expected.version || actual.last_lsn < expected.last_lsn) {
+        actual.version != expected.version || actual.last_lsn < expected.last_lsn ||
+        (actual.last_lsn > expected.last_lsn && !msy_store_has_compacted(txn))) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status = compacted_same_rest(txn, actual.rest, expected.rest, same);
+    const meshsync_status status = compacted_same_rest(txn, &actual, &expected, same);
     if (status != MESHSYNC_OK || !*same || actual.last_lsn == expected.last_lsn) {
         return status;
     }

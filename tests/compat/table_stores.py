@@ -227,6 +227,26 @@ def check_altered_0_3(folder):
                {str(at): {"text": f"{at:04}" * (1 if at < 700 else 80)} for at in range(1300)})
 
 
+def bulk_row(key):
+    return {"text": "new" if key < 1400 else "old" * (100 if key % 8 else 9)}
+
+
+def write_bulk_0_4(folder):
+    """Write short and long rows in large commits, one of which is then trimmed."""
+    with ms.open(folder, network=False) as node:
+        table = node.space("lab").table("t")
+        table.load([{"id": at, **bulk_row(at + 1400)} for at in range(2100)], key="id")
+        table.load([{"id": at, **bulk_row(at)} for at in range(1400)], key="id")
+        node.space("lab").compact()
+    ms.shrink(folder)
+
+
+def check_bulk_0_4(folder):
+    with ms.open(folder, read_only=True) as node:  # A writer would repair the state.
+        expect("rows", dict(node.space("lab").table("t")),
+               {str(at): bulk_row(at) for at in range(2100)})
+
+
 def read_as_0_2(folder):
     """Read a replica of write_0_3(). Rows must be right or raise, with any schema or none."""
     with ms.open(folder, network=False) as node:
@@ -273,7 +293,7 @@ def check_types_as_0_2(snapshot, name, errors, as_map):
 
 ACTIONS = {action.__name__: action for action in (
     write_0_2, check_0_2, write_0_3, check_0_3, write_files_0_3, check_files_0_3, read_as_0_2,
-    check_mixed, write_altered_0_3, check_altered_0_3)}
+    check_mixed, write_altered_0_3, check_altered_0_3, write_bulk_0_4, check_bulk_0_4)}
 
 if __name__ == "__main__":
     ACTIONS[sys.argv[1]](sys.argv[2])

@@ -37,6 +37,23 @@ def copy(checks, source, target):
     target.stop()
 
 
+def migrations(checks, place):
+    """Release 0.3 refuses a store with bulk rows, and reads it after a migration."""
+    package, program = releases.python_package("0.3"), releases.meshnode("0.3")
+    for name, writer in (("ours", CURRENT), ("theirs", package)):
+        node, old = place.node(name), place.node(name)
+        old.program = program
+        stores(checks, writer, "write_bulk_0_4", node)
+        if writer == package:
+            checks.equal(node.run("migrate", "0.4").code, 0, "the migration")
+        stores(checks, CURRENT, "check_bulk_0_4", node)
+        answer = old.run("verify", "lab")
+        checks.that(answer.code != 0 and "newer version" in answer.err, "0.3 refuses it", answer)
+        checks.equal(node.run("migrate", "0.3").code, 0, "the rollback")
+        stores(checks, package, "check_bulk_0_4", node)
+        checks.equal(old.run("verify", "lab").code, 0, "0.3 verifies it")
+
+
 def test(checks):
     release = sys.argv[1]
     with Place("tables") as place:
@@ -57,6 +74,8 @@ def test(checks):
             stores(checks, package, "check_0_3", relay)
             stores(checks, package, "write_0_3", old)
             stores(checks, CURRENT, "check_0_3", old)
+        if release == "0.3":
+            migrations(checks, place)
 
 
 if __name__ == "__main__":

@@ -589,6 +589,9 @@ def whole(case, space):
     answer = other.json("shrink")
     case.checks.that(answer.code == 0 and case.shapes.wrong("shrink", answer.one()) == "",
                      "its file is shrunk", answer)
+    answer = other.json("migrate", "0.3")
+    case.checks.that(answer.code == 0 and case.shapes.wrong("migrate", answer.one()) == "",
+                     "and migrated", answer)
     repair(case, other)
     junk = case.place.write("junk", b"no backup")
     answer = case.place.node(f"junk-{case.running}").json("restore", junk)

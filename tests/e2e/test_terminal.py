@@ -189,6 +189,7 @@ def cases(world):
         "key rotate": [quiet("--anyway")],
         "key discard": [quiet("--anyway")],
         "shrink": [quiet()],
+        "migrate": [quiet("0.4")],
         "repair": [quiet()],
     }
 

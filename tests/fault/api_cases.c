@@ -796,7 +796,7 @@ const struct api_case api_cases[] = {
     {"meshsync_known_peers", case_known_peers},
     {"meshsync_node_share meshsync_node_owner meshsync_node_check meshsync_node_set_log_level",
      case_share},
-    {"meshsync_shrink", case_shrink},
+    {"meshsync_shrink meshsync_migrate", case_shrink},
     {"meshsync_key_protect meshsync_key_unprotect meshsync_encrypt meshsync_shrink_with "
      "meshsync_known_peers_with meshsync_node_key_info meshsync_node_unlock_key "
      "meshsync_private_read meshsync_private_write meshsync_private_locked meshsync_private_lost "

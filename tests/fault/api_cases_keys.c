@@ -158,5 +158,7 @@ meshsync_status case_set_aside(struct api_world *world)
 
 meshsync_status case_shrink(struct api_world *world)
 {
-    return test_shrink(world->files[0], NULL, &world->error);
+    const meshsync_options options = case_options(world, world->files[0]);
+    const meshsync_status status = test_shrink(options.path, NULL, &world->error);
+    return status == MESHSYNC_OK ? meshsync_migrate(&options, "0.4", &world->error) : status;
 }

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests that shrinking a store frees disk space and changes nothing else, that it is refused while
- * the store is open, and that a power loss or kill at any step loses nothing.
+ * the store is open, and that a power loss or kill at any step loses nothing. The same goes for a
+ * power loss or kill during a migration.
  */
 #include "unit/api/api_kit.h"
 
@@ -166,12 +167,81 @@ static void test_a_cut_at_any_action(void **state)
     api_remove(place);
 }
 
+enum { BULK_ROWS = 300 };
+
+/* Writes or checks values that have the form of table rows. */
+static void bulk_rows(const char *folder, bool writes, meshsync_digest *digest)
+{
+    meshsync_error error = {0};
+    meshsync_options options = api_options(folder);
+    meshsync_verify_report report = {.size = sizeof report};
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    meshsync_txn *txn = NULL;
+    options.mode = writes ? options.mode : MESHSYNC_MODE_READ; /* A writer would repair leaves. */
+    API_OK(meshsync_node_open(&options, &node, &error));
+    if (writes) {
+        API_OK(meshsync_txn_begin(api_space(node), &txn, &error));
+        for (int i = 0; i < BULK_ROWS; i++) {
+            char row[113] = "\x92\xcf\x80-layout\xc7\x64\x07";
+            meshsync_bytes parts[2];
+            (void)snprintf(row + 13, 16, "%d", i);
+            const meshsync_path path = api_path(parts, row + 13, NULL);
+            const meshsync_value value = meshsync_value_msgpack(row, sizeof row);
+            API_OK(meshsync_txn_put(txn, "r", &path, &value, NULL, &error));
+        }
+        API_OK(meshsync_txn_commit(txn, NULL, NULL, &error));
+    }
+    API_OK(meshsync_space_find(node, "s", &space, &error));
+    API_OK(writes ? meshsync_space_digest(space, digest, &error)
+                  : meshsync_space_verify(space, &report, &error));
+    API_OK(meshsync_node_close(node));
+}
+
+static void test_a_cut_at_any_action_of_a_migration(void **state)
+{
+    char place[API_PATH_BYTES_MAX];
+    char folder[API_PATH_BYTES_MAX];
+    meshsync_error error = {0};
+    meshsync_digest digest = {.size = sizeof digest};
+    struct disk_fates fates = {0};
+    struct disk_random random = {number_of("MESHSYNC_SEED", 1)};
+    (void)state;
+    api_folder(place);
+    api_join(folder, place, "n");
+    const meshsync_options options = test_options(folder);
+    struct disk *disk = disk_record(place, DISK_HONEST);
+    bulk_rows(folder, true, &digest);
+    const int32_t begun = disk_events_count(disk);
+    API_OK(meshsync_migrate(&options, "0.3", &error));
+    const off_t large = stat_of(folder, "data.mdb").st_size;
+    API_OK(meshsync_migrate(&options, "0.4", &error));
+    disk_stop();
+    assert_true(stat_of(folder, "data.mdb").st_size < large);
+    for (int32_t cut = begun; cut <= disk_events_count(disk); cut++) {
+        for (int i = 0; i < 2; i++) {
+            char left[API_PATH_BYTES_MAX];
+            api_folder(left);
+            assert_true(i == 0 ? disk_rebuild_cached(disk, cut, left)
+                               : disk_rebuild(disk, cut, &random, &fates, left));
+            api_join(folder, left, "n");
+            bulk_rows(folder, false, NULL);
+            API_OK(meshsync_migrate(&options, cut % 2 == i ? "0.3" : "0.4", &error));
+            assert_whole(folder, &digest);
+            api_remove(left);
+        }
+    }
+    disk_free(disk);
+    api_remove(place);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_disk_comes_back_once_nobody_has_it_open),
         cmocka_unit_test(test_a_link_stays_a_link),
         cmocka_unit_test(test_a_cut_at_any_action),
+        cmocka_unit_test(test_a_cut_at_any_action_of_a_migration),
     };
     interpose_fast_syncs(true);
     return cmocka_run_group_tests(tests, NULL, NULL);

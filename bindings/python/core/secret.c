@@ -140,12 +140,13 @@ void core_secret_attach(meshsync_options *options, PyObject *supplier)
     options->secret_user = supplier;
 }
 
-/* maintain(action, folder, supplier, cost): makes a call on a folder, and returns its count. */
+/* maintain(action, folder, supplier, cost, release): makes a call, and returns its count. */
 static PyObject *secret_maintain(PyObject *module, PyObject *args)
 {
     meshsync_options options;
     meshsync_error error = {.status = 0};
     const char *action = NULL;
+    const char *release = NULL;
     PyObject *supplier = NULL;
     unsigned cost = 0;
     uint64_t freed = 0;
@@ -153,7 +154,7 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
     meshsync_journal_damage damage = {.size = sizeof damage};
     (void)module;
     meshsync_options_init(&options, sizeof options);
-    if (!PyArg_ParseTuple(args, "ssO|I", &action, &options.path, &supplier, &cost)) {
+    if (!PyArg_ParseTuple(args, "ssO|Is", &action, &options.path, &supplier, &cost, &release)) {
         return NULL;
     }
     core_secret_attach(&options, supplier);
@@ -164,6 +165,7 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
         : strcmp(action, "unprotect") == 0 ? meshsync_key_unprotect(&options, &error)
         : strcmp(action, "encrypt") == 0   ? meshsync_encrypt(&options, &error)
         : strcmp(action, "salvage") == 0   ? meshsync_salvage(&options, &damage, &error)
+        : strcmp(action, "migrate") == 0   ? meshsync_migrate(&options, release, &error)
         : strcmp(action, "shrink") == 0    ? meshsync_shrink_with(&options, &freed, &error)
                                            : meshsync_known_peers_with(&options, &peers, &error);
     PyEval_RestoreThread(state);

@@ -68,7 +68,7 @@ from ._history import Change, Op
 from ._lineage import LineageStep, LineageSteps
 from ._mailboxes import Mailbox, MailboxTicket
 from ._node import ByColumn, Counters, Maps, Node, Sets, Snapshot, Space, Table, Ticket
-from ._open import open, restore, salvage, shrink
+from ._open import migrate, open, restore, salvage, shrink
 from ._outlook import Outlook, SyncReport, Trend, Unusual
 from ._policy import Policy
 from ._profile import ColumnDrift, ColumnProfile, DriftReport, Profile, drift
@@ -110,6 +110,6 @@ __all__ = [
     "Rule", "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag",
     "Task", "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend",
     "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
-    "WrongType", "clean", "discard_keys", "drift", "encrypt", "open", "protect", "protection",
-    "restore", "rotate_key", "salvage", "shrink", "unprotect",
+    "WrongType", "clean", "discard_keys", "drift", "encrypt", "migrate", "open", "protect",
+    "protection", "restore", "rotate_key", "salvage", "shrink", "unprotect",
 ]

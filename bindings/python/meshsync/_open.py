@@ -348,6 +348,20 @@ def restore(file: str | os.PathLike[str], folder: str | os.PathLike[str], *,
     return report
 
 
+def migrate(folder: str | os.PathLike[str], release: str, *, secret: Secret = None,
+            secret_file: SecretFile = None, secret_command: SecretCommand = None) -> None:
+    """Convert a node's store to the format of a release, which the node then keeps writing.
+
+    Args:
+        release: "0.4", whose tables need less disk space, or "0.3" for a rollback.
+
+    Raises:
+        Locked: The node is open in this or another process.
+    """
+    path = os.path.expanduser(folder)
+    _maintain("migrate", path, Source(path, secret, secret_file, secret_command), release)
+
+
 def shrink(folder: str | os.PathLike[str], *, secret: Secret = None, secret_file: SecretFile = None,
            secret_command: SecretCommand = None) -> int:
     """Return the free space in a node's store file to the file system.
@@ -381,9 +395,9 @@ def salvage(folder: str | os.PathLike[str], *, secret: Secret = None,
         raise
 
 
-def _maintain(action: str, path: str, source: Source) -> int:
+def _maintain(action: str, path: str, source: Source, release: str = "") -> int:
     try:
-        return _core.maintain(action, path, source)
+        return _core.maintain(action, path, source, 0, release)
     except Locked as error:  # The usual remedy for this error, read_only=True, does not apply.
         remedy = "call node.close()" if is_open(path) else "close it in the other process"
         error.args = (f"cannot {action} {path} while its node is open: {remedy} first",)

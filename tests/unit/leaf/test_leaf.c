@@ -224,6 +224,41 @@ static void test_extremes(void **state)
     msy_leaf_fini(&leaf);
 }
 
+static void test_a_short_leaf_with_extreme_fields(void **state)
+{
+    const struct msy_leaf_entry entry = {.lsn = UINT64_MAX - 1,
+                                         .index = 65535,
+                                         .kind = 1,
+                                         .op_hash = {1, [15] = 2},
+                                         .payload_len = 256,
+                                         .payload_at = 0xffffff,
+                                         .payload_crc = 456};
+    struct msy_leaf_entry again = {0};
+    struct msy_alloc alloc;
+    struct msy_leaf leaf;
+    struct msy_buf bytes;
+    (void)state;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    msy_buf_init(&bytes, &alloc, 1 << 20);
+    assert_int_equal(msy_leaf_add(&leaf, &entry), MESHSYNC_OK);
+    for (uint64_t later = 0; later < 2; later++) { /* A later write needs the long form. */
+        leaf.last_lsn = entry.lsn + later;
+        msy_buf_reset(&bytes);
+        assert_int_equal(msy_leaf_write(&leaf, key_bytes(), &bytes), MESHSYNC_OK);
+        for (size_t len = 0; len <= bytes.len; len++) {
+            assert_int_equal(msy_leaf_read_short(msy_bytes(bytes.data, len), &again),
+                             len == bytes.len && later == 0);
+        }
+        memset(leaf.entries, 0, sizeof entry);
+        assert_int_equal(msy_leaf_read(&leaf, key_bytes(), msy_buf_bytes(&bytes)), MESHSYNC_OK);
+        assert_int_equal(leaf.last_lsn, entry.lsn + later);
+        assert_memory_equal(leaf.entries, &entry, offsetof(struct msy_leaf_entry, payload_crc) + 4);
+    }
+    msy_buf_fini(&bytes);
+    msy_leaf_fini(&leaf);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -232,6 +267,7 @@ int main(void)
         cmocka_unit_test(test_one_entry_of_any_size),
         cmocka_unit_test(test_resets),
         cmocka_unit_test(test_extremes),
+        cmocka_unit_test(test_a_short_leaf_with_extreme_fields),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

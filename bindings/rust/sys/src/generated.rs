@@ -301,25 +301,6 @@ pub const MESHSYNC_COLD_DETACHED: meshsync_cold_state = 1;
 pub const MESHSYNC_COLD_STARTING: meshsync_cold_state = 2;
 pub const MESHSYNC_COLD_READY: meshsync_cold_state = 3;
 pub const MESHSYNC_COLD_FAILING: meshsync_cold_state = 4;
-pub type meshsync_held_by = i32;
-pub const MESHSYNC_HELD_BY_NOTHING: meshsync_held_by = 0;
-pub const MESHSYNC_HELD_BY_HISTORY: meshsync_held_by = 1;
-pub const MESHSYNC_HELD_BY_TAG: meshsync_held_by = 2;
-pub const MESHSYNC_HELD_BY_PEER: meshsync_held_by = 3;
-pub const MESHSYNC_HELD_BY_ADMINISTRATOR: meshsync_held_by = 4;
-pub const MESHSYNC_HELD_BY_SIGNER: meshsync_held_by = 5;
-pub const MESHSYNC_HELD_BY_OLD_RELEASE: meshsync_held_by = 6;
-pub const MESHSYNC_HELD_BY_UNRECONCILED: meshsync_held_by = 7;
-pub const MESHSYNC_HELD_BY_STUBS: meshsync_held_by = 8;
-pub const MESHSYNC_HELD_BY_STOLEN: meshsync_held_by = 9;
-pub type meshsync_compact_flag = i32;
-pub const MESHSYNC_COMPACT_FORCE: meshsync_compact_flag = 1;
-pub const MESHSYNC_COMPACT_STATUS: meshsync_compact_flag = 2;
-pub const MESHSYNC_COMPACT_DROP_PREVIOUS: meshsync_compact_flag = 4;
-pub type meshsync_difference_type = i32;
-pub const MESHSYNC_DIFFERENCE_ADDED: meshsync_difference_type = 1;
-pub const MESHSYNC_DIFFERENCE_CHANGED: meshsync_difference_type = 2;
-pub const MESHSYNC_DIFFERENCE_REMOVED: meshsync_difference_type = 3;
 pub type meshsync_mode = i32;
 pub const MESHSYNC_MODE_WRITE: meshsync_mode = 0;
 pub const MESHSYNC_MODE_READ: meshsync_mode = 1;
@@ -347,6 +328,25 @@ pub type meshsync_cost = i32;
 pub const MESHSYNC_COST_DEFAULT: meshsync_cost = 0;
 pub const MESHSYNC_COST_LOW: meshsync_cost = 1;
 pub const MESHSYNC_COST_MINIMAL: meshsync_cost = 2;
+pub type meshsync_held_by = i32;
+pub const MESHSYNC_HELD_BY_NOTHING: meshsync_held_by = 0;
+pub const MESHSYNC_HELD_BY_HISTORY: meshsync_held_by = 1;
+pub const MESHSYNC_HELD_BY_TAG: meshsync_held_by = 2;
+pub const MESHSYNC_HELD_BY_PEER: meshsync_held_by = 3;
+pub const MESHSYNC_HELD_BY_ADMINISTRATOR: meshsync_held_by = 4;
+pub const MESHSYNC_HELD_BY_SIGNER: meshsync_held_by = 5;
+pub const MESHSYNC_HELD_BY_OLD_RELEASE: meshsync_held_by = 6;
+pub const MESHSYNC_HELD_BY_UNRECONCILED: meshsync_held_by = 7;
+pub const MESHSYNC_HELD_BY_STUBS: meshsync_held_by = 8;
+pub const MESHSYNC_HELD_BY_STOLEN: meshsync_held_by = 9;
+pub type meshsync_compact_flag = i32;
+pub const MESHSYNC_COMPACT_FORCE: meshsync_compact_flag = 1;
+pub const MESHSYNC_COMPACT_STATUS: meshsync_compact_flag = 2;
+pub const MESHSYNC_COMPACT_DROP_PREVIOUS: meshsync_compact_flag = 4;
+pub type meshsync_difference_type = i32;
+pub const MESHSYNC_DIFFERENCE_ADDED: meshsync_difference_type = 1;
+pub const MESHSYNC_DIFFERENCE_CHANGED: meshsync_difference_type = 2;
+pub const MESHSYNC_DIFFERENCE_REMOVED: meshsync_difference_type = 3;
 pub type meshsync_folder_reset = i32;
 pub const MESHSYNC_FOLDER_RESET_IGNORE: meshsync_folder_reset = 1;
 pub const MESHSYNC_FOLDER_RESET_ALL_LINKS: meshsync_folder_reset = 2;
@@ -1556,98 +1556,6 @@ pub struct meshsync_cold_status {
 }
 default!(meshsync_cold_status, size);
 layout!(meshsync_cold_status 368: size 0, count 8, bytes 16, pending_count 24, pending_bytes 32, damaged_count 40, unreferenced_count 48, object_count 56, object_bytes 64, uploaded_bytes 72, downloaded_bytes 80, failures 88, failing_ms 96, state 104, erasure_pending 108, error 112);
-/// Options for meshsync_space_compact(). Set unused members to zero.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_compact_options {
-    /// Set this to the sizeof of the struct.
-    pub size: usize,
-    /// Retention period in milliseconds. Versions younger than this stay readable. 0 retains no history.
-    pub keep_ms: u64,
-    /// 1 to discard nothing and only report what blocks compaction.
-    pub dry_run: i32,
-    /// Must be 0.
-    pub reserved: i32,
-    /// Bitwise OR of enum meshsync_compact_flag. Since 0.3.
-    pub flags: u64,
-}
-default!(meshsync_compact_options, size);
-layout!(meshsync_compact_options 32: size 0, keep_ms 8, dry_run 16, reserved 20, flags 24);
-/// The result of meshsync_space_compact().
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_compact_report {
-    /// Set this to the sizeof of the struct.
-    pub size: usize,
-    /// Number of changes discarded.
-    pub changes: u64,
-    /// Bytes freed inside the store file. New data reuses this space, and the file keeps its size until meshsync_shrink() is called.
-    pub bytes: u64,
-    /// Number of changes examined, including all that were discarded in whole or in part. In a dry run, the number of changes that no earlier run has examined.
-    pub looked_at: u64,
-    /// Earliest time at which versions can be read, in Unix milliseconds, or 0 if all are readable.
-    pub readable_ms: u64,
-    /// The point in the history at which compaction stopped, in Unix milliseconds, or 0 if nothing blocks it. Depending on held_by, this is the time of the tag, the time of the first change that the device lacks, or the start of the retention period.
-    pub held_ms: u64,
-    /// What blocks further compaction: enum meshsync_held_by.
-    pub held_by: i32,
-    /// The blocking device, or zeros.
-    pub device: [u8; 32],
-    /// The name of the blocking tag, collection or device, or "".
-    pub name: [c_char; 65],
-    /// Always 0.
-    pub reserved: [u8; 3],
-    /// Number of changes that were kept but had their obsolete ops removed.
-    pub trimmed: u64,
-    /// Estimated size of the rows that no compaction removes: those of epochs, counters, collections, access, erasures and excluded changes. It is 0 until this node holds a signed snapshot. Since 0.3.
-    pub permanent_bytes: u64,
-}
-default!(meshsync_compact_report, size);
-layout!(meshsync_compact_report 168: size 0, changes 8, bytes 16, looked_at 24, readable_ms 32, held_ms 40, held_by 48, device 52, name 84, reserved 149, trimmed 152, permanent_bytes 160);
-/// Restricts a diff. If all members are 0, the whole space is compared.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_diff_options {
-    /// Set this to the sizeof of the struct.
-    pub size: usize,
-    /// Compare only this collection, or all collections if NULL.
-    pub collection: *const c_char,
-    /// Compare only keys that begin with these bytes.
-    pub prefix: meshsync_bytes,
-    /// 1 to also list values that differ only in expiry time. Since 0.3.
-    pub expiry: u64,
-}
-default!(meshsync_diff_options, size);
-layout!(meshsync_diff_options 40: size 0, collection 8, prefix 16, expiry 32);
-/// One path that differs: a register, a counter, a set element, a map field, or a set or map created with meshsync_txn_touch(). The pointers are valid until the next call on the diff.
-#[repr(C)]
-#[derive(Clone, Copy)]
-pub struct meshsync_difference {
-    /// Set this to the sizeof of the struct.
-    pub size: usize,
-    /// The name of the collection, zero-terminated.
-    pub collection: *const c_char,
-    /// The encoded path; see meshsync_entry_part().
-    pub key: meshsync_bytes,
-    /// The value in the first version, or NIL if the path is absent.
-    pub before: meshsync_value,
-    /// The value in the second version, or NIL if the path is absent.
-    pub after: meshsync_value,
-    /// enum meshsync_difference_type.
-    pub type_: i32,
-    /// enum meshsync_collection_type.
-    pub collection_type: i32,
-    /// The meshsync_entry.kind of the path in the first version.
-    pub before_kind: i32,
-    /// The meshsync_entry.kind of the path in the second version.
-    pub after_kind: i32,
-    /// Expiry time of `before` in Unix milliseconds, or 0. Since 0.3.
-    pub before_due_ms: u64,
-    /// Expiry time of `after` in Unix milliseconds, or 0. Since 0.3.
-    pub after_due_ms: u64,
-}
-default!(meshsync_difference, size);
-layout!(meshsync_difference 144: size 0, collection 8, key 16, before 32, after 72, type_ 112, collection_type 116, before_kind 120, after_kind 124, before_due_ms 128, after_due_ms 136);
 /// The options of a node. Initialize the struct with meshsync_options_init().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1743,6 +1651,98 @@ pub struct meshsync_options {
 }
 default!(meshsync_options, size);
 layout!(meshsync_options 336: size 0, path 8, log 16, log_user 24, allocate 32, allocate_user 40, store_map_bytes 48, store_bytes_max 56, memory_bytes_max 64, snapshot_ms_max 72, busy_wait_ms 80, keepalive_ms 88, retry_ms_max 96, clock_ahead_ms_max 104, readers_max 112, mode 116, log_level 120, create 124, compression 128, send_bytes_per_s 136, send_peer_bytes_per_s 144, send_burst_bytes 152, send_day_bytes 160, send_hours 168, metered 176, exchange 184, remember 192, history_ms 200, content_path 208, content_bytes_max 216, secret 224, secret_user 232, encrypt 240, protect 248, cost 256, pinned_bytes_max 264, syncs_per_day 272, sync_bytes 280, memtable_bytes_max 288, advertise 296, proxy 304, fallback_proxy 312, no_proxy 320, sessions_max 328);
+/// Options for meshsync_space_compact(). Set unused members to zero.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_compact_options {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Retention period in milliseconds. Versions younger than this stay readable. 0 retains no history.
+    pub keep_ms: u64,
+    /// 1 to discard nothing and only report what blocks compaction.
+    pub dry_run: i32,
+    /// Must be 0.
+    pub reserved: i32,
+    /// Bitwise OR of enum meshsync_compact_flag. Since 0.3.
+    pub flags: u64,
+}
+default!(meshsync_compact_options, size);
+layout!(meshsync_compact_options 32: size 0, keep_ms 8, dry_run 16, reserved 20, flags 24);
+/// The result of meshsync_space_compact().
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_compact_report {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Number of changes discarded.
+    pub changes: u64,
+    /// Bytes freed inside the store file. New data reuses this space, and the file keeps its size until meshsync_shrink() is called.
+    pub bytes: u64,
+    /// Number of changes examined, including all that were discarded in whole or in part. In a dry run, the number of changes that no earlier run has examined.
+    pub looked_at: u64,
+    /// Earliest time at which versions can be read, in Unix milliseconds, or 0 if all are readable.
+    pub readable_ms: u64,
+    /// The point in the history at which compaction stopped, in Unix milliseconds, or 0 if nothing blocks it. Depending on held_by, this is the time of the tag, the time of the first change that the device lacks, or the start of the retention period.
+    pub held_ms: u64,
+    /// What blocks further compaction: enum meshsync_held_by.
+    pub held_by: i32,
+    /// The blocking device, or zeros.
+    pub device: [u8; 32],
+    /// The name of the blocking tag, collection or device, or "".
+    pub name: [c_char; 65],
+    /// Always 0.
+    pub reserved: [u8; 3],
+    /// Number of changes that were kept but had their obsolete ops removed.
+    pub trimmed: u64,
+    /// Estimated size of the rows that no compaction removes: those of epochs, counters, collections, access, erasures and excluded changes. It is 0 until this node holds a signed snapshot. Since 0.3.
+    pub permanent_bytes: u64,
+}
+default!(meshsync_compact_report, size);
+layout!(meshsync_compact_report 168: size 0, changes 8, bytes 16, looked_at 24, readable_ms 32, held_ms 40, held_by 48, device 52, name 84, reserved 149, trimmed 152, permanent_bytes 160);
+/// Restricts a diff. If all members are 0, the whole space is compared.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_diff_options {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Compare only this collection, or all collections if NULL.
+    pub collection: *const c_char,
+    /// Compare only keys that begin with these bytes.
+    pub prefix: meshsync_bytes,
+    /// 1 to also list values that differ only in expiry time. Since 0.3.
+    pub expiry: u64,
+}
+default!(meshsync_diff_options, size);
+layout!(meshsync_diff_options 40: size 0, collection 8, prefix 16, expiry 32);
+/// One path that differs: a register, a counter, a set element, a map field, or a set or map created with meshsync_txn_touch(). The pointers are valid until the next call on the diff.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_difference {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// The name of the collection, zero-terminated.
+    pub collection: *const c_char,
+    /// The encoded path; see meshsync_entry_part().
+    pub key: meshsync_bytes,
+    /// The value in the first version, or NIL if the path is absent.
+    pub before: meshsync_value,
+    /// The value in the second version, or NIL if the path is absent.
+    pub after: meshsync_value,
+    /// enum meshsync_difference_type.
+    pub type_: i32,
+    /// enum meshsync_collection_type.
+    pub collection_type: i32,
+    /// The meshsync_entry.kind of the path in the first version.
+    pub before_kind: i32,
+    /// The meshsync_entry.kind of the path in the second version.
+    pub after_kind: i32,
+    /// Expiry time of `before` in Unix milliseconds, or 0. Since 0.3.
+    pub before_due_ms: u64,
+    /// Expiry time of `after` in Unix milliseconds, or 0. Since 0.3.
+    pub after_due_ms: u64,
+}
+default!(meshsync_difference, size);
+layout!(meshsync_difference 144: size 0, collection 8, key 16, before 32, after 72, type_ 112, collection_type 116, before_kind 120, after_kind 124, before_due_ms 128, after_due_ms 136);
 /// How a node is protected. Set `size` to the size of the struct before the call.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3830,20 +3830,22 @@ unsafe extern "C" {
     pub fn meshsync_cold_count_erased_spaces(node: *mut meshsync_node, count: *mut u32, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until the cold tier has every complete content that this node keeps, and no erased bytes. To include the contents that are still on other nodes, call meshsync_content_wait() first.
     pub fn meshsync_cold_flush(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Set all options to their defaults.
+    pub fn meshsync_options_init(options: *mut meshsync_options, size: usize);
+    /// Set one option from text. is the name of a member of meshsync_options, other than the callbacks and their arguments.
+    pub fn meshsync_options_set(options: *mut meshsync_options, key: *const c_char, value: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Discard the obsolete changes of a space, except those still needed for a tag, a peer, a collection's policy or options-\>keep_ms. Reads and writes continue during compaction.
     pub fn meshsync_space_compact(space: *mut meshsync_space, options: *const meshsync_compact_options, report: *mut meshsync_compact_report, error: *mut meshsync_error) -> meshsync_status;
     /// Return the free space inside a store file to the file system, for example after compacting or erasing a space. No node may have the folder open. The disk must have enough free space for a copy of the data in use. Data, versions and cursors are unaffected, even after a failure or a crash.
     pub fn meshsync_shrink(folder: *const c_char, freed_bytes: *mut u64, error: *mut meshsync_error) -> meshsync_status;
+    /// Convert the store in `options-\>path` to the format of a release, which the node then keeps writing. The format of 0.4 needs less disk space for tables, but release 0.3 cannot open it. No node may have the folder open, and the disk needs free space for a copy of the data. After a failure or a crash, this release still reads all data, and the call can be repeated.
+    pub fn meshsync_migrate(options: *const meshsync_options, release: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Compare two versions of a space. meshsync_diff_next() returns the differences in order of collection and key, with the values that a deep scan of each version would return. Collections are read with their current type and view. The cost depends on how much was written between the two versions, not on the size of the data.
     pub fn meshsync_diff_open(space: *mut meshsync_space, before: *const c_char, after: *const c_char, options: *const meshsync_diff_options, diff: *mut *mut meshsync_diff, error: *mut meshsync_error) -> meshsync_status;
     /// Get the next difference.
     pub fn meshsync_diff_next(diff: *mut meshsync_diff, difference: *mut meshsync_difference, error: *mut meshsync_error) -> meshsync_status;
     /// Close a diff. NULL is a no-op. One at a time per diff.
     pub fn meshsync_diff_close(diff: *mut meshsync_diff);
-    /// Set all options to their defaults.
-    pub fn meshsync_options_init(options: *mut meshsync_options, size: usize);
-    /// Set one option from text. is the name of a member of meshsync_options, other than the callbacks and their arguments.
-    pub fn meshsync_options_set(options: *mut meshsync_options, key: *const c_char, value: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Find out how the node in a folder is protected. This needs no secret.
     pub fn meshsync_key_inspect(folder: *const c_char, info: *mut meshsync_key_info, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_key_inspect(), for the folder of an open node.

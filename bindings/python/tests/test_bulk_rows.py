@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: Apache-2.0
+"""The rows of a large commit are stored once, and survive each rewrite of the log or store."""
+
+import shutil
+import subprocess
+import tarfile
+import time
+from pathlib import Path
+
+import pytest
+
+import meshsync as ms
+
+ROWS = 1500
+VECTORS = Path(__file__).parents[3] / "tests" / "vectors"
+pytestmark = pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")
+
+
+def rows(word, keys=range(ROWS)):
+    return {f"{key:05}": {"text": f"<{word}-{key}>" + "x" * (key % 150)} for key in keys}
+
+
+def load(space, values):
+    return space.table("t").load([{"id": key, **row} for key, row in values.items()], key="id")
+
+
+def write(folder, values):
+    with ms.open(folder, network=False) as node:
+        load(node.space("lab"), values)
+
+
+def copies(folder, text):
+    ms.shrink(folder)
+    return sum(path.read_bytes().count(text) for path in folder.rglob("*") if path.is_file())
+
+
+def check(folder, values):
+    """Reads before a writer can repair anything."""
+    with ms.open(folder, read_only=True) as node:
+        assert dict(node.space("lab").table("t").items()) == values
+    subprocess.run(["meshnode", "-d", folder, "verify", "lab"], check=True, timeout=120)
+
+
+def test_a_store_at_rest_keeps_the_chosen_format(tmp_path):
+    values = rows("old", range(17000))  # A migration takes two transactions.
+    write(tmp_path, values)
+    assert copies(tmp_path, b"<old-") == len(values)
+    ms.migrate(tmp_path, "0.3")
+    assert copies(tmp_path, b"<old-") == 2 * len(values)
+    write(tmp_path, rows("new"))
+    assert copies(tmp_path, b"<new-") == 2 * ROWS
+    ms.migrate(tmp_path, "0.4")
+    assert (copies(tmp_path, b"<old-"), copies(tmp_path, b"<new-")) == (len(values), ROWS)
+    check(tmp_path, values | rows("new"))
+
+
+def test_a_released_store_at_rest_changes_only_on_request(tmp_path):
+    with tarfile.open(VECTORS / "tables-altered-0.3.tar.gz") as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path)
+    folder = tmp_path / "store"
+    with ms.open(folder, network=False) as node:
+        node.space("lab").drop("t")
+    write(folder, rows("new"))
+    assert copies(folder, b"<new-") == 2 * ROWS
+    ms.migrate(folder, "0.4")
+    assert copies(folder, b"<new-") == ROWS
+    check(folder, rows("new"))
+
+
+def test_refused_migrations(tmp_path):
+    with pytest.raises(ms.NotFound):
+        ms.migrate(tmp_path, "0.4")
+    with ms.open(tmp_path, network=False), pytest.raises(ms.Locked):
+        ms.migrate(tmp_path, "0.4")
+    with ms.open(tmp_path, read_only=True), pytest.raises(ms.Locked):
+        ms.migrate(tmp_path, "0.3")
+    with pytest.raises(ValueError, match="unknown release"):
+        ms.migrate(tmp_path, "0.2")
+
+
+@pytest.mark.parametrize("replaced", [900, 1400])  # Offsets in the record, and in the leaves.
+def test_trimming_and_erasure_move_rows(tmp_path, replaced):
+    values = rows("old") | rows("new", range(replaced))
+    write(tmp_path, rows("old"))
+    write(tmp_path, rows("new", range(replaced)))
+    with ms.open(tmp_path, network=False) as node:
+        node.space("lab").compact()
+    check(tmp_path, values)
+    assert copies(tmp_path, b"<old-7>") == 0
+    with ms.open(tmp_path, network=False) as node:
+        node.space("lab").tag("before")
+        node.space("lab").erase("t", "00007", "01450")
+        del values["00007"], values["01450"]
+        assert dict(node.space("lab").at("before")["t"].items()) == values
+    check(tmp_path, values)
+    assert copies(tmp_path, b"<new-7>") + copies(tmp_path, b"<old-1450>") == 0
+    for release in ("0.3", "0.4"):
+        ms.migrate(tmp_path, release)
+        check(tmp_path, values)
+
+
+def test_a_snapshot_and_a_backup_at_rest_hold_each_row_once(tmp_path):
+    values = rows("old") | rows("new", range(900))
+    with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one, ms.open(tmp_path / "two") as two:
+        here = one.space("lab")
+        load(here, rows("old"))
+        load(here, rows("new", range(900)))
+        here.compact()
+        two.join(here.invite(), wait=60).wait(here.version, timeout=60)
+        two.backup(tmp_path / "backup")
+    ms.restore(tmp_path / "backup", tmp_path / "three")
+    check(tmp_path / "three", values)
+    ms.migrate(tmp_path / "two", "0.3")
+    check(tmp_path / "two", values)
+    assert copies(tmp_path / "two", b"<new-") - copies(tmp_path / "three", b"<new-") == 900
+
+
+def test_concurrent_rows_in_bundles(tmp_path, exchange):
+    with ms.open(tmp_path / "one", network=False) as one:
+        with ms.open(tmp_path / "two", network=False) as two:
+            here = one.space("lab")
+            there = two.join(here.invite())
+            exchange(here, there)
+            load(here, rows("one"))
+            load(there, rows("two"))
+            exchange(here, there)
+            values = dict(there.table("t").items())
+    assert values in (rows("one"), rows("two"))
+    for release, times in (("0.3", 2), ("0.4", 1)):
+        check(tmp_path / "one", values)
+        ms.migrate(tmp_path / "one", release)
+        for word in (b"<one-", b"<two-"):
+            assert copies(tmp_path / "one", word) == times * ROWS
+
+
+def test_a_peer_repairs_a_row_that_was_damaged_at_rest(tmp_path):
+    folder = tmp_path / "two"
+    with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one:
+        here = one.space("lab")
+        load(here, rows("old"))
+        with ms.open(folder) as two:
+            two.join(here.invite(), wait=60).wait(here.version, timeout=60)
+        with ms.open(folder, network=False) as two:
+            table = two.space("lab").table("t")
+            with open(folder / "data.mdb", "r+b") as file:
+                file.seek(file.read().index(b"<old-7>"))
+                file.write(b"<bad")
+            assert table["00008"] == rows("old")["00008"]
+            with pytest.raises(ms.Corrupt):
+                table["00007"]
+        for release in ("0.3", "0.4"):
+            with pytest.raises(ms.Corrupt, match="incomplete"):
+                ms.migrate(folder, release)
+        with ms.open(folder, peers=one.addresses) as two:
+            for _ in range(1200):
+                try:
+                    two.space("lab").table("t")["00007"]
+                    break
+                except ms.Corrupt:
+                    time.sleep(0.05)
+    check(folder, rows("old"))

@@ -1,0 +1,248 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Records whether leaves may refer to bulk rows, and migrates a store in either direction. */
+#include "leaf/bulk_rows.h"
+
+#include "base/error.h"
+#include "leaf/control.h"
+#include "wire/value_ttl.h"
+
+enum {
+    /* Rows of smaller changes are scattered over the log, which would slow down scans. This limit
+     * is part of the format, because trimming finds the references by it. */
+    BULK_OPS_MIN = 256,
+    BULK_STEP_ITEMS = 16384,  /* Leaves, ops and records per transaction: 64 MiB of dirty pages. */
+    BULK_BYTES_MAX = 16 << 20 /* The longest value of the store. */
+};
+
+/* A table row is a MSGPACK value (ext 8 of type 2): an array of a uint64 and one more item. */
+static inline bool bulk_is_row(meshsync_bytes payload)
+{
+    if (payload.len == 0 || payload.data[0] != 0xc7 || payload.len > MSY_LEAF_INLINE_BYTES_MAX) {
+        return false;
+    }
+    (void)msy_timed_open(&payload);
+    return payload.len > 5 && payload.data[0] == 0xc7 &&
+           memcmp(payload.data + 2, "\x02\x92\xcf", 3) == 0;
+}
+
+bool msy_is_bulk_row(const struct msy_change *change, meshsync_bytes payload)
+{
+    return change->ops_count >= BULK_OPS_MIN && bulk_is_row(payload);
+}
+
+bool msy_bulk_in_use(struct msy_store_txn *txn, const struct msy_change *change)
+{
+    return change->ops_count >= BULK_OPS_MIN && msy_log_has_bulk_rows(txn);
+}
+
+meshsync_status msy_bulk_allow(struct msy_store_txn *txn, bool allowed)
+{
+    const uint8_t flag = allowed ? 1 : 0;
+    return msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_BULK), msy_bytes(&flag, 1),
+                         MSY_PUT_ANY);
+}
+
+meshsync_status msy_bulk_begin(struct msy_store_txn *txn, const struct msy_change *change,
+                               uint32_t first, uint32_t end, bool *bulk)
+{
+    meshsync_bytes flag;
+    uint32_t i = change->ops_count >= BULK_OPS_MIN ? first : end;
+    *bulk = false;
+    while (i < end && !bulk_is_row(change->ops[i].payload)) {
+        i++;
+    }
+    if (i >= end) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_BULK), &flag);
+    if (status != MESHSYNC_OK) { /* Copies are always valid, so a damaged flag stops no write. */
+        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                    : status;
+    }
+    *bulk = flag.len == 1 && flag.data[0] == 1;
+    return *bulk ? msy_log_need(txn, MSY_NEED_BULK_ROWS) : MESHSYNC_OK;
+}
+
+/* ---- Migration ---- */
+
+struct bulk_migration {
+    struct msy_store_txn *txn;
+    struct msy_change change;
+    struct msy_leaf leaf;
+    struct msy_buf bytes; /* A copy of the current record, which a write may move. */
+    struct msy_buf encoded;
+    uint64_t lsn;                   /* The current record. */
+    uint8_t key[MSY_KEY_BYTES_MAX]; /* The current leaf. */
+    size_t key_len;
+    uint32_t items; /* Examined in this transaction. */
+};
+
+static meshsync_status bulk_put_leaf(struct bulk_migration *at, meshsync_bytes key)
+{
+    msy_buf_reset(&at->encoded);
+    const meshsync_status status = msy_leaf_write(&at->leaf, key, &at->encoded);
+    return status == MESHSYNC_OK ? msy_store_put(at->txn, MSY_TABLE_STATE, key,
+                                                 msy_buf_bytes(&at->encoded), MSY_PUT_ANY)
+                                 : status;
+}
+
+/* Returns E_NOT_FOUND if the op has no leaf. */
+static meshsync_status bulk_refer_op(struct bulk_migration *at, const struct msy_record *record,
+                                     uint32_t index)
+{
+    const struct msy_op *op = &at->change.ops[index];
+    const uint32_t offset = (uint32_t)(op->payload.data - record->change.data);
+    uint32_t collection = 0;
+    meshsync_bytes value;
+    if (msy_record_payload_at(record, index, offset) != offset) {
+        return MESHSYNC_OK; /* Release 0.3 lists only the offsets of long payloads. */
+    }
+    meshsync_status status = msy_control_number(
+        at->txn, record->space, at->change.collections[op->collection], &collection);
+    const meshsync_bytes key = msy_key_state(at->key, record->space, collection, op->path);
+    status = status == MESHSYNC_OK ? msy_store_get(at->txn, MSY_TABLE_STATE, key, &value) : status;
+    status = status == MESHSYNC_OK ? msy_leaf_read(&at->leaf, key, value) : status;
+    const int64_t found = status == MESHSYNC_OK ? msy_leaf_find(&at->leaf, at->lsn, index) : -1;
+    if (found < 0 || !msy_bytes_equal(at->leaf.entries[found].payload, op->payload)) {
+        return status;
+    }
+    msy_entry_refer(&at->leaf.entries[found], record->change, op->payload);
+    return bulk_put_leaf(at, key);
+}
+
+/* Makes the leaves refer to the rows of the next record. Returns E_END after the last one. */
+static meshsync_status bulk_refer_next(struct bulk_migration *at)
+{
+    const struct msy_change *change = &at->change;
+    struct msy_record record;
+    bool bulk = false;
+    at->lsn += 1;
+    meshsync_status status = msy_history_record_from(at->txn, &at->lsn, &record);
+    if (status != MESHSYNC_OK || msy_record_is_stub(&record)) {
+        return status;
+    }
+    msy_buf_reset(&at->bytes);
+    status = msy_buf_append(&at->bytes, record.all.data, record.all.len);
+    status = status == MESHSYNC_OK ? msy_record_read(msy_buf_bytes(&at->bytes), &record) : status;
+    status = status == MESHSYNC_OK ? msy_change_parse(&at->change, record.change, NULL) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_bulk_begin(at->txn, change, 0, change->ops_count, &bulk);
+    }
+    const uint32_t mark = msy_store_mark(at->txn);
+    for (uint32_t i = 0; bulk && i < change->ops_count && status == MESHSYNC_OK; i++) {
+        if (msy_is_bulk_row(change, change->ops[i].payload)) {
+            msy_store_release(at->txn, mark);
+            at->items += 1;
+            status = bulk_refer_op(at, &record, i);
+            status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+        }
+    }
+    return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
+}
+
+/* Gives the next leaf copies of its bulk rows. Returns E_END after the last one. */
+static meshsync_status bulk_copy_next(struct bulk_migration *at)
+{
+    struct msy_store_each row = {
+        .txn = at->txn, .table = MSY_TABLE_STATE, .from = msy_bytes(at->key, at->key_len)};
+    meshsync_status status = MESHSYNC_E_END;
+    bool changed = false;
+    while (msy_store_each(&row)) {
+        const int order = msy_bytes_compare(row.key, row.from);
+        if (order < 0 || row.key.len > sizeof at->key) {
+            row.status = MESHSYNC_E_STORE_CORRUPT;
+        } else if (order > 0) {
+            memcpy(at->key, row.key.data, row.key.len);
+            at->key_len = row.key.len;
+            status = msy_leaf_read(&at->leaf, row.key, row.value);
+            row.status = MESHSYNC_E_END;
+        }
+    }
+    status = row.status != MESHSYNC_OK ? row.status : status;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < at->leaf.entries_count; i++) {
+        struct msy_leaf_entry *entry = &at->leaf.entries[i];
+        if (msy_entry_is_bulk(entry)) {
+            meshsync_bytes payload = {NULL, 0};
+            status = msy_control_payload(at->txn, entry, &payload);
+            entry->payload = payload;
+            changed = true;
+        }
+    }
+    return status == MESHSYNC_OK && changed ? bulk_put_leaf(at, msy_bytes(at->key, at->key_len))
+                                            : status;
+}
+
+/* Fills one transaction, and sets *done if it is the last. */
+static meshsync_status bulk_step(struct bulk_migration *at, bool refers, bool *done)
+{
+    msy_store_expect_many(at->txn);
+    msy_store_allow_interrupt(at->txn);
+    meshsync_status status = msy_bulk_allow(at->txn, refers);
+    const uint32_t mark = msy_store_mark(at->txn);
+    for (at->items = 0; status == MESHSYNC_OK && at->items < BULK_STEP_ITEMS; at->items++) {
+        msy_store_release(at->txn, mark);
+        status = refers ? bulk_refer_next(at) : bulk_copy_next(at);
+    }
+    *done = status == MESHSYNC_E_END;
+    if (!*done) {
+        return status;
+    }
+    return refers ? MESHSYNC_OK : msy_log_drop_bulk_rows(at->txn);
+}
+
+static meshsync_status bulk_run(struct bulk_migration *at, struct msy_store *store, bool refers,
+                                meshsync_error *error)
+{
+    meshsync_status status = MESHSYNC_OK;
+    bool done = false;
+    while (status == MESHSYNC_OK && !done &&
+           (status = msy_store_begin(store, MSY_TXN_WRITE, &at->txn)) == MESHSYNC_OK) {
+        status = msy_log_check_format(at->txn, error);
+        if (status != MESHSYNC_OK) {
+            msy_store_abort(at->txn);
+            return status;
+        }
+        msy_store_fail(at->txn, bulk_step(at, refers, &done));
+        status = msy_store_commit(at->txn);
+    }
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail(error, status, "the migration is incomplete: %s; %s and run it again",
+                          meshsync_strerror(status),
+                          status == MESHSYNC_E_STORE_CORRUPT
+                              ? "verify each space while a peer is connected,"
+                              : "remove the cause");
+}
+
+static meshsync_status bulk_migrate(struct msy_alloc *alloc, struct msy_store *store, bool refers,
+                                    meshsync_error *error)
+{
+    struct bulk_migration *at = (struct bulk_migration *)msy_new(alloc, sizeof *at);
+    if (at == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    msy_change_init(&at->change, alloc);
+    msy_leaf_init(&at->leaf, alloc);
+    msy_buf_init(&at->bytes, alloc, BULK_BYTES_MAX);
+    msy_buf_init(&at->encoded, alloc, BULK_BYTES_MAX);
+    const meshsync_status status = bulk_run(at, store, refers, error);
+    msy_buf_fini(&at->encoded);
+    msy_buf_fini(&at->bytes);
+    msy_leaf_fini(&at->leaf);
+    msy_change_fini(&at->change);
+    msy_free(alloc, at, sizeof *at);
+    return status;
+}
+
+meshsync_status msy_bulk_upgrade(struct msy_alloc *alloc, struct msy_store *store,
+                                 meshsync_error *error)
+{
+    return bulk_migrate(alloc, store, true, error);
+}
+
+meshsync_status msy_bulk_downgrade(struct msy_alloc *alloc, struct msy_store *store,
+                                   meshsync_error *error)
+{
+    return bulk_migrate(alloc, store, false, error);
+}
