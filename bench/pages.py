@@ -28,7 +28,7 @@ GROUPS = {
     "large": ("rows", "random_rows", "mesh"),
     "features": ("catchup", "heal", "session", "idle", "turns", "client", "arrow", "encrypted",
                  "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile",
-                 "bindings", "growth", "replay"),
+                 "bindings", "growth", "replay", "fleet"),
 }
 FORMATTERS = {"files": files_table, "http": http_table, "kafka": kafka_table, "cdc": cdc_table}
 PHASES = {"load": "Load", "scan": "Ordered scan", "get": "Random get", "verify": "Verify",

@@ -116,6 +116,7 @@ def measure(part, given):
         "monitored": lambda: monitored.measure(build, given.dir),
         "sinks": lambda: sinks.measure(build, given.dir),
         "webhook": lambda: webhook.measure(build, given.dir),
+        "fleet": lambda: program(""),
         "mesh": lambda: program(""),
         "rows": lambda: program(str(given.rows)),
         "random_rows": lambda: results_of(f"{build}/bench/bench_rows", str(rows),

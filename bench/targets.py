@@ -58,6 +58,10 @@ TARGETS = {
     "idle: many spaces, processor": 1,
     "idle: many spaces, traffic": 1,
     "idle: many spaces, put to visible": 1 / 1.2,
+    "fleet: idle processor": 1,
+    "fleet: idle memory": 1,
+    "fleet: commit": 1 / 1.3,
+    "fleet: commit traffic": 0.95,
     "turns: keys of ten devices": 1 / 1.5,
     "catchup: single ops of 50 actors": 0.5,
     "client: single": 0.8,
@@ -204,6 +208,13 @@ TABLES = {
         "read: private memory with the node open":
             ("Memory of the read benchmark", "Same process, node closed"),
         "meshnode: private memory with 10 peers": ("Memory of meshnode, 10 peers", "Budget"),
+    },
+    "fleet": {
+        "fleet: idle processor": ("Idle CPU of a hub with 1,000 devices", "Budget"),
+        "fleet: idle memory": ("Resident memory of that hub", "Budget"),
+        "fleet: commit": ("The hub's CPU time for a device's commit", "100 devices"),
+        "fleet: commit traffic": ("A device's traffic for its commit", "100 devices"),
+        "fleet: new space traffic": ("A device's traffic per new space of the hub", "100 devices"),
     },
     "idle": {
         "idle: processor with 10 peers": ("Idle CPU, 10 peers", "Budget"),

@@ -190,6 +190,7 @@ TESTS := \
     tests/unit/folder/test_rows.c \
     tests/unit/leaf/test_leaf.c \
     tests/unit/log/test_compact_watermark.c \
+    tests/unit/mesh/test_fleet.c \
     tests/unit/mesh/test_hostile.c \
     tests/unit/mesh/test_mesh.c \
     tests/unit/mesh/test_message.c \

@@ -319,7 +319,8 @@ def bench_small():
         helper = [sys.executable, "tests/small_rules_bench.py"] if name == "bench_rules" else []
         return Job(f"bench {name}", [*helper, program], 300,
                    environment_of("plain", MESHSYNC_BENCH_SMALL=1, PYTHONPATH=f"{BUILD}/python"),
-                   plain(program, *(["python"] if helper else [])))
+                   plain(program, *(["python"] if helper else []),
+                         *(["meshnode"] if name == "bench_fleet" else [])))
 
     counted = f"{BUILD}/bench/bench_profile"
     return [*map(job, stems("bench/bench_*.c")),

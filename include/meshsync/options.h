@@ -205,7 +205,7 @@ typedef struct meshsync_options {
     const char *no_proxy;           /**< Domains, addresses and CIDR ranges that never use a proxy,
                                          separated by commas, or "*". Default NULL. */
     uint64_t sessions_max;          /**< Number of sessions at which the node turns further peers
-                                         away: 1 to 512. The default, 0, selects 512. */
+                                         away: 1 to 2048. The default, 0, selects 2048. */
 } meshsync_options;
 
 /**

@@ -28,20 +28,26 @@ void msy_perms_cache_fini(struct msy_perms_cache *cache)
     msy_perms_cache_init(cache, cache->alloc, cache->verified);
 }
 
+static int cache_order(const void *space, const void *number)
+{
+    const uint32_t its = ((const struct msy_perms_cache_space *)space)->number;
+    return its < *(const uint32_t *)number ? -1 : its > *(const uint32_t *)number;
+}
+
 static struct msy_perms_cache_space *cache_space(struct msy_perms_cache *cache, uint32_t number)
 {
-    for (uint32_t i = 0; i < cache->count; i++) {
-        if (cache->spaces[i].number == number) {
-            return &cache->spaces[i];
-        }
+    uint32_t at = 0;
+    if (msy_array_find(cache->spaces, cache->count, sizeof *cache->spaces, &number, cache_order,
+                       &at)) {
+        return &cache->spaces[at];
     }
     if (!msy_array_grow(cache->alloc, &cache->spaces, &cache->cap, cache->count + 1,
                         sizeof *cache->spaces)) {
         return NULL;
     }
-    cache->spaces[cache->count] = (struct msy_perms_cache_space){.number = number};
-    cache->count += 1;
-    return &cache->spaces[cache->count - 1];
+    msy_array_open_gap(cache->spaces, cache->count++, at, sizeof *cache->spaces);
+    cache->spaces[at] = (struct msy_perms_cache_space){.number = number};
+    return &cache->spaces[at];
 }
 
 meshsync_status msy_perms_cache_get(struct msy_perms_cache *cache, struct msy_store_txn *txn,

@@ -60,7 +60,7 @@
 /* Maximum send backlog of one session, in bytes. One further message may exceed the limit. */
 #define MSY_SESSION_OUT_BYTES_MAX (4u << 20)
 /* Maximum number of sessions of one node. */
-#define MSY_SESSIONS_MAX 512
+#define MSY_SESSIONS_MAX 2048
 /* Maximum number of spaces in one session. */
 #define MSY_SESSION_SPACES_MAX 4096
 /* Maximum number of peer addresses that a node tracks. */

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "base/dynamic_array.h"
 #include "base/error.h"
 #include "mesh/handshake.h"
 #include "mesh/session.h"
@@ -23,6 +24,7 @@ static const uint8_t link_preamble[] = MSY_LINK_PREAMBLE;
 
 void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
+    msy_session_unindex(mesh, link);
     msy_channels_free(mesh, link);
     msy_sync_close_link(mesh, link);
     msy_presence_close_link(mesh, link);
@@ -32,6 +34,7 @@ void msy_mesh_link_free(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_buf_fini(&link->in);
     msy_buf_fini(&link->message);
     msy_buf_fini(&link->former);
+    msy_buf_fini(&link->peer_ids);
     msy_buf_fini(&link->plain);
     msy_buf_fini(&link->out);
     msy_free(mesh->alloc, link->expected, link->expected_cap * sizeof *link->expected);
@@ -63,6 +66,7 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         link_emit_close(mesh, event->link);
         return;
     }
+    msy_mesh_link_touch(mesh, link);
     msy_mesh_link_move(link, MSY_LINK_GREETING);
     link->heard_ms = mesh->now_ms;
     size_t n = strlen(remote);
@@ -70,7 +74,7 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         memcpy(link->remote, remote, n + 1);
     }
     link->greet_by_ms = mesh->now_ms + MSY_HANDSHAKE_MS_MAX;
-    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+    msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, link->greet_by_ms);
     meshsync_status status = msy_buf_append(&link->out, link_preamble, LINK_PREAMBLE_BYTES);
     if (status != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, status, "out of memory");
@@ -222,20 +226,31 @@ static void link_flush(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_sync_flushed(mesh);
 }
 
+static bool link_has_output(const struct msy_mesh_link *link)
+{
+    return !link->lost && (link->plain.len > 0 || link->out.len > 0);
+}
+
 void msy_mesh_links_flush(struct msy_mesh *mesh)
 {
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
-        if (!link->lost && (link->plain.len > 0 || link->out.len > 0)) {
-            link_flush(mesh, link);
+    for (uint32_t i = msy_mesh_link_index(mesh, mesh->touched.first);
+         i < mesh->links_count && mesh->links[i]->number < mesh->touched.end; i++) {
+        if (mesh->links[i]->touched && link_has_output(mesh->links[i])) {
+            link_flush(mesh, mesh->links[i]);
         }
     }
     msy_links_notify_closed(mesh);
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
+    const struct msy_link_range touched = mesh->touched;
+    mesh->touched = (struct msy_link_range){0};
+    uint32_t at = msy_mesh_link_index(mesh, touched.first);
+    while (at < mesh->links_count && mesh->links[at]->number < touched.end) {
+        struct msy_mesh_link *link = mesh->links[at];
         if (link->state != MSY_LINK_GONE) {
-            mesh->links[kept++] = link;
+            link->touched = link->touched && link_has_output(link);
+            if (link->touched) { /* The end of another session has caused it. */
+                msy_mesh_link_touch(mesh, link);
+            }
+            at += 1;
             continue;
         }
         if (!link->lost) {
@@ -243,6 +258,7 @@ void msy_mesh_links_flush(struct msy_mesh *mesh)
         }
         msy_digest_session_end(mesh, link);
         msy_mesh_link_free(mesh, link);
+        msy_array_close_gap(mesh->links_due_ms, mesh->links_count, at, sizeof(uint64_t));
+        msy_array_close_gap(mesh->links, mesh->links_count--, at, sizeof *mesh->links);
     }
-    mesh->links_count = kept;
 }

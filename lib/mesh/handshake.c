@@ -39,6 +39,14 @@ static uint64_t handshake_alone(const struct msy_mesh *mesh)
     return alone ? MSY_FEATURE_ALONE : 0;
 }
 
+/* Returns MSY_FEATURE_MANY if we want the peer to list all of its spaces. The responder greets
+ * first, and an initiator yields to it. */
+static uint64_t handshake_many(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    const bool many = link->accepted ? mesh->spaces_count > MSY_SPACES_LIST_MIN : link->may_answer;
+    return many ? MSY_FEATURE_MANY & ~mesh->offer.lacks : 0;
+}
+
 /* Returns true if the peer accepts a short greeting. An initiator signals this in its ephemeral
  * key, and a responder in its greeting. */
 static bool handshake_brief(const struct msy_mesh_link *link)
@@ -55,7 +63,8 @@ static meshsync_status handshake_write(struct msy_mesh *mesh, struct msy_mesh_li
 {
     struct msy_greeting greeting = {.version_min = mesh->offer.version_min,
                                     .version_max = mesh->offer.version_max,
-                                    .features = link->offered | handshake_alone(mesh),
+                                    .features = link->offered | handshake_alone(mesh) |
+                                                handshake_many(mesh, link),
                                     .brief = handshake_brief(link)};
     uint8_t payload_bytes[MSY_GREETING_BYTES_MAX];
     size_t payload_len = 0;
@@ -175,6 +184,8 @@ static bool handshake_greeting(struct msy_mesh *mesh, struct msy_mesh_link *link
     memcpy(link->device, greeting.device, sizeof link->device);
     memcpy(link->instance, greeting.instance, sizeof link->instance);
     link->version = msy_min_u64(greeting.version_max, mesh->offer.version_max);
+    link->may_answer = ((greeting.features | mesh->offer.lacks) & MSY_FEATURE_MANY) == 0 &&
+                       (link->accepted || mesh->spaces_count > MSY_SPACES_LIST_MIN);
     link->alone = (greeting.features & MSY_FEATURE_ALONE) != 0;
     link->features = greeting.features & link->offered & (HANDSHAKE_FEATURES | MSY_FEATURE_MAILBOX);
     return true;
@@ -209,6 +220,7 @@ static void handshake_done(struct msy_mesh *mesh, struct msy_mesh_link *link)
         return;
     }
     msy_mesh_link_move(link, MSY_LINK_LIVE);
+    msy_session_index(mesh, link);
     msy_session_start(mesh, link);
 }
 

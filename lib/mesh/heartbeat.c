@@ -14,6 +14,35 @@
 /* A warning is logged if the peer's clock differs from ours by more than this. */
 enum { SESSION_CLOCK_MS_MAX = 60000 };
 
+enum {
+    HEARTBEAT_CROWD_LINKS = 64, /* A node with more links sends its heartbeats in batches, */
+    HEARTBEAT_BATCHES = 16,     /* this many in each interval. */
+    HEARTBEAT_KEPT_BYTES = 1024 /* A heartbeat keeps empty buffers up to this size. */
+};
+
+/* Returns when a heartbeat is due. A batch goes slightly early, so that each peer's PONG replaces
+ * its own PING, and the node wakes once for many peers. */
+static uint64_t heartbeat_after(const struct msy_mesh *mesh, uint64_t sent_ms, uint64_t beat_ms)
+{
+    const uint64_t step_ms = beat_ms / HEARTBEAT_BATCHES;
+    const uint64_t at_ms = sent_ms + beat_ms;
+    return mesh->links_count > HEARTBEAT_CROWD_LINKS && step_ms > 0
+               ? at_ms - at_ms % step_ms - step_ms
+               : at_ms;
+}
+
+/* Frees the memory that only a catch-up needed. */
+static void heartbeat_release(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_buf *const buffers[] = {&link->in, &link->message, &link->plain};
+    for (size_t i = 0; i < sizeof buffers / sizeof *buffers; i++) {
+        if (buffers[i]->len == 0 && buffers[i]->cap > HEARTBEAT_KEPT_BYTES) {
+            msy_buf_fini(buffers[i]);
+        }
+    }
+    msy_sync_release(mesh, link);
+}
+
 void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     uint64_t beat_ms = msy_link_heartbeat_ms(mesh, link);
@@ -26,14 +55,15 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
                                                                 : "handshake timed out");
             return;
         }
-        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+        msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, link->greet_by_ms);
         return;
     }
     if (now_ms - link->heard_ms >= silent_ms) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_UNREACHABLE, "heartbeat timed out");
         return;
     }
-    uint64_t next_ms = link->sent_ms + beat_ms;
+    uint64_t next_ms = heartbeat_after(mesh, link->sent_ms, beat_ms);
+    heartbeat_release(mesh, link);
     uint64_t ask_ms = beat_ms > MSY_PEER_TIME_ASK_MS ? beat_ms : MSY_PEER_TIME_ASK_MS;
     bool ask = mesh->clock_ahead_ms_max > 0 && !link->ping_out && now_ms - link->ping_ms >= ask_ms;
     if (next_ms <= now_ms || ask) {
@@ -41,12 +71,12 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
          * to us. The peer's own PINGs may be stuck in its send backlog, and it would then hear
          * nothing from us. */
         msy_session_ping(mesh, link);
-        next_ms = now_ms + beat_ms;
+        next_ms = heartbeat_after(mesh, now_ms, beat_ms);
     }
     msy_pack_expire(mesh, link);
     msy_clock_expire(mesh, link);
     if (link->state == MSY_LINK_LIVE) {
-        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms,
+        msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms,
                            msy_min_u64(next_ms, link->heard_ms + silent_ms));
     }
 }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opens, closes and steps the mesh state machine. A step dispatches one event, runs the expired
- * timers and flushes the output of all links. */
+ * timers and flushes the output of the links that it touched. */
 #include "mesh/mesh.h"
 
 #include <string.h>
@@ -82,25 +82,37 @@ void msy_mesh_close(struct msy_mesh *mesh)
 
 /* --- timers ----------------------------------------------------------------------------------- */
 
-static void mesh_links_due(struct msy_mesh *mesh)
+static void mesh_link_due(struct msy_mesh *mesh, uint32_t index)
+{
+    struct msy_mesh_link *link = mesh->links[index];
+    msy_mesh_link_touch(mesh, link);
+    msy_session_due(mesh, link);
+    uint64_t next_ms = msy_min_u64(link->heartbeat_at_ms, link->serve_at_ms);
+    next_ms = msy_min_u64(next_ms, msy_min_u64(link->duplicate_at_ms, link->addresses_at_ms));
+    next_ms = msy_min_u64(next_ms, link->deferred_at_ms);
+    mesh->links_due_ms[index] = link->state != MSY_LINK_GONE ? next_ms : MSY_NEVER;
+}
+
+/* Runs the expired timers of the links with these indexes, and returns their earliest timer. */
+static uint64_t mesh_links_due_in(struct msy_mesh *mesh, uint32_t first, uint32_t end)
 {
     uint64_t next_ms = MSY_NEVER;
-    mesh->links_at_ms = MSY_NEVER;
-    uint32_t first = msy_serve_first_link(mesh);
-    uint32_t count = mesh->links_count;
-    for (uint32_t i = 0; i < count; i++) {
-        msy_session_due(mesh, mesh->links[(first + i) % count]);
-    }
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        const struct msy_mesh_link *link = mesh->links[i];
-        if (link->state != MSY_LINK_GONE) {
-            next_ms = msy_min_u64(next_ms, msy_min_u64(link->heartbeat_at_ms, link->serve_at_ms));
-            next_ms =
-                msy_min_u64(next_ms, msy_min_u64(link->duplicate_at_ms, link->addresses_at_ms));
-            next_ms = msy_min_u64(next_ms, link->deferred_at_ms);
+    for (uint32_t i = first; i < end; i++) {
+        if (mesh->links_due_ms[i] <= mesh->now_ms) {
+            mesh_link_due(mesh, i);
         }
+        next_ms = msy_min_u64(next_ms, mesh->links_due_ms[i]);
     }
-    mesh->links_at_ms = next_ms;
+    return next_ms;
+}
+
+static void mesh_links_due(struct msy_mesh *mesh)
+{
+    const uint32_t first = msy_serve_first_link(mesh);
+    mesh->links_at_ms = MSY_NEVER;
+    uint64_t next_ms = mesh_links_due_in(mesh, first, mesh->links_count);
+    next_ms = msy_min_u64(next_ms, mesh_links_due_in(mesh, 0, first));
+    mesh->links_at_ms = msy_min_u64(mesh->links_at_ms, next_ms);
 }
 
 static void mesh_due(struct msy_mesh *mesh)
@@ -114,7 +126,8 @@ static void mesh_due(struct msy_mesh *mesh)
         msy_links_notify_closed(mesh); /* Reassign the requests of closed links. */
     }
     for (uint32_t i = 0; i < mesh->spaces_count && mesh->spaces_at_ms <= mesh->now_ms; i++) {
-        if (msy_timer_expired(mesh, &mesh->spaces[i]->recheck_at_ms)) {
+        if (mesh->spaces_due_ms[i] <= mesh->now_ms &&
+            msy_timer_expired(mesh, &mesh->spaces[i]->recheck_at_ms)) {
             msy_spaces_recheck(mesh, mesh->spaces[i]);
         }
     }
@@ -145,6 +158,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
         }
         return;
     }
+    msy_mesh_link_touch(mesh, link);
     if (event->type == MSY_MESH_LINK_BYTES) {
         msy_mesh_link_bytes(mesh, link, event->bytes);
     } else if (event->type == MSY_MESH_LINK_DRAINED) {
@@ -152,7 +166,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
         msy_flow_count(&link->flow_out, sent, mesh->now_ms);
         link->out_bytes = event->out_bytes;
         if (link->state == MSY_LINK_LIVE && event->out_bytes < MSY_SERVE_OUT_BYTES_LOW) {
-            msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+            msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
         }
     } else {
         link->lost = true;
@@ -196,6 +210,7 @@ static void mesh_end_links(struct msy_mesh *mesh)
         msy_mesh_link_free(mesh, mesh->links[i]);
     }
     msy_free(mesh->alloc, mesh->links, mesh->links_cap * sizeof *mesh->links);
+    msy_free(mesh->alloc, mesh->links_due_ms, mesh->links_due_cap * sizeof(uint64_t));
     msy_spaces_free(mesh);
 }
 

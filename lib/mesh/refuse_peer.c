@@ -98,7 +98,7 @@ meshsync_status msy_refusals_evaluate(struct msy_mesh *mesh, struct msy_store_tx
         if (verdict.expires_ms != 0 && verdict.expires_ms >= mesh->unix_ms) {
             wait_ms = msy_min_u64(wait_ms, verdict.expires_ms - mesh->unix_ms) + 1;
         }
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + wait_ms);
+        msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms + wait_ms);
     }
     return status;
 }

@@ -92,8 +92,8 @@ static void session_send_deferred(struct msy_mesh *mesh, struct msy_mesh_link *l
     msy_session_ping(mesh, link);
     msy_spaces_offer(mesh, link);
     if (msy_channels_open(link)) {
-        msy_presence_recheck(mesh, false);
-        msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
+        msy_presence_recheck(mesh);
+        msy_mesh_link_wake(mesh, link, &link->addresses_at_ms, mesh->now_ms);
     }
 }
 
@@ -131,7 +131,7 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     msy_peer_time_start(mesh, link);
     mesh->entropy.fill(mesh->entropy.user, link->pad_key, sizeof link->pad_key);
-    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms + mesh->keepalive_ms);
+    msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, mesh->now_ms + mesh->keepalive_ms);
     msy_mesh_log(mesh, MSY_LOG_INFO, link, 0, "session on link %u with %02x%02x%02x%02x, %s",
                  link->number, link->device[0], link->device[1], link->device[2], link->device[3],
                  link->remote);
@@ -147,7 +147,7 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (duplicate != NULL) {
         msy_session_ping(mesh, duplicate);
         if (session_decides(mesh, link)) {
-            msy_mesh_link_wake(mesh, &link->duplicate_at_ms,
+            msy_mesh_link_wake(mesh, link, &link->duplicate_at_ms,
                                mesh->now_ms + MSY_DUPLICATE_SESSION_MS);
         }
     }
@@ -165,7 +165,7 @@ void msy_session_start(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_pace_metered_start(mesh, link);
         msy_acks_updated(mesh, link);
         uint64_t wait_ms = msy_spaces_reopen(mesh, link) ? MSY_DEFERRED_MS : 0;
-        msy_mesh_link_wake(mesh, &link->deferred_at_ms, mesh->now_ms + wait_ms);
+        msy_mesh_link_wake(mesh, link, &link->deferred_at_ms, mesh->now_ms + wait_ms);
         if (wait_ms == 0) {
             session_send_deferred(mesh, link);
         }

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/dynamic_array.h"
 #include "mesh/refuse_peer.h"
 #include "mesh/teardown.h"
 #include "peer/peer.h"
@@ -18,7 +19,6 @@
 #include "sync/sync.h"
 
 enum {
-    SPACES_LIST_MIN = 8, /* Lists are padded to a power of two of at least this size. */
     /* The list of spaces is resent at limited intervals: we wait 1 ms for every SPACES_PER_MS
      * spaces. Without the wait, an application that creates many spaces would send the whole list
      * after each one. */
@@ -35,6 +35,7 @@ static void space_free(struct msy_mesh *mesh, struct msy_mesh_space *space)
     msy_sync_close_space(mesh, space);
     msy_vector_fini(&space->vector);
     msy_buf_fini(&space->held);
+    msy_free(mesh->alloc, space->links, space->links_cap * sizeof *space->links);
     msy_wipe(space->invite_seed, sizeof space->invite_seed);
     msy_wipe(space->discovery, sizeof space->discovery);
     msy_free(mesh->alloc, space, sizeof *space);
@@ -46,6 +47,7 @@ void msy_spaces_free(struct msy_mesh *mesh)
         space_free(mesh, mesh->spaces[i]);
     }
     msy_free(mesh->alloc, mesh->spaces, mesh->spaces_cap * sizeof *mesh->spaces);
+    msy_free(mesh->alloc, mesh->spaces_due_ms, mesh->spaces_due_cap * sizeof(uint64_t));
     mesh->spaces = NULL;
     mesh->spaces_count = 0;
 }
@@ -85,18 +87,17 @@ static void space_leave(struct msy_mesh *mesh, const struct msy_mesh_space *spac
 
 static void spaces_sweep(struct msy_mesh *mesh, bool *changed)
 {
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < mesh->spaces_count; i++) {
+    for (uint32_t i = 0; i < mesh->spaces_count;) {
         struct msy_mesh_space *space = mesh->spaces[i];
         if (space->seen) {
-            mesh->spaces[kept++] = space;
+            i += 1;
             continue;
         }
         *changed = true;
         space_leave(mesh, space);
+        msy_space_detach(mesh, space);
         space_free(mesh, space);
     }
-    mesh->spaces_count = kept;
 }
 
 /* Gets the entry for the copy with this number. Adds it for a new space, or moves the entry of a
@@ -164,7 +165,7 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
                                (row.version >= 3 ? MSY_FEATURE_SNAPSHOTS : 0U);
         space->ticket += ticket ? 1 : 0;
         if (ticket || (space->version != 0 && space->needs != needs)) {
-            msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms);
+            msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms);
         }
         space->seen = true;
         space->joining = row.joining;
@@ -173,6 +174,10 @@ meshsync_status msy_spaces_load(struct msy_mesh *mesh, uint32_t only, bool *chan
         space->version = row.version;
         space->needs = needs;
         memcpy(space->id, row.id, sizeof space->id);
+        if (space->serial == 0 ||
+            memcmp(space->discovery, row.discovery, sizeof row.discovery) != 0) {
+            space->serial = ++mesh->spaces_serial;
+        }
         memcpy(space->discovery, row.discovery, sizeof space->discovery);
         memcpy(space->invite_seed, row.invite_seed, sizeof space->invite_seed);
         status = msy_catch_up_load(mesh, txn, space);
@@ -227,6 +232,7 @@ static meshsync_status spaces_expect(struct msy_mesh *mesh, struct msy_mesh_link
         link->expected_cap = count;
     }
     link->expected_count = count;
+    link->matched_serial = 0;
     for (uint32_t i = 0; i < count; i++) {
         spaces_blind(link, mesh->spaces[i], link->accepted, link->expected[i].id);
         link->expected[i].space = mesh->spaces[i]->number;
@@ -243,14 +249,71 @@ static uint32_t spaces_offered(const struct msy_mesh *mesh)
                                                        : MSY_SESSION_SPACES_MAX;
 }
 
-void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
+/* True if we list only the spaces that the peer has listed. A hub then neither sends nor keeps
+ * anything for a device about the spaces of other devices. */
+static bool spaces_answers(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    uint32_t count = spaces_offered(mesh);
-    uint32_t padded = SPACES_LIST_MIN;
+    return link->may_answer && mesh->spaces_count > MSY_SPACES_LIST_MIN;
+}
+
+/* Makes link->expected hold the spaces in the peer's list. Hashes only those that are new since
+ * the last call, and sets *found if the peer has any of them. */
+static meshsync_status spaces_match(struct msy_mesh *mesh, struct msy_mesh_link *link, bool *found)
+{
+    const size_t listed = link->peer_ids.len / MSY_BLIND_BYTES;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < link->expected_count; i++) {
+        const struct msy_mesh_space *space = msy_space_find(mesh, link->expected[i].space);
+        if (space != NULL && space->serial <= link->matched_serial) {
+            link->expected[kept++] = link->expected[i];
+        }
+    }
+    link->expected_count = kept;
+    if (kept == 0) {
+        msy_free(mesh->alloc, link->expected, link->expected_cap * sizeof *link->expected);
+        link->expected = NULL;
+        link->expected_cap = 0;
+    }
+    for (uint32_t i = 0; i < spaces_offered(mesh) && listed > 0; i++) {
+        if (mesh->spaces[i]->serial <= link->matched_serial) {
+            continue;
+        }
+        struct msy_expected one = {.space = mesh->spaces[i]->number};
+        spaces_blind(link, mesh->spaces[i], link->accepted, one.id);
+        if (bsearch(one.id, link->peer_ids.data, listed, MSY_BLIND_BYTES, spaces_compare_ids) ==
+            NULL) {
+            continue;
+        }
+        if (!msy_array_grow(mesh->alloc, &link->expected, &link->expected_cap,
+                            link->expected_count + 1, sizeof one)) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        link->expected[link->expected_count++] = one;
+        *found = true;
+    }
+    /* A space beyond the limit gets its turn when an earlier one goes. */
+    link->matched_serial = mesh->spaces_count <= MSY_SESSION_SPACES_MAX ? mesh->spaces_serial : 0;
+    if (link->expected_count > kept) {
+        qsort(link->expected, link->expected_count, sizeof *link->expected, spaces_compare_ids);
+    }
+    return MESHSYNC_OK;
+}
+
+/* Sends our list of spaces. Unless `due` is set, omits an answer that has nothing new. */
+static void spaces_list(struct msy_mesh *mesh, struct msy_mesh_link *link, bool due)
+{
+    const bool answers = spaces_answers(mesh, link);
+    meshsync_status status = answers && link->listed
+                                 ? spaces_match(mesh, link, &due)
+                                 : spaces_expect(mesh, link, spaces_offered(mesh));
+    if (status == MESHSYNC_OK && answers && !(link->listed && due)) {
+        return;
+    }
+    const uint32_t count = link->expected_count;
+    uint32_t padded = MSY_SPACES_LIST_MIN;
     while (padded < count) {
         padded *= 2;
     }
-    meshsync_status status = spaces_expect(mesh, link, count);
     msy_buf_reset(&mesh->scratch);
     if (status == MESHSYNC_OK) {
         status = msy_buf_reserve(&mesh->scratch, (size_t)padded * MSY_BLIND_BYTES);
@@ -265,7 +328,7 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
         uint8_t index[4];
         msy_put_be32(index, i);
         if (i < count) {
-            spaces_blind(link, mesh->spaces[i], !link->accepted, id);
+            spaces_blind(link, msy_space_find(mesh, link->expected[i].space), !link->accepted, id);
             continue;
         }
         /* Keep the padding ids constant within a session. Otherwise a peer could tell them from
@@ -277,6 +340,11 @@ void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     qsort(ids, padded, MSY_BLIND_BYTES, spaces_compare_ids);
     msy_session_wrote(mesh, link, msy_message_put_spaces(&link->plain, ids, padded));
+}
+
+void msy_spaces_offer(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    spaces_list(mesh, link, true);
 }
 
 /* --- granting access -------------------------------------------------------------------------- */
@@ -353,7 +421,7 @@ static void spaces_update_inbound(struct msy_mesh *mesh, struct msy_mesh_link *l
     if (accepts && !msy_channel_is(channel, MSY_DIR_IN)) {
         msy_channel_open_dir(channel, MSY_DIR_IN);
         msy_presence_opened(mesh, link);
-        msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->addresses_at_ms, mesh->now_ms);
     } else if (!accepts && msy_channel_is(channel, MSY_DIR_IN)) {
         msy_channel_close_in(mesh, link, channel);
     }
@@ -396,7 +464,7 @@ static meshsync_status spaces_announce(struct msy_mesh *mesh, struct msy_store_t
     msy_catch_up_advertise(mesh, link, channel);
     msy_serve_snapshots_open(mesh, link, channel);
     msy_clock_advertise(mesh, link, channel);
-    msy_mesh_link_wake(mesh, &link->addresses_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->addresses_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
 }
 
@@ -407,6 +475,7 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
                                        struct msy_mesh_space *space, bool again)
 {
     int32_t reason = MESHSYNC_REFUSAL_NONE;
+    msy_mesh_link_touch(mesh, link);
     meshsync_status status = msy_refusals_evaluate(mesh, txn, link, channel, space, &reason);
     if (status == MESHSYNC_OK) {
         spaces_update_inbound(mesh, link, channel, space, reason);
@@ -509,7 +578,7 @@ void msy_spaces_recheck(struct msy_mesh *mesh, struct msy_mesh_space *space)
     mesh->acked = true; /* This device may now be admitted, so wake waiting callers. */
     msy_mesh_fail(mesh, status);
     if (status != MESHSYNC_OK) {
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + mesh->keepalive_ms);
+        msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms + mesh->keepalive_ms);
     }
 }
 
@@ -520,7 +589,7 @@ void msy_spaces_offer_due(struct msy_mesh *mesh)
     }
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         if (mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_spaces_offer(mesh, mesh->links[i]);
+            spaces_list(mesh, mesh->links[i], false);
         }
     }
     mesh->offered_ms = mesh->now_ms;
@@ -535,7 +604,7 @@ void msy_spaces_event(struct msy_mesh *mesh, uint32_t number, uint32_t only)
     msy_content_membership_changed(mesh);
     if (number != 0) {
         if (space != NULL) {
-            msy_presence_recheck(mesh, true);
+            msy_presence_space_changed(mesh, space);
             msy_offers_repeat(mesh, space, MSY_ANSWER_BIT(SKIPPED));
             msy_spaces_recheck(mesh, space);
         }
@@ -566,7 +635,18 @@ meshsync_status msy_spaces_on_list(struct msy_mesh *mesh, struct msy_mesh_link *
         return MESHSYNC_E_PROTOCOL;
     }
     link->listed = true;
-    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
+    link->matched_serial = 0;
+    msy_buf_reset(&link->peer_ids);
+    meshsync_status status =
+        link->may_answer ? msy_buf_append(&link->peer_ids, ids, (size_t)count * MSY_BLIND_BYTES)
+                         : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (spaces_answers(mesh, link)) {
+        msy_spaces_offer(mesh, link);
+    }
+    status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     for (uint32_t i = 0; i < link->expected_count && status == MESHSYNC_OK && count > 0 &&
                          link->state == MSY_LINK_LIVE;
          i++) {
@@ -653,7 +733,7 @@ meshsync_status msy_spaces_on_open(struct msy_mesh *mesh, struct msy_mesh_link *
         status = msy_introduce_send(mesh, txn, link, channel, space);
     }
     if (status == MESHSYNC_OK && (!open.grant || msy_refusals_noted(txn, space))) {
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
+        msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
     }
     msy_store_abort(txn);
     return status;

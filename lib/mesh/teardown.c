@@ -11,6 +11,7 @@ static void channel_free(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          struct msy_channel *channel)
 {
     msy_sync_close_channel(mesh, link, channel);
+    msy_channel_unindex(mesh, link, channel);
     msy_vector_fini(&channel->durable);
     msy_vector_fini(&channel->sent);
     msy_free(mesh->alloc, channel, sizeof *channel);

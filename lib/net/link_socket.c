@@ -461,6 +461,10 @@ static void link_flush(struct msy_link *link)
         link->sent_since += (uint64_t)sent;
     }
     if (link->out_sent == link->out.len) {
+        /* A heartbeat after a catch-up frees the large buffer. */
+        if (link->out.len > 0 && link->out.len < link->out.cap / 256) {
+            msy_buf_fini(&link->out);
+        }
         msy_buf_reset(&link->out);
         link->out_sent = 0;
     } else if (link->out_sent > link->out.len / 2) {

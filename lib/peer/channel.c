@@ -17,6 +17,7 @@
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "peer/machine.h"
+#include "peer/space_table.h"
 
 static const struct msy_sm_row channel_rows[MSY_CHANNEL_STATE_COUNT] = {
     [MSY_CHANNEL_REFUSED] = {"refused",
@@ -59,6 +60,28 @@ struct msy_channel *msy_channel_find(const struct msy_mesh_link *link, uint32_t 
     return NULL;
 }
 
+static int channel_link_order(const void *link, const void *number)
+{
+    const uint32_t its = (*(struct msy_mesh_link *const *)link)->number;
+    return its < *(const uint32_t *)number ? -1 : its > *(const uint32_t *)number;
+}
+
+static bool channel_link_place(const struct msy_mesh_space *space, uint32_t number, uint32_t *at)
+{
+    return msy_array_find(space->links, space->links_count, sizeof *space->links, &number,
+                          channel_link_order, at);
+}
+
+void msy_channel_unindex(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                         const struct msy_channel *channel)
+{
+    struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    uint32_t at = 0;
+    if (space != NULL && channel_link_place(space, link->number, &at)) {
+        msy_array_close_gap(space->links, space->links_count--, at, sizeof *space->links);
+    }
+}
+
 struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      uint32_t space)
 {
@@ -67,7 +90,10 @@ struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link
         return channel;
     }
     uint32_t at = channel_lower(link, space);
-    if (link->channels_count >= MSY_SESSION_SPACES_MAX ||
+    struct msy_mesh_space *own = msy_space_find(mesh, space);
+    if (own == NULL || link->channels_count >= MSY_SESSION_SPACES_MAX ||
+        !msy_array_grow(mesh->alloc, &own->links, &own->links_cap, own->links_count + 1,
+                        sizeof *own->links) ||
         !msy_array_grow(mesh->alloc, &link->channels, &link->channels_cap, link->channels_count + 1,
                         sizeof *link->channels)) {
         return NULL;
@@ -83,6 +109,9 @@ struct msy_channel *msy_channel_make(struct msy_mesh *mesh, struct msy_mesh_link
             (link->channels_count - at) * sizeof *link->channels);
     link->channels[at] = channel;
     link->channels_count += 1;
+    (void)channel_link_place(own, link->number, &at);
+    msy_array_open_gap(own->links, own->links_count++, at, sizeof *own->links);
+    own->links[at] = link;
     return channel;
 }
 
@@ -217,8 +246,9 @@ struct msy_channel *msy_channel_next(struct msy_mesh *mesh, uint32_t space,
                                      enum msy_channel_dir ways, uint32_t *at,
                                      struct msy_mesh_link **link)
 {
-    while (*at < mesh->links_count) {
-        struct msy_mesh_link *candidate = mesh->links[*at];
+    const struct msy_mesh_space *own = msy_space_find(mesh, space);
+    while (own != NULL && *at < own->links_count) {
+        struct msy_mesh_link *candidate = own->links[*at];
         *at += 1;
         if (candidate->state != MSY_LINK_LIVE) {
             continue;

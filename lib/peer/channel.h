@@ -14,6 +14,9 @@ void msy_channel_open_dir(struct msy_channel *channel, enum msy_channel_dir way)
 void msy_channel_close_dir(struct msy_channel *channel, enum msy_channel_dir way);
 /* Removes the channel from the link. The caller must free it. */
 void msy_channel_detach(struct msy_mesh_link *link, const struct msy_channel *channel);
+/* Removes the link from the list of the channel's space. */
+void msy_channel_unindex(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                         const struct msy_channel *channel);
 /* Makes the link refer to a space by the number of its new copy. */
 void msy_channel_renumber(struct msy_mesh_link *link, uint32_t old, uint32_t space);
 /* Returns true if the peer's vector lists the tip or a later change of its chain. */

@@ -23,5 +23,7 @@
 #define MSY_METERED_HEARTBEAT_MS 60000u
 /* Maximum number of listening addresses that this node advertises for itself. */
 #define MSY_LISTENING_MAX 8u
+/* Lists of spaces are padded to a power of two of at least this size. */
+#define MSY_SPACES_LIST_MIN 8u
 
 #endif

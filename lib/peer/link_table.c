@@ -38,7 +38,7 @@ void msy_mesh_link_move(struct msy_mesh_link *link, enum msy_mesh_link_state nex
 
 /* --- link table ------------------------------------------------------------------------------- */
 
-static uint32_t link_lower(const struct msy_mesh *mesh, uint32_t number)
+uint32_t msy_mesh_link_index(const struct msy_mesh *mesh, uint64_t number)
 {
     uint32_t low = 0;
     uint32_t high = mesh->links_count;
@@ -55,7 +55,7 @@ static uint32_t link_lower(const struct msy_mesh *mesh, uint32_t number)
 
 struct msy_mesh_link *msy_mesh_link_find(struct msy_mesh *mesh, uint32_t number)
 {
-    uint32_t at = link_lower(mesh, number);
+    uint32_t at = msy_mesh_link_index(mesh, number);
     bool found = at < mesh->links_count && mesh->links[at]->number == number;
     return found && mesh->links[at]->state != MSY_LINK_GONE ? mesh->links[at] : NULL;
 }
@@ -71,6 +71,7 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
     link->sent_ms = mesh->now_ms;
     link->message_bytes_max = MSY_MESSAGE_BYTES_MAX;
     msy_buf_init(&link->in, mesh->alloc, MSY_LINK_LENGTH_BYTES + MSY_NOISE_MESSAGE_BYTES_MAX);
+    msy_buf_init(&link->peer_ids, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->former, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
     msy_buf_init(&link->message, mesh->alloc,
                  MSY_MESSAGE_HEAD_BYTES + MSY_MESSAGE_BYTES_MAX + MSY_NOISE_MESSAGE_BYTES_MAX);
@@ -83,13 +84,15 @@ static void link_init(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 struct msy_mesh_link *msy_mesh_link_new(struct msy_mesh *mesh, uint32_t number, bool accepted)
 {
-    uint32_t at = link_lower(mesh, number);
+    uint32_t at = msy_mesh_link_index(mesh, number);
     if (mesh->links_count >= MSY_SESSIONS_MAX + (accepted ? MSY_SPARE_LINKS : 0) ||
         (at < mesh->links_count && mesh->links[at]->number == number)) {
         return NULL;
     }
     bool grown = msy_array_grow(mesh->alloc, &mesh->links, &mesh->links_cap, mesh->links_count + 1,
-                                sizeof *mesh->links);
+                                sizeof *mesh->links) &&
+                 msy_array_grow(mesh->alloc, &mesh->links_due_ms, &mesh->links_due_cap,
+                                mesh->links_count + 1, sizeof(uint64_t));
     struct msy_mesh_link *link = grown ? msy_new(mesh->alloc, sizeof *link) : NULL;
     if (link == NULL) {
         msy_mesh_fail(mesh, MESHSYNC_E_NO_MEMORY);
@@ -100,8 +103,44 @@ struct msy_mesh_link *msy_mesh_link_new(struct msy_mesh *mesh, uint32_t number, 
     link_init(mesh, link);
     memmove(&mesh->links[at + 1], &mesh->links[at], (mesh->links_count - at) * sizeof(void *));
     mesh->links[at] = link;
+    msy_array_open_gap(mesh->links_due_ms, mesh->links_count, at, sizeof(uint64_t));
+    mesh->links_due_ms[at] = 0;
     mesh->links_count += 1;
     return link;
+}
+
+void msy_mesh_link_wake(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint64_t *timer_ms,
+                        uint64_t at_ms)
+{
+    uint64_t *due_ms = &mesh->links_due_ms[msy_mesh_link_index(mesh, link->number)];
+    *timer_ms = msy_min_u64(*timer_ms, at_ms);
+    *due_ms = msy_min_u64(*due_ms, at_ms);
+    mesh->links_at_ms = msy_min_u64(mesh->links_at_ms, at_ms);
+}
+
+static struct msy_mesh_link **link_bucket_place(struct msy_mesh *mesh,
+                                                const struct msy_mesh_link *link)
+{
+    struct msy_mesh_link **at = &mesh->buckets[link->device[0]];
+    while (*at != NULL && (*at)->number < link->number) {
+        at = &(*at)->bucket_next;
+    }
+    return at;
+}
+
+void msy_session_index(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_mesh_link **at = link_bucket_place(mesh, link);
+    link->bucket_next = *at;
+    *at = link;
+}
+
+void msy_session_unindex(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    struct msy_mesh_link **at = link_bucket_place(mesh, link);
+    if (*at == link) {
+        *at = link->bucket_next;
+    }
 }
 
 uint32_t msy_session_count(const struct msy_mesh *mesh)
@@ -118,9 +157,9 @@ struct msy_mesh_link *msy_session_with(struct msy_mesh *mesh,
                                        const struct msy_mesh_link *except)
 {
     struct msy_mesh_link *oldest = NULL;
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
-        if (link->device[0] == device[0] && link != except && link->state == MSY_LINK_LIVE &&
+    for (struct msy_mesh_link *link = mesh->buckets[device[0]]; link != NULL;
+         link = link->bucket_next) {
+        if (link != except && link->state == MSY_LINK_LIVE &&
             memcmp(link->device, device, MSY_DEVICE_BYTES) == 0 &&
             (oldest == NULL || link->live_ms < oldest->live_ms)) {
             oldest = link;
@@ -166,5 +205,6 @@ void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
     link->end_reason = reason;
     link->was_live = live;
     msy_mesh_link_move(link, MSY_LINK_GONE);
+    msy_mesh_link_touch(mesh, link);
     mesh->links_ended = true;
 }

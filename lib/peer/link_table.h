@@ -28,5 +28,13 @@ uint64_t msy_link_heartbeat_ms(const struct msy_mesh *mesh, const struct msy_mes
  * notifies the subsystems before the step ends, so `reason` must stay valid until then. */
 void msy_mesh_link_close(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status,
                          const char *reason);
+/* Makes a timer of the link fire no later than at_ms. */
+void msy_mesh_link_wake(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint64_t *timer_ms,
+                        uint64_t at_ms);
+/* Returns the index of the first link whose number is at least `number`. */
+uint32_t msy_mesh_link_index(const struct msy_mesh *mesh, uint64_t number);
+/* Adds a new session to mesh->buckets, and removes any link from them. */
+void msy_session_index(struct msy_mesh *mesh, struct msy_mesh_link *link);
+void msy_session_unindex(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 
 #endif

@@ -100,9 +100,15 @@ struct msy_flow {
     uint64_t bytes_per_s; /* Moving average, or 0 if unknown. */
 };
 
+/* The links with numbers from `first` to before `end`. A zeroed range is empty. */
+struct msy_link_range {
+    uint64_t first, end;
+};
+
 struct msy_mesh_link {
     enum msy_mesh_link_state state;
     uint32_t number;
+    bool touched; /* True if the end of the step must visit the link. */
     bool accepted;
     bool lost;        /* True if the connection is already gone, so no CLOSE is needed. */
     bool greeted;     /* True if the peer's preamble has arrived. */
@@ -112,6 +118,8 @@ struct msy_mesh_link {
     bool missed_open; /* The peer has granted a space that we did not have at the time. */
     bool listed;      /* True if the peer's SPACES message has arrived. */
     bool alone;       /* True if the peer had no other session at the handshake. */
+    bool may_answer;  /* True if the peer lists all of its spaces, so that we need not. */
+    struct msy_mesh_link *bucket_next; /* Next in its list of mesh->buckets. */
     uint64_t greet_by_ms;
     uint64_t live_ms;  /* When the handshake completed. */
     uint64_t heard_ms; /* When we last received bytes (monotonic). */
@@ -167,6 +175,8 @@ struct msy_mesh_link {
     struct msy_expected *expected; /* Owned, sorted by id. */
     uint32_t expected_count;
     uint32_t expected_cap;
+    struct msy_buf peer_ids;    /* The peer's last list of spaces, if may_answer is set. */
+    uint64_t matched_serial;    /* Spaces up to this serial were looked up in that list. */
     uint8_t pad_key[32];        /* Key for the padding ids that hide how many spaces we have. */
     meshsync_status end_status; /* Why the link was closed. */
     const char *end_reason;     /* The reason as text; valid until the end of the step. */
@@ -183,8 +193,11 @@ struct msy_mesh_link {
 /* --- spaces and the state machine ------------------------------------------------------------- */
 
 struct msy_mesh_space {
-    uint32_t number;     /* Number of the current copy, which channels and the store use. */
-    uint32_t first;      /* First number, which the host uses. */
+    uint32_t number; /* Number of the current copy, which channels and the store use. */
+    uint32_t first;  /* First number, which the host uses. */
+    uint64_t serial; /* Value of mesh->spaces_serial when `discovery` was set. */
+    struct msy_mesh_link **links; /* The links with a channel for this space, sorted by number. */
+    uint32_t links_count, links_cap;
     uint64_t swap_lsn;   /* The copy's records up to this LSN are not new. */
     struct msy_buf held; /* Sorted certificate ids of the held snapshots. */
     uint32_t version;
@@ -257,6 +270,14 @@ struct msy_mesh {
     struct msy_mesh_link **links;     /* Owned, sorted by number. */
     uint32_t links_count;
     uint32_t links_cap;
+    /* The earliest timer of each link and each space, in the order of their tables. A step reads
+     * these instead of the idle links and spaces themselves. An entry may be too early. */
+    uint64_t *links_due_ms, *spaces_due_ms;
+    uint32_t links_due_cap, spaces_due_cap;
+    struct msy_link_range touched; /* Covers the links with input, output or a new state. */
+    /* Sessions by the first byte of the device key, each list sorted by number. */
+    struct msy_mesh_link *buckets[UINT8_MAX + 1];
+    uint64_t spaces_serial;
     uint32_t link_next;             /* Number for the next dialled link; always odd. */
     bool links_ended;               /* True if a link was closed and the subsystems are not yet
                                        notified. */
@@ -282,6 +303,19 @@ struct msy_mesh {
 static inline uint64_t msy_min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
+}
+
+static inline void msy_link_range_add(struct msy_link_range *range, uint64_t number)
+{
+    range->first = range->end == 0 ? number : msy_min_u64(range->first, number);
+    range->end = range->end > number ? range->end : number + 1;
+}
+
+/* Makes the end of the step visit the link, to send its output or free it. */
+static inline void msy_mesh_link_touch(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    link->touched = true;
+    msy_link_range_add(&mesh->touched, link->number);
 }
 
 /* Returns first_ms doubled `tries` times, but at most most_ms. */

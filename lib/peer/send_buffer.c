@@ -22,6 +22,7 @@ uint64_t msy_session_backlog(const struct msy_mesh_link *link)
 
 void msy_session_wrote(struct msy_mesh *mesh, struct msy_mesh_link *link, meshsync_status status)
 {
+    msy_mesh_link_touch(mesh, link);
     if (status != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, status, "cannot queue message");
     } else if (msy_session_backlog(link) > MSY_SESSION_OUT_BYTES_HARD) {

@@ -23,7 +23,7 @@ static uint32_t space_lower(const struct msy_mesh *mesh, uint32_t number)
     return low;
 }
 
-struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number)
+struct msy_mesh_space *msy_space_find(const struct msy_mesh *mesh, uint32_t number)
 {
     uint32_t at = space_lower(mesh, number);
     if (at < mesh->spaces_count && mesh->spaces[at]->number == number) {
@@ -36,7 +36,9 @@ struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
 {
     uint32_t at = space_lower(mesh, number);
     bool grown = msy_array_grow(mesh->alloc, &mesh->spaces, &mesh->spaces_cap,
-                                mesh->spaces_count + 1, sizeof *mesh->spaces);
+                                mesh->spaces_count + 1, sizeof *mesh->spaces) &&
+                 msy_array_grow(mesh->alloc, &mesh->spaces_due_ms, &mesh->spaces_due_cap,
+                                mesh->spaces_count + 1, sizeof(uint64_t));
     struct msy_mesh_space *space = grown ? msy_new(mesh->alloc, sizeof *space) : NULL;
     if (space == NULL) {
         return NULL;
@@ -55,13 +57,25 @@ struct msy_mesh_space *msy_space_new(struct msy_mesh *mesh, uint32_t number)
     memmove(&mesh->spaces[at + 1], &mesh->spaces[at],
             (mesh->spaces_count - at) * sizeof *mesh->spaces);
     mesh->spaces[at] = space;
+    msy_array_open_gap(mesh->spaces_due_ms, mesh->spaces_count, at, sizeof(uint64_t));
+    mesh->spaces_due_ms[at] = 0;
     mesh->spaces_count += 1;
     return space;
+}
+
+void msy_space_wake(struct msy_mesh *mesh, const struct msy_mesh_space *space, uint64_t *timer_ms,
+                    uint64_t at_ms)
+{
+    uint64_t *due_ms = &mesh->spaces_due_ms[space_lower(mesh, space->number)];
+    *timer_ms = msy_min_u64(*timer_ms, at_ms);
+    *due_ms = msy_min_u64(*due_ms, at_ms);
+    mesh->spaces_at_ms = msy_min_u64(mesh->spaces_at_ms, at_ms);
 }
 
 void msy_space_detach(struct msy_mesh *mesh, const struct msy_mesh_space *space)
 {
     uint32_t at = space_lower(mesh, space->number);
+    msy_array_close_gap(mesh->spaces_due_ms, mesh->spaces_count, at, sizeof(uint64_t));
     mesh->spaces_count -= 1;
     memmove(&mesh->spaces[at], &mesh->spaces[at + 1],
             (mesh->spaces_count - at) * sizeof *mesh->spaces);
@@ -88,6 +102,8 @@ void msy_space_renumber(struct msy_mesh *mesh, struct msy_mesh_space *space, uin
     const uint32_t at = space_lower(mesh, number);
     msy_array_open_gap(mesh->spaces, mesh->spaces_count, at, sizeof *mesh->spaces);
     mesh->spaces[at] = space;
+    msy_array_open_gap(mesh->spaces_due_ms, mesh->spaces_count, at, sizeof(uint64_t));
+    mesh->spaces_due_ms[at] = 0;
     mesh->spaces_count += 1;
 }
 

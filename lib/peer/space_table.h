@@ -7,7 +7,7 @@
 
 struct msy_store_txn;
 
-struct msy_mesh_space *msy_space_find(struct msy_mesh *mesh, uint32_t number);
+struct msy_mesh_space *msy_space_find(const struct msy_mesh *mesh, uint32_t number);
 /* Returns true if we trust the device when it says that values were erased. The device must
  * have the delete permission, because such claims are unsigned and can make values disappear. If
  * txn is NULL, the function opens its own transaction. */
@@ -24,5 +24,8 @@ void msy_space_renumber(struct msy_mesh *mesh, struct msy_mesh_space *space, uin
 /* Reloads space->vector from the store if it is stale. txn may be NULL. */
 meshsync_status msy_space_vector(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                  struct msy_mesh_space *space);
+/* Makes a timer of the space fire no later than at_ms. */
+void msy_space_wake(struct msy_mesh *mesh, const struct msy_mesh_space *space, uint64_t *timer_ms,
+                    uint64_t at_ms);
 
 #endif

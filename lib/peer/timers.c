@@ -19,15 +19,3 @@ bool msy_timer_expired(const struct msy_mesh *mesh, uint64_t *timer_ms)
     *timer_ms = MSY_NEVER;
     return true;
 }
-
-void msy_mesh_link_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms)
-{
-    *timer_ms = msy_min_u64(*timer_ms, at_ms);
-    mesh->links_at_ms = msy_min_u64(mesh->links_at_ms, at_ms);
-}
-
-void msy_space_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms)
-{
-    *timer_ms = msy_min_u64(*timer_ms, at_ms);
-    mesh->spaces_at_ms = msy_min_u64(mesh->spaces_at_ms, at_ms);
-}

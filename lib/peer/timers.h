@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sets and checks the timers of links and spaces, and records a failure of the current step. */
+/* Checks the timers of links and spaces, and records a failure of the current step. */
 #ifndef MSY_PEER_TIMERS_H
 #define MSY_PEER_TIMERS_H
 
@@ -9,9 +9,5 @@
 void msy_mesh_fail(struct msy_mesh *mesh, meshsync_status status);
 /* If the timer has expired, clears it and returns true. */
 bool msy_timer_expired(const struct msy_mesh *mesh, uint64_t *timer_ms);
-/* These two functions make a link timer or a space timer fire no later than at_ms. They also update
- * the mesh's earliest deadline for that kind of timer. */
-void msy_mesh_link_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms);
-void msy_space_wake(struct msy_mesh *mesh, uint64_t *timer_ms, uint64_t at_ms);
 
 #endif

@@ -45,7 +45,7 @@ void msy_mesh_address_external(struct msy_mesh *mesh, const struct msy_mesh_even
     }
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         if (mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_mesh_link_wake(mesh, &mesh->links[i]->addresses_at_ms,
+            msy_mesh_link_wake(mesh, mesh->links[i], &mesh->links[i]->addresses_at_ms,
                                mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }

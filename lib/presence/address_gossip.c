@@ -12,6 +12,9 @@
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
 
+/* Addresses in one message. They fill a passive view, and a hub must not send its whole fleet. */
+enum { ADDRESS_ENTRIES = 64 };
+
 /* True if the address is meaningless on other machines: it is a loopback or Unix socket address, or
  * includes an interface name. */
 static bool address_is_host_only(const char *text)
@@ -35,7 +38,7 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
     mesh->presence->listening_count += 1;
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         if (mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_mesh_link_wake(mesh, &mesh->links[i]->addresses_at_ms,
+            msy_mesh_link_wake(mesh, mesh->links[i], &mesh->links[i]->addresses_at_ms,
                                mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }
@@ -88,19 +91,9 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
     }
     const uint32_t others =
         mesh->exchange == MESHSYNC_EXCHANGE_ALL ? mesh->presence->addresses_count : 0;
-    /* A seed has hundreds of sessions but needs few. The first bytes of those peers' keys rule out
-     * most addresses without a search of the sessions. */
-    bool needed[UINT8_MAX + 1] = {false};
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        const struct msy_mesh_link *other = mesh->links[i];
-        if (other->state == MSY_LINK_LIVE && !other->presence->need.unneeded) {
-            needed[other->device[0]] = true;
-        }
-    }
-    for (uint32_t i = 0; i < others && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = 0; i < others && *count < ADDRESS_ENTRIES && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->first_hand || !needed[address->device[0]] ||
-            *count >= MSY_MESSAGE_ENTRIES_MAX ||
+        if (!address->first_hand ||
             memcmp(address->device, link->device, sizeof address->device) == 0 ||
             (!local && address_is_host_only(address->text)) ||
             !address_is_sendable(address->text) || !address_shares(mesh, link, address->device)) {
@@ -334,7 +327,7 @@ meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_me
     }
     for (uint32_t i = 0; news && i < mesh->links_count; i++) {
         if (mesh->links[i] != link && mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_mesh_link_wake(mesh, &mesh->links[i]->addresses_at_ms,
+            msy_mesh_link_wake(mesh, mesh->links[i], &mesh->links[i]->addresses_at_ms,
                                mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }

@@ -93,7 +93,7 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     mesh->link_next += 2;
     memcpy(link->remote, address->text, sizeof link->remote);
     link->greet_by_ms = mesh->now_ms + ADDRESS_DIAL_MS_MAX;
-    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, link->greet_by_ms);
+    msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, link->greet_by_ms);
     address->link = link->number;
     if (text == NULL) {
         if (effect != NULL) {
@@ -114,8 +114,8 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
 static bool address_is_connected(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
-    for (uint32_t i = 0; i < mesh->links_count && address->has_device; i++) {
-        const struct msy_mesh_link *link = mesh->links[i];
+    for (const struct msy_mesh_link *link = mesh->buckets[address->device[0]];
+         link != NULL && address->has_device; link = link->bucket_next) {
         if (link->state == MSY_LINK_LIVE &&
             memcmp(link->device, address->device, sizeof link->device) == 0 &&
             (!address->seed ||
@@ -131,7 +131,7 @@ static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_me
                                 bool few)
 {
     bool large_mesh = msy_neighbour_large_mesh(mesh);
-    bool needed = address->seed ? !large_mesh || !address->near ||
+    bool needed = address->seed ? !large_mesh || !address->near || !address->bypassed ||
                                       msy_neighbour_links_seeds(mesh, address->device)
                                 : few && !large_mesh;
     needed = needed && (!address_is_dormant(address) || msy_session_count(mesh) == 0);
@@ -213,7 +213,7 @@ void msy_mesh_address_due(struct msy_mesh *mesh)
     mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_heal_partition(mesh));
 }
 
-static struct msy_mesh_address *address_of_link(struct msy_mesh *mesh, uint32_t link)
+struct msy_mesh_address *msy_mesh_address_of_link(struct msy_mesh *mesh, uint32_t link)
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         if (mesh->presence->addresses[i]->link == link) {
@@ -225,7 +225,7 @@ static struct msy_mesh_address *address_of_link(struct msy_mesh *mesh, uint32_t 
 
 void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    struct msy_mesh_address *address = msy_mesh_address_of_link(mesh, link->number);
     if (address == NULL) {
         return;
     }
@@ -243,7 +243,7 @@ void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_lin
 
 void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    struct msy_mesh_address *address = msy_mesh_address_of_link(mesh, link->number);
     if (address != NULL) {
         address->self = true;
     }
@@ -252,7 +252,7 @@ void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *li
 void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             meshsync_status status, const char *message)
 {
-    struct msy_mesh_address *address = address_of_link(mesh, link->number);
+    struct msy_mesh_address *address = msy_mesh_address_of_link(mesh, link->number);
     uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
     mesh->presence->addresses_at_ms = mesh->now_ms; /* A session has ended, so other addresses may
                                                        now be due for dialling. */

@@ -30,5 +30,7 @@ void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text);
 /* Schedules a new address to be dialled after a short random delay, so that nodes do not all dial
  * at once. */
 void msy_mesh_address_schedule(struct msy_mesh *mesh, struct msy_mesh_address *address);
+/* Returns the address that a link has dialled, or NULL. */
+struct msy_mesh_address *msy_mesh_address_of_link(struct msy_mesh *mesh, uint32_t link);
 
 #endif

@@ -29,11 +29,10 @@ static bool neighbour_is_self(const struct msy_mesh *mesh, const uint8_t *device
 /* Returns the session that carries NEAR messages to a device, or NULL if there is none yet. */
 static struct msy_mesh_link *neighbour_link(const struct msy_mesh *mesh, const uint8_t *device)
 {
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
-        if (link->device[0] == device[0] && link->state == MSY_LINK_LIVE &&
-            link->presence->need.met && memcmp(link->device, device, sizeof link->device) == 0 &&
-            msy_channels_open(link)) {
+    for (struct msy_mesh_link *link = mesh->buckets[device[0]]; link != NULL;
+         link = link->bucket_next) {
+        if (link->state == MSY_LINK_LIVE && link->presence->need.met &&
+            memcmp(link->device, device, sizeof link->device) == 0 && msy_channels_open(link)) {
             return link;
         }
     }

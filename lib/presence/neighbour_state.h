@@ -34,15 +34,17 @@ struct msy_neighbour_sessions {
 
 /* Neighbour state of one session, and whether each side needs the session. */
 struct msy_session_need {
-    bool met;             /* True if a space is open in the session and the peer supports NEAR
+    bool met;           /* True if a space is open in the session and the peer supports NEAR
                              messages. */
-    bool met_now;         /* True if the session has not yet been reported to the HyParView state
+    bool met_now;       /* True if the session has not yet been reported to the HyParView state
                              machine. */
-    bool unneeded;        /* True if this node's last report said that it does not need the
+    bool unneeded;      /* True if this node's last report said that it does not need the
                              session. */
-    bool peer_unneeded;   /* True if the peer's last report said that it does not need the
+    bool peer_unneeded; /* True if the peer's last report said that it does not need the
                              session. */
-    uint64_t reported_ms; /* Time of the last report by either side. */
+    uint64_t probe;     /* Our incarnation that must reach the peer by another route, or 0. */
+    uint64_t bridge_until_ms; /* No such route was found, so the session is needed until then. */
+    uint64_t reported_ms;     /* Time of the last report by either side. */
 };
 
 /* True if a queued message is waiting for a session with `device`. */

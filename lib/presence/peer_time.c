@@ -200,7 +200,9 @@ void msy_peer_time_on_pong(struct msy_mesh *mesh, struct msy_mesh_link *link, ui
 {
     if (msy_peer_time_sample(&link->presence->peer_time, peer_unix_ms, mesh->unix_ms, mesh->now_ms,
                              mesh->now_ms - link->ping_ms)) {
-        mesh->presence->peer_time_at_ms = 0;
+        if (mesh->presence->peer_time.votes < MSY_PEER_TIME_VOTES_MAX) {
+            mesh->presence->peer_time_at_ms = 0; /* Among many votes, one can wait. */
+        }
         if (link->clock_at_ms != MSY_NEVER) {
             link->clock_at_ms = mesh->now_ms + MSY_PEER_TIME_ASK_MS;
         }

@@ -44,11 +44,6 @@ static bool member_is_in(struct msy_mesh *mesh, uint32_t space,
                          const uint8_t device[MSY_DEVICE_BYTES], struct msy_swim_member *member)
 {
     bool has = false;
-    if (member != NULL && member->in_space == space &&
-        member->in_epoch == mesh->presence->members_epoch) {
-        return true; /* Use the cached answer, because a TALLY message checks every member and store
-                        reads are slow. */
-    }
     if (mesh->presence->members_txn == NULL &&
         msy_store_begin(mesh->store, MSY_TXN_READ, &mesh->presence->members_txn) != MESHSYNC_OK) {
         mesh->presence->members_txn = NULL;
@@ -78,6 +73,13 @@ static bool member_may_share(void *user, const uint8_t peer[MSY_DEVICE_BYTES],
     const struct msy_mesh_link *link = mesh->presence->members_link;
     if (link == NULL || memcmp(link->device, peer, MSY_DEVICE_BYTES) != 0) {
         link = mesh->presence->members_link = msy_session_with(mesh, peer, NULL);
+    }
+    /* Try the space in which the device was last found, before any that need a read. */
+    if (link != NULL && member != NULL && member->in_epoch == mesh->presence->members_epoch) {
+        const struct msy_channel *channel = msy_channel_find(link, member->in_space);
+        if (channel != NULL && channel->state == MSY_CHANNEL_OPEN) {
+            return true;
+        }
     }
     for (uint32_t i = 0; link != NULL && i < link->channels_count; i++) {
         const struct msy_channel *channel = link->channels[i];
@@ -132,6 +134,7 @@ static void member_on_transition(struct msy_mesh *mesh,
         effect->id = (uint64_t)transition->state;
         memcpy(effect->device, transition->device, sizeof effect->device);
     }
+    mesh->presence->losses += transition->state >= MSY_SWIM_DEAD ? 1 : 0;
     msy_mesh_address_on_member(mesh, transition->device, transition->state == MSY_SWIM_ALIVE);
     if (transition->returned || transition->state >= MSY_SWIM_DEAD) {
         msy_neighbour_on_member(mesh, transition->device, transition->returned);
@@ -186,18 +189,33 @@ void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms)
     mesh->presence->swim.self->reported_unix_ms = unix_ms;
 }
 
-void msy_presence_recheck(struct msy_mesh *mesh, bool changed)
+void msy_presence_recheck(struct msy_mesh *mesh)
 {
     mesh->presence->members_at_ms = mesh->now_ms;
-    mesh->presence->members_epoch += changed ? 1 : 0;
-    if (changed && mesh->presence->members_tally_ms == MSY_NEVER) {
+}
+
+static void member_compare_soon(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    link->presence->tally_due = true;
+    if (mesh->presence->members_tally_ms == MSY_NEVER) {
         mesh->presence->members_tally_ms = mesh->now_ms + MSY_SWIM_TALLY_MS;
     }
 }
 
+void msy_presence_space_changed(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    for (uint32_t i = 0; i < space->links_count; i++) {
+        member_compare_soon(mesh, space->links[i]);
+    }
+    msy_presence_recheck(mesh);
+}
+
 void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    msy_presence_recheck(mesh, link->presence->met);
+    if (link->presence->met) {
+        member_compare_soon(mesh, link);
+    }
+    msy_presence_recheck(mesh);
 }
 
 void msy_presence_members(struct msy_mesh *mesh)
@@ -224,9 +242,13 @@ static void member_due(struct msy_mesh *mesh)
     }
     if (mesh->presence->members_tally_ms <= mesh->now_ms) {
         mesh->presence->members_tally_ms = MSY_NEVER;
-        tick.type = MSY_SWIM_LOOK;
-        (void)member_step(mesh, &tick);
-        tick.type = MSY_SWIM_TICK;
+        for (uint32_t i = 0; i < mesh->links_count; i++) {
+            const struct msy_mesh_link *link = mesh->links[i];
+            if (link->presence != NULL && link->presence->tally_due) {
+                link->presence->tally_due = false;
+                msy_swim_compare(&mesh->presence->swim, link->device);
+            }
+        }
     }
     (void)member_step(mesh, &tick);
     if (unmet && mesh->presence->members_tally_ms == MSY_NEVER) { /* If registering a peer ran out

@@ -18,9 +18,10 @@ meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_li
 void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Records the wall-clock time at which this node started, even if it has no peers. */
 void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms);
-/* Schedules a membership check after a space has opened in a session. `changed` is true if the
- * members of a space have changed. */
-void msy_presence_recheck(struct msy_mesh *mesh, bool changed);
+/* Compares member tables with the peers of a space whose members have changed. */
+void msy_presence_space_changed(struct msy_mesh *mesh, const struct msy_mesh_space *space);
+/* Registers new sessions with SWIM in this step. */
+void msy_presence_recheck(struct msy_mesh *mesh);
 void msy_presence_opened(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* Invalidates cached memberships, because the members of a space may have changed. */
 void msy_presence_members(struct msy_mesh *mesh);

@@ -20,6 +20,8 @@ struct msy_mesh_address {
                         optional. */
     bool sought;     /* True if the address must be dialled because one of the device's spaces has
                         too few sessions. */
+    bool bypassed;   /* True if the last test found another route to this seed. */
+    uint64_t bypassed_losses; /* Value of presence->losses at that test. */
     bool has_device;
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES]; /* Instance id from the last session. */
@@ -42,7 +44,8 @@ static inline bool msy_mesh_address_is_of(const struct msy_mesh_address *address
 }
 
 struct msy_presence_link {
-    bool met;                     /* True if the session is registered with SWIM. */
+    bool met;       /* True if the session is registered with SWIM. */
+    bool tally_due; /* True if the devices that the peer may learn about have changed. */
     struct msy_session_need need; /* Which side needs the session. */
     struct msy_peer_time_vote peer_time;
     uint8_t sent_hash[16]; /* Hash of the last ADDRESSES message sent. */
@@ -57,6 +60,7 @@ struct msy_presence {
     uint64_t members_epoch;    /* Generation counter that invalidates cached memberships. */
     uint64_t members_tally_ms; /* When to compare member tables with peers again. */
     uint64_t members_at_ms;    /* When to step SWIM next. */
+    uint64_t losses;           /* Number of times that a member has died or left. */
     struct msy_neighbour_sessions neighbours;
     /* Address book. */
     struct msy_mesh_address **addresses; /* Owned; sorted by text. */

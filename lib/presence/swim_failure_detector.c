@@ -75,11 +75,11 @@ static bool watch_can_probe(const struct msy_swim *swim, const struct msy_swim_p
     return msy_swim_hears(swim, peer) && peer->beat_ms <= swim->beat_ms;
 }
 
-/* Counts the other peers that we can ask for an indirect probe of `peer`. */
+/* Counts the other peers that we can ask for an indirect probe of `peer`, as far as they matter. */
 static uint32_t watch_witnesses(const struct msy_swim *swim, const struct msy_swim_peer *peer)
 {
     uint32_t count = 0;
-    for (uint32_t i = 0; i < swim->peers_count; i++) {
+    for (uint32_t i = 0; i < swim->peers_count && count < MSY_SWIM_ACCUSERS_MAX; i++) {
         count += swim->peers[i] != peer && watch_can_probe(swim, swim->peers[i]) ? 1 : 0;
     }
     return count;
@@ -272,13 +272,20 @@ void msy_swim_watch_on_update(struct msy_swim_run *run, struct msy_swim_member *
 static void watch_probe(struct msy_swim_run *run, struct msy_swim_peer *peer)
 {
     struct msy_swim *swim = run->swim;
-    uint32_t asked = 0;
+    enum { STRANGERS = 32 }; /* Each costs a read, and the next round starts elsewhere. */
+    uint32_t asked = 0, strangers = 0;
     uint32_t asks = peer->asked_count == 0 ? 1 : MSY_SWIM_ASKS_MAX;
     uint32_t first = (uint32_t)msy_prng_below(&swim->prng, swim->peers_count);
     peer->ask_at_ms = swim->now_ms + watch_quarters(peer, 1);
-    for (uint32_t i = 0; i < swim->peers_count && asked < asks; i++) {
+    for (uint32_t i = 0; i < swim->peers_count && asked < asks && strangers < STRANGERS; i++) {
         const struct msy_swim_peer *other = swim->peers[(first + i) % swim->peers_count];
         if (other == peer || other->legacy || !watch_can_probe(swim, other)) {
+            continue;
+        }
+        if (swim->ports.may != NULL &&
+            !swim->ports.may(swim->ports.user, other->member->update.device,
+                             peer->member->update.device, peer->member, false)) {
+            strangers += 1; /* It must not learn that the silent device exists. */
             continue;
         }
         struct msy_swim_send *send = msy_swim_send(run, other, MSY_SWIM_SEND_SIGHT);

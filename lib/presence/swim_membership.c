@@ -47,6 +47,12 @@ static bool swim_may_send(const struct msy_swim *swim, const struct msy_swim_pee
             swim_may_share(swim, peer, member->update.device, member, false));
 }
 
+static bool swim_withholds(const struct msy_swim_peer *peer, const struct msy_swim_member *member)
+{
+    return peer->muted && member != peer->member && member->update.state == MSY_SWIM_ALIVE &&
+           member->update.incarnation > 1;
+}
+
 static bool swim_has_capacity(const struct msy_swim_run *run, const struct msy_swim_send *send)
 {
     return send->updates_count < MSY_MESSAGE_UPDATES_MAX &&
@@ -77,7 +83,7 @@ static void swim_send_news(struct msy_swim_run *run, struct msy_swim_peer *peer,
         bool knows = (member->known_by & msy_swim_bit(peer)) != 0 ||
                      (member == peer->member && member->update.state == MSY_SWIM_ALIVE &&
                       peer->own_incarnation >= member->update.incarnation);
-        if (!knows && swim_may_send(run->swim, peer, member)) {
+        if (!knows && !swim_withholds(peer, member) && swim_may_send(run->swim, peer, member)) {
             swim_put(run, send, &member->update, member->born_ms);
         }
     }
@@ -97,7 +103,7 @@ static void swim_send_bins(struct msy_swim_run *run, struct msy_swim_peer *peer,
             return;
         }
         if ((peer->fill >> msy_swim_bin(member->update.device) & 1) != 0 &&
-            swim_may_send(swim, peer, member)) {
+            !swim_withholds(peer, member) && swim_may_send(swim, peer, member)) {
             swim_put(run, send, &member->update, member->born_ms);
         }
     }
@@ -320,6 +326,7 @@ static void swim_on_update(struct msy_swim_run *run, struct msy_swim_peer *from,
     struct msy_swim *swim = run->swim;
     struct msy_swim_member *member = msy_swim_get(swim, update->device);
     if (member == swim->self) {
+        from->echoed = update->incarnation;
         swim_on_self(swim, update);
         return;
     }
@@ -505,7 +512,6 @@ static meshsync_status swim_event(struct msy_swim_run *run, const struct msy_swi
     switch (event->type) {
     case MSY_SWIM_TICK: msy_swim_watch(run); return MESHSYNC_OK;
     case MSY_SWIM_MET: return msy_swim_met(run, event);
-    case MSY_SWIM_LOOK: swim_compare_all(swim); return MESHSYNC_OK;
     case MSY_SWIM_LEAVE: swim_leave(swim); return MESHSYNC_OK;
     case MSY_SWIM_HEARD:
     case MSY_SWIM_UPDATES:
@@ -576,6 +582,21 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
     swim->timer_ms = swim_timer(swim);
     *timer_at_ms = swim->timer_ms;
     return status;
+}
+
+void msy_swim_compare(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES])
+{
+    const struct msy_swim_member *member = msy_swim_get(swim, device);
+    if (member != NULL && member->peer != NULL) {
+        member->peer->tallies = 1;
+        member->peer->replies = false;
+    }
+}
+
+uint64_t msy_swim_renew_soon(struct msy_swim *swim)
+{
+    swim->renew_at_ms = swim->long_ms;
+    return swim->self->update.incarnation + 1;
 }
 
 void msy_swim_gone(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES], bool lost)

@@ -77,7 +77,6 @@ enum msy_swim_event_type {
     MSY_SWIM_UPDATES = 4, /* `device` sent a MEMBERS message. */
     MSY_SWIM_SIGHT = 5,   /* `device` sent a SIGHT message. */
     MSY_SWIM_TALLY = 6,   /* `device` sent a TALLY message. */
-    MSY_SWIM_LOOK = 7,    /* The members of a space changed. */
     MSY_SWIM_LEAVE = 8    /* This node is stopping and must notify all peers. */
 };
 
@@ -130,6 +129,8 @@ struct msy_swim_effects {
 /* A device that the failure detector monitors. Monitoring begins with a session. If the session is
  * lost, monitoring continues until we have decided whether the device is dead. */
 struct msy_swim_peer {
+    bool muted;      /* True if the peer is told of no new incarnations but its own. */
+    uint64_t echoed; /* The incarnation of this node that the peer last reported. */
     struct msy_swim_member *member;
     uint64_t beat_ms; /* The peer's heartbeat interval. */
     uint32_t slot;    /* The peer's bit number in bit masks of peers; unique if below 64. */
@@ -232,5 +233,9 @@ meshsync_status msy_swim_step(struct msy_swim *swim, const struct msy_swim_event
  * false for a deliberate close by either side. This function produces no effects and may be called
  * at any time. The caller must pass a TICK event soon afterwards. */
 void msy_swim_gone(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES], bool lost);
+/* Makes the next step compare member tables with one peer. */
+void msy_swim_compare(struct msy_swim *swim, const uint8_t device[MSY_DEVICE_BYTES]);
+/* Makes the next step start a new incarnation of this node, and returns its least number. */
+uint64_t msy_swim_renew_soon(struct msy_swim *swim);
 
 #endif

@@ -7,11 +7,16 @@
  * It also needs a session if one of the session's spaces has few other sessions. Hubs, spokes,
  * relays and pairs of nodes therefore keep their sessions. In contrast, a seed node that every
  * other node dials loses most of its sessions, but keeps those with its own seeds.
+ *
+ * A session with a configured peer may be the only bridge between two groups. Before closing it,
+ * the node starts a new SWIM incarnation, which no unneeded session carries. Only if the peer
+ * reports that incarnation back is there another route.
  */
 #include "presence/unneeded_sessions.h"
 
 #include "peer/peer.h"
 #include "presence/address_book.h"
+#include "presence/dial_reconnect.h"
 #include "presence/neighbour_selection.h"
 #include "presence/neighbour_sessions.h"
 #include "presence/neighbour_state.h"
@@ -28,6 +33,8 @@
 #define MSY_KEEP_SEEK_MS 5000u
 /* Maximum number of membership lookups in one search, across all spaces. */
 #define MSY_KEEP_LOOKUPS_MAX 256u
+/* Time after which a bridge is tested again. */
+#define MSY_KEEP_BRIDGE_MS 600000u
 
 static void need_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
@@ -75,7 +82,53 @@ static bool need_always(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     memcpy(device.key, link->device, sizeof device.key);
     return !link->presence->need.met || !msy_neighbour_enough(mesh) || !msy_channels_open(link) ||
            msy_neighbours_is_active(&mesh->presence->neighbours.views, &device) ||
-           need_for_transfer(link) || msy_neighbour_links_seeds(mesh, link->device);
+           mesh->now_ms < link->presence->need.bridge_until_ms || need_for_transfer(link) ||
+           msy_neighbour_links_seeds(mesh, link->device);
+}
+
+/* Returns the SWIM state of a peer that gossips, or NULL. */
+static struct msy_swim_peer *need_peer(const struct msy_mesh *mesh,
+                                       const struct msy_mesh_link *link)
+{
+    const struct msy_swim_member *member = msy_swim_get(&mesh->presence->swim, link->device);
+    return member != NULL && (link->features & MSY_FEATURE_MEMBERS) != 0 ? member->peer : NULL;
+}
+
+static void need_changed(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_session_need *need = &link->presence->need;
+    struct msy_swim_peer *peer = need_peer(mesh, link);
+    need->reported_ms = mesh->now_ms;
+    need->probe = 0;
+    if (peer == NULL) {
+        return;
+    }
+    if (peer->muted) {
+        msy_swim_compare(&mesh->presence->swim, link->device); /* It may have missed updates. */
+    }
+    peer->muted = need->unneeded && need->peer_unneeded;
+}
+
+/* True if the mesh stays connected without this session. Starts a test if necessary. */
+static bool need_has_bypass(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_presence *presence = mesh->presence;
+    struct msy_session_need *need = &link->presence->need;
+    struct msy_swim_peer *peer = need_peer(mesh, link);
+    struct msy_mesh_address *address =
+        link->accepted ? NULL : msy_mesh_address_of_link(mesh, link->number);
+    if (address == NULL || !address->seed ||
+        (address->bypassed && address->bypassed_losses == presence->losses)) {
+        return true;
+    }
+    if (peer != NULL && need->probe == 0) {
+        peer->muted = true;
+        need->probe = msy_swim_renew_soon(&presence->swim);
+        need->reported_ms = presence->members_at_ms = mesh->now_ms;
+    }
+    address->bypassed = peer != NULL && peer->echoed >= need->probe;
+    address->bypassed_losses = presence->losses;
+    return address->bypassed;
 }
 
 static void need_report(struct msy_mesh *mesh, struct msy_mesh_link *link, bool spare)
@@ -83,7 +136,7 @@ static void need_report(struct msy_mesh *mesh, struct msy_mesh_link *link, bool 
     const uint64_t is_needed = spare ? 0 : 1;
     if (link->presence->need.unneeded != spare) {
         link->presence->need.unneeded = spare;
-        link->presence->need.reported_ms = mesh->now_ms;
+        need_changed(mesh, link);
         msy_session_numbers(mesh, link, MSY_MESSAGE_LEAN, &is_needed, 1);
     }
 }
@@ -97,7 +150,7 @@ meshsync_status msy_unneeded_sessions_on_lean(struct msy_mesh *mesh, struct msy_
         return MESHSYNC_E_PROTOCOL;
     }
     link->presence->need.peer_unneeded = is_needed == 0;
-    link->presence->need.reported_ms = mesh->now_ms;
+    need_changed(mesh, link);
     mesh->presence->neighbours.need_at_ms =
         msy_min_u64(mesh->presence->neighbours.need_at_ms, mesh->now_ms + MSY_KEEP_MS);
     return MESHSYNC_OK;
@@ -171,8 +224,15 @@ static bool close_if_unneeded(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (!link->presence->need.unneeded || !link->presence->need.peer_unneeded) {
         return false;
     }
-    if (mesh->now_ms - link->presence->need.reported_ms >= wait_ms) {
+    const bool bypassed = need_has_bypass(mesh, link);
+    if (mesh->now_ms - link->presence->need.reported_ms < wait_ms) {
+        return true;
+    }
+    if (bypassed) {
         msy_mesh_link_close(mesh, link, MESHSYNC_OK, "not needed now");
+    } else {
+        link->presence->need.bridge_until_ms = mesh->now_ms + MSY_KEEP_BRIDGE_MS;
+        need_report(mesh, link, false);
     }
     return true;
 }
@@ -216,5 +276,7 @@ void msy_unneeded_sessions_due(struct msy_mesh *mesh)
             (mesh->links[i]->state == MSY_LINK_LIVE && close_if_unneeded(mesh, mesh->links[i])) ||
             again;
     }
-    mesh->presence->neighbours.need_at_ms = again ? mesh->now_ms + MSY_KEEP_MS : MSY_NEVER;
+    /* A check visits every session, so a hub checks less often. */
+    const uint64_t pause_ms = (uint64_t)MSY_KEEP_MS * (1 + mesh->links_count / 256);
+    mesh->presence->neighbours.need_at_ms = again ? mesh->now_ms + pause_ms : MSY_NEVER;
 }

@@ -369,7 +369,8 @@ static meshsync_status admit_due(struct msy_replica *replica)
 meshsync_status msy_admit_pass(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         if (admit_enabled(space) && space->admit_controls != space->controls) {
             space->admit_controls = space->controls;

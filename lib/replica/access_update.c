@@ -380,7 +380,8 @@ meshsync_status msy_authz_update(struct msy_replica *replica, struct msy_space_s
 meshsync_status msy_authz_end(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         status = msy_authz_update(replica, &replica->spaces[i]);
     }
     return status;
@@ -462,7 +463,8 @@ static meshsync_status update_open(struct msy_replica *replica, struct msy_space
 meshsync_status msy_authz_begin(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         if (space->row.version >= 2 && !space->erased && space->perms == NULL &&
             !space->perms_stale && !space->perms_unsure) {

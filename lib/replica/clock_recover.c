@@ -127,6 +127,7 @@ static meshsync_status recover_all(struct msy_replica *replica)
             status = recover_clock(replica, &replica->spaces[i], &own, &hlc);
         }
     }
+    replica->active.only = false;
     bool proceeds = status == MESHSYNC_OK;
     replica->hlc.last = proceeds ? hlc : last;
     for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {

@@ -68,11 +68,38 @@ static int space_order(const void *space, const void *number)
     return its < sought ? -1 : its > sought;
 }
 
+void msy_active_add(struct msy_active_spaces *active, uint32_t index)
+{
+    for (uint32_t i = 0; active->only && i < active->count; i++) {
+        if (active->indexes[i] == index) {
+            return;
+        }
+    }
+    active->only = active->only && active->count < sizeof active->indexes / sizeof *active->indexes;
+    if (active->only) {
+        active->indexes[active->count++] = index;
+    }
+}
+
+uint32_t msy_active_from(const struct msy_replica *replica, uint32_t index)
+{
+    const struct msy_active_spaces *active = &replica->active;
+    uint32_t next = replica->spaces_count;
+    if (!active->only || replica->repaired || replica->spaces_changed) {
+        return index;
+    }
+    for (uint32_t i = 0; i < active->count; i++) {
+        next = active->indexes[i] >= index && active->indexes[i] < next ? active->indexes[i] : next;
+    }
+    return next;
+}
+
 struct msy_space_state *msy_replica_space(struct msy_replica *replica, uint32_t number)
 {
     uint32_t at = 0;
     if (msy_array_find(replica->spaces, replica->spaces_count, sizeof *replica->spaces, &number,
                        space_order, &at)) {
+        msy_active_add(&replica->active, at);
         return &replica->spaces[at];
     }
     return replica->hidden != NULL && replica->hidden->number == number ? replica->hidden : NULL;
@@ -87,6 +114,7 @@ struct msy_space_state *msy_replica_current(struct msy_replica *replica, uint32_
     const uint32_t first = space != NULL ? space->first : number;
     for (uint32_t i = 0; i < replica->spaces_count; i++) {
         if (replica->spaces[i].first == first && !replica->spaces[i].erased) {
+            msy_active_add(&replica->active, i);
             return &replica->spaces[i];
         }
     }

@@ -59,5 +59,9 @@ meshsync_status msy_replica_is_member(struct msy_replica *replica,
 /* Returns true if the local clock is so far ahead that peers would treat this node's new changes as
  * future-dated. */
 bool msy_replica_is_ahead(const struct msy_replica *replica);
+/* Makes the passes of a batch visit the space with this index. */
+void msy_active_add(struct msy_active_spaces *active, uint32_t index);
+/* Returns the first index from `index` on that the batch visits, or at least spaces_count. */
+uint32_t msy_active_from(const struct msy_replica *replica, uint32_t index);
 
 #endif

@@ -286,7 +286,8 @@ static meshsync_status checkpoint_acknowledge(struct msy_replica *replica,
 meshsync_status msy_checkpoint_ack_pass(struct msy_replica *replica)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         if (space->row.version >= 2 && !space->erased && !space->row.left && !space->row.joining &&
             space->checkpoint_controls != space->controls && !msy_replica_is_ahead(replica)) {

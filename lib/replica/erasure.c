@@ -495,7 +495,8 @@ static meshsync_status erasure_slice(struct msy_replica *replica, struct msy_spa
 meshsync_status msy_erasure_pass(struct msy_replica *replica, bool ticks)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         status = msy_replica_prove_redacted(replica, space);
         status = status == MESHSYNC_OK ? msy_erasure_copies(replica, space) : status;

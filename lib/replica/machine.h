@@ -146,6 +146,7 @@ struct msy_space_state {
     bool totals_asked;    /* True if the digest format has been looked up in the control records. */
     uint64_t controls;    /* Generation of the control records: starts at 1, and increases whenever
                              a control record may have changed. */
+    uint64_t batch_controls;   /* Value of `controls` at the end of the last batch. */
     uint64_t guards_controls;  /* Value of `controls` when the guards were read, or 0. */
     bool guarded;              /* True if any collection has a delete guard. */
     bool redactions_proven;    /* True if the space is known to have no struct msy_unproven. */
@@ -270,6 +271,14 @@ struct msy_forked {
     uint64_t from, until;
 };
 
+/* The spaces that the passes of a batch visit: those it has looked up, and those with work left
+ * from the last batch. A batch with other events than commits and received changes visits all. */
+struct msy_active_spaces {
+    bool only; /* False if all spaces are visited. */
+    uint32_t count;
+    uint32_t indexes[32]; /* Into replica->spaces. A batch for more spaces can afford all. */
+};
+
 struct msy_replica {
     struct msy_alloc *alloc;
     struct msy_store *store;
@@ -290,6 +299,7 @@ struct msy_replica {
     uint64_t lsn_last;
     struct msy_space_state *spaces; /* Sorted by space number. */
     uint32_t spaces_count, spaces_cap;
+    struct msy_active_spaces active;
     uint32_t collection_next;
     uint32_t space_next;
     uint32_t local_changes; /* Changes of local spaces in this batch. */

@@ -100,7 +100,8 @@ static meshsync_status seal_announce(struct msy_replica *replica, struct msy_spa
 meshsync_status msy_seal_pass(struct msy_replica *replica, bool ticks)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         const struct msy_seal_state *seal = &space->seal;
         if (space->erased || space->row.left) {

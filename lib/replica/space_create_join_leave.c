@@ -87,7 +87,7 @@ static meshsync_status spaces_new(struct msy_replica *replica,
         number = replica->space_next; /* Never reuse the number of an erased space. */
     }
     replica->space_next = number + 1;
-    /* Logs rotate through local spaces, and every batch visits every entry of the table. */
+    /* Logs rotate through local spaces, and every tick visits every entry of the table. */
     while (count-- > 0) {
         struct msy_space_state *old = &replica->spaces[count];
         if (old->erased && old->row.local) {

@@ -154,7 +154,8 @@ static meshsync_status replica_flush(struct msy_replica *replica)
         return status;
     }
     status = msy_peers_write(replica);
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         status = replica_flush_space(replica, &replica->spaces[i]);
     }
     /* A hidden copy may be in the middle of a change. Control records that lack their log record
@@ -410,7 +411,8 @@ static meshsync_status replica_batch(struct msy_replica *replica,
         i += taken;
         status = status == MESHSYNC_OK ? msy_writeset_make_room(&replica->set) : status;
     }
-    for (uint32_t i = 0; i < replica->spaces_count; i++) {
+    for (uint32_t i = msy_active_from(replica, 0); i < replica->spaces_count;
+         i = msy_active_from(replica, i + 1)) {
         if (replica->spaces[i].control_dirty) { /* A local commit may have admitted a device, so
                                                    retry pending changes. */
             replica->spaces[i].control_dirty = false;
@@ -427,7 +429,8 @@ static meshsync_status replica_batch(struct msy_replica *replica,
  * administrators. */
 static meshsync_status replica_emit_members(struct msy_replica *replica, bool administered)
 {
-    for (uint32_t i = 0; i < replica->spaces_count; i++) {
+    for (uint32_t i = msy_active_from(replica, 0); i < replica->spaces_count;
+         i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         if (!space->members_changed || (space->row.version >= 2) != administered) {
             continue;
@@ -496,6 +499,37 @@ static meshsync_status replica_emit_committed(struct msy_replica *replica, uint6
         status = replica_emit_spaces(replica);
     }
     return status == MESHSYNC_OK ? replica_emit_members(replica, false) : status;
+}
+
+static void replica_activate(struct msy_replica *replica, const struct msy_replica_event *events,
+                             uint32_t count)
+{
+    for (uint32_t i = 0; i < count && replica->active.only; i++) {
+        if (events[i].type != MSY_REPLICA_COMMIT && events[i].type != MSY_REPLICA_CHANGES &&
+            events[i].type != MSY_REPLICA_SAVE_PEER) {
+            replica->active.only = false;
+        } else if (i == 0 || events[i].space != events[i - 1].space) {
+            (void)msy_replica_current(replica, events[i].space);
+        }
+    }
+}
+
+/* Keeps the spaces active whose state a late pass may have changed for an earlier one. */
+static void replica_deactivate(struct msy_replica *replica)
+{
+    struct msy_active_spaces next = {.only = true};
+    for (uint32_t i = msy_active_from(replica, 0); i < replica->spaces_count;
+         i = msy_active_from(replica, i + 1)) {
+        struct msy_space_state *space = &replica->spaces[i];
+        if (!space->erased &&
+            (space->batch_controls != space->controls || space->dirty || space->control_changed ||
+             space->unevaluated_count > 0 || space->erasure_lsn != 0)) {
+            msy_active_add(&next, i);
+        }
+        space->batch_controls = space->controls;
+    }
+    next.only = next.only && !replica->spaces_changed && !replica->repaired;
+    replica->active = next;
 }
 
 /* Runs the batch in its transaction and prepares the effects to return after the commit. Sets
@@ -588,9 +622,11 @@ meshsync_status msy_replica_prepare(struct msy_replica *replica,
     if (msy_replica_frees_space(events, count)) {
         msy_store_use_reserve(replica->txn);
     }
+    replica_activate(replica, events, count);
     status = replica_run(replica, events, count, &wrote);
     replica_name_spaces(replica, &replica->early);
     replica_name_spaces(replica, effects);
+    replica_deactivate(replica);
     if (msy_assert_failures() != replica->assertions) {
         /* After a failed assertion, memory cannot be trusted, so write nothing and report no
          * effects. */

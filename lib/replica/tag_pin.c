@@ -361,7 +361,8 @@ static meshsync_status pin_tolerate(struct msy_replica *replica,
 meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
 {
     meshsync_status status = MESHSYNC_OK;
-    for (uint32_t i = 0; i < replica->spaces_count && status == MESHSYNC_OK; i++) {
+    for (uint32_t i = msy_active_from(replica, 0);
+         i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         struct msy_tags_state *tags = &space->tags;
         struct msy_tag_job *job = NULL;

@@ -113,7 +113,7 @@ void msy_acks_uncache(struct msy_mesh *mesh, const struct msy_mesh_link *link, u
     const struct msy_known *known = known_find(mesh, link->device);
     struct msy_known_space *found = known == NULL ? NULL : known_find_space(known, space);
     if (found != NULL) {
-        msy_vector_reset(&found->durable);
+        msy_vector_fini(&found->durable);
     }
 }
 
@@ -308,8 +308,8 @@ static meshsync_status holders_check_sessions(const struct msy_mesh *mesh,
     meshsync_status status = MESHSYNC_OK;
     *told = false;
     *holds = false;
-    for (uint32_t i = 0; i < mesh->links_count && status == MESHSYNC_OK && !*holds; i++) {
-        const struct msy_mesh_link *link = mesh->links[i];
+    for (const struct msy_mesh_link *link = mesh->buckets[device[0]];
+         link != NULL && status == MESHSYNC_OK && !*holds; link = link->bucket_next) {
         if (link->state != MSY_LINK_LIVE || memcmp(link->device, device, MSY_DEVICE_BYTES) != 0) {
             continue;
         }
@@ -322,16 +322,17 @@ static meshsync_status holders_check_sessions(const struct msy_mesh *mesh,
     return status;
 }
 
-/* Returns true if the link at `index` is the first session with its device. */
-static bool holders_first(const struct msy_mesh *mesh, uint32_t index)
+/* Returns true if the link is the first session with its device that has the space. */
+static bool holders_first(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                          uint32_t space)
 {
-    const struct msy_mesh_link *link = mesh->links[index];
     if (link->state != MSY_LINK_LIVE) {
         return false;
     }
-    for (uint32_t i = 0; i < index; i++) {
-        if (mesh->links[i]->state == MSY_LINK_LIVE &&
-            memcmp(mesh->links[i]->device, link->device, MSY_DEVICE_BYTES) == 0) {
+    for (const struct msy_mesh_link *other = mesh->buckets[link->device[0]];
+         other != NULL && other != link; other = other->bucket_next) {
+        if (other->state == MSY_LINK_LIVE && msy_channel_find(other, space) != NULL &&
+            memcmp(other->device, link->device, MSY_DEVICE_BYTES) == 0) {
             return false;
         }
     }
@@ -360,9 +361,10 @@ meshsync_status msy_acks_count(struct msy_mesh *mesh, uint32_t space, const stru
     bool holds = false;
     *count = 0;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
-    for (uint32_t i = 0; i < mesh->links_count && status == MESHSYNC_OK; i++) {
-        const uint8_t *device = mesh->links[i]->device;
-        if (!holders_first(mesh, i) || !holders_counts(mesh, device, peer)) {
+    const struct msy_mesh_space *own = msy_space_find(mesh, space);
+    for (uint32_t i = 0; own != NULL && i < own->links_count && status == MESHSYNC_OK; i++) {
+        const uint8_t *device = own->links[i]->device;
+        if (!holders_first(mesh, own->links[i], space) || !holders_counts(mesh, device, peer)) {
             continue;
         }
         status = holders_check_sessions(mesh, &query, device, &told, &holds);
@@ -393,11 +395,12 @@ meshsync_status msy_acks_lacking(struct msy_mesh *mesh, uint32_t space, const st
     uint32_t with = 0;
     uint32_t without = 0;
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
-    for (uint32_t i = 0; i < mesh->links_count && status == MESHSYNC_OK; i++) {
-        const uint8_t *device = mesh->links[i]->device;
+    const struct msy_mesh_space *own = msy_space_find(mesh, space);
+    for (uint32_t i = 0; own != NULL && i < own->links_count && status == MESHSYNC_OK; i++) {
+        const uint8_t *device = own->links[i]->device;
         bool told = false;
         bool holds = false;
-        if (holders_first(mesh, i) && !holders_ours(mesh, device)) {
+        if (holders_first(mesh, own->links[i], space) && !holders_ours(mesh, device)) {
             status = holders_check_sessions(mesh, &query, device, &told, &holds);
             with += told && holds ? 1 : 0;
             without += told && !holds ? 1 : 0;

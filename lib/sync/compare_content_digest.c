@@ -133,7 +133,7 @@ static void digest_differs(struct msy_mesh *mesh, const struct msy_mesh_link *li
                    link->device[0], link->device[1], link->device[2], link->device[3]);
     msy_effect_alarm(mesh, link, channel->space, message);
     if (space != NULL) {
-        msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
+        msy_space_wake(mesh, space, &space->digest_at_ms, channel->compare->digest_again_ms);
     }
 }
 
@@ -158,7 +158,7 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
         return MESHSYNC_OK; /* The replica's answer sets the timer again. */
     }
     if (compare->digest_ms != 0 && mesh->now_ms - compare->digest_ms < DIGEST_COMPARE_MS) {
-        msy_space_wake(mesh, &space->digest_at_ms, compare->digest_ms + DIGEST_COMPARE_MS);
+        msy_space_wake(mesh, space, &space->digest_at_ms, compare->digest_ms + DIGEST_COMPARE_MS);
         return MESHSYNC_OK;
     }
     compare->digest_waits = false;
@@ -183,7 +183,7 @@ static meshsync_status digest_compare(struct msy_mesh *mesh, struct msy_mesh_lin
         /* Our copy of its vector may look different, if it still has a redundant epoch. */
         compare->owes_digest = memcmp(compare->digest_sent, ours[0], sizeof ours[0]) != 0;
         if (compare->owes_digest) {
-            msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+            msy_space_wake(mesh, space, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
         }
     }
     return MESHSYNC_OK;
@@ -216,7 +216,7 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     struct msy_channel *channel = NULL;
     msy_fork_due(mesh, space);
     if (mesh->now_ms - changed_ms < MSY_DIGEST_MS) {
-        msy_space_wake(mesh, &space->digest_at_ms, changed_ms + MSY_DIGEST_MS);
+        msy_space_wake(mesh, space, &space->digest_at_ms, changed_ms + MSY_DIGEST_MS);
         return;
     }
     if (!msy_want_is_idle(space) || space->stale) {
@@ -229,7 +229,7 @@ void msy_digest_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         bool again = channel->compare->digest_differs > 0 &&
                      channel->compare->digest_again_ms <= mesh->now_ms;
         if (channel->compare->digest_differs > 0 && !again) {
-            msy_space_wake(mesh, &space->digest_at_ms, channel->compare->digest_again_ms);
+            msy_space_wake(mesh, space, &space->digest_at_ms, channel->compare->digest_again_ms);
         }
         if (!channel->vector_known || rare || msy_offers_are_open(space, channel) ||
             !(channel->compare->owes_digest || digest_equal(&channel->durable, &space->vector))) {

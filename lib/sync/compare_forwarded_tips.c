@@ -62,8 +62,9 @@ bool msy_early_allowed(const struct msy_mesh *mesh, const struct msy_mesh_link *
 
 bool msy_early_wanted(const struct msy_mesh *mesh, const struct msy_mesh_link *from, uint32_t space)
 {
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        const struct msy_mesh_link *link = mesh->links[i];
+    const struct msy_mesh_space *own = msy_space_find(mesh, space);
+    for (uint32_t i = 0; own != NULL && i < own->links_count; i++) {
+        const struct msy_mesh_link *link = own->links[i];
         const struct msy_channel *channel =
             link != from && link->state == MSY_LINK_LIVE ? msy_channel_find(link, space) : NULL;
         if (channel != NULL && msy_early_allowed(mesh, link, channel)) {

@@ -12,5 +12,5 @@ void msy_digest_restart(struct msy_mesh *mesh, struct msy_mesh_space *space,
     compare->digest_fence = fence > compare->digest_fence ? fence : compare->digest_fence;
     memset(compare->digest_sent, 0, sizeof compare->digest_sent);
     space->compare->compared_ms = mesh->now_ms; /* The next DIGEST must follow the PONG. */
-    msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+    msy_space_wake(mesh, space, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
 }

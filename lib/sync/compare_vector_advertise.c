@@ -67,7 +67,7 @@ void msy_advertise_all(struct msy_mesh *mesh, struct msy_mesh_space *space)
         channel->compare->show.vector_due = true;
         link->compare->vectors_due = true;
     }
-    msy_space_wake(mesh, &space->note_at_ms,
+    msy_space_wake(mesh, space, &space->note_at_ms,
                    space->compare->noted_ms + MSY_NOTE_MS + msy_pace_batch_ms(space));
 }
 
@@ -78,7 +78,7 @@ void msy_advertise_tip(struct msy_mesh *mesh, struct msy_mesh_space *space,
     if (msy_vector_raise(&space->compare->fresh, tip) != MESHSYNC_OK) {
         msy_advertise_all(mesh, space); /* Out of memory: send the full vector instead. */
     }
-    msy_space_wake(mesh, &space->note_at_ms,
+    msy_space_wake(mesh, space, &space->note_at_ms,
                    space->compare->noted_ms + MSY_NOTE_MS + msy_pace_batch_ms(space));
 }
 
@@ -134,7 +134,7 @@ static bool advertise_defer(struct msy_mesh *mesh, struct msy_mesh_space *space,
         msy_vector_copy(&channel->compare->pending, &mesh->tips) != MESHSYNC_OK) {
         return false; /* If out of memory, announce the tips immediately. */
     }
-    msy_space_wake(mesh, &space->note_at_ms, at_ms);
+    msy_space_wake(mesh, space, &space->note_at_ms, at_ms);
     return true;
 }
 

@@ -101,7 +101,7 @@ void msy_learn_updated(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     mesh->acked = true;
     msy_want_update_status(mesh, space);
-    msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+    msy_space_wake(mesh, space, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
 }
 
 /* Starts receiving the peer's full vector. Discards the tips from the peer's earlier NOTE

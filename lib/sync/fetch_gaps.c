@@ -103,7 +103,7 @@ void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *lin
         fetch->gap.since_ms = mesh->now_ms;
         gap_ask_others(mesh, space);
     }
-    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
 }
 
 uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,

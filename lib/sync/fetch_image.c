@@ -82,7 +82,7 @@ static void download_stop(struct msy_mesh *mesh, struct msy_mesh_space *space,
         msy_session_wrote(mesh, link, msy_message_put_get_image(&link->plain, &get));
     }
     download_move(mesh, download, next);
-    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
 }
 
 static void download_back_off(const struct msy_mesh *mesh, struct msy_channel *channel)
@@ -149,7 +149,7 @@ static bool download_may_ask(struct msy_mesh *mesh, struct msy_mesh_space *space
                                ? channel->fetch->image_again_ms
                                : mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX;
     if (at_ms > mesh->now_ms) {
-        msy_space_wake(mesh, &space->offers_at_ms, at_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, at_ms);
     }
     return at_ms <= mesh->now_ms;
 }
@@ -267,7 +267,7 @@ static meshsync_status download_start(struct msy_mesh *mesh, struct msy_mesh_spa
     msy_session_wrote(mesh, plan->link,
                       status == MESHSYNC_OK ? msy_message_put_get_image(&plan->link->plain, &get)
                                             : status);
-    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
     return MESHSYNC_OK;
 }
 
@@ -285,14 +285,14 @@ static void download_check(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (channel != NULL && download->ended) { /* Its last rows did not complete the image. */
         download_back_off(mesh, channel);
     } else if (channel != NULL && download->moved_ms + patience_ms > mesh->now_ms) {
-        msy_space_wake(mesh, &space->offers_at_ms, download->moved_ms + patience_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, download->moved_ms + patience_ms);
         return;
     } else if (channel != NULL) {
         /* The only holder may be waiting for its rate limit or quota, so keep its request. */
         const bool other = download_holder(mesh, space, download->id, &link) != NULL;
         const bool alone = space->fetch->offers_count <= 1;
         if (!other && (alone || download->moved_ms + MSY_WANT_BACKOFF_MS_MAX > mesh->now_ms)) {
-            msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + patience_ms);
+            msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + patience_ms);
             return;
         }
         download->stalls += 1;
@@ -315,7 +315,8 @@ meshsync_status msy_fetch_image_due(struct msy_mesh *mesh, struct msy_store_txn 
                                   ? download->moved_ms + MSY_IMAGE_CHECK_MS
                                   : download->later_ms;
     if (download->in_flight > 0 || later_ms > mesh->now_ms) {
-        msy_space_wake(mesh, &space->offers_at_ms, download->in_flight > 0 ? MSY_NEVER : later_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms,
+                       download->in_flight > 0 ? MSY_NEVER : later_ms);
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_space_copy(txn, space->first, &number);
@@ -326,7 +327,7 @@ meshsync_status msy_fetch_image_due(struct msy_mesh *mesh, struct msy_store_txn 
     for (uint32_t i = 0; i < plan.staged_count; i++) {
         if (plan.staged[i].state == MSY_STAGING_COMPLETE) { /* It may wait for a further image. */
             installing = installing || !plan.staged[i].waits;
-            msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_IMAGE_CHECK_MS);
+            msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_IMAGE_CHECK_MS);
         }
     }
     if (status != MESHSYNC_OK) {
@@ -334,7 +335,7 @@ meshsync_status msy_fetch_image_due(struct msy_mesh *mesh, struct msy_store_txn 
     }
     download_move(mesh, download, installing ? MSY_DOWNLOAD_INSTALLING : MSY_DOWNLOAD_IDLE);
     if (installing) {
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_IMAGE_CHECK_MS);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_IMAGE_CHECK_MS);
         return MESHSYNC_OK;
     }
     download_choose(mesh, space, &plan);
@@ -343,7 +344,7 @@ meshsync_status msy_fetch_image_due(struct msy_mesh *mesh, struct msy_store_txn 
     }
     if (plan.wait_ms != 0) {
         download_move(mesh, download, MSY_DOWNLOAD_WAITING);
-        msy_space_wake(mesh, &space->offers_at_ms, plan.wait_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, plan.wait_ms);
     }
     return MESHSYNC_OK;
 }
@@ -458,7 +459,7 @@ void msy_fetch_image_answered(struct msy_mesh *mesh, struct msy_mesh_space *spac
         download->state == MSY_DOWNLOAD_RECEIVING && download->serial == submit->serial;
     download->in_flight -= download->in_flight > 0 ? 1 : 0;
     if (download->in_flight == 0) {
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     }
     if (event->staged == MSY_STAGED_COMPLETE) {
         download_stop(mesh, space, MSY_DOWNLOAD_INSTALLING);

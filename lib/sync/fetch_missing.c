@@ -141,7 +141,7 @@ static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space 
     msy_array_open_gap(fetch->wants, fetch->wants_count, at, sizeof *fetch->wants);
     fetch->wants[at] = *want;
     fetch->wants_count += 1;
-    msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
+    msy_space_wake(mesh, space, &space->wants_at_ms, want->at_ms);
     return MESHSYNC_OK;
 }
 
@@ -202,7 +202,7 @@ meshsync_status msy_want_add(struct msy_mesh *mesh, struct msy_store_txn *txn,
     want->cause = want->cause && cause;
     if (want->link == 0 && at_ms < want->at_ms && want->tries == 0) {
         want->at_ms = at_ms;
-        msy_space_wake(mesh, &space->wants_at_ms, at_ms);
+        msy_space_wake(mesh, space, &space->wants_at_ms, at_ms);
     }
     return MESHSYNC_OK;
 }
@@ -229,7 +229,7 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
             if (tip->seq < want->tip.seq) {
                 want->waits = 1; /* The limit applies only while the replica makes no progress. */
             }
-            msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
+            msy_space_wake(mesh, space, &space->wants_at_ms, want->at_ms);
         }
         at += 1;
     }
@@ -297,7 +297,7 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
         want->later_ms = later_ms;
         want->at_ms = later_ms;
         want->tries = 0;
-        msy_space_wake(mesh, &space->wants_at_ms, later_ms);
+        msy_space_wake(mesh, space, &space->wants_at_ms, later_ms);
     }
     msy_mesh_fail(mesh, status);
     msy_want_update_status(mesh, space);
@@ -568,7 +568,7 @@ static void want_ask(struct msy_mesh *mesh, struct msy_mesh_space *space)
             msy_advertise_flush(mesh,
                                 link); /* Keeps the peer from resending what we already have. */
             if (space->parts_at_ms == MSY_NEVER) { /* Consider a parallel fetch later. */
-                msy_space_wake(mesh, &space->parts_at_ms,
+                msy_space_wake(mesh, space, &space->parts_at_ms,
                                mesh->now_ms + msy_want_alone_ms(mesh, 0));
             }
         }
@@ -595,14 +595,14 @@ void msy_want_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
         if (removed) {
             want_remove(mesh, space, i);
         } else {
-            msy_space_wake(mesh, &space->wants_at_ms, space->fetch->wants[i].at_ms);
+            msy_space_wake(mesh, space, &space->wants_at_ms, space->fetch->wants[i].at_ms);
             i += 1;
         }
     }
     msy_store_abort(txn);
     if (status != MESHSYNC_OK) {
         msy_mesh_fail(mesh, status);
-        msy_space_wake(mesh, &space->wants_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
+        msy_space_wake(mesh, space, &space->wants_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
     }
     want_ask(mesh, space);
     msy_want_update_status(mesh, space);
@@ -641,7 +641,7 @@ void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t 
         }
         want->at_ms = mesh->now_ms; /* The assigned peer may have stalled. */
     }
-    msy_space_wake(mesh, &space->wants_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->wants_at_ms, mesh->now_ms);
 }
 
 /* Wakes the parallel fetch after a peer has stopped streaming, so that the peer's parts are
@@ -649,7 +649,7 @@ void msy_want_now(struct msy_mesh *mesh, struct msy_mesh_space *space, uint32_t 
 static void want_wake_parts(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     if (space->fetch->parts != NULL) {
-        msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms);
     }
 }
 
@@ -662,7 +662,7 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
         want_wake_parts(mesh, space);
     }
     if (space != NULL && (space->fetch->offers_count > 0 || msy_fetch_image_is_pending(space))) {
-        msy_space_wake(mesh, &space->offers_at_ms, at_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, at_ms);
     }
     for (uint32_t i = 0; space != NULL && i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
@@ -673,7 +673,7 @@ void msy_want_release(struct msy_mesh *mesh, struct msy_mesh_link *link,
         want->fresh = false;
         want->avoid = link->number;
         want->at_ms = at_ms;
-        msy_space_wake(mesh, &space->wants_at_ms, at_ms);
+        msy_space_wake(mesh, space, &space->wants_at_ms, at_ms);
     }
 }
 
@@ -696,7 +696,7 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
         want->tries += 1;
         want_fail(mesh, space, want);
         want->at_ms = mesh->now_ms + want_backoff(want);
-        msy_space_wake(mesh, &space->wants_at_ms, want->at_ms);
+        msy_space_wake(mesh, space, &space->wants_at_ms, want->at_ms);
         if (!gap && !dropped) {
             msy_pace_metered_pause(mesh, link);
         }

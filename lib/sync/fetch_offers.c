@@ -138,7 +138,7 @@ meshsync_status msy_offers_on_snapshot(struct msy_mesh *mesh, struct msy_mesh_li
             status = offers_collect(mesh, space);
         }
     }
-    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     return status == MESHSYNC_OK && message.certificate.len > 0
                ? offers_take(space, message.certificate)
                : status;
@@ -237,7 +237,7 @@ void msy_offers_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
                 offer_request(mesh, space, offer);
             }
         }
-        msy_space_wake(mesh, &space->offers_at_ms, offer->at_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, offer->at_ms);
     }
     if (status == MESHSYNC_OK) {
         status = msy_fetch_image_due(mesh, txn, space);
@@ -246,10 +246,10 @@ void msy_offers_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     msy_store_abort(txn);
     if (status != MESHSYNC_OK) {
         msy_mesh_fail(mesh, status);
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
     }
     msy_want_update_status(mesh, space);
-    msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
+    msy_space_wake(mesh, space, &space->digest_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
 }
 
 /* Asks the holders of a snapshot for changes again, now that we know that we have its cut. */
@@ -288,7 +288,7 @@ void msy_offers_answered(struct msy_mesh *mesh, struct msy_mesh_space *space,
                          const struct msy_submit *submit, enum msy_mesh_answer answer)
 {
     struct msy_offer *offer = NULL;
-    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     for (uint32_t i = 0; i < space->fetch->offers_count; i++) {
         offer = space->fetch->offers[i].submit == submit->id ? &space->fetch->offers[i] : offer;
     }
@@ -322,7 +322,7 @@ void msy_offers_repeat(struct msy_mesh *mesh, struct msy_mesh_space *space, uint
             offer->at_ms = msy_min_u64(offer->at_ms, mesh->now_ms + wait_ms);
             offer->tries += 1;
         }
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     }
 }
 
@@ -348,7 +348,7 @@ void msy_offers_committed(struct msy_mesh *mesh, struct msy_store_txn *txn,
         msy_offers_repeat(mesh, space, MSY_ANSWER_BIT(SKIPPED));
     }
     if (due || fetch->unreconciled != was) {
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_OFFER_AGAIN_MS_MIN);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_OFFER_AGAIN_MS_MIN);
     }
 }
 

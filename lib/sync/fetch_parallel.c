@@ -210,7 +210,7 @@ meshsync_status msy_fetch_parallel_on_part(struct msy_mesh *mesh, struct msy_mes
     if (status != MESHSYNC_OK || parts == NULL || parts->planner != link->number) {
         return status; /* We no longer use this planner. */
     }
-    msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms);
     if (tips.count == 0) {
         parts->planner = 0;
         return MESHSYNC_OK;
@@ -246,7 +246,7 @@ static void parts_completed(struct msy_mesh *mesh, struct msy_mesh_space *space,
     if (pull->limit < MSY_PULL_MAX && pull->limit * pull->part_ms < MSY_PULL_MS) {
         pull->limit += 1;
     }
-    msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms);
 }
 
 /* Appends a received change to its part. Ignores the change unless it is the next expected one and
@@ -337,7 +337,7 @@ bool msy_fetch_parallel_take(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     if (status == MESHSYNC_E_LIMIT) { /* The part exceeds its announced size or piece limit. */
         space->fetch->parts->stuck = true;
-        msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms);
     } else if (status != MESHSYNC_OK) {
         msy_mesh_link_close(mesh, link, status, "cannot process part");
         return true;
@@ -623,7 +623,7 @@ static void parts_begin(struct msy_mesh *mesh, struct msy_mesh_space *space)
     }
     const struct msy_channel *planner = parts_choose_planner(mesh, space, &link, &again);
     if (again) {
-        msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms + MSY_FETCH_PARTS_AFTER_MS);
+        msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms + MSY_FETCH_PARTS_AFTER_MS);
     }
     if (planner == NULL || active >= MSY_FETCH_PARTS_MAX ||
         mesh->now_ms < space->fetch->parts_backoff_ms) {
@@ -677,11 +677,11 @@ static void parts_drive_planner(struct msy_mesh *mesh, struct msy_mesh_space *sp
         channel->fetch->pull.backoff_until_ms = mesh->now_ms + MSY_PULL_BACKOFF_MS;
         parts->failed = parts->planner;
         parts->planner = 0;
-        msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms);
         return;
     }
     if (parts->expected > 0) {
-        msy_space_wake(mesh, &space->parts_at_ms, told_ms + MSY_WANT_PROGRESS_MS);
+        msy_space_wake(mesh, space, &space->parts_at_ms, told_ms + MSY_WANT_PROGRESS_MS);
     }
     parts_put_share(mesh, space, link, channel);
 }
@@ -725,12 +725,12 @@ void msy_fetch_parallel_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
     parts_ask(mesh, space, false);
     parts_ask(mesh, space, true);
     parts_drive_planner(mesh, space);
-    msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms + MSY_FETCH_PARTS_CHECK_MS);
+    msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms + MSY_FETCH_PARTS_CHECK_MS);
 }
 
 void msy_fetch_parallel_committed(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     if (space->fetch->parts != NULL) {
-        msy_space_wake(mesh, &space->parts_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->parts_at_ms, mesh->now_ms);
     }
 }

@@ -297,7 +297,7 @@ static void repair_recheck_access(struct msy_mesh *mesh, uint32_t number)
 {
     struct msy_mesh_space *space = msy_space_find(mesh, number);
     if (space != NULL) {
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
+        msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
     }
 }
 

@@ -79,7 +79,7 @@ void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
         }
         if (synced && !channel->fetch->exhausted &&
             space->fetch->download.state == MSY_DOWNLOAD_WAITING) {
-            msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+            msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
         }
         if (synced) {
             channel->fetch->exhausted = true;

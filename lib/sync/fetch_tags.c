@@ -48,7 +48,7 @@ void msy_fetch_tags_load(struct msy_mesh *mesh, struct msy_store_txn *txn,
     tags->asked = tags->asked && tags->fetches;
     tags->submitted = tags->submitted && tags->fetches;
     if (was || tags->fetches) {
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     }
 }
 
@@ -71,7 +71,7 @@ bool msy_fetch_tags_awaited(struct msy_mesh *mesh, struct msy_mesh_space *space,
 {
     const struct msy_tags_space *tags = &space->fetch->tags;
     if (tags->fetches && tags_renew(space, link, channel)) {
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     }
     return tags->proves || (tags->fetches && !channel->fetch->tags.exhausted &&
                             msy_pace_metered_allows(mesh, link));
@@ -107,7 +107,7 @@ static void tags_submit(struct msy_mesh *mesh, struct msy_mesh_space *space, mes
     }
     space->fetch->tags.submitted = true;
     space->fetch->tags.until_ms = mesh->now_ms + MSY_TAG_ANSWER_MS;
-    msy_space_wake(mesh, &space->offers_at_ms, space->fetch->tags.until_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, space->fetch->tags.until_ms);
 }
 
 static void tags_delay(const struct msy_mesh *mesh, const struct msy_tags_space *tags,
@@ -182,7 +182,7 @@ static void tags_request(struct msy_mesh *mesh, struct msy_mesh_space *space,
     tags->until_ms =
         mesh->now_ms + msy_backoff_ms(MSY_TAG_ANSWER_MS, plan->channel->fetch->tags.delays,
                                       MSY_TAG_BACKOFF_MS_MAX);
-    msy_space_wake(mesh, &space->offers_at_ms, tags->until_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, tags->until_ms);
     msy_session_wrote(mesh, plan->link,
                       msy_message_put_tag(&plan->link->plain, plan->channel->ours, &page));
 }
@@ -222,7 +222,7 @@ static void tags_choose(struct msy_mesh *mesh, struct msy_mesh_space *space, str
             plan->channel = channel;
         }
         if (peer->again_ms > mesh->now_ms) {
-            msy_space_wake(mesh, &space->offers_at_ms, peer->again_ms);
+            msy_space_wake(mesh, space, &space->offers_at_ms, peer->again_ms);
         }
         peers += 1;
         exhausted += peer->exhausted ? 1 : 0;
@@ -258,7 +258,7 @@ static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
     tags->asked = tags->asked && channel != NULL && msy_channel_is(channel, MSY_DIR_IN);
     if ((tags->asked || tags->submitted) && tags->until_ms > mesh->now_ms) {
         /* Nothing reports that the peer has gone, so look again soon. */
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
         return true;
     }
     if (tags->asked) {
@@ -272,7 +272,7 @@ static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
     }
     tags->unfinished = false;
     if (tags->retry_ms > mesh->now_ms) {
-        msy_space_wake(mesh, &space->offers_at_ms, tags->retry_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, tags->retry_ms);
         return true;
     }
     return fetch->phase >= MSY_TAG_FETCH_CHECKING;
@@ -357,7 +357,7 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
         tags->drops = tags->unfinished ? tags->drops : 0;
         tags_submit(mesh, space, msy_bytes(content.data + 4, content.len - 4));
     } else {
-        msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms);
+        msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
     }
     return MESHSYNC_OK;
 }

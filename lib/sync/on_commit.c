@@ -31,8 +31,8 @@ static void commit_imply(struct msy_mesh *mesh, struct msy_store_txn *txn,
 static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
                         struct msy_mesh_space *space, struct msy_push *item)
 {
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
+    for (uint32_t i = 0; i < space->links_count; i++) {
+        struct msy_mesh_link *link = space->links[i];
         struct msy_channel *channel =
             link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
         if (channel == NULL) {
@@ -53,7 +53,7 @@ static void commit_push(struct msy_mesh *mesh, struct msy_store_txn *txn,
         } else {
             /* The peer has no access yet. Check again soon, because this change may be the
              * invitation or member record that admits the peer. */
-            msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
+            msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms + MSY_RECHECK_MS);
         }
     }
 }
@@ -191,7 +191,7 @@ void msy_sync_committed(struct msy_mesh *mesh, const struct msy_mesh_event *even
         }
         msy_want_update_status(mesh, space);
         msy_fetch_parallel_committed(mesh, space);
-        msy_space_wake(mesh, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+        msy_space_wake(mesh, space, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
     }
     bool failed = status != MESHSYNC_OK && status != MESHSYNC_E_END;
     for (uint32_t i = 0; i < mesh->spaces_count && failed; i++) {

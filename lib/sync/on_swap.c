@@ -57,6 +57,6 @@ void msy_sync_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
     msy_serve_swapped(mesh, txn, space);
     msy_digest_changed(mesh, space);
     msy_advertise_all(mesh, space);
-    msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms);
+    msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms);
     mesh->acked = true;
 }

@@ -141,7 +141,7 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     }
     msy_offers_again(mesh, link);
     msy_want_again(mesh, link);
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
 }
 
 /* Returns true if the peer's turn in the sync round is complete. That requires that we know the
@@ -280,8 +280,8 @@ void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event 
         msy_pace_metered_send_terms(mesh, link, 0, true);
         msy_offers_again(mesh, link);
         msy_want_again(mesh, link);
-        msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
 }
 
@@ -297,8 +297,8 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
     link->pace->terms.ranks = (uint32_t)numbers[0];
     link->pace->terms.in_bytes = (int64_t)numbers[1];
     link->peer_heartbeat_ms = numbers[2];
-    msy_mesh_link_wake(mesh, &link->heartbeat_at_ms, mesh->now_ms);
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     if (numbers[3] == 0 ||
         (link->pace->terms.again_ms != 0 &&
          mesh->now_ms - link->pace->terms.again_ms < MSY_PACE_METERED_AGAIN_MS)) {

@@ -173,8 +173,8 @@ bool msy_sync_quiet(const struct msy_mesh *mesh)
         if (space->fetch->wants_count != 0 || space->stale || space->compare->fresh.count != 0) {
             return false;
         }
-        for (uint32_t k = 0; k < mesh->links_count; k++) {
-            const struct msy_mesh_link *link = mesh->links[k];
+        for (uint32_t k = 0; k < space->links_count; k++) {
+            const struct msy_mesh_link *link = space->links[k];
             const struct msy_channel *channel =
                 link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
             if (channel != NULL && !quiet_channel(space, channel)) {

@@ -46,7 +46,7 @@ meshsync_status msy_serve_on_credit(struct msy_mesh *mesh, struct msy_mesh_link 
         return MESHSYNC_E_PROTOCOL;
     }
     channel->serve->credit += (int64_t)numbers[1];
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
 }
 
@@ -158,7 +158,7 @@ void msy_serve_urgent(struct msy_mesh *mesh, struct msy_mesh_link *link,
 {
     if (channel->serving) {
         serve_reorder(link, channel);
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
 }
 
@@ -202,7 +202,7 @@ meshsync_status msy_serve_on_want(struct msy_mesh *mesh, struct msy_mesh_link *l
         channel->serve->stream.changes_left = 0;
         status = MESHSYNC_OK;
     }
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     return status;
 }
 
@@ -210,7 +210,7 @@ meshsync_status msy_serve_replan(struct msy_mesh *mesh, struct msy_store_txn *tx
                                  struct msy_mesh_link *link, struct msy_channel *channel)
 {
     struct msy_serve_channel *serve = channel->serve;
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     if (serve->served.count == 0) {
         return MESHSYNC_OK; /* The stream holds only parts of a parallel fetch, which need no
                                replanning. */
@@ -301,7 +301,7 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_session_numbers(mesh, link, MSY_MESSAGE_END, numbers,
                         gap && (link->features & MSY_FEATURE_SNAPSHOTS) != 0 ? 3 : 2);
     if (channel->serve->parts != NULL) {
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
 }
 
@@ -354,7 +354,7 @@ static void serve_wait(struct msy_mesh *mesh, struct msy_mesh_link *link)
     mesh->stats.rate_waits += 1;
     link->serve->rate_waits = total_ms > peer_ms && total_ms > open_ms;
     total_ms = total_ms > peer_ms ? total_ms : peer_ms;
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, total_ms > open_ms ? total_ms : open_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, total_ms > open_ms ? total_ms : open_ms);
 }
 
 /* Returns true if the channel's stream can continue or end now. */
@@ -607,7 +607,7 @@ static bool serve_may_send(struct msy_mesh *mesh, struct msy_mesh_link *link, en
         return false;
     }
     if (serve_yields(mesh, link, rank)) {
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms + 1);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms + 1);
         return false;
     }
     return true;
@@ -643,7 +643,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (link->serve->orders) {
         uint64_t look_ms = serve_scan(mesh, link);
         link->serve->orders = look_ms != MSY_NEVER;
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, look_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, look_ms);
     }
     msy_serve_parallel_turn(mesh, link);
     msy_serve_gaps_turn(mesh, link);
@@ -652,7 +652,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         struct msy_channel *channel = serve_next(mesh, link, &rank);
         if (channel != NULL && serve_has_data(channel) && !msy_pace_metered_may(mesh, link, rank)) {
             if (serve_packs(link)) {
-                msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+                msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
                 break;
             }
             serve_over_budget(mesh, link, channel);
@@ -674,7 +674,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_store_abort(txn);
     if (link->state == MSY_LINK_LIVE && left == 0 &&
         msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
 }
 

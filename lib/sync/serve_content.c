@@ -79,6 +79,7 @@ void msy_content_channel_down(struct msy_mesh *mesh, const struct msy_mesh_link 
 void msy_content_membership_changed(struct msy_mesh *mesh)
 {
     mesh->serve->content.membership++;
+    mesh->serve->content.waiting = (struct msy_link_range){.end = UINT64_MAX};
 }
 
 /* An open channel is not enough, because a node that is still joining grants access to everyone. */
@@ -196,6 +197,7 @@ static void content_enable(struct msy_mesh *mesh, uint32_t number)
         struct msy_channel *channel = msy_channel_find(mesh->links[i], number);
         if (channel != NULL) {
             channel->serve->content.enabled = true;
+            msy_mesh_link_touch(mesh, mesh->links[i]);
         }
     }
 }
@@ -212,6 +214,7 @@ void msy_content_on_event(struct msy_mesh *mesh, const struct msy_mesh_event *ev
         return;
     } else if (event->content == MSY_CONTENT_BUSY) {
         channel->serve->content.busy = event->id != 0;
+        msy_mesh_link_touch(mesh, link);
     } else if (event->content == MSY_CONTENT_SEND) {
         const bool paced = event->id == MSY_CONTENT_PIECE || event->id == MSY_CONTENT_HAVE;
         struct msy_buf *out = paced ? &channel->serve->content.queue : &link->plain;
@@ -377,6 +380,11 @@ static bool content_link_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
             link->serve->content_turn = index + 1;
             sent = true;
         }
+        const struct msy_content_channel *state = &link->channels[index]->serve->content;
+        if (state->queue.len > 0 ||
+            (link->channels[index]->state == MSY_CHANNEL_OPEN && state->ours % 2 == 0)) {
+            msy_link_range_add(&mesh->serve->content.waiting, link->number);
+        }
     }
     return sent;
 }
@@ -384,15 +392,27 @@ static bool content_link_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
 void msy_content_due(struct msy_mesh *mesh)
 {
     struct msy_content_carrier *carrier = &mesh->serve->content;
-    const uint32_t first = carrier->turn;
     carrier->at_ms = MSY_NEVER;
     if (!carrier->active) {
         return;
     }
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        const uint32_t index = (first + i) % mesh->links_count;
+    const struct msy_link_range waiting = carrier->waiting;
+    struct msy_link_range range = waiting;
+    carrier->waiting = (struct msy_link_range){0};
+    if (mesh->touched.end != 0) {
+        msy_link_range_add(&range, mesh->touched.first);
+        msy_link_range_add(&range, mesh->touched.end - 1);
+    }
+    const uint32_t low = msy_mesh_link_index(mesh, range.first);
+    const uint32_t count = msy_mesh_link_index(mesh, range.end) - low;
+    const uint32_t first =
+        carrier->turn > low && carrier->turn < low + count ? carrier->turn - low : 0;
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t index = low + (first + i) % count;
         struct msy_mesh_link *link = mesh->links[index];
-        if (link->state == MSY_LINK_LIVE && (link->features & MSY_FEATURE_CONTENTS) != 0 &&
+        const bool due =
+            link->touched || (link->number >= waiting.first && link->number < waiting.end);
+        if (due && link->state == MSY_LINK_LIVE && (link->features & MSY_FEATURE_CONTENTS) != 0 &&
             content_link_due(mesh, link)) {
             carrier->turn = index + 1;
         }

@@ -24,8 +24,9 @@ struct msy_content_channel {
 };
 
 struct msy_content_carrier {
-    bool active;         /* False until this node or a peer has contents. */
-    uint64_t membership; /* Counts possible changes of membership. */
+    struct msy_link_range waiting; /* Covers the links to visit even if no step touches them. */
+    bool active;                   /* False until this node or a peer has contents. */
+    uint64_t membership;           /* Counts possible changes of membership. */
     uint64_t at_ms;
     uint64_t sent_bytes;
     int64_t mark;  /* The other traffic of the node for which contents have had their share. */

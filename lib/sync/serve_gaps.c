@@ -75,7 +75,7 @@ void msy_serve_gap_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
         link->serve->close_at_ms = mesh->now_ms + msy_backoff_ms(MSY_OUTDATED_LINGER_MS,
                                                                  msy_acks_count_closing(mesh, link),
                                                                  MSY_OUTDATED_LINGER_MS_MAX);
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, link->serve->close_at_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, link->serve->close_at_ms);
     }
 }
 
@@ -99,7 +99,7 @@ void msy_serve_gaps_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         }
     }
     if (serve->close_at_ms != 0) {
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, serve->close_at_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, serve->close_at_ms);
     }
 }
 

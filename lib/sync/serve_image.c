@@ -67,7 +67,7 @@ meshsync_status msy_serve_on_get_image(struct msy_mesh *mesh, struct msy_mesh_li
         memcpy(image->digest, get.name, sizeof image->digest);
         link->serve->serves = true;
         image_load_ranks(mesh, channel);
-        msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
     return MESHSYNC_OK;
 }

@@ -243,7 +243,8 @@ meshsync_status msy_introduce_on(struct msy_mesh *mesh, const struct msy_mesh_li
         }
         *removal = (struct msy_tip){.actor = header->actor, .seq = header->seq};
         msy_change_hash(&msy_hasher_default, header_bytes, signature, removal->hash);
-        msy_space_wake(mesh, &space->recheck_at_ms, mesh->now_ms); /* We may have to dispute the
+        msy_space_wake(mesh, space, &space->recheck_at_ms,
+                       mesh->now_ms); /* We may have to dispute the
                                                                       revocation. */
         return introduce_is_new(mesh, space, removal->hash, is_new);
     }

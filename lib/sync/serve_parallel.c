@@ -164,7 +164,7 @@ void msy_serve_parallel_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         }
         if (channel->serve->parts != NULL && channel->serve->parts->requested > 0) {
             more = true;
-            msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+            msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
         }
     }
     msy_store_abort(txn);
@@ -200,7 +200,7 @@ meshsync_status msy_serve_parallel_on_share(struct msy_mesh *mesh, struct msy_me
     uint64_t owed = channel->serve->parts->requested + numbers[1];
     channel->serve->parts->requested = (uint32_t)msy_min_u64(owed, MSY_PARTS_MAX);
     link->serve->plans_parts = true;
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     return MESHSYNC_OK;
 }
 
@@ -255,6 +255,6 @@ meshsync_status msy_serve_parallel_on_fetch(struct msy_mesh *mesh, struct msy_me
                                  msy_get_be64(last.hash));
     }
     msy_store_abort(txn);
-    msy_mesh_link_wake(mesh, &link->serve_at_ms, mesh->now_ms);
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     return status;
 }

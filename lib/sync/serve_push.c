@@ -242,8 +242,8 @@ static meshsync_status push_early(struct msy_mesh *mesh, struct msy_store_txn *t
     item.early = true;
     item.has_device = true;
     item.rank = msy_rank_of(&space->serve->ranks, body, &control);
-    for (uint32_t i = 0; i < mesh->links_count; i++) {
-        struct msy_mesh_link *link = mesh->links[i];
+    for (uint32_t i = 0; i < space->links_count; i++) {
+        struct msy_mesh_link *link = space->links[i];
         struct msy_channel *channel =
             link->state == MSY_LINK_LIVE ? msy_channel_find(link, space->number) : NULL;
         if (channel != NULL && msy_early_allowed(mesh, link, channel) &&

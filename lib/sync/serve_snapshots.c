@@ -65,7 +65,7 @@ static meshsync_status snapshots_put(struct msy_mesh_link *link, const struct ms
 void msy_serve_snapshots_retry(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     space->serve->held_stale = true;
-    msy_space_wake(mesh, &space->offers_at_ms, mesh->now_ms + mesh->keepalive_ms);
+    msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + mesh->keepalive_ms);
 }
 
 bool msy_serve_snapshots_are_stale(const struct msy_mesh_space *space)

@@ -271,6 +271,27 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     serve->image.active = false;
 }
 
+void msy_sync_release(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    enum { KEPT_TIPS = 64 };
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        struct msy_channel *channel = link->channels[i];
+        if (channel->sent.cap <= KEPT_TIPS || channel->serving ||
+            channel->compare->pending.count > 0) {
+            continue;
+        }
+        const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+        msy_vector_fini(&channel->compare->pending);
+        if (space != NULL && space->compare->fresh.count == 0 &&
+            msy_channel_has_all(channel, &channel->sent)) {
+            msy_vector_fini(&channel->sent);
+        }
+        if (channel->serve->served.count == 0) {
+            msy_vector_fini(&channel->serve->served);
+        }
+    }
+}
+
 /* --- timers ----------------------------------------------------------------------------------- */
 
 static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
@@ -299,11 +320,15 @@ static void sync_due_spaces(struct msy_mesh *mesh)
 {
     uint64_t next_ms = MSY_NEVER;
     for (uint32_t i = 0; i < mesh->spaces_count; i++) {
-        struct msy_mesh_space *space = mesh->spaces[i];
-        sync_due_space(mesh, space);
-        next_ms = msy_min_u64(next_ms, msy_min_u64(space->wants_at_ms, space->note_at_ms));
-        next_ms = msy_min_u64(next_ms, msy_min_u64(space->recheck_at_ms, space->digest_at_ms));
-        next_ms = msy_min_u64(next_ms, msy_min_u64(space->parts_at_ms, space->offers_at_ms));
+        if (mesh->spaces_due_ms[i] <= mesh->now_ms) {
+            struct msy_mesh_space *space = mesh->spaces[i];
+            sync_due_space(mesh, space);
+            uint64_t at_ms = msy_min_u64(space->wants_at_ms, space->note_at_ms);
+            at_ms = msy_min_u64(at_ms, msy_min_u64(space->recheck_at_ms, space->digest_at_ms));
+            mesh->spaces_due_ms[i] =
+                msy_min_u64(at_ms, msy_min_u64(space->parts_at_ms, space->offers_at_ms));
+        }
+        next_ms = msy_min_u64(next_ms, mesh->spaces_due_ms[i]);
     }
     mesh->spaces_at_ms = next_ms;
 }

@@ -44,5 +44,7 @@ void msy_sync_flushed(struct msy_mesh *mesh);
 void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
                        struct msy_channel *channel);
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel);
+/* Frees the large vectors that the channels of a session no longer need. */
+void msy_sync_release(struct msy_mesh *mesh, struct msy_mesh_link *link);
 
 #endif

@@ -80,7 +80,9 @@ enum msy_feature {
     MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */
     MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
     MSY_FEATURE_LABELS = 2097152,   /* Spaces that require a label. */
-    MSY_FEATURE_REASONS = 4194304   /* An OPEN message that refuses a space carries the current
+    MSY_FEATURE_MANY =
+        8388608, /* The sender has many spaces, and wants to list only shared ones. */
+    MSY_FEATURE_REASONS = 4194304 /* An OPEN message that refuses a space carries the current
                                      reason. */
 };
 

@@ -147,7 +147,7 @@ COMMANDS = {
         "advertise": Option("127.0.0.1:1", "127.0.0.1:2", "nowhere", shown_by=NETWORKS),
         "proxy": Option("127.0.0.1:1", "none", "socks5://a:1", shown_by=NETWORKS),
         "no-proxy": Option("a.test", "b.test", shown_by=NETWORKS),
-        "sessions-max": Option("1", "2", "513", shown_by=NETWORKS),
+        "sessions-max": Option("1", "2", "2049", shown_by=NETWORKS),
         "map-ports": Option(shown_by=PORTS),
         "router": Option("127.0.0.1", "127.0.0.2", "nowhere", needs="--map-ports", shown_by=PORTS),
         "exchange": Option("own", "none", "some", shown_by=LAN),

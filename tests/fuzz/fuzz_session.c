@@ -135,7 +135,27 @@ static meshsync_status fuzz_digest(void *user, struct msy_store_txn *txn, uint32
     return status;
 }
 
-static void fuzz_open(uint32_t index)
+/* Gives a side so many spaces that it lists only the shared ones. */
+static void fuzz_add_spaces(struct msy_store *store, uint8_t side)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_buf value;
+    msy_buf_init(&value, &fuzz_alloc, 4096);
+    fuzz_must(msy_store_begin(store, MSY_TXN_WRITE, &txn) == MESHSYNC_OK);
+    for (uint8_t i = 0; i < MSY_SPACES_LIST_MIN; i++) {
+        const struct msy_space_row_descriptor row = {.id = {i, side, 1}, .discovery = {i, side, 2}};
+        uint8_t key[5];
+        msy_buf_reset(&value);
+        msy_space_row_write(&row, &value);
+        fuzz_must(msy_store_put(txn, MSY_TABLE_SPACES,
+                                msy_key_space(key, 100U + i, MSY_SPACE_ROW_DESCRIPTOR),
+                                msy_buf_bytes(&value), MSY_PUT_ANY) == MESHSYNC_OK);
+    }
+    fuzz_must(msy_store_commit(txn) == MESHSYNC_OK);
+    msy_buf_fini(&value);
+}
+
+static void fuzz_open(uint32_t index, bool many)
 {
     struct fuzz_side *side = &fuzz_sides[index];
     memset(side, 0, sizeof *side);
@@ -146,6 +166,9 @@ static void fuzz_open(uint32_t index)
     msy_buf_init(&side->out, &fuzz_alloc, FUZZ_BYTES_MAX);
     msy_buf_init(&side->beacon, &fuzz_alloc, FUZZ_BYTES_MAX);
     fuzz_must(msy_store_memory_clone(fuzz_stores[index], &side->store) == MESHSYNC_OK);
+    if (many) {
+        fuzz_add_spaces(side->store, (uint8_t)index);
+    }
     struct msy_mesh_options options = {
         .alloc = &side->alloc,
         .store = side->store,
@@ -406,6 +429,7 @@ static void fuzz_say(struct msy_cursor *script, uint8_t op)
     }
     if (live) {
         link->changes_end = 0;
+        msy_mesh_link_touch(fuzz_sides[1].mesh, link);
         fuzz_tick(1);
     }
     msy_buf_fini(&other);
@@ -504,8 +528,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     fuzz_now_ms = 1000;
     fuzz_accepted = 0;
-    fuzz_open(0);
-    fuzz_open(1);
+    fuzz_open(0, size % 2 == 1);
+    fuzz_open(1, size % 4 >= 2);
     fuzz_step(1, &add);
     fuzz_carry();
     msy_cursor_init(&script, msy_bytes(data, size));

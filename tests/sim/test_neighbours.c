@@ -514,6 +514,49 @@ static void seeds_keep_their_sites_connected(void **state)
     meshsync_sim_free(sim);
 }
 
+/* Two sites are joined only by ordinary nodes, which dial when all have enough neighbours. With two
+ * such bridges, neither may be closed on account of the other. */
+static void bridged_sites(uint32_t bridges)
+{
+    enum { SITE = 12, CLOSED_MS = 30000, SPREAD_MS_MAX = 2000 };
+    meshsync_error error = {0};
+    begin(2 * SITE);
+    for (uint32_t i = 0; i < SITE; i++) {
+        for (uint32_t k = 0; k < SITE; k++) {
+            if (i != k || i < SITE - bridges) {
+                cut(i, SITE + k);
+            }
+        }
+    }
+    join_all();
+    for (uint32_t i = 1; i < SITE; i++) {
+        dial(i, 0);
+        dial(SITE + i, SITE);
+    }
+    run(CLOSED_MS);
+    for (uint32_t i = SITE - bridges; i < SITE; i++) {
+        dial(SITE + i, i);
+    }
+    for (uint32_t round = 0; round < 6; round++) {
+        run(CLOSED_MS);
+        put(1);
+        put(SITE + 1);
+        run(SPREAD_MS_MAX);
+        must(meshsync_sim_converged(sim, &error), &error);
+        for (uint32_t i = SITE - bridges; i < SITE; i++) {
+            (void)msy_sim_net_break(sim, i, SITE + i, true);
+        }
+    }
+    meshsync_sim_free(sim);
+}
+
+static void bridges_that_are_no_seeds_stay(void **state)
+{
+    (void)state;
+    bridged_sites(1);
+    bridged_sites(2);
+}
+
 /* Five of many hold a second space: they find each other, though neighbours are chosen of all. */
 static void a_space_that_few_hold_is_served(void **state)
 {
@@ -556,6 +599,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_hub_keeps_its_spokes),
         cmocka_unit_test(a_relay_joins_two_sides),
         cmocka_unit_test(seeds_keep_their_sites_connected),
+        cmocka_unit_test(bridges_that_are_no_seeds_stay),
         cmocka_unit_test(a_space_that_few_hold_is_served),
     };
     const char *text = getenv("MESHSYNC_NODES");

@@ -90,7 +90,8 @@ static void member_tables_are_compared_without_a_scan_for_each_peer(void **state
     swim_ports = presence->swim.ports;
     presence->swim.ports.may = count_may;
     calls = 0;
-    msy_presence_recheck(sim->nodes[NODES - 1]->mesh, true);
+    msy_presence_members(sim->nodes[NODES - 1]->mesh);
+    msy_presence_space_changed(sim->nodes[NODES - 1]->mesh, sim->nodes[NODES - 1]->mesh->spaces[0]);
     OK(meshsync_sim_run_for(sim, 2000));
     assert_in_range(calls, NODES, 2 * NODES);
     for (uint32_t i = 0; i < presence->swim.members_count; i++) {

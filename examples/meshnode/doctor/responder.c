@@ -15,7 +15,9 @@
 
 enum {
     RESPONDER_CHECK_MS = 500,
-    RESPONDER_REST_MS = 10000 /* Least time between two answers in a space. */
+    RESPONDER_HUB_SPACES = 256, /* A check visits every space, so a node with more */
+    RESPONDER_HUB_MS = 2000,    /* pauses this long. */
+    RESPONDER_REST_MS = 10000   /* Least time between two answers in a space. */
 };
 
 /* The last attempt to answer in one space. */
@@ -119,7 +121,8 @@ static void *responder_run(void *user)
     struct survey *survey = user;
     meshsync_node *node = survey->subject.node;
     uint64_t done_lsn = 0;
-    while (responder_sleep(survey, RESPONDER_CHECK_MS)) {
+    bool is_hub = false;
+    while (responder_sleep(survey, is_hub ? RESPONDER_HUB_MS : RESPONDER_CHECK_MS)) {
         meshsync_stats stats = {.size = sizeof stats};
         meshsync_space *space = NULL;
         if (meshsync_node_stats(node, &stats) != MESHSYNC_OK || stats.lsn == done_lsn) {
@@ -129,6 +132,7 @@ static void *responder_run(void *user)
         for (uint32_t i = 0;
              responder_wanted(survey) && meshsync_space_at(node, i, &space) == MESHSYNC_OK; i++) {
             done_lsn = responder_visit(survey, i, space) ? done_lsn : 0;
+            is_hub = i >= RESPONDER_HUB_SPACES;
         }
     }
     return NULL;

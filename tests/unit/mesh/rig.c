@@ -15,6 +15,7 @@
 #include "couple/couple.h"
 #include "log/log.h"
 #include "state/state.h"
+#include "unit/mesh/checked_step.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
@@ -384,7 +385,7 @@ void rig_event(struct rig *rig, uint32_t index, struct msy_mesh_event *event)
     if (fails) {
         rig->plan->armed = true;
     }
-    meshsync_status status = msy_mesh_step(node->mesh, event, &effects, &node->timer_ms);
+    meshsync_status status = checked_step(node->mesh, event, &effects, &node->timer_ms);
     if (fails) {
         rig->plan->armed = false;
     }

@@ -824,7 +824,7 @@ static uint64_t bytes_for_spaces(uint32_t count)
     rig_open(&rig, 2);
     rig_found(&rig);
     rig_join(&rig, 1);
-    rig_dial(&rig, 1, 0);
+    rig_dial(&rig, 0, 1); /* A node that dialled with few spaces lists all of them. */
     assert_true(rig_settle(&rig, 5000));
     msy_mesh_get_stats(rig.nodes[0].mesh, &before);
     for (uint32_t i = 0; i < count; i++) {

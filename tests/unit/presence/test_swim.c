@@ -656,7 +656,10 @@ static void random_event(struct msy_prng *prng)
     case 1: msy_swim_gone(&swim, device, msy_prng_below(prng, 2) == 0); return;
     case 2: event.type = MSY_SWIM_TALLY; break;
     case 3: event.type = MSY_SWIM_SIGHT; break;
-    case 4: event.type = MSY_SWIM_LOOK; break;
+    case 4:
+        msy_swim_compare(&swim, event.device);
+        event.type = MSY_SWIM_TICK;
+        break;
     case 5: (void)give_device(MSY_SWIM_HEARD, who, false); return;
     default:
         for (uint32_t i = 0; i < 8; i++) {

@@ -120,8 +120,8 @@ static void sends_symbols_after_a_part(uint32_t peer)
 static void is_silent(uint32_t peer)
 {
     channel_of(1 - peer)->compare->learn.waiting_ms = 0;
-    link_of(1 - peer)->heartbeat_at_ms = 0;
-    rig.nodes[1 - peer].mesh->links_at_ms = 0;
+    struct msy_mesh_link *link = link_of(1 - peer);
+    msy_mesh_link_wake(rig.nodes[1 - peer].mesh, link, &link->heartbeat_at_ms, 0);
 }
 
 /* It has another vector than it seemed to have. */

@@ -1,0 +1,41 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Runs the guide "A fleet on one hub" against a real hub, with enough spaces that it lists only the
+shared ones."""
+
+import re
+import shutil
+import subprocess
+import sys
+
+import pytest
+from test_docs import read_page
+
+SPACES = """
+import meshsync
+with meshsync.open("hub", client=True) as early:
+    for number in range(8):
+        early.space(f"other-{number}")
+"""
+CHECKS = """
+assert weights == b"weights"
+assert sorted(rows, key=str) == [{"device": name, "time": "08:00", "celsius": 21.5}
+                                 for name in tickets], rows
+assert hub.space("device-pump1").table("readings").due("08:00") is not None
+for name, device in devices.items():
+    assert sorted(device.spaces()) == [f"device-{name}", "models"]
+"""
+
+
+@pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is missing")
+def test_the_guide_runs(tmp_path):
+    page = read_page("guides/fleet.md")
+    command = re.search(r"```sh\n(.*)", page)[1].replace("0.0.0.0:7001", "127.0.0.1:0")
+    program = "".join(re.findall(r"```python\n(.*?)```", page, re.DOTALL))
+    with subprocess.Popen([*command.split(), "--json"], cwd=tmp_path,
+                          stdout=subprocess.PIPE, text=True) as hub:
+        try:
+            assert any("ready" in line for line in hub.stdout)
+            subprocess.run([sys.executable, "-c", SPACES + program + CHECKS], cwd=tmp_path,
+                           check=True, timeout=300)
+        finally:
+            hub.terminate()

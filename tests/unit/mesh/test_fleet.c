@@ -1,0 +1,113 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tests that what a hub sends, keeps and visits for a device does not depend on its other spaces,
+ * and that nodes with many spaces find the shared ones, whichever side dials or is older. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#include "peer/machine.h"
+#include "replica/common.h"
+#include "unit/mesh/rig.h"
+
+enum { HUB = 0, DEVICE = 1, SETTLE_MS = 5000 };
+
+static struct rig rig;
+
+static void add_spaces(uint32_t node, uint32_t count)
+{
+    const uint32_t shared = rig.nodes[node].space;
+    for (uint32_t i = 0; i < count; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "other-%u", rig.nodes[node].mesh->spaces_count);
+        rig_tell(&rig, node,
+                 &(struct msy_replica_event){
+                     .type = MSY_REPLICA_CREATE, .id = 1, .bytes = msy_key_name(name)});
+    }
+    rig.nodes[node].space = shared;
+}
+
+struct cost {
+    uint64_t bytes, memory, visited;
+};
+
+/* The cost of a session in which the hub gains ten spaces, and the device writes. */
+static struct cost session_cost(uint32_t spaces, uint32_t dialler)
+{
+    rig_open(&rig, 2);
+    rig_found(&rig);
+    add_spaces(HUB, spaces);
+    rig_join(&rig, DEVICE);
+    const struct rig_node *hub = &rig.nodes[HUB];
+    const uint64_t memory = hub->mesh_alloc.bytes_used;
+    rig_dial(&rig, dialler, 1 - dialler);
+    rig_run(&rig, SETTLE_MS);
+    struct cost cost = {.memory = hub->mesh_alloc.bytes_used - memory};
+    for (uint32_t i = 0; i < 10; i++) {
+        add_spaces(HUB, 1);
+        rig_put(&rig, DEVICE, "key", "value");
+        rig_run(&rig, 200);
+    }
+    assert_true(rig_same(&rig, HUB, DEVICE));
+    cost.bytes = hub->mesh->stats.bytes_out;
+    for (uint32_t i = msy_active_from(hub->replica, 0); i < hub->replica->spaces_count;
+         i = msy_active_from(hub->replica, i + 1)) {
+        cost.visited += 1;
+    }
+    rig_close(&rig);
+    return cost;
+}
+
+static void other_spaces_cost_a_session_nothing(void **state)
+{
+    (void)state;
+    for (uint32_t dialler = 0; dialler < 2; dialler++) {
+        const struct cost few = session_cost(10, dialler), many = session_cost(300, dialler);
+        assert_in_range(many.bytes, 1, few.bytes + 200); /* Timers have jitter. */
+        assert_in_range(many.memory, 1, few.memory + 1024);
+        assert_in_range(many.visited, 0, 1);
+    }
+}
+
+static void shared_spaces_are_found(void **state)
+{
+    enum { HUB_MANY = 1, DEVICE_MANY = 2, HUB_OLD = 4, DEVICE_OLD = 8, HUB_DIALS = 16, LATE = 32 };
+    (void)state;
+    for (uint32_t way = 0; way < 2 * LATE; way++) {
+        const uint32_t dialler = (way & HUB_DIALS) != 0 ? HUB : DEVICE;
+        rig_open(&rig, 2);
+        rig_found(&rig);
+        for (uint32_t node = 0; node < 2; node++) {
+            rig.nodes[node].lacks =
+                (way & (node == HUB ? HUB_OLD : DEVICE_OLD)) != 0 ? MSY_FEATURE_MANY : 0;
+            rig_restart(&rig, node);
+        }
+        rig_dial(&rig, dialler, 1 - dialler);
+        rig_run(&rig, (way & LATE) != 0 ? 1000 : 0); /* The spaces come during the session. */
+        add_spaces(HUB, (way & HUB_MANY) != 0 ? 9 : 0);
+        add_spaces(DEVICE, (way & DEVICE_MANY) != 0 ? 9 : 0);
+        for (uint32_t round = 0; round < 2; round++) {
+            rig_run(&rig, 1000);
+            rig_join(&rig, DEVICE);
+            rig_put(&rig, HUB, round == 0 ? "first" : "second", "value");
+            rig_run(&rig, SETTLE_MS);
+            assert_true(rig_same(&rig, HUB, DEVICE));
+            rig_break(&rig, HUB, DEVICE, false);
+            rig_put(&rig, DEVICE, "own", "value");
+            rig_run(&rig, SETTLE_MS);
+            assert_true(rig_same(&rig, HUB, DEVICE));
+            rig_leave(&rig, DEVICE);
+        }
+        rig_close(&rig);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(other_spaces_cost_a_session_nothing),
+        cmocka_unit_test(shared_spaces_are_found),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
