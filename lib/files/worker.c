@@ -25,6 +25,7 @@
 enum {
     WORKER_STEP_BYTES = 2 << 20, /* Messages of one step, so that callers soon get their turn. */
     WORKER_COMMITS_MS = 10,      /* A stream of commits wakes the worker only this often. */
+    WORKER_COMMITS_PEERS = 32,   /* A step visits every peer, so this many add that time again. */
     WORKER_SYNC_MS = 1000,
     WORKER_RETRY_MS = 1000,
     WORKER_REOPEN_MS = 30000
@@ -457,8 +458,9 @@ static void *worker_main(void *user)
     uint64_t due_ms = 0;
     while (worker_sleep(files, due_ms, commits_at_ms)) {
         const uint64_t now_ms = msy_clock_mono_ms();
-        commits_at_ms =
-            atomic_load(&files->has_commits) ? now_ms + WORKER_COMMITS_MS : commits_at_ms;
+        const uint64_t pause_ms =
+            (uint64_t)WORKER_COMMITS_MS * (1 + files->peers_count / WORKER_COMMITS_PEERS);
+        commits_at_ms = atomic_load(&files->has_commits) ? now_ms + pause_ms : commits_at_ms;
         msy_pulse("file transfer");
         due_ms = msy_files_step(files->node, now_ms);
         msy_pulse(NULL);

@@ -20,6 +20,7 @@ meshsync_status msy_learn_put_ask(struct msy_mesh *mesh, struct msy_mesh_link *l
 {
     const uint64_t numbers[2] = {channel->ours, level};
     size_t start = link->plain.len;
+    msy_mesh_link_touch(mesh, link);
     if (!channel->has_ours) {
         return MESHSYNC_E_INTERNAL; /* Unreachable: we send OPEN as soon as a space is listed. */
     }

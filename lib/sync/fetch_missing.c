@@ -505,6 +505,7 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     meshsync_status status = msy_want_open_window(link, channel);
     const size_t start = link->plain.len;
+    msy_mesh_link_touch(mesh, link);
     if (!channel->fetching) {
         channel->fetching = true;
         channel->fetch->progress_ms = mesh->now_ms;

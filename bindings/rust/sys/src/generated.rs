@@ -1646,7 +1646,7 @@ pub struct meshsync_options {
     pub fallback_proxy: *const c_char,
     /// Domains, addresses and CIDR ranges that never use a proxy, separated by commas, or "*". Default NULL.
     pub no_proxy: *const c_char,
-    /// Number of sessions at which the node turns further peers away: 1 to 512. The default, 0, selects 512.
+    /// Number of sessions at which the node turns further peers away: 1 to 2048. The default, 0, selects 2048.
     pub sessions_max: u64,
 }
 default!(meshsync_options, size);
