@@ -201,11 +201,16 @@ static void spaces_share_by_bytes(void **state)
     must(meshsync_sim_settle(sim, MS_MAX, &error), &error);
     assert_int_equal(meshsync_sim_crash(sim, LATE, MESHSYNC_SIM_KILL), MESHSYNC_OK);
     for (uint32_t space = 0; space < 2; space++) {
-        got[space] = changes_at(space);
+        assert_int_equal(meshsync_sim_space_select(sim, space), MESHSYNC_OK);
         write_bulk(EACH_KB, sizes[space]);
     }
     set_link(HUB, LATE, LINK_BYTES_PER_S, 0);
     must(meshsync_sim_restart(sim, LATE, &error), &error);
+    /* The space whose request happens to arrive first fills the send buffer alone. */
+    assert_int_equal(meshsync_sim_run_for(sim, 1000), MESHSYNC_OK);
+    for (uint32_t space = 0; space < 2; space++) {
+        got[space] = changes_at(space);
+    }
     assert_int_equal(meshsync_sim_run_for(sim, FOR_MS), MESHSYNC_OK);
     for (uint32_t space = 0; space < 2; space++) {
         got[space] = (changes_at(space) - got[space]) * sizes[space];
