@@ -15,7 +15,9 @@ from support import Place, main  # noqa: E402
 
 def profiles(checks, place, program):
     node = place.node("profiles")
-    current = node.program
+    current, node.program = node.program, program
+    do(node, "init")  # The store of an upgraded node keeps its format, also for large imports.
+    node.program = current
     do(node, "space create lab")
     for name, start in (("a", 0), ("b", 900)):
         do(node, f"collection lab {name} --columns x:str")
