@@ -3,6 +3,7 @@
 #include "io.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,9 @@
 #include "escape.h"
 #include "fs/fs.h"
 #include "output_queue.h"
+
+/* A new file is written back in parts of this size, so that its final sync is short. */
+enum { IO_WRITE_BACK_BYTES = 8 << 20 };
 
 bool io_init(struct io *io, const struct io_ops *ops, void *self)
 {
@@ -205,8 +209,13 @@ bool io_write_all(int fd, const void *data, size_t len)
 
 static bool process_write(void *self, enum io_stream stream, const void *data, size_t len)
 {
-    const struct io_process *process = self;
+    struct io_process *process = self;
     if (stream == IO_DATA) {
+        if (process->data_is_new && process->dirty_bytes >= IO_WRITE_BACK_BYTES) {
+            (void)sync_file_range(process->data_fd, 0, 0, SYNC_FILE_RANGE_WRITE); /* A hint. */
+            process->dirty_bytes = 0;
+        }
+        process->dirty_bytes += len;
         const char *bytes = data;
         const bool hole = process->data_is_new && len > 0 && bytes[0] == 0 &&
                           memcmp(bytes, bytes + 1, len - 1) == 0;

@@ -75,9 +75,10 @@ bool io_alive(struct io *io);
  * from in_fd. */
 struct io_process {
     int in_fd;
-    int data_fd;      /* Destination of IO_DATA. */
-    bool data_is_new; /* True if data_fd is a new file, in which zeros can be left as holes. */
-    bool closed[3];   /* Which standard streams were closed at startup. */
+    int data_fd;        /* Destination of IO_DATA. */
+    bool data_is_new;   /* True if data_fd is a new file, in which zeros can be left as holes. */
+    bool closed[3];     /* Which standard streams were closed at startup. */
+    size_t dirty_bytes; /* Of IO_DATA, since the last write-back. */
     struct bucket_file *bucket_file; /* See files/bucket_file.h. */
 };
 extern const struct io_ops io_process_ops;

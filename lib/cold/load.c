@@ -40,6 +40,13 @@ static void load_slot_release(struct msy_cold *cold, struct msy_cold_slot *slot)
     slot->blocks.data = NULL;
 }
 
+static void load_set_spare(struct msy_cold *cold, uint8_t *data, size_t bytes)
+{
+    msy_free(cold->alloc, cold->spare, cold->spare_bytes);
+    cold->spare = data;
+    cold->spare_bytes = bytes;
+}
+
 static void load_slot_free(struct msy_cold *cold, struct msy_cold_slot *slot)
 {
     load_slot_release(cold, slot);
@@ -48,6 +55,7 @@ static void load_slot_free(struct msy_cold *cold, struct msy_cold_slot *slot)
 
 void msy_cold_slots_drop(struct msy_cold_space *space, uint64_t number)
 {
+    load_set_spare(space->cold, NULL, 0);
     for (struct msy_cold_slot *slot = space->cold->slots;
          slot < space->cold->slots + MSY_COLD_SLOTS; slot++) {
         if (slot->space == space && (number == 0 || slot->blocks.number == number) &&
@@ -81,6 +89,10 @@ static struct msy_cold_slot *load_make_room(struct msy_cold *cold, uint64_t byte
         }
         if (oldest == NULL) {
             return NULL;
+        }
+        if (load_slot_bytes(oldest) > cold->spare_bytes) {
+            load_set_spare(cold, oldest->blocks.data, load_slot_bytes(oldest));
+            oldest->blocks.data = NULL;
         }
         load_slot_free(cold, oldest);
     }
@@ -212,6 +224,8 @@ static uint64_t load_block_end(const struct msy_cstore_extent *extent, uint64_t 
 static meshsync_status load_range(struct msy_cold_space *space, const struct msy_content_root *root,
                                   struct msy_cstore_range range, uint8_t *out)
 {
+    /* A sequential reader will go on, so the last load ahead of it is filled up. */
+    const uint64_t likely_end = range.end + (out == NULL ? range.end - range.first : 0);
     meshsync_status result = MESHSYNC_OK;
     struct msy_cstore_extent extent;
     for (uint64_t at = range.first; at < range.end; at = extent.range.end) {
@@ -230,7 +244,7 @@ static meshsync_status load_range(struct msy_cold_space *space, const struct msy
             .number = extent.object,
             .first = offset / MSY_COLD_BLOCK_BYTES,
             .end = load_block_end(&extent, range.end),
-            .likely_end = load_block_end(&extent, msy_cold_max(range.end, at + LOAD_BYTES_MIN)),
+            .likely_end = load_block_end(&extent, msy_cold_max(likely_end, at + LOAD_BYTES_MIN)),
             .is_ahead = out == NULL};
         msy_cold_lock(space->cold);
         status = space->is_stopped ? MESHSYNC_E_CANCELLED : load_ensure(&want);
@@ -341,7 +355,7 @@ static meshsync_status load_blocks(struct msy_cold_slot *copy, meshsync_error *e
                               "proxies on the way");
     }
     blocks->bytes = object.bytes;
-    blocks->data = msy_resize(space->alloc, NULL, 0, len);
+    blocks->data = blocks->data != NULL ? blocks->data : msy_resize(space->alloc, NULL, 0, len);
     len = msy_cold_min(len, object.bytes - blocks->first * MSY_COLD_STORED_BLOCK_BYTES);
     status = blocks->data != NULL ? msy_cold_get_blocks(space, blocks, &len, error)
                                   : MESHSYNC_E_NO_MEMORY;
@@ -365,6 +379,11 @@ static void load_slot(struct msy_cold *cold, struct msy_cold_slot *slot)
     meshsync_error error = {.status = MESHSYNC_OK};
     slot->state = MSY_COLD_LOADING;
     space->running++;
+    if (slot->blocks.data == NULL && load_slot_bytes(slot) == cold->spare_bytes) {
+        slot->blocks.data = cold->spare;
+        cold->spare = NULL;
+        cold->spare_bytes = 0;
+    }
     struct msy_cold_slot copy = *slot;
     msy_cold_unlock(cold);
     const meshsync_status status = load_blocks(&copy, &error);

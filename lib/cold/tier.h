@@ -160,6 +160,9 @@ struct msy_cold {
     struct msy_cold_slot slots[MSY_COLD_SLOTS];
     struct msy_cold_stream streams[MSY_COLD_STREAMS];
     uint64_t cached_bytes, cache_bytes_max, order;
+    /* The buffer of an evicted slot, or NULL. A new one would cost a fault for each page. */
+    uint8_t *spare;
+    size_t spare_bytes;
     _Atomic uint64_t loads; /* That have ended. */
 };
 
