@@ -10,8 +10,8 @@ HEADLINES = {
     "writes: latency, p50": (0.85, 1.1),
     "writes: latency, p99": (1, 1.3),
     "writes: attached": (0.8, 1),
-    "read: random get": (0.75, 0.9),
-    "read: ordered scan": (0.6, 0.8),
+    "read: random get": (0.85, 1),
+    "read: ordered scan": (0.65, 0.9),
     "python: get from a snapshot": (0.7, 1),
 }
 # Upper limits for meshsync's own figure.
