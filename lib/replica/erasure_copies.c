@@ -22,7 +22,8 @@ struct copies {
     uint32_t powers;                 /* Rights of this device (replica/access_required_rights.h). */
     struct msy_pathlog own, chain;   /* Log readers for the current undo and for earlier undos. */
     struct msy_pathlog_change *undo; /* The current undo; owned by `own`. */
-    uint8_t *marks;                  /* COPIES_* flags for each op of the undo. */
+    uint8_t *marks;                  /* COPIES_* flags by op index. */
+    uint32_t marks_count;            /* Exceeds undo->ops_count if compaction has dropped ops. */
     struct msy_vector vector;        /* Version vector of the current CLEAR. */
     struct msy_request request;
     bool erased; /* True if the space has an erasure. */
@@ -97,7 +98,7 @@ static meshsync_status copies_mark(struct copies *at, const struct msy_pathlog_c
         struct msy_ref ref;
         uint32_t index = 0;
         msy_pathlog_next_kill(erasure, &said, &ref, &index);
-        if (ref.hash_prefix == self.hash_prefix && index < at->undo->ops_count) {
+        if (ref.hash_prefix == self.hash_prefix && index < at->marks_count) {
             at->marks[index] |= COPIES_COVERED;
         }
     }
@@ -182,7 +183,12 @@ static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
         return status;
     }
     const uint32_t count = at->undo->ops_count;
-    at->marks = (uint8_t *)msy_new(alloc, count);
+    at->marks_count = 1;
+    for (uint32_t i = 0; i < count; i++) {
+        const uint32_t index = at->undo->ops[i].index;
+        at->marks_count = index < at->marks_count ? at->marks_count : index + 1;
+    }
+    at->marks = (uint8_t *)msy_new(alloc, at->marks_count);
     status = at->marks != NULL ? copies_mark_all(at) : MESHSYNC_E_NO_MEMORY;
     *more = false;
     for (uint32_t i = 0; i < count && status == MESHSYNC_OK && !*more; i++) {
@@ -191,7 +197,7 @@ static meshsync_status copies_find(struct copies *at, uint64_t lsn, bool *more)
         }
         *more = at->request.intents_count == OPS_MAX;
     }
-    msy_free(alloc, at->marks, count);
+    msy_free(alloc, at->marks, at->marks_count);
     return status;
 }
 

@@ -30,3 +30,22 @@ def test_a_guard_refuses_an_undo_without_mass(space):
     assert len(prices) == 4
     assert space.undo(txn.version, mass=True).changed == 4
     assert len(prices) == 0
+
+
+@pytest.mark.parametrize("kept", [40, 400, 1400])
+def test_a_new_member_erases_nothing_of_a_trimmed_undo(space, tmp_path, kept):
+    """Compaction drops the undo's first ops, so the indexes of the rest exceed their number."""
+    prices = space.table("prices")
+    keys = [f"{number:04}" for number in range(3000)]
+    prices.update(dict.fromkeys(keys, 1))
+    with space.txn() as txn:
+        prices.update(dict.fromkeys(keys, 2))
+    space.undo(txn.version)
+    prices.update(dict.fromkeys(keys[:-kept], 3))
+    space.erase("prices", keys[-1])
+    space.compact()
+    with ms.open(tmp_path / "member", network=False) as member:
+        joined = member.join(space.invite())
+        space.create_bundle(tmp_path / "bundle")
+        member.apply_bundle(tmp_path / "bundle", trust=True)
+        assert set(keys) - set(joined.table("prices")) == {keys[-1]}
