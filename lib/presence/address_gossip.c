@@ -12,8 +12,14 @@
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
 
-/* Addresses in one message. They fill a passive view, and a hub must not send its whole fleet. */
+/* Addresses in one message. They fill a passive view, and a hub must not send its whole fleet. As
+ * many again are reserved for small spaces, which have at most this number of sessions. */
 enum { ADDRESS_ENTRIES = 64 };
+
+struct address_outcome {
+    bool news;    /* An address should be passed on to other peers. */
+    bool unknown; /* A device is not known to be a member. */
+};
 
 /* True if the address is meaningless on other machines: it is a loopback or Unix socket address, or
  * includes an interface name. */
@@ -42,6 +48,32 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
                                mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }
+}
+
+/* Returns the channel's space if it is open and small, and otherwise NULL. */
+static const struct msy_mesh_space *address_small_space(struct msy_mesh *mesh,
+                                                        const struct msy_channel *channel)
+{
+    const struct msy_mesh_space *space =
+        channel->state == MSY_CHANNEL_OPEN ? msy_space_find(mesh, channel->space) : NULL;
+    return space != NULL && space->links_count <= ADDRESS_ENTRIES ? space : NULL;
+}
+
+/* Marks the first key byte of each other peer in the link's small spaces, which rules out most
+ * addresses without a search. Returns false if there is no such peer. */
+static bool address_mark_close(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               bool marks[UINT8_MAX + 1])
+{
+    bool any = false;
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_mesh_space *space = address_small_space(mesh, link->channels[i]);
+        for (uint32_t k = 0; space != NULL && k < space->links_count; k++) {
+            if (space->links[k] != link) {
+                any = marks[space->links[k]->device[0]] = true;
+            }
+        }
+    }
+    return any;
 }
 
 /* True if we may tell the peer of `link` about `device`. The peer and the device must each have a
@@ -91,9 +123,12 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
     }
     const uint32_t others =
         mesh->exchange == MESHSYNC_EXCHANGE_ALL ? mesh->presence->addresses_count : 0;
-    for (uint32_t i = 0; i < others && *count < ADDRESS_ENTRIES && status == MESHSYNC_OK; i++) {
+    bool marks[UINT8_MAX + 1] = {false};
+    const uint32_t count_max =
+        address_mark_close(mesh, link, marks) ? 2 * ADDRESS_ENTRIES : ADDRESS_ENTRIES;
+    for (uint32_t i = 0; i < others && *count < count_max && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->first_hand ||
+        if (!address->first_hand || (*count >= ADDRESS_ENTRIES && !marks[address->device[0]]) ||
             memcmp(address->device, link->device, sizeof address->device) == 0 ||
             (!local && address_is_host_only(address->text)) ||
             !address_is_sendable(address->text) || !address_shares(mesh, link, address->device)) {
@@ -104,6 +139,31 @@ static meshsync_status address_entries(struct msy_mesh *mesh, const struct msy_m
                              : msy_message_put_address(out, address->device, address->text);
     }
     return status;
+}
+
+/* Tells the members of a peer's small spaces its addresses whenever those spaces change. If we have
+ * several spaces, random walks and shuffles may reach only neighbours in the other ones. */
+static void address_introduce(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        sum += link->channels[i]->state == MSY_CHANNEL_OPEN ? link->channels[i]->space : 0;
+    }
+    if (mesh->spaces_count < 2 || sum == link->presence->open_sum ||
+        !msy_mesh_address_has(mesh, link->device)) {
+        return;
+    }
+    link->presence->open_sum = sum;
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        const struct msy_mesh_space *space = address_small_space(mesh, link->channels[i]);
+        for (uint32_t k = 0; space != NULL && k < space->links_count; k++) {
+            struct msy_mesh_link *other = space->links[k];
+            if (other != link && other->state == MSY_LINK_LIVE) {
+                msy_mesh_link_wake(mesh, other, &other->addresses_at_ms,
+                                   mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
+            }
+        }
+    }
 }
 
 void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -118,6 +178,7 @@ void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *lin
     if (mesh->exchange == MESHSYNC_EXCHANGE_NONE) {
         return;
     }
+    address_introduce(mesh, link);
     (void)address_entries(mesh, link, NULL, &count);
     meshsync_status status = msy_message_begin_addresses(&link->plain, count);
     if (status == MESHSYNC_OK) {
@@ -243,11 +304,10 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     return news;
 }
 
-/* Processes one address that the peer advertised. Sets *news to true if the address should be
- * passed on to other peers. */
+/* Processes one address that the peer advertised, and adds to *outcome. */
 static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        const struct msy_mesh_link *link, const uint8_t *device,
-                                       meshsync_bytes advertised, bool *news)
+                                       meshsync_bytes advertised, struct address_outcome *outcome)
 {
     char text[MSY_ADDRESS_BYTES_MAX];
     bool own = memcmp(device, link->device, MSY_DEVICE_BYTES) == 0;
@@ -260,8 +320,9 @@ static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_t
     }
     meshsync_status status = address_check_member(mesh, txn, link, device, true, &good);
     if (status == MESHSYNC_OK && good) {
-        *news = address_learn(mesh, text, device, own) || *news;
+        outcome->news = address_learn(mesh, text, device, own) || outcome->news;
     }
+    outcome->unknown = outcome->unknown || !good;
     return status;
 }
 
@@ -309,7 +370,7 @@ meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_me
     struct msy_store_txn *txn = NULL;
     const uint8_t *device = NULL;
     meshsync_bytes advertised;
-    bool news = false;
+    struct address_outcome outcome = {0};
     if (!msy_message_get_addresses(content, &addresses)) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -319,19 +380,34 @@ meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_me
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     address_mark_stale(mesh, link);
     while (status == MESHSYNC_OK && msy_addresses_next(&addresses, &device, &advertised)) {
-        status = address_receive(mesh, txn, link, device, advertised, &news);
+        status = address_receive(mesh, txn, link, device, advertised, &outcome);
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
         address_drop_stale(mesh);
+        address_introduce(mesh, link);
     }
-    for (uint32_t i = 0; news && i < mesh->links_count; i++) {
+    msy_buf_fini(&link->presence->early);
+    if (outcome.unknown) { /* The peer will not repeat it. A failure loses only these addresses. */
+        (void)msy_buf_append(&link->presence->early, content.data, content.len);
+    }
+    for (uint32_t i = 0; outcome.news && i < mesh->links_count; i++) {
         if (mesh->links[i] != link && mesh->links[i]->state == MSY_LINK_LIVE) {
             msy_mesh_link_wake(mesh, mesh->links[i], &mesh->links[i]->addresses_at_ms,
                                mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
         }
     }
     return status;
+}
+
+void msy_mesh_address_retry(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_buf early = link->presence->early;
+    if (early.len > 0 && link->state == MSY_LINK_LIVE) {
+        msy_buf_init(&link->presence->early, mesh->alloc, MSY_ADDRESS_EARLY_BYTES_MAX);
+        msy_mesh_fail(mesh, msy_mesh_address_on_message(mesh, link, msy_buf_bytes(&early)));
+        msy_buf_fini(&early);
+    }
 }
 
 void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event *event)
@@ -393,8 +469,8 @@ meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_tx
                                       const struct msy_mesh_link *link, const uint8_t *device,
                                       meshsync_bytes advertised, bool *good)
 {
-    bool news = false;
-    meshsync_status status = address_receive(mesh, txn, link, device, advertised, &news);
+    struct address_outcome outcome = {0};
+    meshsync_status status = address_receive(mesh, txn, link, device, advertised, &outcome);
     *good = false;
     if (status == MESHSYNC_OK && msy_mesh_address_has(mesh, device)) {
         status = address_check_member(mesh, txn, link, device, true, good);

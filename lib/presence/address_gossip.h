@@ -10,6 +10,8 @@
 #define MSY_DEVICE_ADDRESSES_MAX 4u
 /* Delay between an address change and its announcement to peers. */
 #define MSY_ADDRESS_ANNOUNCE_MS 200u
+/* Longest ADDRESSES message that is kept for a retry. This release sends no longer one. */
+#define MSY_ADDRESS_EARLY_BYTES_MAX (48u << 10)
 
 struct msy_store_txn;
 
@@ -17,6 +19,8 @@ void msy_mesh_address_listening(struct msy_mesh *mesh, const struct msy_mesh_eve
 void msy_mesh_address_advertise(struct msy_mesh *mesh, struct msy_mesh_link *link);
 meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                             meshsync_bytes content);
+/* Reads again the addresses that arrived before the records of their members. */
+void msy_mesh_address_retry(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Restores a peer address that was saved before this node restarted. */
 void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Appends to `out` the addresses of `device` that the peer is allowed to learn. Adds the number of

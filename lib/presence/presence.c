@@ -243,9 +243,10 @@ static void member_due(struct msy_mesh *mesh)
     if (mesh->presence->members_tally_ms <= mesh->now_ms) {
         mesh->presence->members_tally_ms = MSY_NEVER;
         for (uint32_t i = 0; i < mesh->links_count; i++) {
-            const struct msy_mesh_link *link = mesh->links[i];
+            struct msy_mesh_link *link = mesh->links[i];
             if (link->presence != NULL && link->presence->tally_due) {
                 link->presence->tally_due = false;
+                msy_mesh_address_retry(mesh, link);
                 msy_swim_compare(&mesh->presence->swim, link->device);
             }
         }
@@ -375,11 +376,18 @@ static void presence_end(struct msy_mesh *mesh)
 meshsync_status msy_presence_open_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     link->presence = msy_new(mesh->alloc, sizeof *link->presence);
-    return link->presence == NULL ? MESHSYNC_E_NO_MEMORY : MESHSYNC_OK;
+    if (link->presence == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_buf_init(&link->presence->early, mesh->alloc, MSY_ADDRESS_EARLY_BYTES_MAX);
+    return MESHSYNC_OK;
 }
 
 void msy_presence_close_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
+    if (link->presence != NULL) {
+        msy_buf_fini(&link->presence->early);
+    }
     msy_free(mesh->alloc, link->presence, sizeof *link->presence);
     link->presence = NULL;
 }

@@ -49,6 +49,8 @@ struct msy_presence_link {
     struct msy_session_need need; /* Which side needs the session. */
     struct msy_peer_time_vote peer_time;
     uint8_t sent_hash[16]; /* Hash of the last ADDRESSES message sent. */
+    uint64_t open_sum;     /* Sum of the numbers of the open spaces, to notice a change. */
+    struct msy_buf early;  /* The peer's last ADDRESSES message, if it named an unknown member. */
 };
 
 struct msy_presence {

@@ -6,9 +6,12 @@ import re
 import shutil
 import subprocess
 import sys
+from contextlib import ExitStack
 
 import pytest
 from test_docs import read_page
+
+import meshsync as ms
 
 SPACES = """
 import meshsync
@@ -39,3 +42,15 @@ def test_the_guide_runs(tmp_path):
                            check=True, timeout=300)
         finally:
             hub.terminate()
+
+
+def test_devices_find_a_second_hub_that_joins_their_spaces_one_by_one(tmp_path):
+    with ExitStack() as stack:
+        hub, second = (stack.enter_context(ms.open(tmp_path / name, listen="127.0.0.1:0"))
+                       for name in ("hub", "second"))
+        spaces = {name: stack.enter_context(ms.open(tmp_path / name))
+                  .join(hub.space(name).invite(), wait=60) for name in ("a", "b", "c")}
+        for name, own in spaces.items():
+            second.join(hub.space(name).invite(), wait=60)
+            own.table("readings")["08:00"] = 21.5
+            own.wait(peers=2, timeout=30)

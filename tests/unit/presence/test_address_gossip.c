@@ -112,6 +112,29 @@ static void what_is_told_can_be_chosen(void **state)
     exchange(MESHSYNC_EXCHANGE_NONE, MESHSYNC_EXCHANGE_ALL, false, false);
 }
 
+/* The address of node 2 reaches node 1 before the record of its membership is applied. */
+static void an_address_waits_for_its_member(void **state)
+{
+    (void)state;
+    rig_open(&rig, 3);
+    rig_found(&rig);
+    rig_join(&rig, 1);
+    rig_dial(&rig, 1, 0);
+    rig_run(&rig, 5000);
+    rig.nodes[1].busy = true;
+    rig_join(&rig, 2);
+    rig_dial(&rig, 2, 0);
+    rig_run(&rig, 100);
+    rig_event(&rig, 2,
+              &(struct msy_mesh_event){.type = MSY_MESH_LISTENING, .text = "10.0.0.2:7001"});
+    rig_run(&rig, 2000);
+    assert_false(msy_mesh_address_known(rig.nodes[1].mesh, "10.0.0.2:7001"));
+    rig_rest(&rig, 1);
+    rig_run(&rig, 1100);
+    assert_true(msy_mesh_address_known(rig.nodes[1].mesh, "10.0.0.2:7001"));
+    rig_close(&rig);
+}
+
 /* More often than addresses of one device are kept. */
 static void where_a_device_was_is_forgotten(void **state)
 {
@@ -169,6 +192,7 @@ int main(void)
         cmocka_unit_test(peers_learn_it_among_many),
         cmocka_unit_test(it_is_told_while_it_is_good),
         cmocka_unit_test(what_is_told_can_be_chosen),
+        cmocka_unit_test(an_address_waits_for_its_member),
         cmocka_unit_test(where_a_device_was_is_forgotten),
         cmocka_unit_test(who_was_told_is_looked_for),
     };
