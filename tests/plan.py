@@ -764,6 +764,9 @@ def campaign(make):
             cold_hub("Minio"), cold_guide(make),
             # Only the fixed seeds are known to cover every pair.
             lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
+            # This seed fails the first allocation of a new tag.
+            *tests("plain", ["fault/test_alloc_api"], label="more", MESHSYNC_STRIDE=7,
+                   MESHSYNC_SEED=1798706207000),
             # Seeds that the check has not reached.
             *tests("plain", DEEP, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),

@@ -396,10 +396,11 @@ static meshsync_status files_commit(meshsync_space *space, struct msy_tag_risks 
         msy_progress_enter(&node->progress) != MESHSYNC_OK) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status =
-        msy_requests_call(space, &request, risks, risks != NULL ? sizeof *risks : 0, error);
+    meshsync_error inner;
+    const meshsync_status status = msy_requests_call(
+        space, &request, risks, risks != NULL ? sizeof *risks : 0, msy_check_inner(&inner));
     msy_progress_leave(&node->progress);
-    return status;
+    return msy_check_forward(status, &inner, "committing the folders", error);
 }
 
 static meshsync_status files_commit_folders(meshsync_space *space, meshsync_error *error)
