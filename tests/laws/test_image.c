@@ -19,27 +19,32 @@ static struct lab *const lab = &image_lab;
 static struct model *const model = &image_lab.model;
 static struct naive_cut all;
 static struct {
-    uint64_t discarded, trimmed, redacted, reinstated, contained, apart, forked, flags[32];
+    uint64_t discarded, trimmed, redacted, reinstated, contained, apart, forked, moved, flags[32];
 } reached;
 
-/* Runs a check on random histories. Every third has forks. */
+/* Runs a check on a random history. Every third seed gives one with forks. */
+static void for_history(void (*check)(void), uint32_t replicas, uint64_t seed)
+{
+    lab_begin(lab, seed, replicas);
+    image_random_history(CHANGES, seed % 3 == 0);
+    all = image_random_cut(0);
+    for (uint32_t k = 0; k < model->count; k++) {
+        model_set_put(&all.changes, k);
+    }
+    for (uint32_t k = 0; k < replicas; k++) {
+        image_deliver(k);
+    }
+    check();
+    lab_end(lab);
+}
+
 static void for_histories(void (*check)(void), uint32_t replicas)
 {
     uint64_t count = number_of("MESHSYNC_SCHEDULES", SCHEDULES_DEFAULT);
     const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     memset(&reached, 0, sizeof reached);
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        lab_begin(lab, base + i, replicas);
-        image_random_history(CHANGES, (base + i) % 3 == 0);
-        all = image_random_cut(0);
-        for (uint32_t k = 0; k < model->count; k++) {
-            model_set_put(&all.changes, k);
-        }
-        for (uint32_t k = 0; k < replicas; k++) {
-            image_deliver(k);
-        }
-        check();
-        lab_end(lab);
+        for_history(check, replicas, base + i);
     }
     if (count < SCHEDULES_DEFAULT) { /* So few histories need not reach every case. */
         memset(&reached, 1, sizeof reached);
@@ -303,6 +308,19 @@ static bool depends_on_discarded(const struct naive_cut *cut)
     return false;
 }
 
+/* True if `base` took a reference for one into its cut, and a fork in `cut` shows that it is not.
+ * The change with that reference may have been discarded meanwhile. */
+static bool fork_moves_reference(const struct naive_cut *base, const struct naive_cut *cut)
+{
+    for (uint32_t i = lab->base_count; i < model->count; i++) {
+        if (seals(base, i) && !naive_refers_outside(base, i) && naive_refers_outside(cut, i)) {
+            reached.moved += 1;
+            return true;
+        }
+    }
+    return false;
+}
+
 static void check_chain(void)
 {
     struct image_store store = image_open(0);
@@ -321,7 +339,8 @@ static void check_chain(void)
         cuts[2] = cut_above(&cuts[0], &cuts[1]);
         slots[2] = image_slot(&store, &cuts[2], 0);
         const struct msy_image_result result = image_build(&slots[2]);
-        if (depends_on_discarded(&cuts[2])) {
+        if (depends_on_discarded(&cuts[2]) || fork_moves_reference(&cuts[0], &cuts[2]) ||
+            fork_moves_reference(&cuts[1], &cuts[2])) {
             assert_true(result.outcome == MSY_IMAGE_DONE && !result.exact);
             break;
         }
@@ -345,6 +364,14 @@ static void test_earlier_snapshots_do_not_matter(void **state)
     for_histories(check_chain, 1);
     assert_true(reached.discarded > 0 && reached.trimmed > 0 && reached.reinstated > 0 &&
                 reached.forked > 0 && reached.contained > 0 && reached.apart > 0);
+}
+
+static void test_a_fork_that_moves_a_reference_makes_the_image_inexact(void **state)
+{
+    (void)state;
+    reached.moved = 0;
+    for_history(check_chain, 1, UINT64_C(1798706207166));
+    assert_int_equal(reached.moved, 1);
 }
 
 /* ---- Dead marks ---- */
@@ -458,6 +485,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_arrival_order_and_redaction_do_not_matter),
         cmocka_unit_test(test_earlier_snapshots_do_not_matter),
+        cmocka_unit_test(test_a_fork_that_moves_a_reference_makes_the_image_inexact),
         cmocka_unit_test(test_dead_marks_stand_in_for_stubs)};
     return cmocka_run_group_tests(tests, image_setup, image_teardown);
 }
