@@ -24,6 +24,11 @@ echo '{"op":"put","collection":"z","key":"NAME","value":1}'
 echo '{"commit":1}'
 exec cat 3>&1 >/dev/null
 """
+IDLE = """#!/bin/sh
+read -r hello
+case $hello in *'"check"'*) exit 0;; esac
+exec cat 3>&1 >/dev/null
+"""
 
 
 def exported(node, collection="c"):
@@ -384,6 +389,17 @@ def loops(checks, place):
     checks.equal(ops(tap.drain()), [("put", "tap2")] * 2, "only the namesake's writes are skipped")
 
 
+def source_listed_first(checks, place):
+    tap = Tap(node := place.node("ordered"), start="now")
+    # The sinks in between take longer to store their positions than the source takes to write.
+    idle = [section("sink", f"idle{i}", driver=place.path("idle"), start="now") for i in range(30)]
+    node.configure(section("source", "tap2", driver=place.path("tap2")), *idle,
+                   Path(node.config).read_text())
+    tap.start()
+    wait(lambda: node.values("z"))
+    checks.equal(ops(tap.drain()), [("put", "tap2")] * 2, "now is before a new source's writes")
+
+
 def rejects(checks, place):
     node, tap = started(place, "rejects")
     node.must("collection", "s", "c", "--key", "id:i8", "--columns", "n:i4")
@@ -523,14 +539,15 @@ def saved_cursors(checks, place):
 
 def test(checks):
     with Place("sink") as place:
-        for name in ("relay", "tap", "tap2"):
-            os.chmod(place.write(name, RELAY if name == "relay" else SOURCE.replace("NAME", name)),
-                     0o755)
+        drivers = {name: SOURCE.replace("NAME", name) for name in ("tap", "tap2")}
+        for name, text in {**drivers, "relay": RELAY, "idle": IDLE}.items():
+            os.chmod(place.write(name, text), 0o755)
         concurrently(checks, [hidden_changes_and_crash, revocation_in_crash, alarm,
                               three_writers, stalled, revocation, installed_snapshot, values,
                               large_values, window, start_now, filters, interrupted_reset, gaps,
                               expiry_undo_erasure, loops, rejects, node_events, saved_cursors,
-                              revocation_ahead, timestamps, quarantined], place, workers=6)
+                              revocation_ahead, timestamps, quarantined, source_listed_first],
+                     place, workers=6)
 
 
 main(test)

@@ -94,7 +94,8 @@ struct connector {
 /* One attempt. Returning without a recorded reason starts the next attempt at once. */
 void source_run(struct connector *connector);
 void sink_run(struct connector *connector);
-/* Called before the thread starts, so that start = now is durable once the node is ready. */
+/* Called before any new connector starts, so that start = now precedes the writes of new sources,
+ * and is durable once the node is ready. */
 void sink_prepare(const struct connector *connector);
 
 /* ---- Ending an attempt. The first reason counts. These return false. ---- */

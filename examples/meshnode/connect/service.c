@@ -89,6 +89,12 @@ static void service_switch(const struct service_set *next)
     (void)pthread_rwlock_unlock(&service_lock);
     service_discard(&previous, next);
     for (size_t i = 0; i < next->count; i++) {
+        const struct connector *connector = &next->items[i]->connector;
+        if (!next->items[i]->started && connector->settings->role == CONNECTOR_SINK) {
+            sink_prepare(connector);
+        }
+    }
+    for (size_t i = 0; i < next->count; i++) {
         if (!next->items[i]->started) {
             supervisor_start(next->items[i]);
         }

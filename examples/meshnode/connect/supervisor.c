@@ -538,9 +538,6 @@ struct supervisor *supervisor_new(struct daemon *daemon, const struct settings *
 void supervisor_start(struct supervisor *own)
 {
     supervisor_sweep(own);
-    if (own->connector.settings->role == CONNECTOR_SINK) {
-        sink_prepare(&own->connector);
-    }
     own->started = pthread_create(&own->thread, NULL, supervisor_run, own) == 0;
     if (!own->started) {
         supervisor_show(
