@@ -35,6 +35,12 @@ def excerpt(job: Job, lines: list[str]) -> list[str]:
     return earlier[:REPEATED_FAILURES] + lines[-TAIL_LINES:]
 
 
+def gist(lines: list[str]) -> list[str]:
+    """The few lines of an excerpt that are repeated at the end: those from its first failure on."""
+    first = next((at for at, line in enumerate(lines) if line.startswith("FAILED")), 0)
+    return lines[first:first + REPEATED_LINES]
+
+
 def skipped_cases(lines: Iterable[str]) -> int:
     return sum(int(match[1] or match[2] or 1) for match in map(CASE_SKIPPED.search, lines) if match)
 
@@ -98,7 +104,7 @@ class Report:
         failures, skips = self.jobs[Status.FAILED], self.jobs[Status.SKIPPED]
         for job in failures[:REPEATED_FAILURES]:  # A CI service may keep only the log's end.
             self.say(f"from {self.log_path(job)}:")
-            self.quote(excerpt(job, self.output(job))[:REPEATED_LINES])
+            self.quote(gist(excerpt(job, self.output(job))))
         for title, jobs in (("skipped", skips), ("failed", failures)):
             if jobs:
                 self.say(f"{title}: " + ", ".join(job.name for job in jobs))
