@@ -550,8 +550,15 @@ def sql(scene):
     scene.shows("No such column")
     scene.lists("tbody td", [])
     do(scene.amber, "del", "market", "items", "1")
-    scene.page.get_by_label("Version").select_option("v1")
-    run("SELECT name FROM items WHERE name > 5")
+    # All three events arrive before the page is redrawn.
+    scene.page.get_by_label("Version").evaluate("""(version, text) => {
+        const box = document.getElementById("query");
+        version.value = "v1";
+        version.dispatchEvent(new Event("change"));
+        box.value = text;
+        box.dispatchEvent(new Event("input"));
+        box.dispatchEvent(new KeyboardEvent("keydown", {key: "Enter", ctrlKey: true}));
+    }""", "SELECT name FROM items WHERE name > 5")
     scene.shows("tea", "text with a number")
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) "
     run(endless + "SELECT max(i) FROM n")

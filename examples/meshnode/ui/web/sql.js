@@ -20,13 +20,21 @@ const ROWS_MAX = 200;
 /** @type {Box} */
 let current = { owner: "", at: "" };
 
+/** Cancels the query and discards its outcome. The box itself stays, because the page's handlers
+ * refer to it until the next frame.
+ * @param {Box} box @param {Partial<Box>} changes */
+function reset(box, changes) {
+  box.control?.abort();
+  Object.assign(box,
+    { control: undefined, result: undefined, warning: undefined, error: undefined }, changes);
+  session.redraw();
+}
+
 /** @param {Page} page @param {Box} box @param {string} text */
 async function run(page, box, text) {
   const control = new AbortController();
   let outcome;
-  box.control?.abort();
-  Object.assign(box, { text, control, result: undefined, warning: undefined, error: undefined });
-  session.redraw();
+  reset(box, { text, control });
   try {
     const response = await request(`${page.path}/sql${query({ at: box.at || undefined })}`,
       { method: "POST", body: JSON.stringify({ query: text }), signal: control.signal });
@@ -91,11 +99,8 @@ export function sql(page) {
         h("button.button.primary", { onclick: submit }, "Run"),
         box.control && h("button.button", { onclick: () => box.control?.abort() }, "Cancel"),
         h("span.muted.grow", { role: "status" }, box.control ? "Running…" : "Ctrl+Enter"),
-        select("Version", ["", ...tags], box.at, (at) => {
-          box.control?.abort();
-          current = { owner, at, text: box.text };
-          session.redraw();
-        }, { blank: "Current" })),
+        select("Version", ["", ...tags], box.at, (at) => reset(box, { at }),
+          { blank: "Current" })),
       muted(`Tables: ${tables.map(label).join(", ") || "none"}`)),
     box.error && notice("bad", "The query failed.", sentence(box.error)),
     box.warning && notice("warn", "Check the result.", sentence(box.warning)),
