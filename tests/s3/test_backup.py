@@ -6,6 +6,7 @@ import dataclasses
 import os
 import signal
 import subprocess
+import threading
 
 import s3_kit
 from s3_kit import MIB, WAIT_SECONDS, children, ended, noise, support
@@ -37,15 +38,25 @@ class Source:
         return self.run("backup", self.url(name), "--content", "--plaintext")
 
     def held(self, name):
-        """A backup whose second part waits at the returned gate, and the ids of its children."""
-        gate = self.case.gate()
-        self.case.proxy.inject(gate, when=lambda request: request.query.get("partNumber") == "2")
+        """A backup whose second part waits at the returned gate, and the ids of its children.
+        The first part is stored by then, because one that lands after an abort can outlive it."""
+        gate, stored = self.case.gate(), threading.Event()
+        unused = [gate]
+
+        def rule(request):
+            if request.query.get("partNumber") == "1":
+                response = request.forward()
+                stored.set()
+                return response
+            return unused.pop()(request) if unused and "partNumber" in request.query else None
+        self.case.proxy.rule = rule
         process = subprocess.Popen(
             [support.MESHNODE, "-d", self.node.folder, "backup", self.url(name), "--content",
              "--plaintext"], env=self.case.environment(**self.variables), stdout=subprocess.PIPE,
             stderr=subprocess.DEVNULL)
         self.case.callback(process.kill)
         gate.wait()
+        assert stored.wait(WAIT_SECONDS)
         return process, gate, children(process.pid)
 
     def restores(self, name, *options):
