@@ -382,8 +382,8 @@ def expiry_undo_erasure(checks, place):
 
 def loops(checks, place):
     tap = Tap(node := place.node("loops"), start="now")
-    tap.configure(*(section("source", name, driver=place.path(name)) for name in ("tap", "tap2")),
-                  start="now")
+    tap.configure(*(section("source", name, driver=place.path(name), owns="a, z")
+                    for name in ("tap", "tap2")), start="now")
     tap.start()
     wait(lambda: len(node.values("z")) == 2)
     checks.equal(ops(tap.drain()), [("put", "tap2")] * 2, "only the namesake's writes are skipped")
