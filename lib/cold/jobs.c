@@ -33,7 +33,9 @@ static void jobs_end_scanning(struct msy_cold_space *space, meshsync_status stat
                               const meshsync_error *error)
 {
     if (status != MESHSYNC_OK) {
-        msy_cold_note(space, MSY_COLD_SCAN, status, error);
+        if (!space->writes_off) { /* Otherwise a verification awaits the result of the next scan. */
+            msy_cold_note(space, MSY_COLD_SCAN, status, error);
+        }
         msy_buf_reset(&space->items);
         space->has_scan_failed = space->wants_scan = true;
     }

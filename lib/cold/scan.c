@@ -36,7 +36,7 @@ static meshsync_status scan_compare(struct msy_cold_space *space, meshsync_bytes
             (is_listed ? was_missing || listed[at].bytes != object.bytes : !was_missing)) {
             (void)msy_buf_append(items, &(struct msy_cold_item){number, 0}, sizeof *listed);
         }
-        *needed += object.extents > 0 && !was_missing;
+        *needed += !was_missing; /* Also one that awaits its deletion. */
         *present += is_listed;
         at += is_listed;
     }

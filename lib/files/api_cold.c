@@ -180,7 +180,7 @@ static meshsync_status abandon_tier(meshsync_node *node, uint32_t erased_spaces,
     if (erased_spaces > 0) {
         return msy_fail(error, MESHSYNC_E_STATE,
                         "the cold tier still has objects of an erased space: run the node until "
-                        "it has deleted them");
+                        "it has deleted them, or if they are lost, delete content/*.cold");
     }
     meshsync_status status = abandon_each(node, abandon_check, error);
     status = status == MESHSYNC_OK ? abandon_each(node, abandon_names, error) : status;

@@ -3,6 +3,7 @@
  * its keys and to the space meanwhile. */
 #include "unit/files/objects.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -430,6 +431,58 @@ static void a_wrong_location_changes_nothing(void **state)
     site_check(HUB, &b, 2, SMALL);
 }
 
+static void a_wrong_location_does_not_end_the_erasure_of_the_last_file(void **state)
+{
+    char right[API_PATH_BYTES_MAX];
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    site_close(HUB);
+    memcpy(right, objects.path, sizeof right);
+    api_folder(objects.path);
+    hub_open();
+    for (int attempt = 0; attempt < 2; attempt++) {
+        SAYS(MESHSYNC_E_STATE, "correct its location", site_erase(HUB, "a", &error));
+        hub_open();
+    }
+    site_close(HUB);
+    assert_int_equal(rmdir(objects.path), 0);
+    memcpy(objects.path, right, sizeof right);
+    hub_open();
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_int_equal(objects_count(), 0);
+}
+
+static void *end_hang(void *user)
+{
+    for (int i = 0; i < 20; i++) {
+        sites_pause();
+    }
+    objects.fault = OBJECTS_WORK;
+    return user;
+}
+
+static void a_verification_ignores_the_failure_of_an_earlier_scan(void **state)
+{
+    pthread_t thread;
+    (void)state;
+    hub_open();
+    site_put_random(HUB, "a", 1, SMALL, &a);
+    hub_freeze();
+    site_close(HUB);
+    api_remove(objects.path);
+    assert_int_equal(mkdir(objects.path, 0700), 0);
+    objects.fault = OBJECTS_HANG;
+    hub_open();
+    for (int i = 0; i < 10; i++) { /* Lets the scan begin. */
+        sites_pause();
+    }
+    assert_int_equal(pthread_create(&thread, NULL, end_hang, NULL), 0);
+    assert_int_not_equal(hub_verify(), 0);
+    assert_int_equal(pthread_join(thread, NULL), 0);
+}
+
 static void a_wrong_location_does_not_end_the_erasure_of_a_space(void **state)
 {
     char right[API_PATH_BYTES_MAX];
@@ -673,6 +726,8 @@ int main(int argc, char **argv)
         COLD_TEST(erasing_reaches_the_tier_after_the_local_files_are_lost),
         COLD_TEST(encrypting_the_node_keeps_its_tier),
         COLD_TEST(a_wrong_location_changes_nothing),
+        COLD_TEST(a_wrong_location_does_not_end_the_erasure_of_the_last_file),
+        COLD_TEST(a_verification_ignores_the_failure_of_an_earlier_scan),
         COLD_TEST(a_wrong_location_does_not_end_the_erasure_of_a_space),
         COLD_TEST(a_restored_node_needs_its_tier_to_erase),
         COLD_TEST(a_restored_node_refuses_a_wrong_location),
