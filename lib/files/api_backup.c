@@ -85,10 +85,10 @@ static meshsync_status backup_put_space(struct msy_files_archive *archive, meshs
                                         struct msy_cstore *store, bool is_tail)
 {
     struct msy_files_space own = {.store = store, .alloc = &archive->node->alloc};
-    uint64_t missing = 0;
+    struct msy_files_state state;
     /* In a callback the worker cannot be awaited, and the counts may then be slightly behind. */
     if (!is_tail && msy_node_may_block(space->node, false, NULL) == MESHSYNC_OK &&
-        msy_files_archive_index(archive, space, &missing) == MESHSYNC_E_CANCELLED) {
+        msy_files_archive_index(archive, space, &state) == MESHSYNC_E_CANCELLED) {
         return MESHSYNC_E_CANCELLED;
     }
     msy_error_clear(&archive->call.error); /* A node whose disk is full can still be backed up. */

@@ -248,13 +248,16 @@ static meshsync_status bundle_count_missing(struct msy_files_archive *archive,
                                             meshsync_space *space)
 {
     struct msy_files_archive_counts *counts = &archive->counts;
-    meshsync_status status = msy_files_archive_index(archive, space, &counts->missing);
-    const uint64_t missing = counts->missing;
-    if (status == MESHSYNC_OK && missing > 0 &&
+    struct msy_files_state before;
+    meshsync_status status = msy_files_archive_index(archive, space, &before);
+    struct msy_files_state after = before;
+    if (status == MESHSYNC_OK && before.left_count > 0 &&
         meshsync_cold_flush((meshsync_space *)space->handle, NULL, NULL) == MESHSYNC_OK) {
-        status = msy_files_archive_index(archive, space, &counts->missing);
-        counts->files += missing - msy_files_min(missing, counts->missing);
+        status = msy_files_archive_index(archive, space, &after);
     }
+    counts->files += before.left_count - msy_files_min(before.left_count, after.left_count);
+    counts->bytes += after.done_bytes - msy_files_min(before.done_bytes, after.done_bytes);
+    counts->missing = after.left_count;
     return status;
 }
 
@@ -264,8 +267,10 @@ static meshsync_status bundle_applied(void *user, struct msy_bundle *bundle, mes
     meshsync_error *error = &archive->call.error;
     const bool has_files =
         bundle->header[BUNDLE_AT_HAS_FILES] != 0 || msy_files_space_exists(space);
+    struct msy_files_state state = {.left_count = 0};
     meshsync_status status =
-        has_files ? msy_files_archive_index(archive, space, &archive->counts.missing) : MESHSYNC_OK;
+        has_files ? msy_files_archive_index(archive, space, &state) : MESHSYNC_OK;
+    archive->counts.missing = state.left_count;
     if (status == MESHSYNC_OK && bundle->file.has_tail) {
         msy_files_archive_seek(archive, &bundle->file, bundle->info.bytes);
         status = bundle_get_contents(archive, space);

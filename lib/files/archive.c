@@ -103,16 +103,16 @@ meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, mes
 }
 
 meshsync_status msy_files_archive_index(struct msy_files_archive *archive, meshsync_space *space,
-                                        uint64_t *missing)
+                                        struct msy_files_state *state)
 {
     struct msy_files_request request = {.op = MSY_FILES_INDEX, .wait_ms = MSY_FILES_SLICE_MS};
-    struct msy_files_state state = {.is_done = false};
     meshsync_status status = MESHSYNC_OK;
-    for (; status == MESHSYNC_OK && !state.is_done; request.number++) {
-        status = msy_requests_call(space, &request, &state, sizeof state, &archive->call.error);
-        status = status == MESHSYNC_OK && !state.is_done ? msy_files_archive_tick(archive) : status;
+    *state = (struct msy_files_state){.is_done = false};
+    for (; status == MESHSYNC_OK && !state->is_done; request.number++) {
+        status = msy_requests_call(space, &request, state, sizeof *state, &archive->call.error);
+        status =
+            status == MESHSYNC_OK && !state->is_done ? msy_files_archive_tick(archive) : status;
     }
-    *missing = state.left_count;
     return status;
 }
 

@@ -32,9 +32,10 @@ meshsync_status msy_files_archive_tick(struct msy_files_archive *archive);
 /* Gets the files of a space, or NULL if it has no content store. Release them afterwards. */
 meshsync_status msy_files_archive_acquire(struct msy_files_archive *archive, meshsync_space *space,
                                           struct msy_files_space **own);
-/* Waits until the worker knows all references, syncs the store, and counts what it lacks. */
+/* Waits until the worker knows all references, syncs the store, and gets the number of missing
+ * contents as left_count, and the size of the complete ones as done_bytes. */
 meshsync_status msy_files_archive_index(struct msy_files_archive *archive, meshsync_space *space,
-                                        uint64_t *missing);
+                                        struct msy_files_state *state);
 
 /* Starts to write or read a sequence of frames. */
 void msy_files_archive_seek(struct msy_files_archive *archive, const struct msy_file *file,

@@ -512,6 +512,7 @@ static meshsync_status call_index(struct call *call)
     meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
     status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
     call->as.state.left_count = totals.queued_count;
+    call->as.state.done_bytes = totals.complete_bytes;
     call->as.state.is_done = call->must_sync = status == MESHSYNC_OK;
     return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status;
 }

@@ -438,6 +438,26 @@ static void local_writes_and_bundles_wait_for_uploads(void **state)
     }
 }
 
+static void a_bundle_counts_a_file_beyond_the_budget(void **state)
+{
+    const meshsync_content_options with_files = {.size = sizeof with_files,
+                                                 .flags = MESHSYNC_ARCHIVE_CONTENT};
+    meshsync_bundle_info info = {.size = sizeof info};
+    (void)state;
+    hub_open();
+    site_join(EDGE, HUB, MESHSYNC_WANT_ASK);
+    site_close(HUB);
+    site_put_random(EDGE, "a", 1, 8 * MIB, &a);
+    API_OK(meshsync_bundle_create_with(sites[EDGE].space, sites_scratch("bundle"), NULL,
+                                       &with_files, NULL, &error));
+    site_close(EDGE);
+    hub_open();
+    API_OK(
+        meshsync_bundle_apply_with(sites[HUB].node, sites_scratch("bundle"), NULL, &info, &error));
+    assert_int_equal(info.files, 1);
+    assert_int_equal(info.file_bytes, 8 * MIB);
+}
+
 static void another_member_can_take_the_files_back(void **state)
 {
     (void)state;
@@ -506,6 +526,7 @@ int main(int argc, char **argv)
         COLD_TEST(a_pin_brings_a_file_back_to_the_disk),
         COLD_TEST(a_pin_beyond_the_budget_is_refused),
         COLD_TEST(local_writes_and_bundles_wait_for_uploads),
+        COLD_TEST(a_bundle_counts_a_file_beyond_the_budget),
         COLD_TEST(another_member_can_take_the_files_back),
         COLD_TEST(erasing_a_space_deletes_only_its_objects),
         COLD_TEST(attaching_checks_its_arguments)};
