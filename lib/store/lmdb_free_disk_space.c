@@ -95,8 +95,8 @@ void msy_lmdb_disk_trim(struct msy_lmdb_store *store)
         file.st_blocks * MSY_FS_STAT_BLOCK_BYTES >= file.st_size + RESERVE_IDLE_BYTES &&
         ftruncate(usage.fd, file.st_size) == 0) {
         store->reserved_end = 0;
-        /* On failure the next commit tries again. */
-        (void)reserve_up_to(store, &usage, usage.end + 2 * usage.kept_bytes);
+        /* The next commit allocates the rest, and tries this again if it fails. */
+        (void)reserve_up_to(store, &usage, usage.end + usage.kept_bytes);
     }
 }
 
