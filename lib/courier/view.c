@@ -138,7 +138,8 @@ static meshsync_status view_tags(struct msy_relay_view *view)
     return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
 }
 
-/* Erasures finish in log order, so only those after the last counted one need to be read. */
+/* Erasures finish in log order, so only those after the last counted one need to be read. The
+ * exception is one that was excluded and then reinstated. */
 static meshsync_status view_erasures(struct msy_relay_view *view)
 {
     struct msy_erased erased;
@@ -147,6 +148,7 @@ static meshsync_status view_erasures(struct msy_relay_view *view)
     meshsync_status status =
         msy_erased_init(&erased, &view->space->node->alloc, view->log.txn, view->log.space);
     view->erasing = false;
+    view->erasures_lsn = msy_store_has_excluded(view->log.txn) ? 0 : view->erasures_lsn;
     while (status == MESHSYNC_OK && erased.next != 0 && erased.next != view->erasures_lsn) {
         const uint64_t lsn = erased.next;
         status = msy_erased_next(&erased);

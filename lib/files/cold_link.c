@@ -9,6 +9,7 @@
 #include "base/interrupt.h"
 #include "files/cold_space.h"
 #include "files/collect_erasure.h"
+#include "files/excluded_uses.h"
 #include "files/fetch_queue.h"
 #include "files/follower.h"
 #include "files/relayed.h"
@@ -27,7 +28,7 @@
 
 /* ---- Steps ---- */
 
-/* Found objects may hold what was erased meanwhile, and what the rules say to hand over. */
+/* Found objects may hold contents that are erased, excluded, or due for a hand-over. */
 static meshsync_status cold_note_found(struct msy_files_space *own, uint64_t found_objects)
 {
     uint8_t count[8];
@@ -37,6 +38,7 @@ static meshsync_status cold_note_found(struct msy_files_space *own, uint64_t fou
         (status == MESHSYNC_OK &&
          !msy_bytes_equal(msy_buf_bytes(&own->row), msy_bytes(count, sizeof count)))) {
         status = msy_eraser_repeat(own);
+        status = status == MESHSYNC_OK ? msy_excluded_uses_repeat(own) : status;
         status = status == MESHSYNC_OK ? msy_follower_rejudge(own) : status;
         status = status == MESHSYNC_OK ? msy_files_row_put(own, MSY_ROW_FOUND, msy_bytes(NULL, 0),
                                                            msy_bytes(count, sizeof count))

@@ -32,7 +32,11 @@ enum eraser_phase { ERASER_CHECK, ERASER_SWEEP, ERASER_COMPACT, ERASER_UNMARK };
 struct msy_eraser {
     struct eraser_round {
         enum eraser_phase phase;
-        uint8_t id[ERASER_ID_BYTES];
+        /* The actor and sequence number of the newest finished erasure. In a store with excluded
+         * changes, be64 the number of finished ones follows. It reveals an older erasure that was
+         * reinstated, and has finished out of order. */
+        uint8_t id[ERASER_ID_BYTES + 8];
+        size_t id_len;
         bool has_fresh_tags, is_deferred;
         struct msy_content_root position;
     } round;
@@ -226,49 +230,75 @@ static meshsync_status eraser_hide(struct msy_files_space *own, struct msy_store
                : status;
 }
 
+struct eraser_walk {
+    uint8_t recorded[ERASER_ID_BYTES + 8]; /* The id of the last round, padded with zeros. */
+    struct eraser_round round;
+    uint64_t finished; /* Erasures that the replica has finished. */
+    uint64_t handled;  /* Those of them up to the recorded one. */
+    bool has_unfinished;
+};
+
+/* Marks the places of the finished erasures after the recorded one. */
+static meshsync_status eraser_walk(struct msy_files_space *own, struct msy_store_txn *txn,
+                                   struct eraser_walk *walk)
+{
+    struct msy_erased erased = {.done = false};
+    meshsync_status status =
+        msy_erased_init(&erased, own->alloc, txn, msy_space_in(txn, own->space->number));
+    while (status == MESHSYNC_OK && (walk->handled == 0 || msy_store_has_excluded(txn)) &&
+           (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        uint8_t id[ERASER_ID_BYTES];
+        memcpy(id, erased.change->actor.id, MESHSYNC_ACTOR_ID_BYTES);
+        msy_put_be64(id + MESHSYNC_ACTOR_ID_BYTES, erased.change->seq);
+        walk->finished += erased.done;
+        walk->handled +=
+            walk->handled > 0 ? erased.done : memcmp(id, walk->recorded, sizeof id) == 0;
+        if (walk->handled == 0 && walk->round.phase == ERASER_CHECK && erased.done) {
+            walk->round.phase = ERASER_SWEEP;
+            memcpy(walk->round.id, id, sizeof id);
+        }
+        if (!erased.change->authorized) {
+            continue;
+        }
+        if (!erased.done && (walk->finished == 0 || msy_store_has_excluded(txn))) {
+            walk->has_unfinished = true;
+        } else if (walk->handled == 0) {
+            status = eraser_mark(own, &erased, true);
+        }
+    }
+    msy_erased_fini(&erased);
+    return msy_files_ended(status);
+}
+
 /* Starts a round if the replica has finished erasures since the last one. Compaction and snapshots
  * keep erasures whole, so the log names every erased place. */
 static meshsync_status eraser_find(struct msy_files_space *own, struct msy_store_txn *txn)
 {
-    struct msy_eraser *eraser = own->eraser;
-    struct eraser_round round = {.phase = ERASER_CHECK};
-    struct msy_erased erased = {.done = false};
-    uint64_t check_at_ms = UINT64_MAX;
+    struct eraser_walk walk = {.round = {.phase = ERASER_CHECK, .id_len = ERASER_ID_BYTES}};
     meshsync_status status = msy_files_row_get(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
     if (status == MESHSYNC_E_NOT_FOUND) { /* The row must exist, so that its deletion is noticed. */
         msy_buf_reset(&own->row);
         status = msy_files_row_put(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0), msy_bytes(NULL, 0));
     }
+    if (status == MESHSYNC_OK && own->row.len > 0) {
+        memcpy(walk.recorded, own->row.data, msy_files_min(own->row.len, sizeof walk.recorded));
+    }
+    status = status == MESHSYNC_OK ? eraser_walk(own, txn, &walk) : status;
+    status = status == MESHSYNC_OK && walk.has_unfinished ? eraser_hide(own, txn) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_erased_init(&erased, own->alloc, txn, msy_space_in(txn, own->space->number));
-    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
-        uint8_t id[ERASER_ID_BYTES];
-        memcpy(id, erased.change->actor.id, MESHSYNC_ACTOR_ID_BYTES);
-        msy_put_be64(id + MESHSYNC_ACTOR_ID_BYTES, erased.change->seq);
-        if (msy_bytes_equal(msy_bytes(id, sizeof id), msy_buf_bytes(&own->row))) {
-            break;
+    if (msy_store_has_excluded(txn)) {
+        if (walk.handled > 0 && walk.handled != msy_get_be64(walk.recorded + ERASER_ID_BYTES)) {
+            own->erasure_at_ms = 0;
+            return msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
         }
-        if (round.phase == ERASER_CHECK && erased.done) {
-            round.phase = ERASER_SWEEP;
-            memcpy(round.id, id, sizeof id);
-        }
-        if (round.phase == ERASER_CHECK) {
-            check_at_ms = own->files->now_ms + ERASER_POLL_MS;
-        } else if (erased.change->authorized) {
-            status = eraser_mark(own, &erased, true);
-        }
+        msy_put_be64(walk.round.id + ERASER_ID_BYTES, walk.finished);
+        walk.round.id_len = sizeof walk.round.id;
     }
-    msy_erased_fini(&erased);
-    status = msy_files_ended(status);
-    status = status == MESHSYNC_OK && check_at_ms != UINT64_MAX ? eraser_hide(own, txn) : status;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    eraser->round = round;
-    own->erasure_at_ms = check_at_ms;
-    if (round.phase == ERASER_SWEEP) {
+    own->eraser->round = walk.round;
+    own->erasure_at_ms = walk.has_unfinished ? own->files->now_ms + ERASER_POLL_MS : UINT64_MAX;
+    if (walk.round.phase == ERASER_SWEEP) {
         msy_follower_committed(own); /* The index must be at least as new as the erasure. */
     }
     return MESHSYNC_OK;
@@ -341,6 +371,9 @@ static meshsync_status eraser_destroy(struct msy_files_space *own,
     status = status == MESHSYNC_OK ? msy_cstore_erase(own->store, root, replaced_ms) : status;
     status = status == MESHSYNC_OK
                  ? msy_files_row_delete(own, MSY_ROW_SURVIVOR, msy_root_write(root, key))
+                 : status;
+    status = status == MESHSYNC_OK
+                 ? msy_files_row_delete(own, MSY_ROW_EXCLUDED, msy_root_write(root, key))
                  : status;
     return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;
 }
@@ -476,7 +509,7 @@ static meshsync_status eraser_unmark(struct msy_files_space *own)
     status = msy_files_row_get(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
     if (status == MESHSYNC_OK) { /* Otherwise the feed overflowed during this round. */
         status = msy_files_row_put(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0),
-                                   msy_bytes(eraser->round.id, sizeof eraser->round.id));
+                                   msy_bytes(eraser->round.id, eraser->round.id_len));
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }

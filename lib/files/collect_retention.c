@@ -5,6 +5,7 @@
 
 #include <meshsync/catch_up.h>
 
+#include "files/excluded_uses.h"
 #include "files/policy.h"
 
 /* How long replaced contents without a history policy, and unread cache, stay if there is room. */
@@ -62,9 +63,13 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
     const bool is_kept = (info->flags & MSY_CSTORE_KEEP) != 0;
     const uint64_t idle_ms = retention_age(own, info->touched_ms);
     bool is_tagged = false;
+    bool is_excluded = false;
     meshsync_status status = msy_policy_is_tagged(own, &info->root, &is_tagged);
+    if (status == MESHSYNC_OK && is_kept && !info->is_live) {
+        status = msy_excluded_uses_has(own, txn, &info->root, &is_excluded);
+    }
     *retention = MSY_RETAIN_ANYWHERE;
-    if (status != MESHSYNC_OK || info->is_pinned || (is_kept && is_tagged)) {
+    if (status != MESHSYNC_OK || info->is_pinned || (is_kept && is_tagged) || is_excluded) {
         *retention = MSY_RETAIN_COPY;
     } else if (info->is_found) { /* Its reference may be in a change that this node has lost. */
         *retention = (flags & MESHSYNC_CONTENT_DROP_REPLACED) != 0 ? MSY_RETAIN_NOT : *retention;

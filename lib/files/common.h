@@ -30,12 +30,13 @@ enum msy_files_row {
     MSY_ROW_GENERATION = 'g', /* The generation of tags, and whether older ones were swept. */
     MSY_ROW_TAG = 'T',        /* Id and name of a tag: generation, once scanned. */
     MSY_ROW_TAGGED = 't',     /* Root that a tag references: generation. */
+    MSY_ROW_EXCLUDED = 'X',   /* Root in an excluded change: its LSN. No key: the next to read. */
     MSY_ROW_HANDOVER = 'h',   /* Root that is kept only until peers retain it. */
     MSY_ROW_DEFERRED = 'd',   /* Root with many uses, to which the rules must be applied. */
     MSY_ROW_REVIEW = 'v',     /* Root that garbage collection must review. */
     MSY_ROW_POLICIES = 'o',   /* Checksum of the history policies at its last pass. */
     /* Under the key "arrived", the next kind has the LSN of the last unfinished erasure seen. */
-    MSY_ROW_ERASURE = 'E',  /* Actor and sequence number of the last finished erasure. */
+    MSY_ROW_ERASURE = 'E',  /* The last finished erasure: see struct eraser_round. */
     MSY_ROW_ERASED = 'e',   /* Hash of a place whose contents are being erased: a stamp. */
     MSY_ROW_SURVIVOR = 'x', /* Root of an erased content that has a concurrent copy. */
     MSY_ROW_SETTINGS = 'S', /* Whether the copy of the rules and pins is out of date. */

@@ -7,6 +7,7 @@
 #include <meshsync/sync.h>
 
 #include "api/feed.h"
+#include "files/excluded_uses.h"
 #include "files/places.h"
 #include "files/policy.h"
 #include "files/references.h"
@@ -39,6 +40,14 @@ struct msy_follower {
 };
 
 /* ---- The saved position ---- */
+
+/* Repeats what was read from the log, whose changes may have moved, or taken or lost effect. */
+static meshsync_status follower_distrust_log(struct msy_files_space *own)
+{
+    const meshsync_status status = msy_excluded_uses_repeat(own);
+    return status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0))
+                                 : status;
+}
 
 static meshsync_status follower_save(struct msy_files_space *own)
 {
@@ -119,8 +128,7 @@ meshsync_status msy_follower_open(struct msy_files_space *own)
     follower->cursor.len = 0;
     follower->version.len = 0;
     /* A replaced store can get erased files again from a stale peer, so erasures are repeated. */
-    status = status == MESHSYNC_OK ? msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0))
-                                   : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? follower_distrust_log(own) : MESHSYNC_OK;
     /* Contents here or at a relay may belong to earlier versions, whose references only the log
      * has. */
     status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
@@ -196,8 +204,7 @@ static meshsync_status follower_handle(struct msy_files_space *own, struct msy_v
         msy_tag_scan_changed(own);
         own->policies_due = true;
         own->erasure_at_ms = 0;
-        /* Installing a snapshot may have reordered the log, so all erasures are repeated. */
-        return msy_files_row_delete(own, MSY_ROW_ERASURE, msy_bytes(NULL, 0));
+        return follower_distrust_log(own);
     }
     if (place.collection.len == 0) {
         return follower_control(own, event);
@@ -241,6 +248,7 @@ static meshsync_status follower_read(struct msy_files_space *own, struct msy_vie
             follower->unsaved += 1;
         }
     }
+    status = status == MESHSYNC_E_END ? msy_excluded_uses_scan(own, view->txn) : status;
     follower->has_events = status != MESHSYNC_E_END;
     status =
         status == MESHSYNC_E_END ? msy_feed_end(view->txn, view->space, &follower->end) : status;

@@ -349,6 +349,25 @@ def erased_blobs_return(scene: Scene, checks: Checks) -> None:
     checks.equal(do(hub, "relay", "list")["blobs"], 0, "the administrator drops them again")
 
 
+def reinstated_erasure(scene: Scene, checks: Checks) -> None:
+    """The erasure finishes after a later one, while the administrator keeps running."""
+    hub, a = begin(scene)
+    b = admit(scene, a, "b")
+    for key in "first", "second":
+        put(scene, a, key, os.urandom(MB))
+    sync(a, b)
+    b.run("erase", "s", "c", "first")
+    do(a, "access", "revoke", "s", id_of(b))
+    scene.carry(b, a)
+    assert a.start()
+    do(a, "erase", "s", "c", "second")
+    checks.that(until(lambda: MB < stored(hub) < 2 * MB, SECONDS), "the excluded erasure waits")
+    do(a, "wait", "s", "--relay")
+    do(a, "access", "grant", "s", id_of(b), "member")
+    checks.that(until(lambda: do(hub, "relay", "list")["blobs"] == 0, SECONDS),
+                "a reinstated erasure reaches the mailbox")
+
+
 def disk_errors(scene: Scene, checks: Checks) -> None:
     hub, a = begin(scene)
     b, shim = admit(scene, a, "b"), scene.place.path("faults.so")
@@ -397,7 +416,7 @@ def kept_sample(scene: Scene, checks: Checks) -> None:
 
 
 SCENES = (kept_sample, kept_roster, tickets_of_a_lost_mailbox, disk_errors, erased_blobs_return,
-          *map(damaged_pages, (False, True)),
+          reinstated_erasure, *map(damaged_pages, (False, True)),
           uploader_gone, uploader_revoked, announced_by_a_member, deleted_files, lost_mailbox,
           rolled_back, damaged_index, *map(recovers, ("reader", "writer", "admin", "founder")))
 
