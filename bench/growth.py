@@ -197,8 +197,8 @@ def removal(batch: int | None, run: Run) -> None:
         space = node.space("bench")
         data, brief = space.table("data"), space.table("brief")
         run.write(space, batch or run.n, lambda key: data.put(key, key))
-        with run.timed("history of one key", BATCH):
-            assert all(count(data.history(key)) == 1 for key in run.keys[:BATCH])
+        with run.timed("history of every key"):
+            assert all(count(data.history(key)) == 1 for key in run.keys)
         with run.timed("erasure"):
             space.erase("data", *run.keys)
         assert len(data) == 0

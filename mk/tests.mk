@@ -132,6 +132,7 @@ TESTS := \
     tests/unit/api/test_folder_check.c \
     tests/unit/api/test_guard.c \
     tests/unit/api/test_history.c \
+    tests/unit/api/test_history_cost.c \
     tests/unit/api/test_installed_space.c \
     tests/unit/api/test_interrupt.c \
     tests/unit/api/test_many_spaces.c \

@@ -180,7 +180,7 @@ static meshsync_status history_start(meshsync_history *history, const char *coll
     if (status != MESHSYNC_OK) {
         msy_keylog_fini(&history->trace);
     } else {
-        msy_keylog_narrow(&history->trace);
+        msy_keylog_narrow(&history->trace, &space->node->change_indexes);
     }
     return msy_check_forward(status, &inner, "opening the history", error);
 }

@@ -7,7 +7,6 @@
 #include "content_store/content_store.h"
 #include "files/files.h"
 #include "folder/record.h"
-#include "leaf/path_history.h"
 #include "node/node.h"
 #include "store/resident.h"
 #include "system/clock.h"
@@ -83,7 +82,6 @@ struct msy_folder {
     } last_change;
     struct msy_folder_watch *watch;
     struct msy_folder_capture capture;
-    struct msy_pathlog past; /* The cache of folder/past.h. */
     struct msy_folder_guard *guard;
     struct msy_folder_linger *linger; /* NULL until it is needed. */
     int inotify;

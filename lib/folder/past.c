@@ -1,12 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Reads the history of a key. meshsync_history_open() would parse a transaction again for each of
- * its keys, so the folder keeps the parsed changes until the end of its step. */
+/* Reads the history of a key in one transaction, and summarizes it. */
 #include "folder/past.h"
 
 #include "base/path_encoding.h"
 #include "state/key_history.h"
-
-enum { PAST_CACHE_BYTES_MAX = 4 << 20 }; /* About thirty full batches. */
 
 static meshsync_status past_walk(struct msy_keylog *log, struct msy_store_txn *txn,
                                  uint64_t changes_max, struct msy_past *found)
@@ -33,15 +30,10 @@ static meshsync_status past_query(struct msy_folder *folder, const struct msy_ke
     if (log == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
-    if (folder->past.bytes_kept > PAST_CACHE_BYTES_MAX) {
-        msy_pathlog_reset(&folder->past);
-    }
     meshsync_status status = msy_keylog_init(log, folder->alloc, of, NULL);
     if (status == MESHSYNC_OK) {
-        log->pathlog.copy = NULL;
-        msy_pathlog_swap(&log->pathlog, &folder->past);
+        msy_keylog_narrow(log, &folder->space->node->change_indexes);
         status = past_walk(log, of->txn, changes_max, found);
-        msy_pathlog_swap(&log->pathlog, &folder->past);
     }
     msy_keylog_fini(log);
     msy_free(folder->alloc, log, sizeof *log);

@@ -50,7 +50,6 @@ struct msy_folder *msy_folder_new(struct msy_alloc *alloc, struct msy_store *sto
         folder->state = MESHSYNC_FOLDER_SYNCING;
         folder->may_write = true;
         msy_rows_init(&folder->rows, alloc, store, MSY_TXN_WRITE);
-        msy_pathlog_init(&folder->past, alloc, NULL, 0);
         msy_buf_init(&folder->local_ignore, alloc, MSY_IGNORE_BYTES_MAX + 1);
         msy_buf_init(&folder->ignore, alloc, MSY_IGNORE_SETS_BYTES_MAX);
         msy_buf_init(&folder->former_ignore, alloc, MSY_IGNORE_SETS_BYTES_MAX);
@@ -78,7 +77,6 @@ void msy_folder_free(struct msy_folder *folder)
         msy_folder_close_snapshot(folder);
         msy_disk_detach(&folder->disk);
         msy_rows_fini(&folder->rows);
-        msy_pathlog_fini(&folder->past);
         msy_buf_fini(&folder->local_ignore);
         msy_buf_fini(&folder->ignore);
         msy_buf_fini(&folder->former_ignore);
@@ -299,7 +297,6 @@ meshsync_status msy_folder_end(struct msy_folder *folder)
     }
     msy_disk_detach(&folder->disk);
     msy_rows_reset(&folder->rows);
-    msy_pathlog_reset(&folder->past);
     return folder->reason.status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : folder->reason.status;
 }
 

@@ -61,6 +61,7 @@ void msy_pathlog_filter(struct msy_pathlog *back, msy_change_wants_fn wants, con
     msy_pathlog_reset(back);
     back->wants = wants;
     back->wants_user = user;
+    back->load_excerpt = NULL;
 }
 
 void msy_pathlog_expire(struct msy_pathlog *back)
@@ -412,7 +413,8 @@ meshsync_status msy_pathlog_change(struct msy_pathlog *back, uint64_t lsn,
     if (back->bytes_kept >= PATHLOG_BYTES_MAX || back->copy != NULL) {
         msy_pathlog_reset(back);
     }
-    status = pathlog_load(back, lsn, &change);
+    status = back->load_excerpt != NULL ? back->load_excerpt(back, lsn, &change) : status;
+    status = status == MESHSYNC_E_NOT_FOUND ? pathlog_load(back, lsn, &change) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }

@@ -63,6 +63,10 @@ struct msy_pathlog {
     struct msy_buf hashes;     /* Scratch. */
     msy_change_wants_fn wants; /* Filter on the paths to index, or NULL for all. */
     const void *wants_user;
+    /* May be NULL. Loads the ops that pass the filter without reading the whole change, or returns
+     * E_NOT_FOUND. The cache takes the result. See state/change_index.h. */
+    meshsync_status (*load_excerpt)(const struct msy_pathlog *back, uint64_t lsn,
+                                    struct msy_pathlog_change **change);
     struct msy_buf places; /* Scratch: positions of the ops that pass the filter. */
     /* Borrowed; may be NULL. If not NULL, only one change is cached at a time. The change's bytes
      * are copied to this buffer, so that they outlive the transaction. */

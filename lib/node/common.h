@@ -104,6 +104,7 @@ struct meshsync_node {
 
     pthread_mutex_t lock; /* Guards the members below. */
     struct msy_owned *owned;
+    struct msy_change_indexes change_indexes; /* Takes the lock itself. */
     struct meshsync_txn *txns_idle; /* Pool of transaction objects, linked by idle_next. */
     uint32_t txns_idle_count;
     bool closing;

@@ -313,6 +313,16 @@ static void node_log(void *user, int32_t level, const char *component, const cha
     msy_notices_post(&node->notices, &notice);
 }
 
+static void node_lock(void *user)
+{
+    (void)pthread_mutex_lock(user);
+}
+
+static void node_unlock(void *user)
+{
+    (void)pthread_mutex_unlock(user);
+}
+
 meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **out,
                              meshsync_error *error)
 {
@@ -333,6 +343,8 @@ meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **ou
     node->log.fn = node_log;
     node->log.user = node;
     node->log.level_max = options->log_level;
+    node->change_indexes = (struct msy_change_indexes){
+        .alloc = &node->alloc, .lock = node_lock, .unlock = node_unlock, .user = &node->lock};
     atomic_store(&node->schema_generation, 1);
     node->handle = msy_handle_new(MSY_HANDLE_NODE, node);
     meshsync_status status = node->handle != NULL ? node_init_locks(node) : MESHSYNC_E_NO_MEMORY;
@@ -509,6 +521,7 @@ void msy_node_finish(meshsync_node *node)
     msy_identity_free(node->identity);
     msy_addrfile_free(node->remember, &node->alloc);
     msy_keyring_free(node->keyring);
+    msy_change_indexes_fini(&node->change_indexes);
     node_fini_locks(node, 6);
     if (node->options.path != NULL) {
         msy_free(&node->alloc, (char *)(uintptr_t)node->options.path, node->path_size);

@@ -61,7 +61,7 @@ meshsync_status msy_erased_next(struct msy_erased *erased)
         erased->next == 0 ? MESHSYNC_E_END
                           : msy_pathlog_change(&erased->pathlog, erased->next, &erased->change);
     if (status == MESHSYNC_OK) {
-        status = msy_history_record_raw(erased->pathlog.txn, erased->next, &record);
+        status = msy_history_record_head(erased->pathlog.txn, erased->next, &record);
     }
     if (status == MESHSYNC_OK) {
         erased->done = (record.flags & MSY_RECORD_ERASED) != 0;

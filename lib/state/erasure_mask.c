@@ -89,10 +89,13 @@ static meshsync_status mask_add_change(const struct msy_pathlog *log,
 }
 
 static meshsync_status mask_load(struct msy_alloc *alloc, struct msy_store_txn *txn, uint32_t space,
-                                 struct msy_erasure_mask **made)
+                                 const struct msy_focus *focus, struct msy_erasure_mask **made)
 {
     struct msy_erased erased = {.done = false};
     meshsync_status status = msy_erased_init(&erased, alloc, txn, space);
+    if (focus != NULL) {
+        msy_focus_apply(focus, &erased.pathlog);
+    }
     while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK &&
            !erased.done) {
         status = erased.change->authorized ? mask_add_change(&erased.pathlog, made, erased.change)
@@ -108,7 +111,7 @@ static meshsync_status mask_load(struct msy_alloc *alloc, struct msy_store_txn *
 meshsync_status msy_erasure_mask_open(struct msy_rewind *rewind)
 {
     const struct msy_pathlog *log = &rewind->pathlog;
-    const meshsync_status status = mask_load(log->alloc, log->txn, log->space, &rewind->mask);
+    const meshsync_status status = mask_load(log->alloc, log->txn, log->space, NULL, &rewind->mask);
     if (rewind->mask != NULL) {
         rewind->mask->log = log;
     }
@@ -128,8 +131,8 @@ meshsync_status msy_erasure_filter_update(struct msy_erasure_filter *filter,
         return status;
     }
     msy_erasure_mask_free(filter->mask);
-    *filter = (struct msy_erasure_filter){.marked_at = marked.at};
-    status = mask_load(alloc, txn, space, &filter->mask);
+    *filter = (struct msy_erasure_filter){.marked_at = marked.at, .focus = filter->focus};
+    status = mask_load(alloc, txn, space, filter->focus, &filter->mask);
     filter->newest = status == MESHSYNC_OK ? newest : UINT64_MAX;
     return status;
 }

@@ -3,6 +3,7 @@
 #ifndef MSY_STATE_ERASURE_MASK_H
 #define MSY_STATE_ERASURE_MASK_H
 
+#include "state/change_index.h"
 #include "state/rewind.h"
 
 /* Sets rewind->mask if the space has unfinished erasures. msy_rewind_fini() frees it. */
@@ -15,7 +16,8 @@ meshsync_status msy_erasure_mask_apply(struct msy_erasure_mask *mask, meshsync_b
 /* The mask of a reader that outlives its transactions. It starts zeroed. Free `mask` at the end. */
 struct msy_erasure_filter {
     struct msy_erasure_mask *mask;
-    uint64_t newest, marked_at; /* The last erasure and invalidation that the mask reflects. */
+    uint64_t newest, marked_at;    /* The last erasure and invalidation that the mask reflects. */
+    const struct msy_focus *focus; /* Borrowed. If not NULL, the mask serves only this path. */
 };
 meshsync_status msy_erasure_filter_update(struct msy_erasure_filter *filter,
                                           struct msy_alloc *alloc, struct msy_store_txn *txn,

@@ -111,16 +111,12 @@ static meshsync_status keylog_leaves(struct msy_keylog *keylog, struct msy_store
     return status;
 }
 
-static bool keylog_wants(const void *user, meshsync_bytes path)
+void msy_keylog_narrow(struct msy_keylog *keylog, struct msy_change_indexes *indexes)
 {
-    const struct msy_keylog *keylog = user;
-    const size_t len = path.len < keylog->path_len ? path.len : keylog->path_len;
-    return memcmp(path.data, keylog->path, len) == 0 || msy_bytes_equal(path, msy_erased_path());
-}
-
-void msy_keylog_narrow(struct msy_keylog *keylog)
-{
-    msy_pathlog_filter(&keylog->pathlog, keylog_wants, keylog);
+    keylog->focus = (struct msy_focus){indexes, msy_key_name(keylog->collection),
+                                       msy_bytes(keylog->path, keylog->path_len)};
+    keylog->erasures.focus = &keylog->focus;
+    msy_focus_apply(&keylog->focus, &keylog->pathlog);
 }
 
 meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,

@@ -26,6 +26,7 @@ struct msy_keylog {
     uint32_t names_count, names_cap;
     struct msy_buf copy;
     struct msy_pathlog pathlog;
+    struct msy_focus focus;
     struct msy_erasure_filter erasures; /* Hides values only if the caller updates it. */
     meshsync_history_op *ops;
     uint32_t ops_count, ops_cap;
@@ -46,8 +47,9 @@ struct msy_keylog_query {
  * msy_keylog_fini() may be called. */
 meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
                                 const struct msy_keylog_query *of, meshsync_error *error);
-/* Leaves the ops of other keys out of keylog->pathlog, which loads large changes much faster. */
-void msy_keylog_narrow(struct msy_keylog *keylog);
+/* Leaves the ops of other keys out of keylog->pathlog, so that the size of a change does not
+ * determine the cost. The iterator borrows `indexes`. */
+void msy_keylog_narrow(struct msy_keylog *keylog, struct msy_change_indexes *indexes);
 void msy_keylog_fini(struct msy_keylog *keylog);
 /* Gets the next change, whose pointers are valid until the next call. Returns E_END after the
  * last. */

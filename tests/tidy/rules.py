@@ -72,7 +72,7 @@ MAY_INCLUDE = {
               "content_store/content_store.h", "store/lmdb_carve.h"),
     "folder": (*STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
-               "log/compact_collections.h", "state/erasure_list.h", "leaf/path_history.h",
+               "log/compact_collections.h", "state/erasure_list.h",
                "state/key_history.h", "files/series.h"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),

@@ -134,6 +134,23 @@ def test_concurrent_rows_in_bundles(tmp_path, exchange):
             assert copies(tmp_path / "one", word) == times * ROWS
 
 
+def damage(folder, text):
+    with open(folder / "data.mdb", "r+b") as file:
+        file.seek(file.read().index(text))
+        file.write(b"<bad")
+
+
+def test_a_history_notices_damage_to_a_change_that_it_has_indexed(tmp_path):
+    write(tmp_path, rows("old"))
+    with ms.open(tmp_path, network=False) as node:
+        table = node.space("lab").table("t")
+        assert all(len(list(table.history(key))) == 1 for key in rows("old", range(50)))
+        damage(tmp_path, b"<old-7>")
+        assert len(list(table.history("00008"))) == 1
+        with pytest.raises(ms.Corrupt):
+            list(table.history("00007"))
+
+
 def test_a_peer_repairs_a_row_that_was_damaged_at_rest(tmp_path):
     folder = tmp_path / "two"
     with ms.open(tmp_path / "one", listen="127.0.0.1:0") as one:
@@ -143,9 +160,7 @@ def test_a_peer_repairs_a_row_that_was_damaged_at_rest(tmp_path):
             two.join(here.invite(), wait=60).wait(here.version, timeout=60)
         with ms.open(folder, network=False) as two:
             table = two.space("lab").table("t")
-            with open(folder / "data.mdb", "r+b") as file:
-                file.seek(file.read().index(b"<old-7>"))
-                file.write(b"<bad")
+            damage(folder, b"<old-7>")
             assert table["00008"] == rows("old")["00008"]
             with pytest.raises(ms.Corrupt):
                 table["00007"]

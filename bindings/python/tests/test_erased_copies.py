@@ -336,6 +336,19 @@ def test_a_tag_hides_a_value_while_its_erasure_waits(pair, compacted):
     assert MARK not in repr(list(there.diff("v1")))
 
 
+def test_histories_hide_values_while_a_large_erasure_waits(pair):
+    here, there = pair
+    keys = [f"{key:05}" for key in range(1000)]
+    with here.txn():
+        for key in keys:
+            here.table("many")[key] = MARK + key
+    there.wait(here.version, timeout=120)
+    here.node.close()
+    assert there.erase("many", *keys[1:]).waits_for is not None
+    shown = [key for key in keys[::-1] if MARK in repr(list(there.table("many").history(key)))]
+    assert shown == keys[:1]
+
+
 def test_a_checkout_goes_while_its_erasure_waits(pair):
     here, there = pair
     there.wait(fill(here), timeout=120)
