@@ -52,6 +52,8 @@ static const struct remedy {
     {NULL, "do a space upgrade", "run 'meshnode space upgrade'", "call space.upgrade()"},
     {NULL, "verify the space to find out", "run 'meshnode verify' to find out",
      "run the command `meshnode verify` to find out"},
+    {NULL, "verify the space while", "run 'meshnode verify SPACE' while",
+     "run the command `meshnode verify SPACE` while"},
     {NULL, "with the compactable option",
      "with 'meshnode space create' (if you pass --version 2, add --compactable)",
      "with compactable=True"},

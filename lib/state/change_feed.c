@@ -6,6 +6,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "secure/crypto.h"
+#include "state/read_error.h"
 #include "state/state.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
@@ -486,7 +487,7 @@ meshsync_status msy_feed_read(struct msy_feed_reader *feed, struct msy_store_txn
                 return feed_end(feed, txn, event, error);
             }
             if (status != MESHSYNC_OK) {
-                return msy_fail(error, status, "a log record is damaged");
+                return msy_fail_read(error, status, "a log record is damaged");
             }
         }
         const struct msy_change *change = feed->change;

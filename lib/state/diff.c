@@ -9,6 +9,7 @@
 #include "base/text_note.h"
 #include "state/erasure_mask.h"
 #include "state/point_read.h"
+#include "state/read_error.h"
 
 /* Maximum number of paths that a diff holds in memory, at 24 bytes each. A diff with more paths
  * reads the log in several passes. */
@@ -458,7 +459,7 @@ static meshsync_status diff_step(struct msy_diff *diff, meshsync_error *error)
         if (status != MESHSYNC_OK) {
             diff_keep_paths(diff, 0);
             diff->left_out = true;
-            return msy_fail(error, status, "a change between the versions cannot be read");
+            return msy_fail_read(error, status, "a change between the versions cannot be read");
         }
     }
 }

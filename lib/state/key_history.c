@@ -11,6 +11,7 @@
 #include "leaf/control.h"
 #include "log/log.h"
 #include "state/erasure_list.h"
+#include "state/read_error.h"
 #include "state/state.h"
 #include "state/undo_note.h"
 #include "wire/msgpack_check.h"
@@ -164,7 +165,7 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
     }
     return status == MESHSYNC_OK
                ? status
-               : msy_fail(error, status, "the history of the path cannot be read");
+               : msy_fail_read(error, status, "the history of the path cannot be read");
 }
 
 void msy_keylog_fini(struct msy_keylog *keylog)
@@ -410,7 +411,8 @@ static meshsync_status keylog_next_of_space(struct msy_keylog *keylog, struct ms
         if (status != MESHSYNC_OK) {
             return status == MESHSYNC_E_END
                        ? status
-                       : msy_fail(error, status, "a change in the space's history cannot be read");
+                       : msy_fail_read(error, status,
+                                       "a change in the space's history cannot be read");
         }
     }
     return MESHSYNC_OK;
@@ -451,5 +453,5 @@ meshsync_status msy_keylog_next(struct msy_keylog *keylog, struct msy_store_txn 
     }
     return status == MESHSYNC_OK
                ? status
-               : msy_fail(error, status, "a change in the path's history cannot be read");
+               : msy_fail_read(error, status, "a change in the path's history cannot be read");
 }

@@ -9,6 +9,7 @@
 #include "log/log.h"
 #include "state/history_available.h"
 #include "state/merge_rules.h"
+#include "state/read_error.h"
 #include "state/rewind.h"
 #include "state/rules_filter.h"
 #include "wire/value.h"
@@ -292,7 +293,7 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
         break;
     }
     return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "a stored value cannot be read");
+                                 : msy_fail_read(error, status, "a stored value cannot be read");
 }
 
 static meshsync_status view_load(struct msy_view *view, meshsync_bytes key, meshsync_error *error)
@@ -308,8 +309,9 @@ static meshsync_status view_load(struct msy_view *view, meshsync_bytes key, mesh
     if (status == MESHSYNC_OK) {
         status = msy_view_leaf(view, key, value, &view->leaf);
     }
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail(error, status, "the record at the path is damaged");
+    return status == MESHSYNC_OK
+               ? status
+               : msy_fail_read(error, status, "the record at the path is damaged");
 }
 
 static meshsync_status view_at(struct msy_view *view, meshsync_bytes path, meshsync_entry *entry,
@@ -374,7 +376,8 @@ meshsync_status msy_view_sibling(struct msy_view *view, uint32_t index, meshsync
     if (status == MESHSYNC_OK) {
         status = msy_merge_sibling(view, index, sibling);
     }
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "a sibling cannot be read");
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail_read(error, status, "a sibling cannot be read");
 }
 
 meshsync_status msy_view_contains(struct msy_view *view, meshsync_bytes collection,

@@ -9,6 +9,7 @@
 #include "base/text_note.h"
 #include "leaf/control.h"
 #include "state/merge_rules.h"
+#include "state/read_error.h"
 #include "state/rules_filter.h"
 
 /* One step may pass over any number of keys, such as all that were written after a tag. It polls
@@ -328,11 +329,11 @@ static inline meshsync_status scan_load(struct msy_scanner *walk, meshsync_bytes
     memcpy(view->key, key.data, key.len);
     view->key_len = key.len;
     meshsync_status status = msy_view_leaf(view, key, value, &view->leaf);
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(error, status, "%s",
-                          status == MESHSYNC_E_STORE_CORRUPT ? "a record in the scan is damaged"
-                                                             : meshsync_strerror(status));
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail_read(error, status,
+                                                 status == MESHSYNC_E_STORE_CORRUPT
+                                                     ? "a record in the scan is damaged"
+                                                     : meshsync_strerror(status));
 }
 
 /* Switches to the collection with this number during a conflict scan. */

@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "state/merge_rules.h"
+#include "state/read_error.h"
 #include "state/rules_filter.h"
 #include "table/cell_convert.h"
 #include "table/key_encoding.h"
@@ -37,11 +38,12 @@ meshsync_status msy_row_fail(const struct msy_row_reader *reader, const char *co
     if (column != NULL) {
         msy_text_escape(column, name, sizeof name);
     }
-    return msy_fail(error, status, "table %s, key \"%s\"%s%s%s: %s", reader->catalog->name,
+    return msy_fail(error, status, "table %s, key \"%s\"%s%s%s: %s%s", reader->catalog->name,
                     msy_key_describe(reader->key, key), column != NULL ? ", column \"" : "", name,
                     column != NULL ? "\"" : "",
                     cause == NULL || status == MESHSYNC_E_NO_MEMORY ? meshsync_strerror(status)
-                                                                    : cause);
+                                                                    : cause,
+                    cause == NULL ? msy_read_remedy(status) : "");
 }
 
 /* ---- Cells ---- */

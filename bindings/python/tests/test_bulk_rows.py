@@ -140,6 +140,21 @@ def damage(folder, text):
         file.write(b"<bad")
 
 
+def test_the_error_for_a_damaged_row_names_the_remedy(tmp_path):
+    write(tmp_path, rows("old"))
+    with ms.open(tmp_path, network=False) as node:
+        space = node.space("lab")
+        table = space.table("t")
+        damage(tmp_path, b"<old-7>")
+        for read in (lambda: table["00007"], lambda: list(table.items()), table.columns,
+                     lambda: list(table.history("00007")), lambda: load(space, rows("new", [7]))):
+            with pytest.raises(ms.Corrupt, match="`meshnode verify SPACE` while .* a peer"):
+                read()
+        answer = subprocess.run(["meshnode", "-d", tmp_path, "get", "lab", "t", "00007"],
+                                capture_output=True, text=True, timeout=120, check=False)
+        assert "run 'meshnode verify SPACE' while" in answer.stderr
+
+
 def test_a_history_notices_damage_to_a_change_that_it_has_indexed(tmp_path):
     write(tmp_path, rows("old"))
     with ms.open(tmp_path, network=False) as node:
