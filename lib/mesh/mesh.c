@@ -146,6 +146,23 @@ static void mesh_stop(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     }
 }
 
+static void mesh_link_drained(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t out_bytes)
+{
+    uint64_t sent = link->out_bytes - msy_min_u64(out_bytes, link->out_bytes);
+    msy_flow_count(&link->flow_out, sent, mesh->now_ms);
+    link->out_bytes = out_bytes;
+    if (link->state != MSY_LINK_LIVE || out_bytes >= MSY_SERVE_OUT_BYTES_LOW) {
+        return;
+    }
+    /* This follows every heartbeat, and a timer costs a search of all links. The timer is needed
+     * only to take turns with other links that are due. */
+    if (mesh->links_at_ms > mesh->now_ms) {
+        msy_serve_turn(mesh, link);
+    } else {
+        msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
+    }
+}
+
 static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, event->link);
@@ -162,12 +179,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
     if (event->type == MSY_MESH_LINK_BYTES) {
         msy_mesh_link_bytes(mesh, link, event->bytes);
     } else if (event->type == MSY_MESH_LINK_DRAINED) {
-        uint64_t sent = link->out_bytes - msy_min_u64(event->out_bytes, link->out_bytes);
-        msy_flow_count(&link->flow_out, sent, mesh->now_ms);
-        link->out_bytes = event->out_bytes;
-        if (link->state == MSY_LINK_LIVE && event->out_bytes < MSY_SERVE_OUT_BYTES_LOW) {
-            msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
-        }
+        mesh_link_drained(mesh, link, event->out_bytes);
     } else {
         link->lost = true;
         msy_mesh_link_close(mesh, link,

@@ -43,6 +43,10 @@ meshsync_status msy_mesh_peer_at(struct msy_mesh *mesh, uint32_t index, meshsync
 /* Like msy_mesh_peer_at(), for the devices that sync one space. *peer must be zeroed. */
 meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, uint32_t index,
                                        meshsync_space_peer *peer);
+/* Fills in only lag_changes and behind_changes for the next session of a space, which is cheap
+ * enough for a hub to do regularly. *at starts at 0. Returns E_END after the last session. */
+meshsync_status msy_mesh_backlog_next(struct msy_mesh *mesh, uint32_t space, uint32_t *at,
+                                      meshsync_space_peer *peer);
 /* Gets the access refusal at `index` between this node and the device in refusal->peer. Fills in
  * the refusal's reason, direction and space. Returns E_END after the last refusal. */
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,

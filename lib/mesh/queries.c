@@ -111,6 +111,16 @@ meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, ui
     return MESHSYNC_E_END;
 }
 
+meshsync_status msy_mesh_backlog_next(struct msy_mesh *mesh, uint32_t space, uint32_t *at,
+                                      meshsync_space_peer *peer)
+{
+    struct msy_mesh_space *own = msy_space_find(mesh, msy_space_current(mesh, space));
+    struct msy_mesh_link *link = NULL;
+    const struct msy_channel *channel =
+        own != NULL ? msy_channel_next(mesh, own->number, MSY_DIR_BOTH, at, &link) : NULL;
+    return channel != NULL ? msy_sync_backlog(mesh, own, channel, peer) : MESHSYNC_E_END;
+}
+
 meshsync_status msy_mesh_refusal_at(struct msy_mesh *mesh, uint32_t index, uint32_t *space,
                                     meshsync_refusal *refusal)
 {

@@ -122,6 +122,16 @@ meshsync_status msy_network_space_peer_at(struct msy_network *net, uint32_t spac
     return status;
 }
 
+meshsync_status msy_network_backlog_next(struct msy_network *net, uint32_t space, uint32_t *at,
+                                         meshsync_space_peer *peer)
+{
+    (void)pthread_mutex_lock(&net->mesh_lock);
+    meshsync_status status =
+        net->mesh == NULL ? MESHSYNC_E_END : msy_mesh_backlog_next(net->mesh, space, at, peer);
+    (void)pthread_mutex_unlock(&net->mesh_lock);
+    return status;
+}
+
 meshsync_status msy_network_refusal_at(struct msy_network *net, uint32_t index, uint32_t *space,
                                        meshsync_refusal *refusal)
 {

@@ -122,6 +122,8 @@ meshsync_status msy_network_peer_at(struct msy_network *net, uint32_t index,
                                     meshsync_peer_info *info);
 meshsync_status msy_network_space_peer_at(struct msy_network *net, uint32_t space, uint32_t index,
                                           meshsync_space_peer *peer);
+meshsync_status msy_network_backlog_next(struct msy_network *net, uint32_t space, uint32_t *at,
+                                         meshsync_space_peer *peer);
 meshsync_status msy_network_refusal_at(struct msy_network *net, uint32_t index, uint32_t *space,
                                        meshsync_refusal *refusal);
 meshsync_status msy_network_member_at(struct msy_network *net, uint32_t index,

@@ -23,12 +23,10 @@ static bool activity_add_space(meshsync_space *space, const meshsync_stats *stat
     activity->uncounted = activity->uncounted || known;
     activity->totals[MESHSYNC_SERIES_BYTES_IN] += relay.in_bytes;
     activity->totals[MESHSYNC_SERIES_BYTES_OUT] += relay.out_bytes;
-    for (uint32_t i = 0;; i++) {
-        meshsync_space_peer peer = {.size = sizeof peer};
-        if (msy_network_space_peer_at(space->node->network, space->number, i, &peer) !=
-            MESHSYNC_OK) {
-            break;
-        }
+    meshsync_space_peer peer = {.size = sizeof peer};
+    uint32_t at = 0;
+    while (msy_network_backlog_next(space->node->network, space->number, &at, &peer) ==
+           MESHSYNC_OK) {
         if (peer.lag_changes != UINT64_MAX) {
             known = true;
             out = peer.lag_changes > out ? peer.lag_changes : out;

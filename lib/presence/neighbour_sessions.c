@@ -133,25 +133,33 @@ static void neighbour_enqueue(struct msy_mesh *mesh, const struct msy_neighbours
     msy_mesh_address_wake(mesh);
 }
 
+/* True if this node does not listen and knows only one device. It keeps that session in any case,
+ * and its requests would only make the spokes of a hub evict each other forever. */
+static bool neighbour_is_spoke(const struct msy_mesh *mesh)
+{
+    const struct msy_neighbours *views = &mesh->presence->neighbours.views;
+    return mesh->presence->listening_count == 0 && views->active_count + views->passive_count <= 1;
+}
+
 static void neighbour_send(struct msy_mesh *mesh, const struct msy_neighbours_effect *effect)
 {
     const struct msy_neighbours_message *message = &effect->message;
     struct msy_mesh_link *link = neighbour_link(mesh, effect->device.key);
-    if (link != NULL) {
-        /* Shuffles are background maintenance, so skip them on metered links. */
-        if (message->type != MSY_NEIGHBOURS_SHUFFLE || !msy_link_is_metered(mesh, link)) {
-            neighbour_write(mesh, link, message);
-        }
-        return;
-    }
-    /* The recipient has no session. Dial the recipient to deliver a request, but drop a reply. */
-    bool asks =
+    const bool asks =
         message->type == MSY_NEIGHBOURS_JOIN ||
         (message->type == MSY_NEIGHBOURS_WALK && neighbour_is_self(mesh, message->origin.key)) ||
         (message->type == MSY_NEIGHBOURS_WORD &&
          (message->word == MSY_NEIGHBOURS_PLEASE || message->word == MSY_NEIGHBOURS_MUST));
-    if (asks) {
-        neighbour_enqueue(mesh, effect);
+    if (link == NULL) {
+        if (asks) { /* Dial the recipient to deliver a request, but drop a reply. */
+            neighbour_enqueue(mesh, effect);
+        }
+        return;
+    }
+    /* Shuffles are background maintenance, so skip them on metered links. */
+    if (!(asks && neighbour_is_spoke(mesh)) &&
+        (message->type != MSY_NEIGHBOURS_SHUFFLE || !msy_link_is_metered(mesh, link))) {
+        neighbour_write(mesh, link, message);
     }
 }
 

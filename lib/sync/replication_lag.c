@@ -33,6 +33,40 @@ struct lag_query {
     uint64_t first_lsn; /* Result: the first stored change that the peer lacks, or 0. */
 };
 
+/* Starts a query. The caller ends it with lag_end(), even after a failure. */
+static meshsync_status lag_begin(struct msy_mesh *mesh, struct lag_query *query)
+{
+    uint64_t lsn = 0;
+    *query = (struct lag_query){.txn = NULL};
+    msy_vector_init(&query->own, mesh->alloc);
+    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query->txn);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_last_lsn(query->txn, &lsn);
+        query->cached = lsn == mesh->committed_lsn;
+    }
+    return status;
+}
+
+static void lag_end(struct lag_query *query)
+{
+    msy_store_abort(query->txn);
+    msy_vector_fini(&query->own);
+}
+
+/* True if the peer has exactly our tip of each of our actors. Both vectors are sorted. */
+static bool lag_is_none(const struct msy_vector *own, const struct msy_vector *theirs)
+{
+    uint32_t same = 0;
+    for (uint32_t i = 0; i < theirs->count && same < own->count; i++) {
+        const struct msy_tip *ours = &own->tips[same], *tip = &theirs->tips[i];
+        if (tip->seq == ours->seq && memcmp(tip->hash, ours->hash, sizeof tip->hash) == 0 &&
+            msy_actor_compare(&tip->actor, &ours->actor) == 0) {
+            same += 1;
+        }
+    }
+    return same == own->count;
+}
+
 /* Adds to *lacks the number of local changes that the peer has not acknowledged. */
 static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
                                  struct msy_mesh_space *space, const struct msy_channel *channel,
@@ -40,16 +74,10 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
 {
     const struct msy_vector *own = query->cached ? &space->vector : &query->own;
     struct msy_stream stream;
-    bool all = true;
     meshsync_status status = query->cached
                                  ? msy_space_vector(mesh, query->txn, space)
                                  : msy_history_vector(query->txn, space->number, &query->own);
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < own->count && all; i++) {
-        const struct msy_tip *theirs = msy_vector_get(&channel->durable, &own->tips[i].actor);
-        all = theirs != NULL && theirs->seq == own->tips[i].seq &&
-              memcmp(theirs->hash, own->tips[i].hash, sizeof theirs->hash) == 0;
-    }
-    if (status != MESHSYNC_OK || all) {
+    if (status != MESHSYNC_OK || lag_is_none(own, &channel->durable)) {
         return status;
     }
     /* Count the changes that we would stream if the peer requested everything. */
@@ -65,16 +93,10 @@ static meshsync_status lag_lacks(struct msy_mesh *mesh, struct lag_query *query,
 
 uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    struct lag_query query = {.txn = NULL};
-    uint64_t lsn = 0;
+    struct lag_query query;
     uint64_t lag = 0;
     uint32_t spaces = 0;
-    msy_vector_init(&query.own, mesh->alloc);
-    meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &query.txn);
-    if (status == MESHSYNC_OK) {
-        status = msy_history_last_lsn(query.txn, &lsn);
-        query.cached = lsn == mesh->committed_lsn;
-    }
+    meshsync_status status = lag_begin(mesh, &query);
     for (uint32_t i = 0; i < link->channels_count && status == MESHSYNC_OK; i++) {
         const struct msy_channel *channel = link->channels[i];
         struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
@@ -84,8 +106,7 @@ uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link)
             status = known ? lag_lacks(mesh, &query, space, channel, &lag) : MESHSYNC_E_NOT_FOUND;
         }
     }
-    msy_store_abort(query.txn);
-    msy_vector_fini(&query.own);
+    lag_end(&query);
     return status == MESHSYNC_OK && spaces > 0 ? lag : UINT64_MAX;
 }
 
@@ -103,6 +124,22 @@ uint64_t msy_sync_behind(struct msy_mesh *mesh, const struct msy_channel *channe
         }
     }
     return behind;
+}
+
+meshsync_status msy_sync_backlog(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                                 const struct msy_channel *channel, meshsync_space_peer *peer)
+{
+    struct lag_query query;
+    peer->behind_changes = msy_sync_behind(mesh, channel);
+    peer->lag_changes = channel->vector_known ? 0 : UINT64_MAX;
+    meshsync_status status = lag_begin(mesh, &query);
+    /* An idle hub may never see a commit. At worst, one estimate misses the first. */
+    query.cached = query.cached || mesh->committed_lsn == 0;
+    if (status == MESHSYNC_OK && channel->vector_known) {
+        status = lag_lacks(mesh, &query, space, channel, &peer->lag_changes);
+    }
+    lag_end(&query);
+    return status;
 }
 
 /* Returns the Unix time at which the change at `lsn` was written, or 0 if it cannot be read. */
@@ -145,8 +182,7 @@ meshsync_status msy_sync_progress(struct msy_mesh *mesh, struct msy_mesh_space *
             peer->agreement = MESHSYNC_AGREEMENT_EQUAL;
         }
     }
-    msy_store_abort(query.txn);
-    msy_vector_fini(&query.own);
+    lag_end(&query);
     return status;
 }
 

@@ -13,6 +13,9 @@ uint64_t msy_sync_lag(struct msy_mesh *mesh, const struct msy_mesh_link *link);
 /* Estimates how many of the peer's changes in a space we lack. It reads only cached vectors, so it
  * is cheap enough to call at any time. */
 uint64_t msy_sync_behind(struct msy_mesh *mesh, const struct msy_channel *channel);
+/* Estimates only the lag in both directions, for an open channel. */
+meshsync_status msy_sync_backlog(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                                 const struct msy_channel *channel, meshsync_space_peer *peer);
 /* Fills in the lag in both directions and the agreement, for an open channel. */
 meshsync_status msy_sync_progress(struct msy_mesh *mesh, struct msy_mesh_space *space,
                                   const struct msy_channel *channel, meshsync_space_peer *peer);

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "peer/machine.h"
+#include "presence/state.h"
 #include "replica/common.h"
 #include "unit/mesh/rig.h"
 
@@ -103,11 +104,77 @@ static void shared_spaces_are_found(void **state)
     }
 }
 
+static void connect_devices(uint32_t devices)
+{
+    rig_open(&rig, 1 + devices);
+    rig_found(&rig);
+    rig_event(&rig, HUB,
+              &(struct msy_mesh_event){.type = MSY_MESH_LISTENING, .text = "10.0.0.0:7001"});
+    for (uint32_t i = 1; i <= devices; i++) {
+        rig_join(&rig, i);
+        rig_dial(&rig, i, HUB);
+    }
+    rig_run(&rig, SETTLE_MS);
+}
+
+/* The hub has fewer places for neighbours than devices. Those without one must not keep asking. */
+static void idle_devices_do_not_evict_each_other(void **state)
+{
+    (void)state;
+    connect_devices(RIG_NODES_MAX - 1);
+    const struct msy_neighbours *views = &rig.nodes[HUB].mesh->presence->neighbours.views;
+    const uint64_t evicted_at_ms = views->evicted_at_ms;
+    rig_run(&rig, 60000);
+    assert_int_equal(views->evicted_at_ms, evicted_at_ms);
+    assert_int_equal(rig_sessions(&rig, HUB), RIG_NODES_MAX - 1);
+    rig_close(&rig);
+}
+
+static void a_completed_send_visits_no_other_link(void **state)
+{
+    (void)state;
+    connect_devices(2);
+    struct msy_mesh *hub = rig.nodes[HUB].mesh;
+    rig_event(&rig, HUB, &(struct msy_mesh_event){.type = MSY_MESH_TICK});
+    hub->links_due_ms[1] = 0; /* A visit would overwrite this. */
+    rig_event(
+        &rig, HUB,
+        &(struct msy_mesh_event){.type = MSY_MESH_LINK_DRAINED, .link = hub->links[0]->number});
+    assert_int_equal(hub->links_due_ms[1], 0);
+    rig_close(&rig);
+}
+
+/* The sampler lists the backlogs regularly. Reading the space's vector for each session would cost
+ * the square of the number of devices. */
+static void backlogs_are_listed_from_the_cached_vector(void **state)
+{
+    enum { DEVICES = 4 };
+    (void)state;
+    connect_devices(DEVICES);
+    for (uint32_t restarts = 0; restarts < 2; restarts++) {
+        struct rig_node *hub = &rig.nodes[HUB];
+        meshsync_space_peer peer = {.size = sizeof peer};
+        uint32_t at = 0, count = 0;
+        hub->mesh_alloc.bytes_max = 1; /* A vector that is read from the store needs memory. */
+        while (msy_mesh_backlog_next(hub->mesh, hub->space, &at, &peer) == MESHSYNC_OK) {
+            count += peer.lag_changes == 0 && peer.behind_changes == 0 ? 1 : 0;
+        }
+        hub->mesh_alloc.bytes_max = 0;
+        assert_int_equal(count, DEVICES);
+        rig_restart(&rig, HUB);
+        rig_run(&rig, SETTLE_MS);
+    }
+    rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(other_spaces_cost_a_session_nothing),
         cmocka_unit_test(shared_spaces_are_found),
+        cmocka_unit_test(idle_devices_do_not_evict_each_other),
+        cmocka_unit_test(a_completed_send_visits_no_other_link),
+        cmocka_unit_test(backlogs_are_listed_from_the_cached_vector),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
