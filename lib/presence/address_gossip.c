@@ -293,6 +293,9 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
         return false; /* A third party cannot reassign an address to another device. */
     }
     bool news = first_hand && !(same && address->first_hand);
+    if (!address->has_device) {
+        address->routed_ms = mesh->presence->swim.long_ms; /* It came by a working route. */
+    }
     address->has_device = true;
     address->advertised = true;
     address->first_hand = first_hand || (same && address->first_hand);

@@ -18,6 +18,9 @@
 /* Number of consecutive dial failures after which a learned address is dropped. An address that its
  * own device advertised is never dropped this way, but is retried occasionally. */
 #define MSY_LEARNT_FAILURES_MAX 5u
+/* A node checks a route only if its incarnation is older than this time for each member. A check
+ * gossips a new incarnation, so this limits the rate of such updates in a mesh of any size. */
+#define MSY_CHECK_MEMBER_MS 2000u
 
 /* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
@@ -81,12 +84,27 @@ void msy_mesh_address_discovered(struct msy_mesh *mesh, const struct msy_mesh_ev
     msy_mesh_address_candidate(mesh, event->text);
 }
 
+/* Returns when a route to the address's device was last seen, or 0. An incarnation that has reached
+ * this node shows that there was a route when it began. */
+static uint64_t address_routed_ms(const struct msy_mesh *mesh,
+                                  const struct msy_mesh_address *address)
+{
+    const struct msy_swim_member *member =
+        address->has_device ? msy_swim_get(&mesh->presence->swim, address->device) : NULL;
+    if (member == NULL || member->reported >= MSY_SWIM_DEAD) {
+        return 0;
+    }
+    return member->born_ms > address->routed_ms ? member->born_ms : address->routed_ms;
+}
+
 static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address)
 {
     struct msy_mesh_link *link = msy_mesh_link_new(mesh, mesh->link_next, false);
     struct msy_mesh_effect *effect = link != NULL ? msy_effect_add(mesh, MSY_MESH_DIAL) : NULL;
     const char *text = effect != NULL ? msy_effect_text(mesh, address->text) : NULL;
     address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures + 1);
+    address->routed_ms = address_routed_ms(mesh, address); /* The session must not count as one. */
+    address->dialled_ms = mesh->presence->swim.long_ms;
     if (link == NULL) {
         return;
     }
@@ -154,18 +172,54 @@ static uint32_t address_busy(const struct msy_mesh *mesh)
 }
 
 /* True if the address belongs to a device that appears unreachable. In a small mesh, the test is
- * address_is_dormant(). In a large mesh, the test is whether SWIM reports the device as dead; a
- * device that has left does not count. */
+ * address_is_dormant(). In a large mesh, the test is whether the device is dead or has left. A
+ * device that left may be back behind a bridge that only this side can dial. */
 static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
 {
-    if (address_is_dormant(address) && !msy_neighbour_large_mesh(mesh)) {
-        return !address_is_connected(mesh, address);
+    if (!msy_neighbour_large_mesh(mesh)) {
+        return address_is_dormant(address) && !address_is_connected(mesh, address);
     }
-    const struct msy_swim_member *member =
-        address->has_device && msy_neighbour_large_mesh(mesh)
-            ? msy_swim_get(&mesh->presence->swim, address->device)
-            : NULL;
-    return member != NULL && member->reported == MSY_SWIM_DEAD;
+    return address->has_device && msy_swim_is_gone(&mesh->presence->swim, address->device);
+}
+
+/* True if nothing has shown a route to the address since the last loss of a member. That member may
+ * have been a bridge, and the devices behind it would still seem alive. */
+static bool address_is_unchecked(const struct msy_mesh *mesh,
+                                 const struct msy_mesh_address *address)
+{
+    const uint64_t loss_ms = mesh->presence->loss_ms;
+    return address->dialled_ms <= loss_ms && address_routed_ms(mesh, address) <= loss_ms &&
+           !address_is_lost(mesh, address) && !address_is_connected(mesh, address);
+}
+
+/* Returns a random idle address that passes the test, or NULL. */
+static struct msy_mesh_address *address_pick(struct msy_mesh *mesh,
+                                             bool (*test)(const struct msy_mesh *,
+                                                          const struct msy_mesh_address *))
+{
+    struct msy_mesh_address *chosen = NULL;
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (!address->self && address->link == 0 && test(mesh, address)) {
+            count += 1;
+            chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
+        }
+    }
+    return chosen;
+}
+
+/* Dials one unchecked address. The session stays if it turns out to be a bridge. */
+static void address_check_route(struct msy_mesh *mesh)
+{
+    const struct msy_swim *swim = &mesh->presence->swim;
+    const uint64_t age_ms = swim->long_ms - swim->self->born_ms;
+    struct msy_mesh_address *chosen = age_ms >= (uint64_t)swim->members_count * MSY_CHECK_MEMBER_MS
+                                          ? address_pick(mesh, address_is_unchecked)
+                                          : NULL;
+    if (chosen != NULL) {
+        address_dial(mesh, chosen);
+    }
 }
 
 /* Occasionally dials one random unreachable device, so that the mesh reconnects after a network
@@ -173,24 +227,20 @@ static bool address_is_lost(const struct msy_mesh *mesh, const struct msy_mesh_a
  * cheaper than searching for such a device at every call. */
 static uint64_t address_heal_partition(struct msy_mesh *mesh)
 {
-    struct msy_mesh_address *chosen = NULL;
-    uint32_t count = 0;
     if (mesh->presence->heal_at_ms != MSY_NEVER && mesh->presence->heal_at_ms > mesh->now_ms) {
         return mesh->presence->heal_at_ms;
     }
-    for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
-        struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->self && address->link == 0 && address_is_lost(mesh, address)) {
-            count += 1;
-            chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
-        }
-    }
+    const bool due = mesh->presence->heal_at_ms != MSY_NEVER;
+    struct msy_mesh_address *chosen = address_pick(mesh, address_is_lost);
     if (chosen == NULL && !msy_neighbour_large_mesh(mesh)) {
         mesh->presence->heal_at_ms = MSY_NEVER;
         return MSY_NEVER;
     }
-    if (chosen != NULL && mesh->presence->heal_at_ms <= mesh->now_ms) {
+    if (due && chosen != NULL) {
         address_dial(mesh, chosen);
+    }
+    if (due && msy_neighbour_large_mesh(mesh)) {
+        address_check_route(mesh);
     }
     mesh->presence->heal_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
     return mesh->presence->heal_at_ms;

@@ -134,7 +134,9 @@ static void member_on_transition(struct msy_mesh *mesh,
         effect->id = (uint64_t)transition->state;
         memcpy(effect->device, transition->device, sizeof effect->device);
     }
-    mesh->presence->losses += transition->state >= MSY_SWIM_DEAD ? 1 : 0;
+    if (transition->state >= MSY_SWIM_DEAD) {
+        mesh->presence->loss_ms = mesh->presence->swim.long_ms;
+    }
     msy_mesh_address_on_member(mesh, transition->device, transition->state == MSY_SWIM_ALIVE);
     if (transition->returned || transition->state >= MSY_SWIM_DEAD) {
         msy_neighbour_on_member(mesh, transition->device, transition->returned);
@@ -187,6 +189,7 @@ static bool member_register(struct msy_mesh *mesh, struct msy_mesh_link *link)
 void msy_presence_began(struct msy_mesh *mesh, uint64_t unix_ms)
 {
     mesh->presence->swim.self->reported_unix_ms = unix_ms;
+    mesh->presence->loss_ms = mesh->presence->swim.self->born_ms;
 }
 
 void msy_presence_recheck(struct msy_mesh *mesh)

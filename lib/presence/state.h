@@ -21,7 +21,8 @@ struct msy_mesh_address {
     bool sought;     /* True if the address must be dialled because one of the device's spaces has
                         too few sessions. */
     bool bypassed;   /* True if the last test found another route to this seed. */
-    uint64_t bypassed_losses; /* Value of presence->losses at that test. */
+    uint64_t routed_ms;  /* swim.long_ms when another route to the device was last seen, or 0. */
+    uint64_t dialled_ms; /* swim.long_ms when the address was last dialled, or 0. */
     bool has_device;
     uint8_t device[MSY_DEVICE_BYTES];
     uint8_t instance[MSY_INSTANCE_BYTES]; /* Instance id from the last session. */
@@ -62,7 +63,7 @@ struct msy_presence {
     uint64_t members_epoch;    /* Generation counter that invalidates cached memberships. */
     uint64_t members_tally_ms; /* When to compare member tables with peers again. */
     uint64_t members_at_ms;    /* When to step SWIM next. */
-    uint64_t losses;           /* Number of times that a member has died or left. */
+    uint64_t loss_ms; /* swim.long_ms when a member last died or left, or this node started. */
     struct msy_neighbour_sessions neighbours;
     /* Address book. */
     struct msy_mesh_address **addresses; /* Owned; sorted by text. */

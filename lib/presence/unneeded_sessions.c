@@ -8,9 +8,9 @@
  * relays and pairs of nodes therefore keep their sessions. In contrast, a seed node that every
  * other node dials loses most of its sessions, but keeps those with its own seeds.
  *
- * A session with a configured peer may be the only bridge between two groups. Before closing it,
- * the node starts a new SWIM incarnation, which no unneeded session carries. Only if the peer
- * reports that incarnation back is there another route.
+ * Any session may be the only bridge between two groups. Before closing it, the dialling side
+ * starts a new SWIM incarnation, which no unneeded session carries. Only if the peer reports that
+ * incarnation back is there another route.
  */
 #include "presence/unneeded_sessions.h"
 
@@ -33,6 +33,9 @@
 #define MSY_KEEP_SEEK_MS 5000u
 /* Maximum number of membership lookups in one search, across all spaces. */
 #define MSY_KEEP_LOOKUPS_MAX 256u
+/* A younger session needs no test if another route was known when it began. Neighbour requests
+ * open many such sessions, and each test sends an update to every node. */
+#define MSY_KEEP_SHORT_MS 20000u
 /* Time after which a bridge is tested again. */
 #define MSY_KEEP_BRIDGE_MS 600000u
 
@@ -115,10 +118,12 @@ static bool need_has_bypass(struct msy_mesh *mesh, struct msy_mesh_link *link)
     struct msy_presence *presence = mesh->presence;
     struct msy_session_need *need = &link->presence->need;
     struct msy_swim_peer *peer = need_peer(mesh, link);
-    struct msy_mesh_address *address =
-        link->accepted ? NULL : msy_mesh_address_of_link(mesh, link->number);
-    if (address == NULL || !address->seed ||
-        (address->bypassed && address->bypassed_losses == presence->losses)) {
+    if (link->accepted) {
+        return true;
+    }
+    struct msy_mesh_address *address = msy_mesh_address_of_link(mesh, link->number);
+    if (address != NULL && address->routed_ms > presence->loss_ms &&
+        (address->bypassed || !address->seed) && mesh->now_ms - link->live_ms < MSY_KEEP_SHORT_MS) {
         return true;
     }
     if (peer != NULL && need->probe == 0) {
@@ -126,9 +131,12 @@ static bool need_has_bypass(struct msy_mesh *mesh, struct msy_mesh_link *link)
         need->probe = msy_swim_renew_soon(&presence->swim);
         need->reported_ms = presence->members_at_ms = mesh->now_ms;
     }
-    address->bypassed = peer != NULL && peer->echoed >= need->probe;
-    address->bypassed_losses = presence->losses;
-    return address->bypassed;
+    const bool bypassed = peer != NULL && peer->echoed >= need->probe;
+    if (address != NULL) {
+        address->bypassed = bypassed;
+        address->routed_ms = bypassed ? presence->swim.long_ms : 0;
+    }
+    return bypassed;
 }
 
 static void need_report(struct msy_mesh *mesh, struct msy_mesh_link *link, bool spare)

@@ -557,6 +557,79 @@ static void bridges_that_are_no_seeds_stay(void **state)
     bridged_sites(2);
 }
 
+/* Fails unless writes of an even and an odd node reach all nodes, round after round. */
+static void halves_stay_joined(void)
+{
+    enum { CLOSED_MS = 30000, SPREAD_MS_MAX = 2000 };
+    meshsync_error error = {0};
+    for (uint32_t round = 0; round < 3; round++) {
+        run(CLOSED_MS);
+        put(2);
+        put(3);
+        run(SPREAD_MS_MAX);
+        must(meshsync_sim_converged(sim, &error), &error);
+    }
+}
+
+static void heal(uint32_t a, uint32_t b)
+{
+    assert_int_equal(meshsync_sim_heal(sim, (meshsync_sim_pair){a, b}), MESHSYNC_OK);
+}
+
+enum { HALVES_NODES = 24, FOUND_MS = 400000 };
+
+/* A partition leaves one link, between nodes that know each other only by gossip. Then that link
+ * fails too, and another works instead, between nodes that seem alive to each other. */
+static void a_learned_bridge_is_found_and_kept(void **state)
+{
+    const uint32_t all = nodes_count;
+    (void)state;
+    nodes_count = HALVES_NODES;
+    grow();
+    cut_halves();
+    run(SETTLE_MS);
+    heal(10, 11);
+    run(FOUND_MS);
+    halves_stay_joined();
+    cut(10, 11);
+    heal(20, 21);
+    run(FOUND_MS);
+    halves_stay_joined();
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
+/* Two complete sites have never met. A LAN beacon shows one node to another. */
+static void a_discovered_bridge_is_dialled_and_kept(void **state)
+{
+    const uint32_t all = nodes_count;
+    struct msy_mesh_event found = {.type = MSY_MESH_FOUND, .text = "10.0.0.12:4000"};
+    meshsync_error error = {0};
+    (void)state;
+    nodes_count = HALVES_NODES;
+    begin(nodes_count);
+    cut_halves();
+    heal(10, 11);
+    join_all();
+    for (uint32_t i = 2; i < nodes_count; i++) {
+        dial(i, i % 2);
+    }
+    run(SETTLE_MS);
+    msy_sim_node_mesh(sim->nodes[10], &found);
+    run(SETTLE_MS);
+    halves_stay_joined();
+    /* The simulator saves no addresses, so only node 11 can restore the bridge. */
+    msy_sim_node_mesh(sim->nodes[10], &(struct msy_mesh_event){.type = MSY_MESH_STOP});
+    run(1000);
+    assert_int_equal(meshsync_sim_crash(sim, 10, MESHSYNC_SIM_KILL), MESHSYNC_OK);
+    run(SETTLE_MS);
+    must(meshsync_sim_restart(sim, 10, &error), &error);
+    run(SETTLE_MS);
+    halves_stay_joined();
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
 /* Five of many hold a second space: they find each other, though neighbours are chosen of all. */
 static void a_space_that_few_hold_is_served(void **state)
 {
@@ -600,6 +673,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_relay_joins_two_sides),
         cmocka_unit_test(seeds_keep_their_sites_connected),
         cmocka_unit_test(bridges_that_are_no_seeds_stay),
+        cmocka_unit_test(a_learned_bridge_is_found_and_kept),
+        cmocka_unit_test(a_discovered_bridge_is_dialled_and_kept),
         cmocka_unit_test(a_space_that_few_hold_is_served),
     };
     const char *text = getenv("MESHSYNC_NODES");
