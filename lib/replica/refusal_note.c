@@ -47,7 +47,10 @@ static meshsync_status refusal_store(struct msy_replica *replica, struct msy_spa
     if (status == MESHSYNC_OK && note->reason != MESHSYNC_REFUSAL_NONE) {
         status = msy_refusal_now(replica, space, &now);
         if (now.reason != MESHSYNC_REFUSAL_NONE) {
-            msy_replica_log(replica, MSY_LOG_WARN, space->number, "%s", now.message);
+            /* Every device with a valid limited-use ticket waits for its admission. */
+            const bool normal = now.reason == MESHSYNC_REFUSAL_PENDING;
+            msy_replica_log(replica, normal ? MSY_LOG_INFO : MSY_LOG_WARN, space->number, "%s",
+                            now.message);
         }
     }
     return status;

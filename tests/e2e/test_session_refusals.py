@@ -248,6 +248,8 @@ def limited_ticket_through_a_hub(scene, role="writer"):
     for guest in guests:
         scene.refuses(guest, "by-peer", "pending")
         scene.knows(guest, "pending")
+        with open(guest.log, encoding="utf-8") as log:
+            scene.that("waiting for a member" not in log.read(), "the wait causes no warning")
     scene.do(guests[1], "collection", "s", "own", "--type", "register")
     scene.says(guests[1], 1, "waiting for a member", "put", "s", "own", "k", "v",
                "--ack", "1", *QUICK)
