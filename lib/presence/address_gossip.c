@@ -16,11 +16,6 @@
  * many again are reserved for small spaces, which have at most this number of sessions. */
 enum { ADDRESS_ENTRIES = 64 };
 
-struct address_outcome {
-    bool news;    /* An address should be passed on to other peers. */
-    bool unknown; /* A device is not known to be a member. */
-};
-
 /* True if the address is meaningless on other machines: it is a loopback or Unix socket address, or
  * includes an interface name. */
 static bool address_is_host_only(const char *text)
@@ -307,10 +302,11 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
     return news;
 }
 
-/* Processes one address that the peer advertised, and adds to *outcome. */
+/* Processes one address that the peer advertised in any message, and passes it on if it is new.
+ * Sets *unknown if the device is not known to be a member. */
 static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                        const struct msy_mesh_link *link, const uint8_t *device,
-                                       meshsync_bytes advertised, struct address_outcome *outcome)
+                                       meshsync_bytes advertised, bool *unknown)
 {
     char text[MSY_ADDRESS_BYTES_MAX];
     bool own = memcmp(device, link->device, MSY_DEVICE_BYTES) == 0;
@@ -322,10 +318,14 @@ static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_t
         return MESHSYNC_OK;
     }
     meshsync_status status = address_check_member(mesh, txn, link, device, true, &good);
-    if (status == MESHSYNC_OK && good) {
-        outcome->news = address_learn(mesh, text, device, own) || outcome->news;
+    const bool news = status == MESHSYNC_OK && good && address_learn(mesh, text, device, own);
+    for (uint32_t i = 0; news && i < mesh->links_count; i++) {
+        if (mesh->links[i] != link && mesh->links[i]->state == MSY_LINK_LIVE) {
+            msy_mesh_link_wake(mesh, mesh->links[i], &mesh->links[i]->addresses_at_ms,
+                               mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
+        }
     }
-    outcome->unknown = outcome->unknown || !good;
+    *unknown = *unknown || !good;
     return status;
 }
 
@@ -373,7 +373,7 @@ meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_me
     struct msy_store_txn *txn = NULL;
     const uint8_t *device = NULL;
     meshsync_bytes advertised;
-    struct address_outcome outcome = {0};
+    bool unknown = false;
     if (!msy_message_get_addresses(content, &addresses)) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -383,7 +383,7 @@ meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_me
     meshsync_status status = msy_store_begin(mesh->store, MSY_TXN_READ, &txn);
     address_mark_stale(mesh, link);
     while (status == MESHSYNC_OK && msy_addresses_next(&addresses, &device, &advertised)) {
-        status = address_receive(mesh, txn, link, device, advertised, &outcome);
+        status = address_receive(mesh, txn, link, device, advertised, &unknown);
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
@@ -391,14 +391,8 @@ meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_me
         address_introduce(mesh, link);
     }
     msy_buf_fini(&link->presence->early);
-    if (outcome.unknown) { /* The peer will not repeat it. A failure loses only these addresses. */
+    if (unknown) { /* The peer will not repeat it. A failure loses only these addresses. */
         (void)msy_buf_append(&link->presence->early, content.data, content.len);
-    }
-    for (uint32_t i = 0; outcome.news && i < mesh->links_count; i++) {
-        if (mesh->links[i] != link && mesh->links[i]->state == MSY_LINK_LIVE) {
-            msy_mesh_link_wake(mesh, mesh->links[i], &mesh->links[i]->addresses_at_ms,
-                               mesh->now_ms + MSY_ADDRESS_ANNOUNCE_MS);
-        }
     }
     return status;
 }
@@ -472,8 +466,8 @@ meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_tx
                                       const struct msy_mesh_link *link, const uint8_t *device,
                                       meshsync_bytes advertised, bool *good)
 {
-    struct address_outcome outcome = {0};
-    meshsync_status status = address_receive(mesh, txn, link, device, advertised, &outcome);
+    bool unknown = false;
+    meshsync_status status = address_receive(mesh, txn, link, device, advertised, &unknown);
     *good = false;
     if (status == MESHSYNC_OK && msy_mesh_address_has(mesh, device)) {
         status = address_check_member(mesh, txn, link, device, true, good);

@@ -135,6 +135,29 @@ static void an_address_waits_for_its_member(void **state)
     rig_close(&rig);
 }
 
+/* A shuffle carries the new address of node 2 to node 0 before the ADDRESSES message does. */
+static void an_address_from_a_near_message_is_passed_on(void **state)
+{
+    (void)state;
+    rig_open(&rig, 3);
+    rig_found(&rig);
+    for (uint32_t i = 1; i < 3; i++) {
+        rig_join(&rig, i);
+        rig_dial(&rig, i, 0);
+    }
+    rig_run(&rig, 30000);
+    struct msy_neighbour_sessions *neighbours = &rig.nodes[2].mesh->presence->neighbours;
+    neighbours->views.shuffle_at_ms = neighbours->views_at_ms = 0;
+    rig_event(&rig, 2,
+              &(struct msy_mesh_event){.type = MSY_MESH_LISTENING, .text = "10.0.0.2:7001"});
+    rig.nodes[0].mesh->presence->neighbours.views.stopped = true; /* It forwards no shuffle. */
+    rig_run(&rig, MSY_ADDRESS_ANNOUNCE_MS / 2);
+    assert_true(msy_mesh_address_known(rig.nodes[0].mesh, "10.0.0.2:7001"));
+    rig_run(&rig, 2000);
+    assert_true(msy_mesh_address_known(rig.nodes[1].mesh, "10.0.0.2:7001"));
+    rig_close(&rig);
+}
+
 /* More often than addresses of one device are kept. */
 static void where_a_device_was_is_forgotten(void **state)
 {
@@ -193,6 +216,7 @@ int main(void)
         cmocka_unit_test(it_is_told_while_it_is_good),
         cmocka_unit_test(what_is_told_can_be_chosen),
         cmocka_unit_test(an_address_waits_for_its_member),
+        cmocka_unit_test(an_address_from_a_near_message_is_passed_on),
         cmocka_unit_test(where_a_device_was_is_forgotten),
         cmocka_unit_test(who_was_told_is_looked_for),
     };
