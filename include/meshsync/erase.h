@@ -96,6 +96,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_erase(meshsync_space *s
  * until this function returns a different version.
  *
  * @param[out] version  Receives the version of the erasure, or an empty token if there was none.
+ *     If a reinstated device's erasure completed after a later one, the version has both.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_EXPIRED

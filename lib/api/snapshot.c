@@ -260,13 +260,12 @@ meshsync_status meshsync_snapshot_ended(meshsync_snapshot *snapshot, const char 
 static meshsync_status snapshot_erased(meshsync_snapshot *snapshot, meshsync_token *version,
                                        meshsync_error *error)
 {
-    struct msy_tip tip;
     meshsync_status status = msy_snapshot_check(snapshot, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_erased_last(snapshot->txn, snapshot->view.alloc, snapshot->view.space, &tip);
-    return status == MESHSYNC_OK ? msy_token_make(&tip, tip.seq > 0 ? 1 : 0, version)
+    status = msy_erased_version(snapshot->txn, snapshot->view.alloc, snapshot->view.space, version);
+    return status == MESHSYNC_OK ? status
                                  : msy_fail(error, status, "the erasures cannot be read: %s",
                                             meshsync_strerror(status));
 }

@@ -433,7 +433,8 @@ static meshsync_status erasure_advance(struct msy_erasure *job)
 /* Flags the erasures as done, oldest first. */
 static meshsync_status erasure_finish(struct msy_erasure *job)
 {
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_erased_note_order(job->replica->txn, job->replica->alloc,
+                                                   job->number, job->lsns[job->lsns_count - 1]);
     job->replica->compacted = true;
     job->replica->erasures_moved = true;
     for (uint32_t i = job->lsns_count; i > job->first && status == MESHSYNC_OK; i--) {

@@ -372,6 +372,9 @@ meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_
         status = msy_install_drop_kept(replica, space);
     }
     status = install_tolerate(replica, space->first, status);
+    if (status == MESHSYNC_OK && erase) {
+        status = msy_erased_drop_order(replica->txn, space->first);
+    }
     return status == MESHSYNC_OK && erase ? msy_space_unmap(replica->txn, space->first) : status;
 }
 

@@ -84,7 +84,7 @@ static meshsync_status cache_state(const struct msy_view *view, uint64_t past,
                                    const struct msy_schema *schema, meshsync_cache_state *state)
 {
     struct msy_invalidation marked = {.at = 0};
-    struct msy_tip completed = {.seq = 0};
+    meshsync_token completed = {.len = 0};
     meshsync_bytes rules;
     uint64_t erasure = 0, entries = 0, repairs = 0;
     void *user = NULL;
@@ -96,7 +96,7 @@ static meshsync_status cache_state(const struct msy_view *view, uint64_t past,
         status = msy_erased_newest(view->txn, view->alloc, view->space, &erasure);
     }
     if (status == MESHSYNC_OK) {
-        status = past != 0 ? msy_erased_last(view->txn, view->alloc, view->space, &completed)
+        status = past != 0 ? msy_erased_version(view->txn, view->alloc, view->space, &completed)
                            : msy_collection_digest(view->txn, view->space, schema->collection,
                                                    &entries, state->digest);
     }
@@ -113,7 +113,7 @@ static meshsync_status cache_state(const struct msy_view *view, uint64_t past,
                               past,        view->unfiltered, repairs};
     const meshsync_bytes parts[] = {{(const uint8_t *)facts, sizeof facts},
                                     {view->store_id, sizeof view->store_id},
-                                    {completed.hash, sizeof completed.hash},
+                                    {completed.bytes, sizeof completed.bytes},
                                     rules};
     msy_hash(state->generation, sizeof state->generation, parts, sizeof parts / sizeof *parts);
     state->now_ms = view->now_ms;

@@ -41,10 +41,16 @@ meshsync_status msy_erased_next(struct msy_erased *erased);
 meshsync_status msy_erased_within(struct msy_store_txn *txn, struct msy_alloc *alloc,
                                   uint32_t space, uint64_t from, uint64_t end, bool *has);
 
-/* Gets the tip of the last erasure that this node has carried out. tip->seq is 0 if there is
- * none. */
-meshsync_status msy_erased_last(struct msy_store_txn *txn, struct msy_alloc *alloc, uint32_t space,
-                                struct msy_tip *tip);
+/* Gets a version that changes whenever this node finishes an erasure: the newest finished one, and
+ * the last that finished after a newer one. The version is empty if there is none. */
+meshsync_status msy_erased_version(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                   uint32_t space, meshsync_token *version);
+/* Call before flagging the erasure at an LSN as finished. Records it if a newer one has finished,
+ * which happens after a reinstatement. */
+meshsync_status msy_erased_note_order(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                      uint32_t space, uint64_t lsn);
+/* Deletes that record. `first` is the first number of a space that is being erased. */
+meshsync_status msy_erased_drop_order(struct msy_store_txn *txn, uint32_t first);
 
 /* Returns the path of the control record that marks an erasure. */
 static inline meshsync_bytes msy_erased_path(void)
