@@ -33,6 +33,7 @@ struct msy_follower {
     uint32_t unsaved;
     enum follower_rescan rescan, next_rescan;
     struct msy_reference_scan scan;
+    struct msy_excluded_scan excluded;
     struct msy_files_key place;
     struct msy_cstore_info content;
     char collection[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last one that was looked up. */
@@ -248,7 +249,8 @@ static meshsync_status follower_read(struct msy_files_space *own, struct msy_vie
             follower->unsaved += 1;
         }
     }
-    status = status == MESHSYNC_E_END ? msy_excluded_uses_scan(own, view->txn) : status;
+    status = status == MESHSYNC_E_END ? msy_excluded_uses_scan(own, view->txn, &follower->excluded)
+                                      : status;
     follower->has_events = status != MESHSYNC_E_END;
     status =
         status == MESHSYNC_E_END ? msy_feed_end(view->txn, view->space, &follower->end) : status;

@@ -12,6 +12,32 @@ enum { REFERENCES_VISIT_COST = 64 };
 /* Keeps the status of a large space without files to about a millisecond per collection. */
 enum { REFERENCES_SAMPLE_VALUES = 4096 };
 
+static void references_show_all(meshsync_snapshot *snapshot)
+{
+    snapshot->view.now_ms = 0;
+    snapshot->view.unfiltered = true;
+    snapshot->view.merge.find = NULL;
+    snapshot->view.brief = true;
+}
+
+meshsync_status msy_references_open_tag(meshsync_space *space, struct msy_store_txn *txn,
+                                        const struct msy_tag *tag, meshsync_snapshot **snapshot)
+{
+    struct msy_cut cut;
+    msy_cut_init(&cut, &space->node->alloc);
+    meshsync_status status = msy_tag_cut(txn, msy_space_in(txn, space->number), tag, &cut, NULL);
+    status = status == MESHSYNC_OK ? msy_snapshot_new(space, NULL, snapshot, NULL) : status;
+    if (status == MESHSYNC_OK &&
+        (status = msy_snapshot_rewind(*snapshot, &cut, NULL)) != MESHSYNC_OK) {
+        msy_snapshot_free(*snapshot);
+    }
+    if (status == MESHSYNC_OK) {
+        references_show_all(*snapshot);
+    }
+    msy_cut_fini(&cut);
+    return status;
+}
+
 meshsync_status msy_references_open(meshsync_space *space, const char *tag,
                                     meshsync_snapshot **snapshot)
 {
@@ -21,10 +47,7 @@ meshsync_status msy_references_open(meshsync_space *space, const char *tag,
                                        : meshsync_snapshot_open(handle, snapshot, NULL);
     if (status == MESHSYNC_OK) {
         *snapshot = (meshsync_snapshot *)msy_handle_object(*snapshot, MSY_HANDLE_SNAPSHOT);
-        (*snapshot)->view.now_ms = 0;
-        (*snapshot)->view.unfiltered = true;
-        (*snapshot)->view.merge.find = NULL;
-        (*snapshot)->view.brief = true;
+        references_show_all(*snapshot);
     }
     return status;
 }

@@ -78,6 +78,25 @@ static void erasing_its_key_removes_an_excluded_file(void **state)
     EVENTUALLY(objects_count() == 0);
 }
 
+static void an_excluded_tag_keeps_its_files(void **state)
+{
+    (void)state;
+    start();
+    hand_over("a", 1, &a);
+    site_bring(EDGE, FOUNDER);
+    site_close(FOUNDER);
+    API_OK(meshsync_tag_create(sites[EDGE].space, "v1", NULL, NULL, NULL, &error));
+    site_bring(EDGE, HUB);
+    revoke_edge();
+    site_put_random(HUB, "a", 2, SMALL, &b);
+    site_settle(HUB, FOUNDER);
+    hub_clean(DROP_ALL);
+    reinstate_edge();
+    site_check(HUB, &a, 1, LARGE);
+    API_OK(meshsync_tag_delete(sites[HUB].space, "v1", NULL, &error));
+    EVENTUALLY((hub_clean(DROP_ALL), objects_bytes() < LARGE));
+}
+
 /* The excluded change reaches the restored hub after or before it has found the file. */
 static void a_restored_hub_keeps_an_excluded_file(void **state)
 {
@@ -133,6 +152,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         COLD_TEST(an_excluded_file_stays_until_it_is_replaced),
         COLD_TEST(erasing_its_key_removes_an_excluded_file),
+        COLD_TEST(an_excluded_tag_keeps_its_files),
         COLD_TEST(a_restored_hub_keeps_an_excluded_file),
         COLD_TEST(a_reinstated_erasure_destroys_its_file),
     };
