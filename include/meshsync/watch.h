@@ -173,6 +173,8 @@ typedef struct meshsync_feed_options {
     int32_t must_exist;     /**< 1 to fail with MESHSYNC_E_NOT_FOUND if `collection` does not exist
                                  on this node. With 0, events start once the collection is
                                  created. */
+    uint64_t excluded;      /**< 1 to deliver only the changes that have no effect because their
+                                 device was not authorized to make them. Since 0.4. */
 } meshsync_feed_options;
 
 /**

@@ -50,6 +50,9 @@ meshsync_status msy_feed_options(const meshsync_feed_options *given, meshsync_fe
         return msy_fail(error, MESHSYNC_E_INVALID, "feed options: must_exist is %d, not 0 or 1",
                         (int)full->must_exist);
     }
+    if (full->excluded > 1) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "feed options: excluded is not 0 or 1");
+    }
     if (full->must_exist == 1 && full->collection == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "feed options: must_exist needs a collection");
     }

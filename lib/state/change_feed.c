@@ -158,6 +158,7 @@ meshsync_status msy_feed_init(struct msy_feed_reader *feed, struct msy_alloc *al
     feed->alloc = alloc;
     feed->space = space;
     feed->control = options->control != 0;
+    feed->excluded = options->excluded != 0;
     msy_buf_init(&feed->copy, alloc, MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&feed->hashes, alloc, (size_t)MSY_CHANGE_OPS_MAX * MSY_CHANGE_HASH_BYTES);
     if (options->collection != NULL) {
@@ -246,8 +247,25 @@ static meshsync_status feed_has_events(struct msy_feed_reader *feed, struct msy_
         feed->outdated = feed->outdated || moves != feed->moves;
         *counts = !msy_record_is_stub(record);
     }
-    return status == MESHSYNC_OK && *counts ? msy_history_authorized(txn, feed->space, lsn, counts)
-                                            : status;
+    return status == MESHSYNC_OK && *counts && !feed->excluded
+               ? msy_history_authorized(txn, feed->space, lsn, counts)
+               : status;
+}
+
+/* Gets the first record from *lsn on that the feed may deliver. */
+static meshsync_status feed_next_record(const struct msy_feed_reader *feed,
+                                        struct msy_store_txn *txn, uint64_t *lsn,
+                                        struct msy_record *record)
+{
+    for (;;) {
+        meshsync_status status =
+            feed->excluded ? msy_tag_excluded_from(txn, feed->space, lsn) : MESHSYNC_OK;
+        const uint64_t wanted = *lsn;
+        status = status == MESHSYNC_OK ? msy_history_record_from(txn, lsn, record) : status;
+        if (status != MESHSYNC_OK || !feed->excluded || *lsn == wanted) {
+            return status;
+        }
+    }
 }
 
 /* Loads the next change of the space by copying its bytes and parsing the copy. Returns E_END at
@@ -260,7 +278,7 @@ static meshsync_status feed_load(struct msy_feed_reader *feed, struct msy_store_
     for (;;) {
         msy_store_release(txn, mark);
         uint64_t lsn = feed->next_lsn;
-        meshsync_status status = msy_history_record_from(txn, &lsn, &record);
+        meshsync_status status = feed_next_record(feed, txn, &lsn, &record);
         if (status == MESHSYNC_OK && lsn != feed->next_lsn) {
             status = feed_check_hole(feed, txn);
         }

@@ -233,6 +233,7 @@ struct msy_feed_reader {
      * is excluded or reinstated. It also happens when changes are compacted before the feed
      * delivers them. */
     bool outdated;
+    bool excluded;     /* Delivers the excluded changes instead of the others. */
     bool shows_erased; /* Set after initializing, to get the values that await their redaction. */
     bool has_hidden;   /* It has skipped such a value since the last invalidation. */
     struct msy_erasure_filter erasures;

@@ -564,3 +564,56 @@ def test_a_drop_names_what_stays(node, space, tmp_path, caplog):
     cli(node.path, "collection", "lab", "t", "--type", "register")
     shell(*(one for one in commands if "--ttl" in one))
     assert not cli(node.path, "collection", "lab", "t", "--drop").stderr
+
+
+@contextlib.contextmanager
+def doomed_device(tmp_path, exchange):
+    """Yield a founder, a member, and a function that excludes what the member has done since."""
+    with ms.open(tmp_path / "one", network=False) as one, \
+            ms.open(tmp_path / "two", network=False) as two:
+        here = one.space("lab")
+        here.files("docs").write("ann", MARK.encode() * 500)
+        there = two.join(here.invite())
+        exchange(here, there)
+
+        def revoke():
+            there.create_bundle(tmp_path / "late", encrypt=False)
+            here.revoke(two.id)
+            one.apply_bundle(tmp_path / "late")
+        yield here, there, revoke
+
+
+def test_the_copies_of_a_revoked_device_are_listed(tmp_path, exchange):
+    with doomed_device(tmp_path, exchange) as (here, there, revoke):
+        for name in ("docs", "own"):
+            there.files(name).write("copy", MARK.encode() * 500)
+        there.table("meshsync.publications")["docs/" + "0" * 32] = "s3://lake/docs\nabcd\n"
+        revoke()
+        assert "copy" not in here.table("docs")
+        copies = here.erase("docs", "ann").copies
+        assert [copy.kind for copy in copies] == ["copy", "copy", "published"]
+        assert [copy.command.split(" erase ")[1] for copy in copies[:2]] == [
+            "lab docs copy", "lab own copy"]
+        assert ["create it again" in copy.reason for copy in copies] == [False, True, False]
+        assert copies[2].command.endswith("'s3://lake/docs'/")
+
+
+def test_a_reinstated_erasure_empties_a_folder(tmp_path, exchange):
+    with doomed_device(tmp_path, exchange) as (here, there, revoke):
+        folder = here.add_folder(tmp_path / "folder", "docs")
+        folder.sync()
+        there.erase("docs", "ann")
+        revoke()
+        here.files("docs").write("ben", b"other")
+        here.erase("docs", "ben")
+        folder.sync()
+        assert marked(tmp_path / "folder")
+        with here.snapshot() as before:
+            version = before._erased()
+        here.grant(there.node.id, "member")
+        assert here.erase().waits_for is None
+        folder.sync()
+        assert not marked(tmp_path / "folder")
+        with here.snapshot() as after:
+            assert after._erased() != version
+            here.wait(after._erased(), timeout=120)

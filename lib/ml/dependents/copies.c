@@ -25,7 +25,9 @@ enum {
 enum copies_kind { COPIES_EQUAL, COPIES_PROFILE, COPIES_SAME_KEY };
 
 struct copies_collection {
-    meshsync_erasable info; /* First, so that a visitor can cast its pointer. */
+    /* First, so that a visitor can cast its pointer. The type is 0 if only excluded changes have
+     * the collection. */
+    meshsync_erasable info;
     meshsync_space *space;
     struct copies_collection *next;
     struct copies_collection *family;       /* Leads to the representative of related branches. */
@@ -58,18 +60,26 @@ struct copies {
 
 /* ---- Collections and their relations ---- */
 
+static meshsync_status copies_add_collection(struct copies *search, meshsync_space *space,
+                                             const meshsync_erasable *info)
+{
+    struct copies_collection *one = msy_ml_arena_alloc(&search->arena, sizeof *one);
+    if (one == NULL) {
+        return msy_ml_no_memory(search->call.error);
+    }
+    *one = (struct copies_collection){.info = *info, .space = space, .next = search->all};
+    one->order = one->next != NULL ? one->next->order + 1 : 0;
+    search->all = one;
+    return MESHSYNC_OK;
+}
+
 static meshsync_status copies_list(struct copies *search, meshsync_space *space)
 {
     meshsync_erasable info = {.size = sizeof info};
     meshsync_status status = MESHSYNC_OK;
-    while ((status = meshsync_erasable_next(space, &info, search->call.error)) == MESHSYNC_OK) {
-        struct copies_collection *one = msy_ml_arena_alloc(&search->arena, sizeof *one);
-        if (one == NULL) {
-            return msy_ml_no_memory(search->call.error);
-        }
-        *one = (struct copies_collection){.info = info, .space = space, .next = search->all};
-        one->order = one->next != NULL ? one->next->order + 1 : 0;
-        search->all = one;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_erasable_next(space, &info, search->call.error)) == MESHSYNC_OK) {
+        status = copies_add_collection(search, space, &info);
     }
     return msy_versions_ended(status);
 }
@@ -258,7 +268,10 @@ static const char *copies_explain(const struct copies *search, const struct copi
         kind = "dropped";
         text = "has the same key, and the compacted history cannot rule out a deleted branch";
     }
-    (void)snprintf(reason, MSY_REASON_BYTES, "\"%s\" %s", one->info.name, text);
+    (void)snprintf(reason, MSY_REASON_BYTES, "\"%s\" %s%s", one->info.name, text,
+                   one->info.type == 0
+                       ? " (a revoked device made that collection, so create it again first)"
+                       : "");
     return kind;
 }
 
@@ -393,26 +406,37 @@ static meshsync_status copies_visit_file(const struct msy_versions *at, meshsync
                : MESHSYNC_OK;
 }
 
-/* Visits the values in the history of one collection, or of the whole space if `only` is NULL. */
+static meshsync_status copies_visit_event(struct msy_versions *at, const meshsync_event *event)
+{
+    const struct copies_collection *one = copies_named(at->user, at->space, event->collection);
+    at->collection = one != NULL ? &one->info : NULL;
+    return one != NULL ? at->visit(at, event->key, &event->value) : MESHSYNC_OK;
+}
+
+/* The definition of the collection may be excluded too. */
+static meshsync_status copies_visit_excluded(struct msy_versions *at, const meshsync_event *event)
+{
+    struct copies *search = at->user;
+    if (copies_named(search, at->space, event->collection) == NULL) {
+        meshsync_erasable info = {.size = sizeof info};
+        (void)snprintf(info.name, sizeof info.name, "%s", event->collection);
+        const meshsync_status status = copies_add_collection(search, at->space, &info);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+    }
+    return copies_visit_event(at, event);
+}
+
+/* Visits the values in the history of one collection, or of the whole space if `only` is NULL. The
+ * writes of revoked devices count too, because the nodes keep them for a reinstatement. */
 static meshsync_status copies_read_history(struct msy_versions at, const char *only)
 {
     const meshsync_feed_options from_start = {.size = sizeof from_start, .collection = only};
-    const struct copies *search = at.user;
-    meshsync_event event = {.size = sizeof event};
-    meshsync_feed *feed = NULL;
-    meshsync_status status = meshsync_feed_open(at.space, &from_start, &feed, search->call.error);
-    for (uint8_t i = 1; status == MESHSYNC_OK; i++) {
-        const struct copies_collection *one = NULL;
-        status = meshsync_feed_next(feed, 0, &event, search->call.error);
-        if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT &&
-            (one = copies_named(search, at.space, event.collection)) != NULL) {
-            at.collection = &one->info;
-            status = at.visit(&at, event.key, &event.value);
-        }
-        status = status == MESHSYNC_OK && i == 0 ? msy_versions_poll(&search->call) : status;
-    }
-    meshsync_feed_close(feed);
-    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : msy_versions_ended(status);
+    const meshsync_feed_options excluded = {.size = sizeof excluded, .excluded = 1};
+    const meshsync_status status = msy_versions_of_feed(&at, &from_start, copies_visit_event);
+    return status == MESHSYNC_OK ? msy_versions_of_feed(&at, &excluded, copies_visit_excluded)
+                                 : status;
 }
 
 static meshsync_status copies_find_files(struct copies *search)
@@ -485,7 +509,7 @@ static meshsync_status copies_find_profiles_in(struct copies *search, meshsync_s
     meshsync_status status = MESHSYNC_OK;
     for (const struct copies_collection *one = search->all; one != NULL && status == MESHSYNC_OK;
          one = one->next) {
-        if (one->space != space) {
+        if (one->space != space || one->info.type == 0) {
             continue;
         }
         at.collection = &one->info;

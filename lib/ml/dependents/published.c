@@ -45,6 +45,7 @@ struct published_search {
     struct msy_command *call;
     meshsync_dependent copy;
     char last[MESHSYNC_PATH_BYTES_MAX + 1]; /* The siblings of a key name the same place. */
+    bool is_excluded;                       /* Such a record cannot be deleted. */
 };
 
 static meshsync_status published_visit(const struct msy_versions *at, meshsync_bytes key,
@@ -72,10 +73,17 @@ static meshsync_status published_visit(const struct msy_versions *at, meshsync_b
                    copy.collection, url, device[0] != '\0' ? " on device " : "", device);
     copy.reason = reason;
     published_command(search->call, url);
-    msy_command_raw(search->call, " && ");
-    msy_command_verb(search->call, "del");
-    msy_command_arguments(search->call, copy.space, MSY_PUBLICATIONS, name);
+    if (!search->is_excluded) {
+        msy_command_raw(search->call, " && ");
+        msy_command_verb(search->call, "del");
+        msy_command_arguments(search->call, copy.space, MSY_PUBLICATIONS, name);
+    }
     return msy_command_report(search->call, copy);
+}
+
+static meshsync_status published_visit_event(struct msy_versions *at, const meshsync_event *event)
+{
+    return published_visit(at, event->key, &event->value);
 }
 
 meshsync_status msy_published_report(struct msy_command *call, meshsync_space *space,
@@ -91,5 +99,11 @@ meshsync_status msy_published_report(struct msy_command *call, meshsync_space *s
                               .collection = &records,
                               .visit = published_visit,
                               .user = &search};
-    return msy_versions_at(&at, NULL);
+    /* Revoking a device does not remove what it has published. */
+    const meshsync_feed_options excluded = {
+        .size = sizeof excluded, .collection = MSY_PUBLICATIONS, .excluded = 1};
+    const meshsync_status status = msy_versions_at(&at, NULL);
+    search.is_excluded = true;
+    return status == MESHSYNC_OK ? msy_versions_of_feed(&at, &excluded, published_visit_event)
+                                 : status;
 }

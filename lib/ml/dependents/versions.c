@@ -119,6 +119,24 @@ static meshsync_status versions_history(struct msy_versions *at)
     return status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : msy_versions_ended(status);
 }
 
+meshsync_status msy_versions_of_feed(struct msy_versions *at, const meshsync_feed_options *options,
+                                     meshsync_status (*visit_event)(struct msy_versions *at,
+                                                                    const meshsync_event *event))
+{
+    meshsync_event event = {.size = sizeof event};
+    meshsync_feed *feed = NULL;
+    meshsync_status status = meshsync_feed_open(at->space, options, &feed, at->call->error);
+    for (uint8_t i = 1; status == MESHSYNC_OK; i++) {
+        status = meshsync_feed_next(feed, 0, &event, at->call->error);
+        if (status == MESHSYNC_OK && event.type == MESHSYNC_EVENT_PUT) {
+            status = visit_event(at, &event);
+        }
+        status = status == MESHSYNC_OK && i == 0 ? msy_versions_poll(at->call) : status;
+    }
+    meshsync_feed_close(feed);
+    return status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : msy_versions_ended(status);
+}
+
 meshsync_status msy_versions_of_paths(struct msy_versions *at)
 {
     meshsync_status status = MESHSYNC_OK;

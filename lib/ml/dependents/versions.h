@@ -32,6 +32,10 @@ meshsync_status msy_versions_poll(const struct msy_command *call);
 meshsync_status msy_versions_at(struct msy_versions *at, const char *tag);
 /* Visits the values that a compacted history may lack. */
 meshsync_status msy_versions_retained(struct msy_versions *at);
+/* Passes the puts that a feed delivers, up to its present end, to `visit_event`. */
+meshsync_status msy_versions_of_feed(struct msy_versions *at, const meshsync_feed_options *options,
+                                     meshsync_status (*visit_event)(struct msy_versions *at,
+                                                                    const meshsync_event *event));
 /* Visits all versions of `paths`. */
 meshsync_status msy_versions_of_paths(struct msy_versions *at);
 

@@ -176,6 +176,9 @@ static void test_a_collection_that_must_exist(void **state)
     options.collection = NULL;
     API_FAILS(MESHSYNC_E_INVALID, meshsync_feed_open(space, &options, &feed, &error));
     options.collection = "r";
+    options.excluded = 2;
+    API_FAILS(MESHSYNC_E_INVALID, meshsync_feed_open(space, &options, &feed, &error));
+    options.excluded = 0;
     API_OK(meshsync_feed_open(space, &options, &feed, &error));
     API_OK(meshsync_snapshot_open(space, &snapshot, &error));
     assert_int_equal(meshsync_scan_open(snapshot, "typo", NULL, &scan, &error),

@@ -506,9 +506,10 @@ type FeedOptions struct {
 	Prefix     Bytes
 	Log        int32
 	MustExist  int32
+	Excluded   uint64
 }
 
-var _ [88]int = [unsafe.Sizeof(FeedOptions{})]int{}
+var _ [96]int = [unsafe.Sizeof(FeedOptions{})]int{}
 var _ [8]int = [unsafe.Offsetof(FeedOptions{}.From)]int{}
 var _ [48]int = [unsafe.Offsetof(FeedOptions{}.Collection)]int{}
 var _ [56]int = [unsafe.Offsetof(FeedOptions{}.FromNow)]int{}
@@ -516,6 +517,7 @@ var _ [60]int = [unsafe.Offsetof(FeedOptions{}.Control)]int{}
 var _ [64]int = [unsafe.Offsetof(FeedOptions{}.Prefix)]int{}
 var _ [80]int = [unsafe.Offsetof(FeedOptions{}.Log)]int{}
 var _ [84]int = [unsafe.Offsetof(FeedOptions{}.MustExist)]int{}
+var _ [88]int = [unsafe.Offsetof(FeedOptions{}.Excluded)]int{}
 
 type Invite struct {
 	Size      int
@@ -1319,7 +1321,7 @@ func (c *Call) SnapshotCursor(snapshot_ Snapshot, cursor_ *Cursor) bool {
 
 func (c *Call) QueueOpen(node_ Node, space_ Space, options_ *FeedOptions, queue_ *Queue) bool {
 	if options_ != nil {
-		options_.Size = 88
+		options_.Size = 96
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_queue_open(C.uintptr_t(node_), C.uintptr_t(space_), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(queue_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

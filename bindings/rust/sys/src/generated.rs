@@ -2235,9 +2235,11 @@ pub struct meshsync_feed_options {
     pub log: i32,
     /// 1 to fail with MESHSYNC_E_NOT_FOUND if `collection` does not exist on this node. With 0, events start once the collection is created.
     pub must_exist: i32,
+    /// 1 to deliver only the changes that have no effect because their device was not authorized to make them. Since 0.4.
+    pub excluded: u64,
 }
 default!(meshsync_feed_options, size);
-layout!(meshsync_feed_options 88: size 0, from 8, collection 48, from_now 56, control 60, prefix 64, log 80, must_exist 84);
+layout!(meshsync_feed_options 96: size 0, from 8, collection 48, from_now 56, control 60, prefix 64, log 80, must_exist 84, excluded 88);
 /// Information about a mailbox.
 #[repr(C)]
 #[derive(Clone, Copy)]
