@@ -22,6 +22,8 @@ enum {
 struct compaction_reached compaction_reached;
 static struct lab_replica backups[LAB_REPLICAS_MAX]; /* `store` is NULL if there is none. */
 static bool rows_altered;
+/* A download was resumed. Its first rows may lack a value whose erasure the second sender lacks. */
+static bool rows_mixed;
 
 static void must(struct lab *lab, meshsync_status status, const char *what)
 {
@@ -72,7 +74,8 @@ static void on_alarm(struct lab *lab, const meshsync_error *alarm)
     /* These report what a schedule does on purpose. */
     static const char *const expected[] = {"its writes are excluded", "has been revoked since",
                                            "that an access decision excludes"};
-    bool known = rows_altered && strstr(alarm->message, "do not match its digest") != NULL;
+    bool known = (rows_altered && strstr(alarm->message, "do not match its digest") != NULL) ||
+                 (rows_mixed && strstr(alarm->message, "no erasure explains it") != NULL);
     lab_note(lab, "alarm: %s", alarm->message);
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++) {
         known = known || strstr(alarm->message, expected[i]) != NULL;
@@ -95,6 +98,7 @@ void compaction_begin(struct lab *lab, uint64_t seed, uint32_t replicas_count)
 {
     lab_begin(lab, seed, replicas_count);
     rows_altered = false;
+    rows_mixed = false;
 }
 
 void compaction_end(struct lab *lab)
@@ -391,7 +395,10 @@ static enum msy_staged_result pull_rows(struct pull *pull, const struct msy_cert
     msy_cert_id(&msy_hasher_default, cert, id);
     must(lab, msy_staging_get(txn, lab->replicas[pull->to].space, id, &staging), "the staging");
     msy_store_abort(txn);
-    compaction_reached.resumed += first && staging.state == MSY_STAGING_RECEIVING ? 1 : 0;
+    if (first && staging.state == MSY_STAGING_RECEIVING) {
+        compaction_reached.resumed += 1;
+        rows_mixed = true;
+    }
     struct msy_image_position position = {.len = (uint8_t)staging.position_len};
     memcpy(position.key, staging.position, position.len);
     txn = begin(lab, pull->from, MSY_TXN_READ);
@@ -479,6 +486,11 @@ bool compaction_pull(struct lab *lab, uint32_t to, uint32_t from, uint32_t fault
         }
         gained = true;
         lab->now_ms += round > 2 ? 1000 : 0; /* An unfinished compaction delays adopting. */
+        if (round > COMPACTION_MEETINGS_MAX / 2) {
+            /* A tick restarts a download that is stuck. */
+            const struct msy_replica_event tick = {.type = MSY_REPLICA_TICK};
+            lab_step(lab, &lab->replicas[to], &tick, 1, NULL, NULL);
+        }
     }
     return gained || model_set_count(&lab->replicas[to].accepted) > had;
 }

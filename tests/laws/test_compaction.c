@@ -174,6 +174,15 @@ static const char *play(uint64_t seed)
     return wrong == NULL ? judge() : wrong;
 }
 
+static void must_play(uint64_t seed)
+{
+    const char *wrong = play(seed);
+    if (wrong != NULL) {
+        lab_fail(&lab, "%s", wrong);
+    }
+    compaction_end(&lab);
+}
+
 static void test_all_end_equal(void **state)
 {
     const struct compaction_reached *reached = &compaction_reached;
@@ -181,17 +190,23 @@ static void test_all_end_equal(void **state)
     const uint64_t base = number_of("MESHSYNC_SEED", SEED_BASE);
     (void)state;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        const char *wrong = play(base + i);
-        if (wrong != NULL) {
-            lab_fail(&lab, "%s", wrong);
-        }
-        compaction_end(&lab);
+        must_play(base + i);
     }
     compaction_report(&lab);
     assert_true(count < 200 || reached->kept_reads > 0);
     assert_true(count < SCHEDULES_DEFAULT ||
                 (lab.reached.swaps > 0 && reached->joins > 0 && reached->resumed > 0 &&
                  reached->trimmed > 0 && reached->redacted_taken > 0 && reached->repairs > 0));
+}
+
+/* In this history, a download starts at a peer that has redacted a value, and ends at a peer that
+ * lacks the erasure. The replica must refuse the mixed image, and download it again. */
+static void test_download_resumed_without_the_erasure(void **state)
+{
+    const uint64_t resumed = compaction_reached.resumed;
+    (void)state;
+    must_play(UINT64_C(1798714289331));
+    assert_true(compaction_reached.resumed > resumed);
 }
 
 static int setup(void **state)
@@ -210,6 +225,7 @@ static int teardown(void **state)
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_all_end_equal),
+                                       cmocka_unit_test(test_download_resumed_without_the_erasure)};
     return cmocka_run_group_tests(tests, setup, teardown);
 }
