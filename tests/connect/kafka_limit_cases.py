@@ -106,8 +106,11 @@ def a_new_topic_is_noticed_without_a_message_read(checks, place, kafka):
     topic.read_until("e")
     for position in positions:
         start(position).fails(checks, 2, "recreated")
+    # The anchor would prove that the topic is new, and end the driver before or after its warning.
+    source.position.pop("anchor", None)
     with start(source.position) as source:
-        checks.equal(source.until(lambda line: "text" in line)[-1]["warning"], "recreated",
+        line = source.until(lambda line: "lacks the last message" in line.get("text", ""))[-1]
+        checks.equal(line["warning"], "recreated",
                      "a transaction's marker is in the place of the last message")
 
 
