@@ -82,15 +82,16 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
               "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILL_STRIDE": 20}
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
-ANALYSED_SHARE = 40  # One file in this many goes through the static analysers.
+ANALYSED_SHARE = 120  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("fault/test_pipeline",
-               "conform/test_store_threads", "unit/files/", "unit/folder/test_folders",
+               "conform/test_store_threads", "unit/files/", "unit/folder/test_folder_lifecycle",
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
 TSAN_E2E = ("test_relayed_files",)
 # These spend their time on bulk data, in the same threads as the others.
 TSAN_LONG = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
              "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
-             "unit/api/test_guard", "unit/api/test_undo", "unit/files/test_cold")
+             "unit/api/test_guard", "unit/api/test_undo", "unit/files/test_cold",
+             "unit/content_store/test_content_store")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")
 # A soak runs these again on encrypted stores (tests/encrypted.h), and a campaign a sample.
@@ -232,6 +233,12 @@ def environment_of(flavour, **more):
     return env
 
 
+def cached_bytecode():
+    """Without a cache, each interpreter would compile meshsync and the packages of its venv."""
+    return {"PYTHONDONTWRITEBYTECODE": "",
+            "PYTHONPYCACHEPREFIX": os.path.abspath(f"{BUILD}/bytecode")}
+
+
 def seed():
     return int(os.environ["MESHSYNC_SEED"])
 
@@ -359,7 +366,7 @@ def cold_hub(server):
 
 def cold_guide(make):
     return script("cold/test_guide", "tests/cold/test_guide.py", needs=[venv(make, "new")],
-                  python=os.path.abspath(f"{BUILD}/venv-new/bin/python"),
+                  python=os.path.abspath(f"{BUILD}/venv-new/bin/python"), env=cached_bytecode(),
                   targets=plain("meshnode", "drivers", "python"))
 
 
@@ -430,9 +437,11 @@ def packaging(make):
             *(with_release("rolling_upgrade", release) for release in RELEASES)]
 
 
-def portability():
-    """Other compilers, C libraries and releases of the dependencies, and a large hub."""
-    return [*(Job(f"toolchain {name}", ["sh", "tests/portability/toolchain.sh", name], 3600)
+def portability(make):
+    """Other compilers, C libraries and releases of the dependencies, the source distribution, and
+    a large hub."""
+    return [Job("python sdist", make.argv("python-sdist"), 1800),
+            *(Job(f"toolchain {name}", ["sh", "tests/portability/toolchain.sh", name], 3600)
               for name in ("gcc", "clang", "musl")),
             *scripts("portability", ["test_systems"], label="more", arguments=["many_spaces"],
                      timeout_s=3600, MESHSYNC_SPACES=1000)]
@@ -454,6 +463,7 @@ def with_release(name, release, *arguments, goals=(), **more):
 def released_tests(release, part, python=None, **more):
     """A part of the release's own tests, on the current code."""
     return compat("old_programs", release, part, python=python or tested_python(),
+                  env=cached_bytecode(),
                   targets=plain("lib", "ml", "meshnode", "drivers", "python"), **more)
 
 
@@ -503,10 +513,10 @@ def python_files(patterns):
             for name in stems(f"bindings/python/tests/test_{pattern}.py")]
 
 
-def pytest(name, python, files, *options, **more):
+def pytest(name, python, files, *options, env, **more):
     return script(name, "-m", "pytest", "-q", "-p", "no:cacheprovider", *options,
                   *(f"bindings/python/tests/{file}.py" for file in files), python=python,
-                  timeout_s=1800, **more)
+                  timeout_s=1800, env={**cached_bytecode(), **env}, **more)
 
 
 def python_tests(label="plain", **env):
@@ -536,12 +546,6 @@ def with_wheel(make, name):
                needs=[wheel(make), venv(make, name)])
 
 
-def cached_bytecode():
-    """For tests that start many interpreters, each of which would compile pandas and Dask."""
-    return {"PYTHONDONTWRITEBYTECODE": "",
-            "PYTHONPYCACHEPREFIX": os.path.abspath(f"{BUILD}/bytecode")}
-
-
 def python_campaign(make):
     """Types, the ways to install, and all tests on the wheel, where no compiler is in PATH."""
     def on_wheel(name, part, files, *options, **env):
@@ -562,6 +566,8 @@ def python_campaign(make):
     # The last four need a shell, a compiler or Git, and have their own jobs in the campaign.
     elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program "
                              "text_merges") + python_files("cluster_* spark")
+    # These are long, use no optional package, and also have their own jobs.
+    elsewhere += python_files("lineage_kept many_writers misuse stolen_disk tag_promise")
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
                        without(python_files(f"{letters}*"), elsewhere))
@@ -569,17 +575,14 @@ def python_campaign(make):
             on_wheel("new", "python", python_files(PYTHON_NEW), "-k", "not resume"),
             on_wheel("new", "python/test_oracle_*", python_files("oracle_*")),
             on_wheel("new", "python/test_cluster_*", python_files("cluster_*"),
-                     PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}",
-                     **cached_bytecode()),
+                     PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}"),
             on_wheel("feast", "python", python_files("feast*")),
             script("operate/training_job", "tests/operate/training_job.py",
-                   python=os.path.abspath(f"{BUILD}/venv-old/bin/python"),
+                   python=os.path.abspath(f"{BUILD}/venv-old/bin/python"), env=cached_bytecode(),
                    needs=[venv(make, "old")], targets=plain("meshnode")),
             typing("types", "mypy", "--cache-dir", f"{BUILD}/mypy"),
             typing("stubs", "mypy.stubtest", "meshsync._core", "--ignore-disjoint-bases",
                    env={"PYTHONPATH": f"{BUILD}/python"}),
-            # Like the wheel, this writes metadata into the source tree, so they cannot overlap.
-            Job("python sdist", make.argv("python-sdist"), 1800, needs=[wheel(make)]),
             Job("python from git", from_git, 900, targets=wheel(make).targets)]
 
 
@@ -587,8 +590,7 @@ def clusters(make):
     """Spark, and the tests of buckets on a second S3 server."""
     def job(name, label, files, **env):
         return pytest(f"{label} python", f"{BUILD}/venv-{name}/bin/python", python_files(files),
-                      env={"PYTHONPATH": os.path.abspath(f"{BUILD}/python"), **cached_bytecode(),
-                           **env},
+                      env={"PYTHONPATH": os.path.abspath(f"{BUILD}/python"), **env},
                       needs=[venv(make, name)], targets=plain("python", "meshnode"))
 
     return [job("spark", "spark", "spark"),

@@ -81,7 +81,7 @@ def soak(scheduler, make, args):
 
     report = scheduler.report
     run(plan.packaging(make))
-    run(plan.portability())
+    run(plan.portability(make))
     run(plan.clusters(make))
     begin = time.monotonic()
     end = begin + (args.hours * 3600 or math.inf)

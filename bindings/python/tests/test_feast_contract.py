@@ -201,10 +201,7 @@ def stop(process):
 
 
 @pytest.mark.parametrize("daemon", [False, True], ids=["alone", "beside meshnode"])
-def test_the_commands_of_feast(tmp_path, monkeypatch, daemon):
-    # Without a cache, each process would spend most of its time compiling Feast.
-    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
-    monkeypatch.setenv("PYTHONPYCACHEPREFIX", str(tmp_path.parent / "bytecode"))
+def test_the_commands_of_feast(tmp_path, daemon):
     (tmp_path / "features.py").write_text(REPOSITORY)
     (tmp_path / "feature_store.yaml").write_text(json.dumps({
         "project": "shop", "provider": "local", "registry": "registry.db",
