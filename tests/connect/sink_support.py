@@ -11,12 +11,15 @@ import uuid
 from harness import WAIT_SECONDS, section, tail
 
 RELAY = f"""#!{sys.executable} -S
-import json, socket
-hello = json.loads(open(0, "rb", buffering=0, closefd=False).readline())
+import json, os, socket
+data = b""
+while b"\\n" not in data and (part := os.read(0, 1024)):
+    data += part
+hello = json.loads(data.partition(b"\\n")[0])
 if not hello.get("check"):
     test = socket.socket(socket.AF_UNIX)
     test.connect(hello["settings"]["socket"])
-    socket.send_fds(test, [b"."], [0, 1])
+    socket.send_fds(test, [data[data.index(b"\\n"):]], [0, 1])
     test.recv(1)
     raise SystemExit(1)
 """
@@ -62,8 +65,9 @@ class Tap:
             os.close(self.input)
             os.close(self.output)
         self.connection = self.listener.accept()[0]
-        self.input, self.output = socket.recv_fds(self.connection, 1, 2)[1]
-        self.pending = bytearray()
+        # With the pipes comes what the driver has read, from the end of the first line on.
+        surplus, (self.input, self.output), *_ = socket.recv_fds(self.connection, 1024, 2)
+        self.pending = bytearray(surplus[1:])
         self.bytes = 0
         self.say(ready=True)
         return self
