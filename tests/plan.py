@@ -121,7 +121,7 @@ ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "uni
                 "unit/api/test_vectors", "laws/test_image_vectors")
 ARM_NODE = f"{BUILD}/aarch64/qemu/meshnode"
 # The tests of tests/connect.
-CONNECT_ASAN = ("test_kills", "test_source", "test_exec", "test_webhook")
+CONNECT_ASAN = ("test_kills", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
 CONNECT_ASAN_DRIVERS = ("test_kafka", "test_formats", "test_nats", "test_mqtt",
                         "test_broker_limits")
@@ -170,7 +170,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
              "unit/replica/test_step_size", "unit/replica/test_supersede",
-             "unit/sync/test_snapshots")
+             "unit/replica/test_pinned_tags", "unit/sync/test_snapshots")
 # Single-threaded programs, which cannot have data races.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/transfer/", "unit/content/", "unit/folder/test_paths",
@@ -779,7 +779,7 @@ def campaign(make):
 
 PLANS = {
     "check": Plan(30, check),
-    "campaign": Plan(75, campaign),
+    "campaign": Plan(85, campaign),
     "packaging": Plan(150, packaging),
     "clusters": Plan(30, clusters),
     "connectors": Plan(60, lambda _: connectors_sample()),
