@@ -91,6 +91,7 @@ TSAN_E2E = ("test_relayed_files",)
 TSAN_LONG = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
              "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo", "unit/files/test_cold",
+             "unit/api/test_history_cost",
              "unit/content_store/test_content_store")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors")

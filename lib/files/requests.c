@@ -609,7 +609,7 @@ static const struct request_type {
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},
     [MSY_FILES_PEER_AT] = {call_peer_at, TURN | QUERY, sizeof(meshsync_content_peer)},
     [MSY_FILES_COLD_READ] = {call_cold_read, ROOTS | NOT_EMPTY | QUERY, 0},
-    [MSY_FILES_COLD_STATUS] = {call_cold_status, QUERY, sizeof(meshsync_cold_status)},
+    [MSY_FILES_COLD_STATUS] = {call_cold_status, TURN | QUERY, sizeof(meshsync_cold_status)},
     [MSY_FILES_COLD_WAIT] = {call_cold_wait, CREATES | TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_COLD_VERIFY] = {call_cold_verify, 0, sizeof(struct msy_files_state)},
 };
