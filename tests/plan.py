@@ -94,7 +94,7 @@ TSAN_LONG = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
              "unit/api/test_history_cost",
              "unit/content_store/test_content_store")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
-                   "unit/wire/test_vectors")
+                   "unit/wire/test_vectors", "unit/secure/test_crypto")  # Valgrind has no AVX-512.
 # A soak runs these again on encrypted stores (tests/encrypted.h), and a campaign a sample.
 ENCRYPTED = ("unit/api/", "unit/table/",
              *("conform/test_store" + name for name in (

@@ -97,6 +97,40 @@ chacha_group(__m256i *total, const __m256i *start, const __m256i *shared)
     }
 }
 
+/* The same with AVX-512, which can rotate words and has registers for the whole state. Its wider
+ * registers stay unused: some processors would slow down the application's threads by a quarter. */
+CHACHA_UNCHECKED __attribute__((target("avx512vl"), noinline)) static void
+chacha_group_rotating(__m256i *total, const __m256i *start, const __m256i *shared)
+{
+    __m256i x[CHACHA_WORDS];
+#pragma GCC unroll 16
+    for (size_t i = 0; i < CHACHA_WORDS; i++) {
+        x[i] = shared[i];
+    }
+#pragma GCC unroll 80
+    for (size_t step = 0; step < (size_t)8 * CHACHA_DOUBLE_ROUNDS; step++) {
+        const size_t slant = step / 4 % 2;
+        __m256i *a = &x[step % 4];
+        __m256i *b = &x[4 + (step + slant) % 4];
+        __m256i *c = &x[8 + (step + 2 * slant) % 4];
+        __m256i *d = &x[12 + (step + 3 * slant) % 4];
+        if (step == 0 || step >= 4) {
+            *a = _mm256_add_epi32(*a, *b);
+            *d = _mm256_rol_epi32(_mm256_xor_si256(*d, *a), 16);
+            *c = _mm256_add_epi32(*c, *d);
+            *b = _mm256_rol_epi32(_mm256_xor_si256(*b, *c), 12);
+            *a = _mm256_add_epi32(*a, *b);
+            *d = _mm256_rol_epi32(_mm256_xor_si256(*d, *a), 8);
+            *c = _mm256_add_epi32(*c, *d);
+            *b = _mm256_rol_epi32(_mm256_xor_si256(*b, *c), 7);
+        }
+    }
+#pragma GCC unroll 16
+    for (size_t i = 0; i < CHACHA_WORDS; i++) {
+        total[i] = _mm256_add_epi16(total[i], _mm256_add_epi32(x[i], start[i]));
+    }
+}
+
 CHACHA_INLINE void chacha_element(__m256i totals[CHACHA_GROUPS][CHACHA_WORDS],
                                   const struct msy_lthash_element *element)
 {
@@ -115,7 +149,11 @@ CHACHA_INLINE void chacha_element(__m256i totals[CHACHA_GROUPS][CHACHA_WORDS],
     for (int group = 0; group < CHACHA_GROUPS; group++) {
         shared[CHACHA_COUNTER] = start[CHACHA_COUNTER] = _mm256_add_epi32(
             _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7), _mm256_set1_epi32(group * CHACHA_LANES));
-        chacha_group(totals[group], start, shared);
+        if (__builtin_cpu_supports("avx512vl")) {
+            chacha_group_rotating(totals[group], start, shared);
+        } else {
+            chacha_group(totals[group], start, shared);
+        }
     }
 }
 
