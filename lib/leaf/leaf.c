@@ -167,38 +167,34 @@ static uint32_t leaf_crc(meshsync_bytes key, const uint8_t *content, size_t len)
     return msy_crc32c(msy_crc32c(0, key.data, key.len), content, len);
 }
 
-bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value)
+static inline bool leaf_is_intact(meshsync_bytes key, meshsync_bytes value)
 {
     return value.len >= LEAF_CRC_BYTES &&
            msy_get_be32(value.data) ==
                leaf_crc(key, value.data + LEAF_CRC_BYTES, value.len - LEAF_CRC_BYTES);
 }
 
-/* Reads a varint and advances *at. Returns false if the varint is longer than four bytes or not in
- * its shortest form, or if fewer than four bytes remain. */
-static inline bool leaf_read_varint(const uint8_t **at, const uint8_t *end, uint64_t *out)
+bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value)
 {
-    const uint8_t *byte = *at;
-    if (end - byte < 4) {
-        return false;
+    return leaf_is_intact(key, value);
+}
+
+/* Reads a varint and advances *at. Returns false if the varint is longer than four bytes or not in
+ * its shortest form. Four bytes must remain. */
+static inline bool leaf_read_varint(const uint8_t **at, uint64_t *out)
+{
+    const uint8_t *bytes = *at;
+    uint32_t value = 0;
+#pragma GCC unroll 4
+    for (uint32_t i = 0; i < 4; i++) {
+        if (bytes[i] < 0x80u) {
+            *out = value | (uint32_t)bytes[i] << 7 * i;
+            *at = bytes + i + 1;
+            return i == 0 || bytes[i] != 0;
+        }
+        value |= (bytes[i] & 0x7Fu) << 7 * i;
     }
-    uint32_t value = byte[0];
-    uint32_t last = 1; /* Last byte of a multi-byte varint, which must not be zero. */
-    if (value >= 0x80u) {
-        last = *++byte;
-        value = (value & 0x7Fu) | last << 7;
-    }
-    if (value >= 0x80u << 7) {
-        last = *++byte;
-        value = (value & 0x3FFFu) | last << 14;
-    }
-    if (value >= 0x80u << 14) {
-        last = *++byte;
-        value = (value & 0x1FFFFFu) | last << 21;
-    }
-    *out = value;
-    *at = byte + 1;
-    return last != 0 && value < 0x80u << 21;
+    return false;
 }
 
 /* Fast path for a leaf with a single entry and an inline payload. Almost all leaves have this form,
@@ -206,23 +202,26 @@ static inline bool leaf_read_varint(const uint8_t **at, const uint8_t *end, uint
  * one; the caller then uses the general parser. */
 static bool leaf_read_only_entry(struct msy_leaf *leaf, const uint8_t *at, const uint8_t *end)
 {
-    uint64_t last_lsn = 0, lsn = 0, index = 0, kind = 0, tagged = 0;
-    if (leaf->entries_cap == 0 || at == end || *at++ != LEAF_VERSION ||
-        !leaf_read_varint(&at, end, &last_lsn) || at == end || *at++ != 1 ||
-        !leaf_read_varint(&at, end, &lsn) || !leaf_read_varint(&at, end, &index) ||
-        !leaf_read_varint(&at, end, &kind) || end - at <= MSY_LEAF_HASH_BYTES) {
+    uint64_t last_lsn = 0, lsn = 0, index = 0, tagged = 0;
+    /* The fields up to the hash take at most 15 of the bytes that every such leaf has. */
+    if (leaf->entries_cap == 0 || end - at <= MSY_LEAF_HASH_BYTES || *at++ != LEAF_VERSION ||
+        !leaf_read_varint(&at, &last_lsn) || *at++ != 1 || !leaf_read_varint(&at, &lsn) ||
+        !leaf_read_varint(&at, &index) || *at >= 0x80u) {
         return false;
     }
+    const uint8_t kind = *at++;
     const uint8_t *hash = at;
+    if (end - hash < MSY_LEAF_HASH_BYTES + 4) {
+        return false;
+    }
     at += MSY_LEAF_HASH_BYTES;
-    if (!leaf_read_varint(&at, end, &tagged) || (tagged & 1) == 0 ||
-        tagged >> 1 != (uint64_t)(end - at)) {
+    if (!leaf_read_varint(&at, &tagged) || tagged != 2 * (uint64_t)(end - at) + 1) {
         return false;
     }
     struct msy_leaf_entry *entry = &leaf->entries[0];
     entry->lsn = lsn;
     entry->index = (uint32_t)index;
-    entry->kind = (uint32_t)kind;
+    entry->kind = kind;
     memcpy(entry->op_hash, hash, sizeof entry->op_hash);
     entry->payload = (meshsync_bytes){at, (size_t)(end - at)};
     entry->payload_len = (uint32_t)(end - at);
@@ -231,20 +230,12 @@ static bool leaf_read_only_entry(struct msy_leaf *leaf, const uint8_t *at, const
     return true;
 }
 
-meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value)
+static __attribute__((noinline)) meshsync_status leaf_read_any(struct msy_leaf *leaf,
+                                                               meshsync_bytes value)
 {
     struct msy_cursor cursor;
     uint8_t head = 0;
-    uint32_t crc = 0;
-    msy_leaf_reset(leaf);
-    msy_cursor_init(&cursor, value);
-    if (!msy_cursor_be32(&cursor, &crc) ||
-        crc != leaf_crc(key, cursor.at, msy_cursor_left(&cursor))) {
-        return MESHSYNC_E_STORE_CORRUPT;
-    }
-    if (leaf_read_only_entry(leaf, cursor.at, cursor.end)) {
-        return MESHSYNC_OK;
-    }
+    msy_cursor_init(&cursor, msy_bytes(value.data + LEAF_CRC_BYTES, value.len - LEAF_CRC_BYTES));
     (void)msy_cursor_u8(&cursor, &head);
     if (head == SHORT_VERSION) {
         return leaf_read_short(leaf, value);
@@ -265,6 +256,17 @@ meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsyn
         status = MESHSYNC_E_STORE_CORRUPT;
     }
     return status;
+}
+
+meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsync_bytes value)
+{
+    msy_leaf_reset(leaf);
+    if (!leaf_is_intact(key, value)) {
+        return MESHSYNC_E_STORE_CORRUPT;
+    }
+    return leaf_read_only_entry(leaf, value.data + LEAF_CRC_BYTES, value.data + value.len)
+               ? MESHSYNC_OK
+               : leaf_read_any(leaf, value);
 }
 
 /* Returns the place for up to `most` bytes: the end of the buffer if they fit, or else `spare`. */

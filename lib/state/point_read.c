@@ -217,61 +217,76 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
     return view_load_schema(view, collection, error);
 }
 
-static meshsync_status view_context(struct msy_view *view)
+/* Writes the context of the leaf's first `count` entries. */
+static inline meshsync_status view_context(struct msy_view *view, uint32_t count)
 {
     struct msy_buf *context = &view->context;
-    size_t most =
-        1 + sizeof view->store_id + (size_t)view->leaf.entries_count * 2 * MSY_VARINT_BYTES_MAX;
+    const size_t most = 1 + sizeof view->store_id + (size_t)count * 2 * MSY_VARINT_BYTES_MAX;
+    const struct msy_leaf_entry *entries = view->leaf.entries;
     msy_buf_reset(context);
     meshsync_status status = most <= context->cap ? MESHSYNC_OK : msy_buf_reserve(context, most);
     if (status != MESHSYNC_OK) {
         return status;
     }
-    uint8_t *at = context->data;
+    uint8_t *const start = context->data;
+    uint8_t *at = start;
     *at++ = 1;
     memcpy(at, view->store_id, 8);
     at += 8;
-    for (uint32_t i = 0; i < view->leaf.entries_count; i++) {
-        const struct msy_leaf_entry *entry = &view->leaf.entries[i];
-        if (entry->lsn != UINT64_MAX) { /* An uncommitted write has no dot yet. */
-            at += msy_put_varint(at, entry->lsn);
-            at += msy_put_varint(at, entry->index);
+    for (uint32_t i = 0; i < count; i++) {
+        if (entries[i].lsn != UINT64_MAX) { /* An uncommitted write has no dot yet. */
+            at += msy_put_varint(at, entries[i].lsn);
+            at += msy_put_varint(at, entries[i].index);
         }
     }
-    context->len = (size_t)(at - context->data);
+    context->len = (size_t)(at - start);
     return MESHSYNC_OK;
 }
 
 /* True if the path holds exactly one value, which is the usual case. */
-static bool view_is_plain(const struct msy_view *view)
+static inline bool view_is_plain(const struct msy_view *view)
 {
     const struct msy_leaf *leaf = &view->leaf;
     return leaf->entries_count == 1 && !leaf->has_counter &&
            leaf->entries[0].kind == MSY_OP_VALUE && leaf->entries[0].payload.data != NULL;
 }
 
-meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)
+/* Sets the key and the context of an entry, for a leaf with `count` entries. */
+static inline meshsync_status view_show_place(struct msy_view *view, uint32_t count,
+                                              meshsync_entry *entry, meshsync_error *error)
 {
-    memset(entry, 0, sizeof *entry);
     view->ordered = false;
-    view->siblings_count = 0;
-    view->expiry_ms = 0;
     entry->key =
         msy_bytes(view->key + MSY_STATE_PREFIX_BYTES, view->key_len - MSY_STATE_PREFIX_BYTES);
-    meshsync_status status = view->brief ? MESHSYNC_OK : view_context(view);
-    if (status != MESHSYNC_OK) {
-        return msy_fail(error, status, "no memory for the context");
-    }
+    const meshsync_status status = view->brief ? MESHSYNC_OK : view_context(view, count);
     entry->context = (meshsync_bytes){view->context.data, view->brief ? 0 : view->context.len};
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "no memory for the context");
+}
+
+static inline void view_show_plain(struct msy_view *view, meshsync_entry *entry)
+{
+    view->siblings_count = entry->siblings_count = 1;
+    entry->kind = 0;
+    view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
+}
+
+static __attribute__((noinline)) meshsync_status
+view_show_any(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)
+{
+    memset(entry, 0, sizeof *entry);
+    view->siblings_count = 0;
+    view->expiry_ms = 0;
+    meshsync_status status = view_show_place(view, view->leaf.entries_count, entry, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
     /* The context includes hidden values, so that a conditional write can replace them. */
     status = msy_filter_leaf(view, msy_bytes(view->key, view->key_len), &view->leaf);
     if (status != MESHSYNC_OK) {
         return msy_filter_fail(view, status, error);
     }
     if (view_is_plain(view)) {
-        view->expiry_ms = msy_value_decode_timed(view->leaf.entries[0].payload, &entry->value);
-        view->siblings_count = 1;
-        entry->siblings_count = 1;
+        view_show_plain(view, entry);
         return MESHSYNC_OK;
     }
     uint32_t kind = msy_merge_kind(&view->leaf, view->schema.type);
@@ -294,6 +309,37 @@ meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, mesh
     }
     return status == MESHSYNC_OK ? status
                                  : msy_fail_read(error, status, "a stored value cannot be read");
+}
+
+meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error)
+{
+    if (view->filters || !view_is_plain(view)) {
+        return view_show_any(view, entry, error);
+    }
+    view_show_plain(view, entry);
+    return view_show_place(view, 1, entry, error);
+}
+
+meshsync_status msy_view_load_row(struct msy_view *view, meshsync_bytes key, meshsync_bytes value,
+                                  meshsync_error *error)
+{
+    memcpy(view->key, key.data, key.len);
+    view->key_len = key.len;
+    const meshsync_status status = msy_view_leaf(view, key, value, &view->leaf);
+    return status == MESHSYNC_OK ? status
+                                 : msy_fail_read(error, status,
+                                                 status == MESHSYNC_E_STORE_CORRUPT
+                                                     ? "a record in the scan is damaged"
+                                                     : meshsync_strerror(status));
+}
+
+__attribute__((flatten)) meshsync_status msy_view_show_row(struct msy_view *view,
+                                                           const struct msy_store_row *row,
+                                                           meshsync_entry *entry,
+                                                           meshsync_error *error)
+{
+    const meshsync_status status = msy_view_load_row(view, row->key, row->value, error);
+    return status == MESHSYNC_OK ? msy_view_show(view, entry, error) : status;
 }
 
 static meshsync_status view_load(struct msy_view *view, meshsync_bytes key, meshsync_error *error)

@@ -23,6 +23,12 @@ meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection
 /* Fills entry from view->leaf, and resolves concurrent values as the collection specifies. The
  * entry's key is the path in view->key. Returns E_NOT_FOUND if the path itself has no data. */
 meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error);
+/* Makes a scanned row the view's key and leaf. */
+meshsync_status msy_view_load_row(struct msy_view *view, meshsync_bytes key, meshsync_bytes value,
+                                  meshsync_error *error);
+/* msy_view_load_row() and msy_view_show() in one call. */
+meshsync_status msy_view_show_row(struct msy_view *view, const struct msy_store_row *row,
+                                  meshsync_entry *entry, meshsync_error *error);
 /* Reads the entry at exactly this path, as a deep scan would return it. Returns E_NOT_FOUND if the
  * path has no data or the collection does not exist. */
 meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,

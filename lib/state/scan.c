@@ -275,29 +275,38 @@ static inline bool scan_less(meshsync_bytes a, meshsync_bytes b)
     return msy_bytes_compare(a, b) < 0;
 }
 
-static inline meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *key,
-                                             meshsync_bytes *value)
+/* A damaged key may only seem to be out of range, and hide the rows after it. */
+static __attribute__((noinline)) meshsync_status
+scan_end_at(struct msy_view *view, const meshsync_bytes *key, const meshsync_bytes *value)
 {
-    meshsync_bytes high = msy_bytes(walk->high, walk->high_len);
-    if (walk->stepped && walk->over_iter == NULL) {
-        meshsync_status status = walk->descending ? msy_store_prev(walk->iter, key, value)
-                                                  : msy_store_next(walk->iter, key, value);
-        if (status == MESHSYNC_OK &&
-            (walk->descending ? scan_less(*key, msy_bytes(walk->low, walk->low_len))
-                              : !scan_less(*key, high))) {
-            /* A damaged key may only seem to be out of range, and hide the rows after it. */
-            return msy_leaf_intact(*key, *value)
-                       ? MESHSYNC_E_END
-                       : msy_store_flag_leaf(walk->view->txn,
-                                             msy_bytes(walk->view->key, walk->view->key_len),
-                                             MESHSYNC_E_STORE_CORRUPT);
-        }
-        return status;
+    return msy_leaf_intact(*key, *value)
+               ? MESHSYNC_E_END
+               : msy_store_flag_leaf(view->txn, msy_bytes(view->key, view->key_len),
+                                     MESHSYNC_E_STORE_CORRUPT);
+}
+
+static inline __attribute__((always_inline)) meshsync_status
+scan_step(struct msy_scanner *walk, meshsync_bytes *key, meshsync_bytes *value)
+{
+    const meshsync_status status = walk->descending ? msy_store_prev(walk->iter, key, value)
+                                                    : msy_store_next(walk->iter, key, value);
+    return status == MESHSYNC_OK &&
+                   (walk->descending ? scan_less(*key, msy_bytes(walk->low, walk->low_len))
+                                     : !scan_less(*key, msy_bytes(walk->high, walk->high_len)))
+               ? scan_end_at(walk->view, key, value)
+               : status;
+}
+
+static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *key,
+                                      meshsync_bytes *value)
+{
+    if (walk->stepped) {
+        return scan_step(walk, key, value);
     }
     const struct msy_view_range range = {.iter = walk->iter,
                                          .over = walk->over_iter,
                                          .low = msy_bytes(walk->low, walk->low_len),
-                                         .high = high,
+                                         .high = msy_bytes(walk->high, walk->high_len),
                                          .descending = walk->descending,
                                          .rewind = walk->view->rewind};
     return msy_view_seek(&range, key, value);
@@ -320,20 +329,6 @@ static meshsync_status scan_skip(struct msy_scanner *walk, meshsync_bytes prefix
         return MESHSYNC_OK;
     }
     return msy_key_after(walk->low, &walk->low_len) ? MESHSYNC_OK : MESHSYNC_E_END;
-}
-
-static inline meshsync_status scan_load(struct msy_scanner *walk, meshsync_bytes key,
-                                        meshsync_bytes value, meshsync_error *error)
-{
-    struct msy_view *view = walk->view;
-    memcpy(view->key, key.data, key.len);
-    view->key_len = key.len;
-    meshsync_status status = msy_view_leaf(view, key, value, &view->leaf);
-    return status == MESHSYNC_OK ? status
-                                 : msy_fail_read(error, status,
-                                                 status == MESHSYNC_E_STORE_CORRUPT
-                                                     ? "a record in the scan is damaged"
-                                                     : meshsync_strerror(status));
 }
 
 /* Switches to the collection with this number during a conflict scan. */
@@ -445,7 +440,7 @@ static meshsync_status scan_shallow(struct msy_scanner *walk, meshsync_bytes key
     meshsync_bytes whole = msy_bytes(bytes, len);
     meshsync_status status = msy_view_value(view, whole, &value);
     if (status == MESHSYNC_OK) {
-        status = scan_load(walk, whole, value, error);
+        status = msy_view_load_row(walk->view, whole, value, error);
     } else if (status == MESHSYNC_E_NOT_FOUND) {
         memcpy(view->key, bytes, len);
         view->key_len = len;
@@ -518,7 +513,8 @@ bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
     /* A path's own leaf sorts before its descendants, so it has none if one of them comes first. */
     const meshsync_bytes rest = {row.key.data + walk->base_len, row.key.len - walk->base_len};
     const size_t part = msy_path_first_bytes(rest);
-    if (part == 0 || part == rest.len || scan_load(walk, row.key, row.value, NULL) != MESHSYNC_OK ||
+    if (part == 0 || part == rest.len ||
+        msy_view_load_row(walk->view, row.key, row.value, NULL) != MESHSYNC_OK ||
         msy_filter_leaf(walk->view, row.key, &walk->view->leaf) != MESHSYNC_OK ||
         !scan_leaf_is_live(&walk->view->leaf)) {
         return false;
@@ -552,9 +548,8 @@ meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry 
             !msy_bytes_equal(msy_bytes(row->key.data, walk->entered.len), walk->entered)) {
             return MESHSYNC_E_END;
         }
-        status = scan_load(walk, row->key, row->value, error);
+        status = msy_view_show_row(walk->view, row, entry, error);
         row->key.data = NULL;
-        status = status == MESHSYNC_OK ? msy_view_show(walk->view, entry, error) : status;
         if (status == MESHSYNC_OK ? !scan_hides(walk, walk->entered.len)
                                   : status != MESHSYNC_E_NOT_FOUND) {
             break;
@@ -600,7 +595,7 @@ scan_search(struct msy_scanner *walk, meshsync_entry *entry, meshsync_error *err
                 walk->done = scan_skip(walk, key, true) == MESHSYNC_E_END;
             }
         } else {
-            status = scan_load(walk, key, value, error);
+            status = msy_view_load_row(walk->view, key, value, error);
             const meshsync_bytes kept = msy_bytes(walk->view->key, walk->view->key_len);
             if (status == MESHSYNC_OK) {
                 status = walk->conflicts            ? scan_conflict(walk, kept, value, entry, error)
@@ -630,13 +625,12 @@ meshsync_status msy_scanner_next(struct msy_scanner *walk, meshsync_entry *entry
         walk->quarantine == NULL && walk->base_len == MSY_STATE_PREFIX_BYTES &&
         scan_has_schema(walk)) {
         struct msy_store_row row;
-        meshsync_status status = scan_candidate(walk, &row.key, &row.value);
+        meshsync_status status = scan_step(walk, &row.key, &row.value);
         if (status != MESHSYNC_OK) {
             walk->done = status == MESHSYNC_E_END;
             return walk->done ? status : msy_fail(error, status, "the scan cannot continue");
         }
-        status = scan_load(walk, row.key, row.value, error);
-        status = status == MESHSYNC_OK ? msy_view_show(walk->view, entry, error) : status;
+        status = msy_view_show_row(walk->view, &row, entry, error);
         if (status != MESHSYNC_E_NOT_FOUND) {
             walk->left -= status == MESHSYNC_OK;
             return status;

@@ -64,7 +64,11 @@ static meshsync_status iter_ready(struct journaled_iter *iter)
         return MESHSYNC_OK;
     }
     msy_store_iter_close(iter->tree);
-    return msy_store_iter_open(txn->tree, iter->head.table, &iter->tree);
+    const meshsync_status status = msy_store_iter_open(txn->tree, iter->head.table, &iter->tree);
+    if (status == MESHSYNC_OK) {
+        iter->tree->keeps_prefix = iter->head.keeps_prefix;
+    }
+    return status;
 }
 
 static void iter_move_tree(struct journaled_iter *iter, enum msy_store_move move,
@@ -133,10 +137,32 @@ static bool iter_may_pass_tree(struct journaled_iter *iter)
     return tree->checked;
 }
 
+/* Takes the entry of one side, or of both if `order` is 0. */
+static inline void iter_take(struct journaled_iter *iter, int order, meshsync_bytes *key,
+                             meshsync_bytes *value)
+{
+    const struct msy_memtable_row *row = order >= 0 ? &iter->in_memory.row : &iter->in_tree.row;
+    iter->in_tree.taken = order <= 0;
+    iter->in_memory.taken = order >= 0;
+    *key = iter->key = row->key;
+    *value = row->value;
+}
+
+/* Steps past a deleted row, and releases the pages after `mark`, which is at first UINT32_MAX. */
+static __attribute__((noinline)) uint32_t iter_skip_deleted(struct journaled_iter *iter,
+                                                            uint32_t mark)
+{
+    (void)__atomic_fetch_add(&iter_txn(iter)->store->skips_count, 1, __ATOMIC_RELAXED);
+    mark = mark == UINT32_MAX ? msy_store_mark(iter->head.txn) : mark;
+    msy_store_release(iter->head.txn, mark);
+    iter_step_merged(iter);
+    return mark;
+}
+
 /* Returns the next entry in key order, from either the B-tree or the memtable. If both have the
  * same key, the memtable's version is newer, and may be a deletion. */
-static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *key,
-                                   meshsync_bytes *value)
+static inline __attribute__((always_inline)) meshsync_status
+iter_choose(struct journaled_iter *iter, bool back, meshsync_bytes *key, meshsync_bytes *value)
 {
     struct journaled_side *tree = &iter->in_tree;
     struct journaled_side *memory = &iter->in_memory;
@@ -145,35 +171,28 @@ static meshsync_status iter_choose(struct journaled_iter *iter, meshsync_bytes *
         int order = tree->status == MESHSYNC_OK ? -1 : 1;
         if (tree->status == MESHSYNC_OK && memory->status == MESHSYNC_OK) {
             order = msy_bytes_compare(tree->row.key, memory->row.key);
-            order = iter->back ? -order : order;
+            order = back ? -order : order;
         } else if (tree->status != MESHSYNC_OK && tree->status != MESHSYNC_E_END) {
             return tree->status;
         }
         if (order >= 0 && !iter_may_pass_tree(iter)) {
             return MESHSYNC_E_STORE_CORRUPT;
         }
-        tree->taken = order <= 0;
-        memory->taken = order >= 0;
-        const struct journaled_side *first = memory->taken ? memory : tree;
-        if (!memory->taken || !memory->row.del) {
-            iter->key = first->row.key;
-            *key = first->row.key;
-            *value = first->row.value;
+        if (order < 0 || !memory->row.del) {
+            iter_take(iter, order, key, value);
             return MESHSYNC_OK;
         }
-        (void)__atomic_fetch_add(&iter_txn(iter)->store->skips_count, 1, __ATOMIC_RELAXED);
-        mark = mark == UINT32_MAX ? msy_store_mark(iter->head.txn) : mark;
-        msy_store_release(iter->head.txn, mark);
-        iter_step_merged(iter);
+        tree->taken = order == 0;
+        memory->taken = true;
+        mark = iter_skip_deleted(iter, mark);
     }
     return tree->status;
 }
 
-meshsync_status msy_journaled_move(struct msy_store_iter *base, enum msy_store_move move,
-                                   meshsync_bytes key, meshsync_bytes *found_key,
-                                   meshsync_bytes *value)
+static __attribute__((noinline)) meshsync_status
+iter_move_any(struct journaled_iter *iter, enum msy_store_move move, meshsync_bytes key,
+              meshsync_bytes *found_key, meshsync_bytes *value)
 {
-    struct journaled_iter *iter = journaled_iter(base);
     bool back = move == MSY_MOVE_LAST || move == MSY_MOVE_BEFORE || move == MSY_MOVE_PREV;
     meshsync_status status = iter_ready(iter);
     if (status != MESHSYNC_OK) {
@@ -191,5 +210,18 @@ meshsync_status msy_journaled_move(struct msy_store_iter *base, enum msy_store_m
     } else {
         iter_reverse(iter, back);
     }
-    return iter_choose(iter, found_key, value);
+    return iter_choose(iter, back, found_key, value);
+}
+
+meshsync_status msy_journaled_move(struct msy_store_iter *base, enum msy_store_move move,
+                                   meshsync_bytes key, meshsync_bytes *found_key,
+                                   meshsync_bytes *value)
+{
+    struct journaled_iter *iter = journaled_iter(base);
+    /* A step follows a move, whose B-tree cursor lasts as long as the transaction's memtable. */
+    if (move != MSY_MOVE_NEXT || iter_txn(iter)->memtable == NULL || iter->back) {
+        return iter_move_any(iter, move, key, found_key, value);
+    }
+    iter_step_merged(iter);
+    return iter_choose(iter, false, found_key, value);
 }

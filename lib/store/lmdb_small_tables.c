@@ -51,7 +51,9 @@ static int row_skip(struct msy_lmdb_iter *iter, enum msy_table table, MDB_val *k
         if (msy_lmdb_iter_check(iter, key, value) != MDB_SUCCESS) {
             return MSY_LMDB_BAD_KEY;
         }
-        if (!row_head_after(key, table, head)) {
+        /* The rows with one prefix are adjacent, and each further prefix would cost a seek. */
+        if ((iter->head.keeps_prefix && msy_store_checks_keys(iter->head.txn, MSY_TABLE_COUNT)) ||
+            !row_head_after(key, table, head)) {
             return MDB_NOTFOUND;
         }
         *key = (MDB_val){sizeof head, head};

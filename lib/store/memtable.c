@@ -359,9 +359,11 @@ static bool memtable_split(struct msy_memtable *memtable, struct memtable_path *
                            struct msy_memtable_place *place, struct memtable_item item)
 {
     struct msy_memtable_node **link = &memtable->roots[item.entry->table];
-    struct msy_memtable_node *leaf = place->node;
+    const struct msy_memtable_place *const leaf = place;
+    const struct msy_memtable_place *highest = NULL; /* Of the nodes that are replaced. */
     struct msy_memtable_node *left = NULL;
     for (;;) {
+        highest = place;
         if (!node_split(memtable, place, &left, &item)) {
             return false;
         }
@@ -381,7 +383,9 @@ static bool memtable_split(struct msy_memtable *memtable, struct memtable_path *
     }
     if (left != NULL) {
         __atomic_store_n(link, left, __ATOMIC_RELEASE);
-        __atomic_store_n(&leaf->replaced, true, __ATOMIC_RELAXED);
+        for (; highest <= leaf; highest++) {
+            __atomic_store_n(&highest->node->replaced, true, __ATOMIC_RELAXED);
+        }
     }
     return left != NULL;
 }
@@ -611,6 +615,7 @@ bool msy_memtable_get(const struct msy_memtable *memtable, uint64_t snapshot, en
         return false;
     }
     const struct msy_memtable_place *place = memtable_search(root, GOAL_AT_MOST, key, &path);
+    row->parent.node = NULL;
     return path.equal && place_row(*place, snapshot, row);
 }
 
@@ -639,24 +644,58 @@ static void memtable_prefetch_siblings(const struct msy_memtable_place *parent)
     }
 }
 
+/* The writer's cursors must see the rows that it has put since their last step. */
+static inline bool place_is_current(const struct msy_memtable_place *place)
+{
+    return node_order(place->node) == place->order &&
+           !__atomic_load_n(&place->node->replaced, __ATOMIC_RELAXED);
+}
+
+/* Finds the last key that is at most `key`, and notes the parent of its leaf. */
+static struct msy_memtable_place memtable_enter(const struct msy_memtable *memtable,
+                                                enum msy_table table, meshsync_bytes key,
+                                                struct msy_memtable_place *parent, bool *equal)
+{
+    struct memtable_path path;
+    const struct msy_memtable_place *found =
+        memtable_search(memtable_root(memtable, table), GOAL_AT_MOST, key, &path);
+    *parent = found != path.places ? found[-1] : (struct msy_memtable_place){.node = NULL};
+    *equal = path.equal;
+    return *found;
+}
+
+/* Moves to the start of the next leaf, unless its parent is another one or has changed. */
+static bool memtable_enter_sibling(struct msy_memtable_place *parent,
+                                   struct msy_memtable_place *place)
+{
+    if (parent->node == NULL || ++parent->rank == order_count(parent->order)) {
+        return false;
+    }
+    struct msy_memtable_node *leaf = __atomic_load_n(
+        &parent->node->children[order_slot(parent->order, parent->rank)], __ATOMIC_ACQUIRE);
+    *place = (struct msy_memtable_place){leaf, node_order(leaf), 0};
+    return place_is_current(parent);
+}
+
 /* Finds the first row of the snapshot at or after a place, which may be the end of its leaf. */
-static inline bool memtable_forward(const struct msy_memtable *memtable, uint64_t snapshot,
-                                    struct msy_memtable_place place, bool is_step,
-                                    struct msy_memtable_row *row)
+static __attribute__((noinline)) bool memtable_forward(const struct msy_memtable *memtable,
+                                                       uint64_t snapshot,
+                                                       struct msy_memtable_place place,
+                                                       bool is_step, struct msy_memtable_row *row)
 {
     for (;; place.rank++) {
         if (place.rank == order_count(place.order)) {
             const struct msy_memtable_entry *bound = place.node->entries[0];
-            struct memtable_path path;
+            bool equal = false;
             if (bound == NULL) {
                 return false;
             }
-            const struct msy_memtable_place *found =
-                memtable_search(memtable_root(memtable, (enum msy_table)bound->table), GOAL_AT_MOST,
-                                entry_key(bound), &path);
-            place = *found;
-            if (is_step && found != path.places) {
-                memtable_prefetch_siblings(found - 1);
+            if (!memtable_enter_sibling(&row->parent, &place)) {
+                place = memtable_enter(memtable, (enum msy_table)bound->table, entry_key(bound),
+                                       &row->parent, &equal);
+            }
+            if (is_step && row->parent.node != NULL) {
+                memtable_prefetch_siblings(&row->parent);
             }
         }
         if (place_row(place, snapshot, row)) {
@@ -669,6 +708,7 @@ static bool memtable_backward(struct msy_memtable_node *root, uint64_t snapshot,
                               enum memtable_goal goal, meshsync_bytes key,
                               struct msy_memtable_row *row)
 {
+    row->parent.node = NULL;
     for (; goal == GOAL_LAST || key.len > 0; goal = GOAL_BELOW) {
         struct memtable_path path;
         struct msy_memtable_place place = *memtable_search(root, goal, key, &path);
@@ -686,7 +726,7 @@ bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, e
                        enum msy_store_move move, meshsync_bytes key, struct msy_memtable_row *row)
 {
     struct msy_memtable_node *root = memtable_root(memtable, table);
-    struct memtable_path path;
+    bool equal = false;
     if (root == NULL) {
         return false;
     }
@@ -695,8 +735,8 @@ bool msy_memtable_find(const struct msy_memtable *memtable, uint64_t snapshot, e
                                  key, row);
     }
     key.len = move == MSY_MOVE_FIRST ? 0 : key.len;
-    struct msy_memtable_place place = *memtable_search(root, GOAL_AT_MOST, key, &path);
-    place.rank += !path.equal || move == MSY_MOVE_NEXT;
+    struct msy_memtable_place place = memtable_enter(memtable, table, key, &row->parent, &equal);
+    place.rank += !equal || move == MSY_MOVE_NEXT;
     return memtable_forward(memtable, snapshot, place, false, row);
 }
 
@@ -704,9 +744,7 @@ bool msy_memtable_next(const struct msy_memtable *memtable, uint64_t snapshot,
                        struct msy_memtable_row *row)
 {
     struct msy_memtable_place place = row->place;
-    /* The writer's cursors must see the rows that it has put since their last step. */
-    if (place.node == NULL || node_order(place.node) != place.order ||
-        __atomic_load_n(&place.node->replaced, __ATOMIC_RELAXED)) {
+    if (place.node == NULL || !place_is_current(&place)) {
         return msy_memtable_find(memtable, snapshot, row->table, MSY_MOVE_NEXT, row->key, row);
     }
     return (++place.rank < order_count(place.order) && place_row(place, snapshot, row)) ||

@@ -33,7 +33,8 @@ struct msy_memtable_row {
     meshsync_bytes key;
     meshsync_bytes value;
     const struct msy_memtable_entry *entry; /* Identifies this version of the row. */
-    struct msy_memtable_place place;        /* Saves the next step a search. */
+    struct msy_memtable_place place;        /* Saves the next step a search, */
+    struct msy_memtable_place parent;       /* even at the end of the leaf. */
 };
 
 /* Creates an empty table with one reference. Returns NULL if out of memory. */

@@ -331,6 +331,7 @@ meshsync_status msy_store_iter_open(struct msy_store_txn *txn, enum msy_table ta
     opened->table = table;
     opened->place = MSY_PLACE_NONE;
     opened->checks_steps = table != MSY_TABLE_LOG;
+    opened->keeps_prefix = false;
     opened->changes_count = txn->changes_count;
     *iter = opened;
     return MESHSYNC_OK;
@@ -444,6 +445,7 @@ bool msy_store_each(struct msy_store_each *row)
         row->mark = msy_store_mark(row->txn);
         row->status = msy_store_iter_open(row->txn, row->table, &row->iter);
         if (row->status == MESHSYNC_OK) {
+            row->iter->keeps_prefix = row->prefix.len >= sizeof(uint32_t) && row->from.len == 0;
             row->status = msy_store_seek(row->iter, row->from.len > 0 ? row->from : row->prefix,
                                          &row->key, &row->value);
         }

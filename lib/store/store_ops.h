@@ -159,6 +159,7 @@ struct msy_store_iter {
     enum msy_table table;
     enum msy_store_place place;
     bool checks_steps;      /* True if the store verifies the rows that steps return. */
+    bool keeps_prefix;      /* True if it may end where the first four bytes of the keys change. */
     uint64_t changes_count; /* The transaction's changes_count at the last move. */
 };
 
