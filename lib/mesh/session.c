@@ -308,10 +308,14 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
         return msy_rotated_on_message(link, content);
     }
     msy_on_message on = msy_subsystems_message(type);
-    if (on != NULL) {
-        return on(mesh, link, content);
+    if (on == NULL) {
+        return type >= MSY_MESSAGE_TYPE_OPTIONAL ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
     }
-    return type >= MSY_MESSAGE_TYPE_OPTIONAL ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    const meshsync_status status = on(mesh, link, content);
+    if (link->state == MSY_LINK_LIVE && msy_fetch_take_overdue(link)) {
+        msy_unneeded_sessions_on_overdue(mesh, link);
+    }
+    return status;
 }
 
 /* Returns the largest message that the peer may send now. The limit is low until the peer has

@@ -44,6 +44,7 @@ struct msy_session_need {
                              session. */
     uint64_t probe;     /* Our incarnation that must reach the peer by another route, or 0. */
     uint64_t bridge_until_ms; /* No such route was found, so the session is needed until then. */
+    bool supplies;            /* True if overdue changes have shown the session to be a bridge. */
     uint64_t reported_ms;     /* Time of the last report by either side. */
 };
 

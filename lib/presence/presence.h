@@ -10,6 +10,7 @@
 #include "presence/dial_reconnect.h"
 #include "presence/peer_info.h"
 #include "presence/peer_time.h"
+#include "presence/unneeded_sessions.h"
 
 extern const struct msy_subsystem msy_presence_subsystem;
 

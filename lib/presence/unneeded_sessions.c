@@ -11,6 +11,10 @@
  * Any session may be the only bridge between two groups. Before closing it, the dialling side
  * starts a new SWIM incarnation, which no unneeded session carries. Only if the peer reports that
  * incarnation back is there another route.
+ *
+ * That route may not carry every space, and older releases skip the test. The data is therefore the
+ * final evidence: either side keeps a new session that brings changes which no other route has
+ * delivered. presence/dial_reconnect.c opens such sessions at a low rate.
  */
 #include "presence/unneeded_sessions.h"
 
@@ -38,6 +42,9 @@
 #define MSY_KEEP_SHORT_MS 20000u
 /* Time after which a bridge is tested again. */
 #define MSY_KEEP_BRIDGE_MS 600000u
+/* Maximum number of sessions kept because of overdue changes. A device that wrote while it was
+ * offline also brings such changes. */
+#define MSY_KEEP_SUPPLIERS_MAX 4u
 
 static void need_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
@@ -86,7 +93,7 @@ static bool need_always(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     return !link->presence->need.met || !msy_neighbour_enough(mesh) || !msy_channels_open(link) ||
            msy_neighbours_is_active(&mesh->presence->neighbours.views, &device) ||
            mesh->now_ms < link->presence->need.bridge_until_ms || need_for_transfer(link) ||
-           msy_neighbour_links_seeds(mesh, link->device);
+           link->presence->need.supplies || msy_neighbour_links_seeds(mesh, link->device);
 }
 
 /* Returns the SWIM state of a peer that gossips, or NULL. */
@@ -162,6 +169,29 @@ meshsync_status msy_unneeded_sessions_on_lean(struct msy_mesh *mesh, struct msy_
     mesh->presence->neighbours.need_at_ms =
         msy_min_u64(mesh->presence->neighbours.need_at_ms, mesh->now_ms + MSY_KEEP_MS);
     return MESHSYNC_OK;
+}
+
+void msy_unneeded_sessions_on_overdue(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    struct msy_mesh_link *oldest = NULL;
+    uint32_t count = 0;
+    /* An established session only forwards what has crossed a bridge elsewhere. A node with few
+     * neighbours is probably catching up. */
+    if (link->presence->need.supplies || mesh->now_ms - link->live_ms >= MSY_KEEP_SHORT_MS ||
+        !msy_neighbour_enough(mesh)) {
+        return;
+    }
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *other = mesh->links[i];
+        if (other->state == MSY_LINK_LIVE && other->presence->need.supplies) {
+            count += 1;
+            oldest = oldest == NULL || other->live_ms < oldest->live_ms ? other : oldest;
+        }
+    }
+    if (count >= MSY_KEEP_SUPPLIERS_MAX) {
+        oldest->presence->need.supplies = false;
+    }
+    link->presence->need.supplies = true;
 }
 
 /* --- Finding members of spaces with few sessions --- */

@@ -60,6 +60,7 @@ struct msy_fetch_channel {
 struct msy_fetch_link {
     uint64_t push_in_flight_bytes; /* Pushed bytes that the replica is still processing. */
     bool repairing;                /* True if a repair request (MEND) to the peer is outstanding. */
+    bool overdue;                  /* See msy_fetch_take_overdue(). */
 };
 
 struct msy_want {

@@ -26,6 +26,8 @@
 /* Maximum number of pushed bytes per session that can be queued for the replica. Further pushes are
  * dropped and fetched later. */
 #define MSY_SUBMIT_PUSH_BYTES_MAX (8u << 20)
+/* Age at which a change would have arrived by any working route. */
+#define MSY_OVERDUE_MS 10000u
 
 /* Properties of a received batch of changes. */
 struct intake_list {
@@ -33,7 +35,33 @@ struct intake_list {
     bool durable; /* True if the sender stores the changes durably. */
     bool is_new;  /* True if we lack at least one of the changes. */
     bool trimmed; /* True if the batch may contain redacted changes. */
+    bool overdue; /* True if the first change that we lack is overdue. */
 };
+
+/* True if the change in mesh->header is not recent, and only this channel's peer offers it. */
+static bool intake_is_overdue(struct msy_mesh *mesh, const struct msy_channel *channel,
+                              const struct msy_tip *tip)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    const struct msy_channel *other = NULL;
+    if (msy_hlc_ms(mesh->header.hlc) + MSY_OVERDUE_MS > mesh->unix_ms) {
+        return false;
+    }
+    while ((other = msy_channel_next(mesh, channel->space, MSY_DIR_IN, &at, &link)) != NULL) {
+        if (other != channel && msy_channel_advertises(other, tip)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool msy_fetch_take_overdue(struct msy_mesh_link *link)
+{
+    const bool overdue = link->fetch->overdue;
+    link->fetch->overdue = false;
+    return overdue;
+}
 
 /* Inspects one received change. Checks whether it is new, and records that the sender has it. Also
  * schedules a request for the change, in case it does not become durable here in time. */
@@ -63,8 +91,10 @@ static meshsync_status intake_inspect(struct msy_mesh *mesh, struct msy_store_tx
     list->submit.actor = tip.actor;
     list->submit.count += 1;
     meshsync_status status = msy_history_expect(txn, space->number, header, &tip);
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !list->is_new) {
         status = msy_acks_is_new(txn, space, &tip, &list->is_new);
+        list->overdue =
+            list->is_new && list->submit.stream && intake_is_overdue(mesh, channel, &tip);
     }
     if (status == MESHSYNC_OK && list->submit.stream && !list->is_new &&
         channel->fetch->fruitless > 0 && (msy_store_has_compacted(txn) || msy_store_forked(txn))) {
@@ -253,6 +283,7 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
         return status;
     }
     if (list.submit.stream) {
+        link->fetch->overdue = link->fetch->overdue || list.overdue;
         mesh->stats.changes_again += list.is_new ? 0 : list.submit.count;
         return intake_stream(mesh, link, channel, space, &list, bytes);
     }

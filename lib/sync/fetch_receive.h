@@ -11,6 +11,9 @@
 
 meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                      meshsync_bytes content);
+/* Returns true if, since the last call, the peer has streamed an overdue change: one that is not
+ * recent, but that we lacked and no other session offered. */
+bool msy_fetch_take_overdue(struct msy_mesh_link *link);
 void msy_fetch_received(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 
 #endif

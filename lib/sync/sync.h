@@ -14,6 +14,7 @@
 #include "sync/compare_vector_delta.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
+#include "sync/fetch_receive.h"
 #include "sync/on_swap.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
