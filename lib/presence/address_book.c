@@ -80,6 +80,16 @@ void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *add
     msy_free(mesh->alloc, address, sizeof *address);
 }
 
+struct msy_mesh_address *msy_mesh_address_find_live(struct msy_mesh *mesh, const char *text)
+{
+    struct msy_mesh_address *address = msy_mesh_address_find(mesh, text);
+    if (address != NULL && address->abandoned && address->link == 0) {
+        msy_mesh_address_remove(mesh, address);
+        return NULL;
+    }
+    return address;
+}
+
 void msy_mesh_address_free(struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
@@ -135,6 +145,7 @@ struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char
     }
     memcpy(address->text, text, strlen(text) + 1);
     address->retry_at_ms = mesh->now_ms;
+    address->recheck_at_ms = mesh->now_ms + MSY_RECHECK_ADDRESS_MS;
     memmove(&mesh->presence->addresses[at + 1], &mesh->presence->addresses[at],
             (mesh->presence->addresses_count - at) * sizeof *mesh->presence->addresses);
     mesh->presence->addresses[at] = address;
@@ -153,6 +164,7 @@ static meshsync_status address_add_seed(struct msy_mesh *mesh, const char *text)
                                                                     : MESHSYNC_E_NO_MEMORY;
     }
     address->seed = true;
+    address->abandoned = false;
     address->near = false; /* The user added this seed, so dial it even in a large mesh. */
     if (address->link == 0) {
         address->retry_at_ms = mesh->now_ms;
@@ -163,7 +175,8 @@ static meshsync_status address_add_seed(struct msy_mesh *mesh, const char *text)
 
 bool msy_mesh_address_known(struct msy_mesh *mesh, const char *text)
 {
-    return msy_mesh_address_find(mesh, text) != NULL;
+    const struct msy_mesh_address *address = msy_mesh_address_find(mesh, text);
+    return address != NULL && !address->abandoned;
 }
 
 static meshsync_status address_remove_seed(struct msy_mesh *mesh, const char *text)
@@ -192,7 +205,8 @@ void msy_mesh_address_seed(struct msy_mesh *mesh, const struct msy_mesh_event *e
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES])
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
-        if (msy_mesh_address_is_of(mesh->presence->addresses[i], device)) {
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (msy_mesh_address_is_of(address, device) && !address->abandoned) {
             return true;
         }
     }

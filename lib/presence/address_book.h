@@ -10,6 +10,8 @@
 /* Maximum number of addresses whose device is not yet known. Such addresses come from LAN beacons
  * and DNS. */
 #define MSY_CANDIDATES_MAX 64u
+/* Minimum time from learning or dialling an address to an anti-entropy dial of it. */
+#define MSY_RECHECK_ADDRESS_MS 300000u
 
 struct msy_mesh_address;
 
@@ -28,9 +30,12 @@ bool msy_mesh_address_is_local(const char *text);
  * full or memory runs out. */
 struct msy_mesh_address *msy_mesh_address_find(struct msy_mesh *mesh, const char *text);
 struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char *text);
+/* Like msy_mesh_address_find(), but removes an idle abandoned entry, so that an address that is
+ * announced again counts as new. */
+struct msy_mesh_address *msy_mesh_address_find_live(struct msy_mesh *mesh, const char *text);
 void msy_mesh_address_remove(struct msy_mesh *mesh, struct msy_mesh_address *address);
 
-/* True if any address of the device is known. */
+/* True if any address of the device is known and not abandoned. */
 bool msy_mesh_address_has(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);
 /* True if the user supplied one of the device's addresses. Such an address is called a seed. */
 bool msy_mesh_address_is_seed(const struct msy_mesh *mesh, const uint8_t device[MSY_DEVICE_BYTES]);

@@ -266,14 +266,19 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
                           bool first_hand)
 {
     uint32_t known = 0;
+    struct msy_mesh_address *spare = NULL;
+    struct msy_mesh_address *address = msy_mesh_address_find_live(mesh, text);
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
-        const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        known += !address->stale && msy_mesh_address_is_of(address, device) &&
-                         strcmp(address->text, text) != 0
-                     ? 1
-                     : 0;
+        struct msy_mesh_address *other = mesh->presence->addresses[i];
+        if (!other->stale && other != address && msy_mesh_address_is_of(other, device)) {
+            known += 1;
+            spare = other->abandoned && other->link == 0 ? other : spare;
+        }
     }
-    struct msy_mesh_address *address = msy_mesh_address_find(mesh, text);
+    if (address == NULL && known >= MSY_DEVICE_ADDRESSES_MAX && spare != NULL) {
+        msy_mesh_address_remove(mesh, spare);
+        known -= 1;
+    }
     if (address == NULL && known < MSY_DEVICE_ADDRESSES_MAX) {
         address = msy_mesh_address_make(mesh, text);
         if (address != NULL) {
@@ -292,6 +297,7 @@ static bool address_learn(struct msy_mesh *mesh, const char *text, const uint8_t
         address->routed_ms = mesh->presence->swim.long_ms; /* It came by a working route. */
     }
     address->has_device = true;
+    address->abandoned = false;
     address->advertised = true;
     address->first_hand = first_hand || (same && address->first_hand);
     address->stale = address->stale && !first_hand;
@@ -452,7 +458,7 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
     for (uint32_t i = 0;
          !self && good && i < mesh->presence->addresses_count && status == MESHSYNC_OK; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->advertised && msy_mesh_address_is_of(address, device) &&
+        if (address->advertised && !address->abandoned && msy_mesh_address_is_of(address, device) &&
             address_is_sendable(address->text) &&
             (local || !msy_mesh_address_is_local(address->text))) {
             *count += 1;

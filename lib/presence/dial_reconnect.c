@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides which addresses to dial, and reconnects with exponential backoff
  * (docs/internals/protocol.md, section 10). Seeds (addresses that the user supplied) are retried
- * forever. Addresses learned from peers are dialled only while the node has few sessions. */
+ * forever. Addresses learned from peers are dialled only while the node has few sessions, and
+ * otherwise in turn at a low rate (anti-entropy), because any of them may be the only bridge. */
 #include "presence/dial_reconnect.h"
 
 #include <stdio.h>
@@ -15,12 +16,16 @@
 
 /* Addresses learned from peers are dialled only while there are fewer sessions than this. */
 #define MSY_LEARNT_SESSIONS_MAX 8u
-/* Number of consecutive dial failures after which a learned address is dropped. An address that its
- * own device advertised is never dropped this way, but is retried occasionally. */
+/* Number of consecutive dial failures after which a learned address is abandoned, or dropped if
+ * its device is unknown. An address that its own device advertised becomes dormant instead. */
 #define MSY_LEARNT_FAILURES_MAX 5u
 /* A node checks a route only if its incarnation is older than this time for each member. A check
  * gossips a new incarnation, so this limits the rate of such updates in a mesh of any size. */
 #define MSY_CHECK_MEMBER_MS 2000u
+/* Interval between anti-entropy dials that probably open a session. A failed dial is cheap. */
+#define MSY_RECHECK_SESSION_MS 120000u
+/* Time for which the address of a bridge that has ended is exempt from that interval. */
+#define MSY_RECHECK_BRIDGE_MS 3600000u
 
 /* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
@@ -65,7 +70,7 @@ void msy_mesh_address_candidate(struct msy_mesh *mesh, const char *text)
 {
     uint32_t count = 0;
     if (text == NULL || text[0] == '\0' || strlen(text) >= MSY_ADDRESS_BYTES_MAX ||
-        msy_mesh_address_find(mesh, text) != NULL) {
+        msy_mesh_address_find_live(mesh, text) != NULL) {
         return;
     }
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
@@ -105,6 +110,7 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address->failures + 1);
     address->routed_ms = address_routed_ms(mesh, address); /* The session must not count as one. */
     address->dialled_ms = mesh->presence->swim.long_ms;
+    address->recheck_at_ms = mesh->now_ms + MSY_RECHECK_ADDRESS_MS;
     if (link == NULL) {
         return;
     }
@@ -155,7 +161,7 @@ static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_me
     needed = needed && (!address_is_dormant(address) || msy_session_count(mesh) == 0);
     needed = needed || address->sought ||
              (address->has_device && msy_neighbour_has_queued(mesh, address->device));
-    if (address->self || address->link != 0 || mesh->stopping || !needed ||
+    if (address->self || address->link != 0 || mesh->stopping || !needed || address->abandoned ||
         address_is_connected(mesh, address)) {
         return MSY_NEVER;
     }
@@ -201,7 +207,7 @@ static struct msy_mesh_address *address_pick(struct msy_mesh *mesh,
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->self && address->link == 0 && test(mesh, address)) {
+        if (!address->self && !address->abandoned && address->link == 0 && test(mesh, address)) {
             count += 1;
             chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
         }
@@ -209,17 +215,72 @@ static struct msy_mesh_address *address_pick(struct msy_mesh *mesh,
     return chosen;
 }
 
-/* Dials one unchecked address. The session stays if it turns out to be a bridge. */
+/* True if an anti-entropy dial of the address counts against MSY_RECHECK_SESSION_MS. */
+static bool address_is_rationed(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
+{
+    return address->failures == 0 && mesh->now_ms >= address->bridge_until_ms;
+}
+
+/* True if anti-entropy is responsible for the address. A small mesh dials the others anyway. */
+static bool address_takes_turns(const struct msy_mesh *mesh, const struct msy_mesh_address *address)
+{
+    return !address->self && !address->metered &&
+           (address->abandoned ||
+            (msy_neighbour_large_mesh(mesh) && !address_is_lost(mesh, address))) &&
+           !address_is_connected(mesh, address);
+}
+
+/* Returns the address that has waited longest for an anti-entropy dial, or NULL if none is due. */
+static struct msy_mesh_address *address_next_turn(const struct msy_mesh *mesh)
+{
+    const struct msy_presence *presence = mesh->presence;
+    struct msy_mesh_address *chosen = NULL;
+    if (mesh->metered != MESHSYNC_METERED_NOT || mesh->stopping) {
+        return NULL;
+    }
+    for (uint32_t i = 0; i < presence->addresses_count; i++) {
+        /* The offset breaks ties differently on each node. */
+        struct msy_mesh_address *address =
+            presence->addresses[(mesh->device[0] + i) % presence->addresses_count];
+        if (address->link == 0 && address->recheck_at_ms <= mesh->now_ms &&
+            (chosen == NULL || address->recheck_at_ms < chosen->recheck_at_ms) &&
+            (presence->recheck_at_ms <= mesh->now_ms || !address_is_rationed(mesh, address)) &&
+            address_takes_turns(mesh, address)) {
+            chosen = address;
+        }
+    }
+    return chosen;
+}
+
+/* Dials an unchecked address, or else the one whose turn it is. The session stays if it turns out
+ * to be a bridge. */
 static void address_check_route(struct msy_mesh *mesh)
 {
     const struct msy_swim *swim = &mesh->presence->swim;
     const uint64_t age_ms = swim->long_ms - swim->self->born_ms;
-    struct msy_mesh_address *chosen = age_ms >= (uint64_t)swim->members_count * MSY_CHECK_MEMBER_MS
-                                          ? address_pick(mesh, address_is_unchecked)
-                                          : NULL;
-    if (chosen != NULL) {
-        address_dial(mesh, chosen);
+    const bool large_mesh = msy_neighbour_large_mesh(mesh);
+    if (large_mesh && age_ms < (uint64_t)swim->members_count * MSY_CHECK_MEMBER_MS) {
+        return;
     }
+    struct msy_mesh_address *chosen = large_mesh ? address_pick(mesh, address_is_unchecked) : NULL;
+    chosen = chosen != NULL ? chosen : address_next_turn(mesh);
+    if (chosen == NULL) {
+        return;
+    }
+    if (address_is_rationed(mesh, chosen)) {
+        mesh->presence->recheck_at_ms = mesh->now_ms + MSY_RECHECK_SESSION_MS;
+    }
+    address_dial(mesh, chosen);
+}
+
+static bool address_any_abandoned(const struct msy_mesh *mesh)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        if (mesh->presence->addresses[i]->abandoned) {
+            return mesh->metered == MESHSYNC_METERED_NOT;
+        }
+    }
+    return false;
 }
 
 /* Occasionally dials one random unreachable device, so that the mesh reconnects after a network
@@ -232,14 +293,14 @@ static uint64_t address_heal_partition(struct msy_mesh *mesh)
     }
     const bool due = mesh->presence->heal_at_ms != MSY_NEVER;
     struct msy_mesh_address *chosen = address_pick(mesh, address_is_lost);
-    if (chosen == NULL && !msy_neighbour_large_mesh(mesh)) {
+    if (chosen == NULL && !msy_neighbour_large_mesh(mesh) && !address_any_abandoned(mesh)) {
         mesh->presence->heal_at_ms = MSY_NEVER;
         return MSY_NEVER;
     }
     if (due && chosen != NULL) {
         address_dial(mesh, chosen);
     }
-    if (due && msy_neighbour_large_mesh(mesh)) {
+    if (due) {
         address_check_route(mesh);
     }
     mesh->presence->heal_at_ms = mesh->now_ms + address_backoff(mesh, ADDRESS_SHIFT_MAX);
@@ -286,6 +347,7 @@ void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_lin
         memcpy(address->device, link->device, sizeof address->device);
     }
     memcpy(address->instance, link->instance, sizeof address->instance);
+    address->abandoned = false;
     address->heard_unix_ms = mesh->unix_ms;
     address->last_error = MESHSYNC_OK;
     address->last_message[0] = '\0';
@@ -299,6 +361,20 @@ void msy_mesh_address_self(struct msy_mesh *mesh, const struct msy_mesh_link *li
     }
 }
 
+/* Records what a session has shown about its device, whichever side dialled. */
+static void address_note_session(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (msy_mesh_address_is_of(address, link->device)) {
+            address->metered = link->peer_heartbeat_ms > 0;
+            if (link->presence->need.supplies) {
+                address->bridge_until_ms = mesh->now_ms + MSY_RECHECK_BRIDGE_MS;
+            }
+        }
+    }
+}
+
 void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             meshsync_status status, const char *message)
 {
@@ -306,6 +382,9 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
     uint64_t good_ms = mesh->keepalive_ms * MSY_SILENT_KEEPALIVES;
     mesh->presence->addresses_at_ms = mesh->now_ms; /* A session has ended, so other addresses may
                                                        now be due for dialling. */
+    if (link->presence != NULL && link->presence->need.met) {
+        address_note_session(mesh, link);
+    }
     if (address == NULL) {
         return;
     }
@@ -325,7 +404,10 @@ void msy_mesh_address_ended(struct msy_mesh *mesh, const struct msy_mesh_link *l
     address->retry_at_ms = mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
     if (!address->seed && !address->self && address->failures >= MSY_LEARNT_FAILURES_MAX &&
         !address_is_dormant(address) && !address_is_lost(mesh, address)) {
-        msy_mesh_address_remove(mesh, address);
+        address->abandoned = true;
+        if (!address->has_device) {
+            msy_mesh_address_remove(mesh, address);
+        }
     }
 }
 

@@ -34,7 +34,7 @@ meshsync_status msy_presence_address_at(struct msy_mesh *mesh, uint32_t index,
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
         /* Skip the address if its device has a session, because the session is listed instead. */
         bool shown =
-            address->link == 0 && !address->self &&
+            address->link == 0 && !address->self && !address->abandoned &&
             (address->seed || address->sought || !msy_neighbour_large_mesh(mesh)) &&
             (!address->has_device || msy_session_with(mesh, address->device, NULL) == NULL);
         if (!shown) {
@@ -135,7 +135,7 @@ static void show_addresses(const struct msy_mesh *mesh, const struct msy_swim_me
     }
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         const struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (address->has_device && !address->self &&
+        if (address->has_device && !address->self && !address->abandoned &&
             memcmp(address->device, member->update.device, sizeof address->device) == 0) {
             show_append(info->addresses, size, info->addresses[0] != '\0' ? " " : "");
             show_append(info->addresses, size, address->text);

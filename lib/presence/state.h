@@ -21,6 +21,10 @@ struct msy_mesh_address {
     bool sought;     /* True if the address must be dialled because one of the device's spaces has
                         too few sessions. */
     bool bypassed;   /* True if the last test found another route to this seed. */
+    bool abandoned;  /* True if dials kept failing, so that only anti-entropy dials the address. */
+    bool metered;    /* True if the device was metered in its last session. */
+    uint64_t recheck_at_ms;   /* Earliest time for an anti-entropy dial. */
+    uint64_t bridge_until_ms; /* Until then, the device counts as the end of a broken bridge. */
     uint64_t routed_ms;  /* swim.long_ms when another route to the device was last seen, or 0. */
     uint64_t dialled_ms; /* swim.long_ms when the address was last dialled, or 0. */
     bool has_device;
@@ -71,6 +75,7 @@ struct msy_presence {
     uint32_t addresses_cap;
     uint64_t addresses_at_ms; /* Earliest time at which an address is due for dialling. */
     uint64_t heal_at_ms;      /* When to dial the next unreachable device, or MSY_NEVER. */
+    uint64_t recheck_at_ms;   /* Earliest anti-entropy dial of an address that probably works. */
     char listening[MSY_LISTENING_MAX][MSY_ADDRESS_BYTES_MAX];
     uint32_t listening_count;
     /* LAN discovery. */

@@ -241,7 +241,7 @@ static void seek_members(struct msy_mesh *mesh)
         /* Try dead devices last. Do not skip them, because they may only be cut off by a
          * partition. */
         struct msy_mesh_address *address = mesh->presence->addresses[(first + i) % count];
-        if (address->has_device && !address->self && !address->sought &&
+        if (address->has_device && !address->self && !address->sought && !address->abandoned &&
             msy_swim_is_gone(&mesh->presence->swim, address->device) == (i >= count) &&
             msy_session_with(mesh, address->device, NULL) == NULL) {
             status = seek_address(mesh, txn, address, &lookups_left);
