@@ -630,6 +630,169 @@ static void a_discovered_bridge_is_dialled_and_kept(void **state)
     nodes_count = all;
 }
 
+/* Writes in both sites, and fails unless the writes reach all nodes in time. */
+static void sites_meet_within(uint64_t limit_ms)
+{
+    enum { STEP_MS = 10000 };
+    meshsync_error error = {0};
+    uint64_t ms = 0;
+    put(2);
+    put(3);
+    do {
+        run(STEP_MS);
+        ms += STEP_MS;
+    } while (ms < limit_ms && meshsync_sim_converged(sim, &error) != MESHSYNC_OK);
+    must(meshsync_sim_converged(sim, &error), &error);
+    (void)printf("two sites of %u nodes meet within %llu s\n", nodes_count / 2,
+                 (unsigned long long)ms / 1000);
+}
+
+enum { HEALED_MS = 1200000 };
+
+/* The seeds join the sites, but do not hold the second space. Only nodes 8 and 9 can carry it. */
+static void a_bridge_for_one_space_is_found_and_kept(void **state)
+{
+    const meshsync_sim_collection collection = {"reg", MESHSYNC_REGISTER, MESHSYNC_VIEW_LWW};
+    const uint32_t all = nodes_count;
+    meshsync_error error = {0};
+    (void)state;
+    nodes_count = HALVES_NODES;
+    begin(nodes_count);
+    join_all();
+    assert_int_equal(meshsync_sim_space_select(sim, 1), MESHSYNC_OK);
+    must(meshsync_sim_space_create(sim, 2, &error), &error);
+    must(meshsync_sim_collection_create(sim, 2, &collection, &error), &error);
+    for (uint32_t i = 1; i < nodes_count; i++) {
+        dial(i, i == 1 ? 0 : i % 2);
+        if (i > 2) {
+            must(meshsync_sim_space_join(sim, i, &error), &error);
+            dial(i, 2);
+        }
+    }
+    run(CALM_MS);
+    cut_halves();
+    heal(0, 1);
+    run(SETTLE_MS);
+    heal(8, 9);
+    dial(9, 8);
+    run(CALM_MS);
+    sites_meet_within(HEALED_MS);
+    halves_stay_joined();
+    assert_int_equal(msy_sim_net_break(sim, 8, 9, true), 1);
+    run(CALM_MS);
+    sites_meet_within(HEALED_MS);
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
+/* The only bridge fails, and the nodes behind it still seem alive. Another link works only after
+ * every address has been tried. */
+static void a_link_that_works_later_is_found(void **state)
+{
+    const uint32_t all = nodes_count;
+    (void)state;
+    nodes_count = HALVES_NODES;
+    grow();
+    cut_halves();
+    heal(10, 11);
+    run(FOUND_MS);
+    cut(10, 11);
+    run(FOUND_MS);
+    heal(20, 21);
+    sites_meet_within(HEALED_MS);
+    halves_stay_joined();
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
+/* Two sites of three lose the link between their seeds. Every learned address of the other site is
+ * given up before the link from node 2 to the other seed starts to work. */
+static void small_sites_get_a_late_link(meshsync_metered metered)
+{
+    nodes_count = 6;
+    begin(nodes_count);
+    cut_halves();
+    heal(0, 1);
+    join_all();
+    for (uint32_t i = 1; i < nodes_count; i++) {
+        dial(i, i == 1 ? 0 : i % 2);
+    }
+    run(CALM_MS);
+    for (uint32_t i = 1; i <= 2; i++) {
+        assert_int_equal(meshsync_sim_meter(sim, i, metered, 0), MESHSYNC_OK);
+    }
+    cut(0, 1);
+    run(FOUND_MS);
+    heal(2, 1);
+}
+
+static void a_link_that_works_later_is_found_in_a_small_mesh(void **state)
+{
+    const uint32_t all = nodes_count;
+    (void)state;
+    small_sites_get_a_late_link(MESHSYNC_METERED_NOT);
+    sites_meet_within(FOUND_MS);
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
+static void metered_nodes_do_not_look_for_links(void **state)
+{
+    const uint32_t all = nodes_count;
+    (void)state;
+    small_sites_get_a_late_link(MESHSYNC_METERED_NOTES);
+    run(FOUND_MS);
+    assert_int_equal(msy_sim_net_break(sim, 1, 2, true), 0);
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
+/* Runs with a node that acts like release 0.3: it never looks for a bridge or recognizes one. */
+static void run_with_old(uint32_t node, uint64_t ms)
+{
+    enum { STEP_MS = 250 };
+    struct msy_mesh *mesh = sim->nodes[node]->mesh;
+    for (uint64_t at_ms = 0; at_ms < ms; at_ms += STEP_MS) {
+        for (uint32_t i = 0; i < mesh->presence->swim.peers_count; i++) {
+            mesh->presence->swim.peers[i]->echoed = UINT64_MAX;
+        }
+        for (uint32_t i = 0; i < mesh->links_count; i++) {
+            if (mesh->links[i]->state == MSY_LINK_LIVE) {
+                mesh->links[i]->presence->need.supplies = false;
+            }
+        }
+        mesh->presence->heal_at_ms = mesh->now_ms + CALM_MS;
+        run(STEP_MS);
+    }
+}
+
+static void a_bridge_that_an_old_release_dials_is_kept(void **state)
+{
+    enum { OLD = 11, NEW = 10, CLOSED_MS = 30000, SPREAD_MS_MAX = 2000 };
+    const uint32_t all = nodes_count;
+    meshsync_error error = {0};
+    (void)state;
+    nodes_count = HALVES_NODES;
+    begin(nodes_count);
+    cut_halves();
+    heal(NEW, OLD);
+    join_all();
+    for (uint32_t i = 2; i < nodes_count; i++) {
+        dial(i, i % 2);
+    }
+    run(CALM_MS);
+    dial(OLD, NEW);
+    for (uint32_t round = 0; round < 6; round++) {
+        run_with_old(OLD, CLOSED_MS);
+        put(2);
+        put(3);
+        run_with_old(OLD, SPREAD_MS_MAX);
+        must(meshsync_sim_converged(sim, &error), &error);
+    }
+    meshsync_sim_free(sim);
+    nodes_count = all;
+}
+
 /* Five of many hold a second space: they find each other, though neighbours are chosen of all. */
 static void a_space_that_few_hold_is_served(void **state)
 {
@@ -675,6 +838,11 @@ int main(int argc, char **argv)
         cmocka_unit_test(bridges_that_are_no_seeds_stay),
         cmocka_unit_test(a_learned_bridge_is_found_and_kept),
         cmocka_unit_test(a_discovered_bridge_is_dialled_and_kept),
+        cmocka_unit_test(a_bridge_for_one_space_is_found_and_kept),
+        cmocka_unit_test(a_link_that_works_later_is_found),
+        cmocka_unit_test(a_link_that_works_later_is_found_in_a_small_mesh),
+        cmocka_unit_test(metered_nodes_do_not_look_for_links),
+        cmocka_unit_test(a_bridge_that_an_old_release_dials_is_kept),
         cmocka_unit_test(a_space_that_few_hold_is_served),
     };
     const char *text = getenv("MESHSYNC_NODES");
