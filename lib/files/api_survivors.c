@@ -11,9 +11,12 @@ static meshsync_status survivors_list_renames(struct msy_survivors at,
     struct msy_alloc *alloc = &at.space->node->alloc;
     struct msy_erased erased = {.done = false};
     struct msy_buf stamp;
+    struct msy_pathlog whole;
+    const uint32_t space = msy_space_in(at.txn, at.space->number);
     msy_buf_init(&stamp, alloc, SIZE_MAX / 2);
-    meshsync_status status =
-        msy_erased_init(&erased, alloc, at.txn, msy_space_in(at.txn, at.space->number));
+    msy_pathlog_init(&whole, alloc, at.txn, space);
+    at.whole = &whole;
+    meshsync_status status = msy_erased_init(&erased, alloc, at.txn, space);
     while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
         const struct msy_pathlog_change *change = erased.change;
         status = msy_content_call_tick(call);
@@ -30,6 +33,7 @@ static meshsync_status survivors_list_renames(struct msy_survivors at,
         }
     }
     msy_erased_fini(&erased);
+    msy_pathlog_fini(&whole);
     msy_buf_fini(&stamp);
     return msy_files_ended(status);
 }

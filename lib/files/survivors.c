@@ -81,11 +81,12 @@ static meshsync_status survivors_visit(const struct msy_survivors *at, struct ms
     if (!matches || at->stamp.len == 0) {
         return matches ? MESHSYNC_E_EXISTS : MESHSYNC_OK;
     }
-    const meshsync_status status = survivors_load(at, keylog, change, &loaded);
+    meshsync_status status = survivors_load(at, keylog, change, &loaded);
     if (loaded == NULL || at->root != NULL) {
         return loaded == NULL ? status : MESHSYNC_E_EXISTS;
     }
-    for (uint32_t i = 0; loaded->ops_count == 2 && i < 2; i++) {
+    status = msy_pathlog_change(at->whole, change->lsn, &loaded);
+    for (uint32_t i = 0; status == MESHSYNC_OK && loaded->ops_count == 2 && i < 2; i++) {
         struct msy_pathlog_decoded op;
         meshsync_value value = {.type = 0};
         msy_pathlog_read(loaded, &loaded->ops[i], &op);
@@ -97,7 +98,7 @@ static meshsync_status survivors_visit(const struct msy_survivors *at, struct ms
             return msy_survivors_add(at->found, (struct msy_cstore_place){name, op.path});
         }
     }
-    return MESHSYNC_OK;
+    return status;
 }
 
 meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cstore_place place)
@@ -112,6 +113,9 @@ meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cs
     }
     const uint32_t mark = msy_store_mark(at->txn);
     meshsync_status status = msy_keylog_init(keylog, alloc, &query, NULL);
+    if (status == MESHSYNC_OK) {
+        msy_keylog_narrow(keylog, &at->space->node->change_indexes);
+    }
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     while (status == MESHSYNC_OK &&
            (status = msy_keylog_next(keylog, at->txn, &change, NULL)) == MESHSYNC_OK) {
@@ -126,7 +130,7 @@ meshsync_status msy_survivors_walk(const struct msy_survivors *at, struct msy_cs
 meshsync_status msy_survivors_search(meshsync_space *space, struct msy_store_txn *txn,
                                      const struct msy_cstore_use *use, meshsync_bytes stamp)
 {
-    return msy_survivors_walk(&(struct msy_survivors){space, txn, stamp, &use->root, NULL},
+    return msy_survivors_walk(&(struct msy_survivors){space, txn, stamp, &use->root, NULL, NULL},
                               use->place);
 }
 

@@ -11,7 +11,8 @@ struct msy_survivors {
     struct msy_store_txn *txn;
     meshsync_bytes stamp;
     const struct msy_content_root *root; /* The content to find, or NULL to find renames. */
-    struct msy_buf *found; /* For each copy a zero-terminated name, a be16 length and a path. */
+    struct msy_buf *found;     /* For each copy a zero-terminated name, a be16 length and a path. */
+    struct msy_pathlog *whole; /* For renames: reads changes with all their ops. */
 };
 
 meshsync_status msy_survivors_add(struct msy_buf *found, struct msy_cstore_place place);

@@ -53,14 +53,18 @@ static meshsync_status replay_numbers(struct msy_model *at)
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
-/* Decrypts only the listed parts of a change. The gaps between them stay undefined. */
+/* Decrypts only the listed parts of a change, after its start. The gaps stay undefined. */
 static meshsync_status replay_copy_parts(struct msy_model *at, uint32_t count,
                                          meshsync_bytes *change)
 {
     const struct msy_passes *list = &at->pass_ops;
     const size_t len = (size_t)list->places[count - 1].at + list->lens[count - 1];
+    const uint32_t known = change->len >= list->lens[0];
     meshsync_status status = msy_buf_reserve(&at->parts, len);
-    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+    if (status == MESHSYNC_OK && known > 0) {
+        memcpy(at->parts.data, change->data, list->lens[0]);
+    }
+    for (uint32_t i = known; i < count && status == MESHSYNC_OK; i++) {
         struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + (size_t)list->places[i].at,
                                         .len = list->lens[i]};
         uint8_t key[8];
@@ -84,7 +88,7 @@ static meshsync_status replay_read_parts(struct msy_model *at, uint32_t count,
 {
     const struct msy_passes *list = &at->pass_ops;
     const size_t end = (size_t)list->places[count - 1].at + list->lens[count - 1];
-    meshsync_status status = msy_history_record_head(at->txn, at->lsn, record);
+    meshsync_status status = msy_starts_read(&at->starts, at->txn, at->lsn, list->lens[0], record);
     if (status == MESHSYNC_OK && count > record->all.len / REPLAY_DENSE_BYTES) {
         status =
             record->change.len < end ? msy_history_record_raw(at->txn, at->lsn, record) : status;
@@ -182,8 +186,8 @@ static meshsync_status replay_sample_ops(struct msy_model *at)
     return status;
 }
 
-/* Returns the number of passes that replay an op, and updates *first to the first of them. A CLEAR
- * op also affects the paths below its own. */
+/* Returns the number of passes that replay an op, and updates *first to the first of them. It may
+ * return 0 if none of them has a list. A CLEAR op also affects the paths below its own. */
 static uint32_t replay_passes_of(const struct msy_model *at, const struct msy_op *op,
                                  uint32_t *first)
 {
@@ -192,6 +196,11 @@ static uint32_t replay_passes_of(const struct msy_model *at, const struct msy_op
         return 0;
     }
     const meshsync_bytes key = replay_key(at, op, bytes);
+    const struct msy_passes *lists = &at->pass_ops;
+    if (op->kind != MSY_OP_CLEAR &&
+        !msy_key_ranges_has(at->ranges, lists->first, lists->first + lists->lists_count - 1, key)) {
+        return 0;
+    }
     *first = msy_key_ranges_find(at->ranges, key, *first);
     return op->kind == MSY_OP_CLEAR ? msy_key_ranges_last(at->ranges, key, *first) - *first + 1 : 1;
 }
@@ -339,6 +348,8 @@ static meshsync_status replay_begin_pass(struct msy_model *at, size_t list_bytes
     }
     if (status == MESHSYNC_OK && *scans) {
         msy_passes_close(&at->pass_ops);
+        msy_starts_fini(&at->starts); /* The new lists may describe rewritten records. */
+        msy_starts_init(&at->starts, at->alloc);
         status = msy_passes_open(&at->pass_ops, at->alloc, at->pass, at->passes,
                                  at->ranges->range_ops * list_bytes_per_op);
     }
@@ -542,6 +553,7 @@ static meshsync_status replay_init(struct msy_model *at)
     msy_buf_init(&at->parts, at->alloc, MSY_CHANGE_BYTES_MAX);
     msy_buf_init(&at->value, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
     msy_buf_init(&at->encoded, at->alloc, MSY_MODEL_LEAF_BYTES_MAX);
+    msy_starts_init(&at->starts, at->alloc);
     msy_leaf_init(&at->leaf, at->alloc);
     at->change = (struct msy_change *)msy_new(at->alloc, sizeof *at->change);
     at->header = (struct msy_change_header *)msy_new(at->alloc, sizeof *at->header);
@@ -560,6 +572,7 @@ static void replay_fini(struct msy_model *at)
     msy_passes_close(&at->pass_sums);
     msy_key_ranges_fini(at->ranges);
     msy_buf_fini(&at->parts);
+    msy_starts_fini(&at->starts);
     msy_leaf_fini(&at->leaf);
     msy_buf_fini(&at->value);
     msy_buf_fini(&at->encoded);

@@ -68,17 +68,18 @@ uint32_t msy_key_ranges_choose(struct msy_key_ranges *ranges)
     return ranges->count + 1;
 }
 
-bool msy_key_ranges_has(const struct msy_key_ranges *ranges, uint32_t range, meshsync_bytes key)
+bool msy_key_ranges_has(const struct msy_key_ranges *ranges, uint32_t first, uint32_t last,
+                        meshsync_bytes key)
 {
-    return (range == 0 || msy_bytes_compare(ranges->keys[range - 1], key) <= 0) &&
-           (range == ranges->count || msy_bytes_compare(key, ranges->keys[range]) < 0);
+    return (first == 0 || msy_bytes_compare(ranges->keys[first - 1], key) <= 0) &&
+           (last == ranges->count || msy_bytes_compare(key, ranges->keys[last]) < 0);
 }
 
 uint32_t msy_key_ranges_find(const struct msy_key_ranges *ranges, meshsync_bytes key,
                              uint32_t guess)
 {
     uint32_t at = 0;
-    if (msy_key_ranges_has(ranges, guess, key)) {
+    if (msy_key_ranges_has(ranges, guess, guess, key)) {
         return guess;
     }
     const bool is_bound =

@@ -31,7 +31,9 @@ meshsync_status msy_key_ranges_sample(struct msy_key_ranges *ranges, meshsync_by
 /* Ends the sampling, and returns the number of ranges. */
 uint32_t msy_key_ranges_choose(struct msy_key_ranges *ranges);
 
-bool msy_key_ranges_has(const struct msy_key_ranges *ranges, uint32_t range, meshsync_bytes key);
+/* True if a key is in one of the ranges from `first` to `last`. */
+bool msy_key_ranges_has(const struct msy_key_ranges *ranges, uint32_t first, uint32_t last,
+                        meshsync_bytes key);
 /* Returns the range of a key. It tries the range `guess` first. */
 uint32_t msy_key_ranges_find(const struct msy_key_ranges *ranges, meshsync_bytes key,
                              uint32_t guess);

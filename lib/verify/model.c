@@ -14,7 +14,7 @@ enum { MODEL_TIP_CHANGE_BYTES_MIN = 1024, MODEL_TIPS_MAX = 1 << 18 };
 
 bool msy_model_has(const struct msy_model *at, meshsync_bytes key)
 {
-    return msy_key_ranges_has(at->ranges, at->pass, key);
+    return msy_key_ranges_has(at->ranges, at->pass, at->pass, key);
 }
 
 static int model_digest_order(const void *item, const void *collection)

@@ -6,6 +6,7 @@
 #define MSY_VERIFY_MODEL_H
 
 #include "state/state.h"
+#include "verify/change_starts.h"
 #include "verify/compare.h"
 #include "verify/key_ranges.h"
 #include "verify/passes.h"
@@ -34,6 +35,7 @@ struct msy_model {
     enum msy_verify_mode mode;
     const struct msy_log_index *log_index; /* Borrowed; may be NULL. */
     struct msy_passes pass_ops;
+    struct msy_starts starts;
     /* The SUM rows of each pass, with 4 bytes of the row's hash as LSN and its slot as index. */
     struct msy_passes pass_sums;
     uint32_t pass, passes;

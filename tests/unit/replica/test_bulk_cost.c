@@ -216,7 +216,8 @@ static void reopen_encrypted(struct kit *kit, const char *folder)
     kit_reopen(kit);
 }
 
-/* Decrypting the log in each of the 200 passes would take about six pages per op. */
+/* Decrypting the log in each of the 200 passes would take about six pages per op. Decrypting
+ * the start of each change again would add a fifth of a page. */
 static void test_verifying_an_encrypted_store(void **state)
 {
     enum { KEYS = 10000 };
@@ -238,7 +239,7 @@ static void test_verifying_an_encrypted_store(void **state)
     kit_close(&kit);
     api_remove(folder);
     assert_true(report.leaves > KEYS && report.damaged_leaves + report.damaged_indexes == 0);
-    assert_in_range(decrypted, 1, 2 * KEYS);
+    assert_in_range(decrypted, 1, KEYS + KEYS / 5);
 }
 
 /* ---- Operations that read the history of each key ---- */
