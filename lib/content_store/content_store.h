@@ -75,8 +75,8 @@ void msy_cstore_close(struct msy_cstore *store);
 void msy_cstore_abandon(struct msy_cstore *store);
 /* Makes all updates so far durable. Costs nothing if there are none. */
 meshsync_status msy_cstore_sync(struct msy_cstore *store, meshsync_error *error);
-/* Like msy_store_health(). It does not wait for other calls. */
-enum msy_health msy_cstore_health(struct msy_cstore *store);
+/* Like msy_store_health(). It does not wait. Without `checks`, it gives the last result. */
+enum msy_health msy_cstore_health(struct msy_cstore *store, bool checks);
 /* The same, but first recovers from a failed sync of a data file, which stops all updates. */
 meshsync_status msy_cstore_resume(struct msy_cstore *store);
 /* From now on, keeps few pages of the index mapped. Lookups in random order become slower. */

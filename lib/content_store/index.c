@@ -209,9 +209,9 @@ static void index_check_health(struct msy_cstore *store)
     store->check_at_ms = msy_clock_mono_ms() + INDEX_CHECK_MS;
 }
 
-enum msy_health msy_cstore_health(struct msy_cstore *store)
+enum msy_health msy_cstore_health(struct msy_cstore *store, bool checks)
 {
-    if (pthread_mutex_trylock(&store->lock) == 0) {
+    if (checks && pthread_mutex_trylock(&store->lock) == 0) {
         index_check_health(store);
         (void)pthread_mutex_unlock(&store->lock);
     }

@@ -394,7 +394,7 @@ meshsync_status msy_blobs_fetch(struct msy_blobs *blobs)
                                        blobs, blobs->error);
     }
     fetch_retire(blobs, status != MESHSYNC_OK);
-    msy_files_wake(blobs->own->files); /* The worker syncs the store. */
+    msy_files_wake_space(blobs->own); /* The worker syncs the store. */
     if (status == MESHSYNC_OK && blobs->forged != NULL) {
         msy_courier_fault(courier, MSY_FAULT_DAMAGED);
         if (courier->view.admin) { /* A member that has the file then uploads it again. */

@@ -112,7 +112,7 @@ static meshsync_status blobs_await_erasures(struct msy_blobs *blobs)
     const uint64_t until_ms = blobs->own->files->now_ms + BLOBS_SLICE_MS;
     meshsync_status status = MESHSYNC_OK;
     blobs->own->erasure_at_ms = 0;
-    msy_files_wake(blobs->own->files);
+    msy_files_wake_space(blobs->own);
     while (status == MESHSYNC_OK && !msy_eraser_is_idle(blobs->own)) {
         status = msy_files_await(blobs->own, until_ms);
     }

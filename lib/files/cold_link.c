@@ -44,7 +44,7 @@ static meshsync_status cold_note_found(struct msy_files_space *own, uint64_t fou
                                                            msy_bytes(count, sizeof count))
                                        : status;
         msy_folder_hooks.rules_changed(own->space);
-        own->files->must_repeat = true;
+        own->due_ms = 0;
     }
     own->found_objects = status == MESHSYNC_OK ? found_objects : own->found_objects;
     return status;
@@ -215,7 +215,7 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     if ((request->flags & MSY_FILES_FIRST) != 0) {
         msy_cold_hurry(own->cold);
         msy_eraser_hurry(own);
-        msy_files_wake(own->files);
+        msy_files_wake_space(own);
     }
     while ((status = cold_check_done(own, request->flags, state, &cold)) == MESHSYNC_OK &&
            !state->is_done && (status = msy_files_await(own, deadline_ms)) == MESHSYNC_OK) {
@@ -253,7 +253,7 @@ meshsync_status msy_cold_link_verify(struct msy_files_space *own,
     }
     if ((request->flags & MSY_FILES_FIRST) != 0) {
         msy_cold_rescan(own->cold);
-        msy_files_wake(own->files);
+        msy_files_wake_space(own);
     }
     msy_cold_describe(own->cold, &cold);
     state->resume = request->number;

@@ -89,7 +89,7 @@ static void *collect_copy_main(void *user)
     collector->copy_status =
         msy_cstore_copy_in(collector->own->store, &collector->copied, &progress, NULL);
     atomic_store(&collector->has_copied, true);
-    msy_files_wake(collector->own->files);
+    msy_files_wake_space(collector->own);
     return NULL;
 }
 
@@ -492,7 +492,8 @@ meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms)
         return status;
     }
     if (own->files->now_ms >= collector->trim_at_ms) {
-        collector->trim_at_ms = own->files->now_ms + COLLECT_TRIM_MS;
+        /* Whole seconds let the spaces of a hub share their steps. */
+        collector->trim_at_ms = own->files->now_ms / 1000 * 1000 + COLLECT_TRIM_MS;
         own->review_due = true; /* Those that a pause has left. */
         status = msy_cstore_trim(own->store);
         status = status == MESHSYNC_E_STORE_FULL ? MESHSYNC_OK : status; /* The rest must stay. */

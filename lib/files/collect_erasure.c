@@ -105,7 +105,7 @@ void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root 
     if (msy_root_compare(root, &eraser->unused) != 0 && eraser_lacks_use(own, root)) {
         eraser->has_more_unused = eraser->unused.size != 0;
         eraser->unused = *root;
-        own->files->must_repeat = true;
+        own->due_ms = 0;
     }
 }
 

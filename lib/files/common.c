@@ -58,6 +58,18 @@ meshsync_status msy_files_await(struct msy_files_space *own, uint64_t deadline_m
 
 void msy_files_wake(struct msy_files *files)
 {
+    atomic_store(&files->wakes_all, true);
+    msy_files_wake_worker(files);
+}
+
+void msy_files_wake_space(struct msy_files_space *own)
+{
+    atomic_store(&own->is_woken, true);
+    msy_files_wake_worker(own->files);
+}
+
+void msy_files_wake_worker(struct msy_files *files)
+{
     const struct msy_simulation *simulation = files->node->simulation;
     if (simulation != NULL) {
         simulation->content_wake(simulation->user);
@@ -95,9 +107,9 @@ uint64_t msy_files_now_us(const struct msy_files *files)
 
 struct msy_files_space *msy_files_find(const struct msy_files *files, uint32_t number)
 {
-    struct msy_files_space *own = files->spaces;
+    struct msy_files_space *own = files->slots[number % MSY_FILES_SLOTS];
     while (own != NULL && own->space->number != number) {
-        own = own->next;
+        own = own->next_in_slot;
     }
     return own;
 }

@@ -76,9 +76,16 @@ struct msy_files_state {
 
 /* For commits of references that were read just before an erasure. It never reaches the disk. */
 enum { MSY_BARRED_MAX = 8192 };
+enum { MSY_FILES_SLOTS = 128 };
 
 struct msy_files_space {
-    struct msy_files_space *next; /* Changed with both the turn and the lock. */
+    struct msy_files_space *next, *next_in_slot; /* Changed with both the turn and the lock. */
+    /* A step visits only the spaces that have a reason: see worker_begin_step(). */
+    atomic_bool is_woken;
+    bool is_touched, is_visited;
+    bool may_have_commits; /* The node has committed to some space since the last visit. */
+    uint64_t due_ms;
+    struct msy_files_space *next_visited;
     struct msy_files *files;
     meshsync_space *space;
     struct msy_alloc *alloc;
@@ -139,6 +146,7 @@ struct msy_files {
     meshsync_node *node;
     struct msy_buf path; /* Constant: the absolute path of `content`, zero-terminated. */
     struct msy_files_space *spaces;
+    struct msy_files_space *slots[MSY_FILES_SLOTS]; /* The same, hashed by number. */
     struct msy_transfer *transfer;
     struct msy_cold *_Atomic cold; /* NULL until a tier is attached. Usable without the turn. */
     msy_cstore_cold_fn read_cold;  /* Constant. */
@@ -149,8 +157,9 @@ struct msy_files {
     bool must_repeat;               /* The step has made more work for itself. */
     struct msy_content_link *peers; /* The PEER_UP events of the connected peers. */
     uint32_t peers_count, peers_cap;
-    uint64_t open_at_ms; /* When to open the spaces of those peers. */
-    atomic_bool is_running, has_commits, has_lost_event;
+    uint64_t open_at_ms;                /* When to open the spaces of those peers. */
+    uint64_t seen_lsn, seen_generation; /* The log and the list of spaces, at the last commits. */
+    atomic_bool is_running, has_commits, has_lost_event, wakes_all;
 
     pthread_mutex_t gate; /* See files/commit_gate.h. Taken after the turn, and before `lock`. */
     pthread_mutex_t lock; /* Guards the members below, and is never held for long. */
@@ -160,6 +169,7 @@ struct msy_files {
     struct msy_work *commits; /* Those that have passed the gate, and may not be in the log. */
     pthread_t thread;
     bool is_woken, is_stopping;
+    uint32_t health_next; /* The position of the space whose files are checked next. */
     struct msy_files_event *inbox, **inbox_end;
     size_t inbox_bytes;
     struct msy_content_link budget; /* The last BUDGET or RESET before the worker started. */
@@ -174,8 +184,11 @@ void msy_files_end_turn(struct msy_files *files);
 /* Gives up the turn until there is news. Returns E_TIMEOUT at the deadline, which a simulated node
  * reaches at once, and E_CANCELLED if the node is closing or the space was erased. */
 meshsync_status msy_files_await(struct msy_files_space *own, uint64_t deadline_ms);
-/* Makes the worker step soon. Needs no turn. */
+/* These make the worker step soon: for all spaces, for one, or for those with work. They need no
+ * turn. */
 void msy_files_wake(struct msy_files *files);
+void msy_files_wake_space(struct msy_files_space *own);
+void msy_files_wake_worker(struct msy_files *files);
 meshsync_status msy_files_send(struct msy_files *files, const struct msy_content_link *link);
 uint64_t msy_files_now_us(const struct msy_files *files);
 /* Needs the turn or the lock. Returns NULL if the space is not open. */

@@ -465,6 +465,12 @@ meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_
     return status == MESHSYNC_OK ? queue_feed_prefetches(own, &totals, due_ms) : status;
 }
 
+bool msy_fetch_queue_awaits_room(const struct msy_files_space *own)
+{
+    const struct msy_fetch_queue *queue = own->queue;
+    return !queue->is_drained || queue->prefetch_at < queue->prefetches.len;
+}
+
 void msy_files_check_queue(meshsync_node *node)
 {
     msy_files_wake(node->files);

@@ -8,6 +8,8 @@
 
 meshsync_status msy_fetch_queue_open(struct msy_files_space *own);
 void msy_fetch_queue_close(struct msy_files_space *own);
+/* True if the space has more to fetch once a fetch of any space ends. */
+bool msy_fetch_queue_awaits_room(const struct msy_files_space *own);
 /* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
 meshsync_status msy_fetch_queue_step(struct msy_files_space *own, uint64_t *due_ms);
 /* These two implement the `finished` and `retry` ports of the transfer. */

@@ -237,6 +237,7 @@ static void files_fini(meshsync_node *node)
         return;
     }
     msy_transfer_free(files->transfer);
+    memset(files->slots, 0, sizeof files->slots);
     while (files->spaces != NULL) {
         struct msy_files_space *own = files->spaces;
         files->spaces = own->next;
@@ -464,12 +465,20 @@ static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag
 
 static enum msy_health files_health(meshsync_node *node)
 {
+    enum { FILES_HEALTH_CHECKS = 32 };
     enum msy_health worst = MSY_HEALTH_GOOD;
     (void)pthread_mutex_lock(&node->files->lock);
-    for (const struct msy_files_space *own = node->files->spaces; own != NULL; own = own->next) {
-        const enum msy_health health = msy_cstore_health(own->store);
+    uint32_t index = 0;
+    const uint32_t first = node->files->health_next;
+    for (const struct msy_files_space *own = node->files->spaces; own != NULL;
+         own = own->next, index++) {
+        /* Each operation checks its own store, so the idle ones of a hub can take turns. */
+        const enum msy_health health =
+            msy_cstore_health(own->store, index >= first && index - first < FILES_HEALTH_CHECKS);
         worst = health > worst && !atomic_load(&own->space->erased) ? health : worst;
     }
+    node->files->health_next =
+        first + FILES_HEALTH_CHECKS < index ? first + FILES_HEALTH_CHECKS : 0;
     (void)pthread_mutex_unlock(&node->files->lock);
     if (worst == MSY_HEALTH_DISK_FAILING) {
         msy_files_wake(node->files);

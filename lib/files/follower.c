@@ -386,7 +386,7 @@ meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t dead
         meshsync_space_cursor((meshsync_space *)own->space->handle, &end, NULL) != MESHSYNC_OK ||
         memcmp(&end, &own->follower->end, sizeof end) != 0) {
         own->follower->has_events = true;
-        msy_files_wake(own->files);
+        msy_files_wake_space(own);
     }
     while (status == MESHSYNC_OK && !msy_follower_is_idle(own)) {
         /* Only the worker reads the state, because a scan would call this thread's interrupt

@@ -130,7 +130,7 @@ static meshsync_status survey_await(struct msy_files_space *own, const struct su
                                     const struct msy_cstore_progress *progress)
 {
     meshsync_status status = MESHSYNC_OK;
-    msy_files_wake(own->files);
+    msy_files_wake_space(own);
     while (status == MESHSYNC_OK && survey->answered < survey->count) {
         status = msy_files_await(own, own->files->now_ms + MSY_FILES_SLICE_MS);
         if (status == MESHSYNC_OK && survey->answered < survey->count) {

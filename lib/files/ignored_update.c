@@ -22,7 +22,7 @@ static meshsync_status ignored_replace(struct msy_files_space *own, const char *
     status = status == MESHSYNC_OK ? msy_ignored_load(own) : status;
     own->handover_due = true;
     msy_transfer_gained(own->files->transfer, own->space->number);
-    msy_files_wake(own->files);
+    msy_files_wake_space(own);
     return status == MESHSYNC_OK ? msy_cstore_sync(own->store, NULL) : status;
 }
 

@@ -371,7 +371,7 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
         status = leases_start(own, demand, &root, error);
     }
     status = status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* The next request tries again. */
-    msy_files_wake(own->files);
+    msy_files_wake_space(own);
     for (msy_cursor_init(&in, demand->roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
         status = leases_await(own, demand, &root, deadline_ms, state);
         state->done_count += status == MESHSYNC_OK ? 1 : 0;

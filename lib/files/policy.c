@@ -185,7 +185,7 @@ meshsync_status msy_policy_list_review(struct msy_files_space *own,
 {
     uint8_t key[MSY_ROOT_BYTES];
     own->review_due = true;
-    own->files->must_repeat = true;
+    own->due_ms = 0;
     return msy_files_row_put(own, MSY_ROW_REVIEW, msy_root_write(root, key), msy_bytes(NULL, 0));
 }
 

@@ -507,7 +507,7 @@ static meshsync_status call_index(struct call *call)
     struct msy_cstore_totals totals = {.queued_count = 0};
     if (call->request->number == 0) { /* A tag may have become readable. */
         msy_tag_scan_changed(own);
-        msy_files_wake(own->files);
+        msy_files_wake_space(own);
     }
     meshsync_status status = msy_follower_catch_up(own, call->deadline_ms);
     status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
@@ -644,7 +644,7 @@ static meshsync_status requests_dispatch(struct call *call, const struct request
         status = type->handle(call);
     }
     if ((type->traits & QUERY) == 0) {
-        msy_files_wake(own->files);
+        msy_files_wake_space(own);
     }
     return status == MESHSYNC_OK && call->must_sync ? msy_cstore_sync(own->store, call->error)
                                                     : status;

@@ -45,7 +45,7 @@ static void spaces_on_damage(void *user, const struct msy_content_root *root)
     /* The store does not know whether a tag needs it. If this fails, the hourly pass finds out. */
     (void)msy_files_row_put(own, MSY_ROW_REVIEW, msy_root_write(root, key), msy_bytes(NULL, 0));
     atomic_store(&own->has_damage, true);
-    msy_files_wake(own->files);
+    msy_files_wake_space(own);
 }
 
 static meshsync_status spaces_open_store(struct msy_files_space *own, meshsync_error *error)
@@ -128,7 +128,7 @@ static meshsync_status spaces_attach(struct msy_files_space *own, meshsync_error
 }
 
 /* Tells the transfer of the peers that connected before the space was open, and asks for others. */
-static void spaces_announce(const struct msy_files_space *own)
+static void spaces_announce(struct msy_files_space *own)
 {
     struct msy_files *files = own->files;
     const struct msy_content_link enable = {.type = MSY_CONTENT_ENABLE,
@@ -139,7 +139,7 @@ static void spaces_announce(const struct msy_files_space *own)
         }
     }
     (void)msy_files_send(files, &enable); /* A failure resets the mesh, which repeats this. */
-    msy_files_wake(files);
+    msy_files_wake_space(own);
 }
 
 static void spaces_warn_of_links(const struct msy_files_space *own)
@@ -187,7 +187,8 @@ meshsync_status msy_files_space_open(meshsync_space *space, struct msy_files_spa
     }
     (void)pthread_mutex_lock(&files->lock);
     own->next = files->spaces;
-    files->spaces = own;
+    own->next_in_slot = files->slots[own->space->number % MSY_FILES_SLOTS];
+    files->spaces = files->slots[own->space->number % MSY_FILES_SLOTS] = own;
     (void)pthread_mutex_unlock(&files->lock);
     if (own->is_attached) {
         spaces_announce(own);
@@ -201,6 +202,7 @@ void msy_files_space_detach(struct msy_files_space *own)
 {
     struct msy_files *files = own->files;
     struct msy_files_space **link = &files->spaces;
+    struct msy_files_space **slot = &files->slots[own->space->number % MSY_FILES_SLOTS];
     if (own->is_attached) {
         msy_transfer_space_remove(files->transfer, own->space->number);
     }
@@ -209,8 +211,12 @@ void msy_files_space_detach(struct msy_files_space *own)
     while (*link != own) {
         link = &(*link)->next;
     }
+    while (*slot != own) {
+        slot = &(*slot)->next_in_slot;
+    }
     (void)pthread_mutex_lock(&files->lock);
     *link = own->next;
+    *slot = own->next_in_slot;
     (void)pthread_mutex_unlock(&files->lock);
 }
 

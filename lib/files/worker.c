@@ -26,6 +26,7 @@ enum {
     WORKER_STEP_BYTES = 2 << 20, /* Messages of one step, so that callers soon get their turn. */
     WORKER_COMMITS_MS = 10,      /* A stream of commits wakes the worker only this often. */
     WORKER_COMMITS_PEERS = 32,   /* A step visits every peer, so this many add that time again. */
+    WORKER_TRACED_RECORDS_MAX = 1024, /* After more commits, a step visits all spaces. */
     WORKER_SYNC_MS = 1000,
     WORKER_RETRY_MS = 1000,
     WORKER_REOPEN_MS = 30000
@@ -33,9 +34,20 @@ enum {
 
 /* ---- The ports of the transfer ---- */
 
+/* Makes the next step visit a space, and follow at once unless this one visits it too. */
+static void worker_touch(struct msy_files_space *own)
+{
+    own->is_touched = true;
+    own->files->must_repeat = own->files->must_repeat || !own->is_visited;
+}
+
 static struct msy_files_space *worker_space(void *user, uint32_t space)
 {
-    return msy_files_find((const struct msy_files *)user, space);
+    struct msy_files_space *own = msy_files_find((const struct msy_files *)user, space);
+    if (own != NULL) {
+        worker_touch(own);
+    }
+    return own;
 }
 
 static meshsync_status worker_send(void *user, const struct msy_content_link *link)
@@ -81,7 +93,7 @@ static void worker_finish(struct msy_files_space *own, const struct msy_content_
                           meshsync_status status)
 {
     own->files->has_news = true;
-    own->files->must_repeat = true;
+    own->due_ms = 0;
     msy_eraser_note(own, root);
     msy_leases_update(own, root, status);
     msy_fetch_queue_finished(own, root, status);
@@ -168,6 +180,7 @@ static void worker_note_budget(struct msy_files *files, const struct msy_content
     files->is_resting = budget->count == 0 && budget->paused;
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
         own->handover_due = true;
+        worker_touch(own);
     }
 }
 
@@ -246,7 +259,8 @@ static void worker_track(struct msy_files *files, const struct msy_content_link 
     }
     if (link->type == MSY_CONTENT_RESET) {
         files->peers_count = 0;
-        for (const struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+        for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+            worker_touch(own);
             const struct msy_content_link enable = {.type = MSY_CONTENT_ENABLE,
                                                     .space = own->space->number};
             (void)msy_files_send(files, &enable); /* A failure causes another reset. */
@@ -256,7 +270,7 @@ static void worker_track(struct msy_files *files, const struct msy_content_link 
 
 static void worker_handle(struct msy_files *files, const struct msy_content_link *link)
 {
-    struct msy_files_space *own = msy_files_find(files, link->space);
+    struct msy_files_space *own = worker_space(files, link->space);
     const bool is_up = link->type == MSY_CONTENT_PEER_UP;
     if (is_up && own == NULL) {
         worker_open_for_peer(files, link->space);
@@ -351,15 +365,17 @@ static meshsync_status worker_cold(struct msy_files_space *own, uint64_t *due_ms
     return msy_cold_link_step(own, due_ms);
 }
 
-/* Runs one part for all spaces. A part that has failed rests, so that the worker does not spin,
- * while the others continue: one of them may free the disk. */
-static void worker_run(struct msy_files *files, enum msy_files_part part, uint64_t *due_ms)
+/* Runs one part for the visited spaces. A part that has failed rests, so that the worker does not
+ * spin, while the others continue: one of them may free the disk. */
+static void worker_run(struct msy_files *files, struct msy_files_space *visited,
+                       enum msy_files_part part)
 {
     static meshsync_status (*const steps[MSY_FILES_PARTS])(struct msy_files_space *, uint64_t *) = {
         msy_follower_step, worker_cold,      msy_fetch_queue_step, msy_holders_step,
         msy_eraser_step,   msy_collect_step, worker_save_settings, worker_sync};
-    for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
+    for (struct msy_files_space *own = visited; own != NULL; own = own->next_visited) {
         struct msy_files_outcome *last = &own->outcomes[part];
+        uint64_t *due_ms = &own->due_ms;
         if (files->now_ms >= last->resume_at_ms) {
             const meshsync_status status = steps[part](own, due_ms);
             if (status != MESHSYNC_OK && status != last->status &&
@@ -377,41 +393,102 @@ static void worker_run(struct msy_files *files, enum msy_files_part part, uint64
     }
 }
 
-static uint64_t worker_step(struct msy_files *files)
+static void worker_begin_visit(struct msy_files_space *own)
 {
+    struct msy_files *files = own->files;
+    own->due_ms = UINT64_MAX;
+    if (own->may_have_commits) {
+        own->may_have_commits = false;
+        msy_follower_committed(own);
+    }
+    if (atomic_exchange(&own->has_damage, false)) {
+        (void)msy_store_count_damage(files->node->store, 1);
+        own->review_due = true;
+        msy_files_notice(
+            files->node, own->space->number, MESHSYNC_E_STORE_CORRUPT,
+            "a stored file was damaged or has gone, and is fetched again if it is wanted");
+        msy_fetch_queue_rewind(own);
+    }
+    msy_leases_step(own, &own->due_ms);
+}
+
+/* Touches the spaces of the new log records. Returns false if any space may have changed. */
+static bool worker_touch_committed(struct msy_files *files)
+{
+    const uint64_t generation = atomic_load(&files->node->schema_generation);
+    const uint64_t first = files->seen_lsn + 1;
+    struct msy_store_txn *txn = NULL;
+    meshsync_status status = msy_node_begin_read(files->node, &txn, NULL);
+    if (status != MESHSYNC_OK) {
+        return false;
+    }
+    status = msy_history_last_lsn(txn, &files->seen_lsn);
+    const bool is_known = generation == files->seen_generation && files->seen_lsn >= first &&
+                          files->seen_lsn - first < WORKER_TRACED_RECORDS_MAX;
+    files->seen_generation = generation;
+    for (uint64_t lsn = first; is_known && lsn <= files->seen_lsn && status == MESHSYNC_OK; lsn++) {
+        struct msy_record record;
+        uint32_t number = 0;
+        msy_store_release(txn, 0);
+        status = msy_history_record_head(txn, lsn, &record);
+        status = status == MESHSYNC_OK ? msy_space_first(txn, record.space, &number) : status;
+        (void)worker_space(files, number);
+    }
+    msy_node_end_read(txn);
+    return is_known && status == MESHSYNC_OK;
+}
+
+/* A hub has a thousand spaces, of which few have work, so a visit needs a reason. Returns the
+ * spaces to visit, and lowers *due_ms for the others. */
+static struct msy_files_space *worker_begin_step(struct msy_files *files, uint64_t *due_ms)
+{
+    struct msy_files_space *visited = NULL;
+    struct msy_files_space **end = &visited;
     const bool has_commits = atomic_exchange(&files->has_commits, false);
-    uint64_t due_ms = UINT64_MAX;
+    bool visits_all = atomic_exchange(&files->wakes_all, false);
+    visits_all = (has_commits && !worker_touch_committed(files)) || visits_all;
     files->must_repeat = false;
     for (struct msy_files_space *own = files->spaces; own != NULL; own = own->next) {
-        if (has_commits) {
-            msy_follower_committed(own);
+        own->may_have_commits = own->may_have_commits || has_commits;
+        own->is_visited = (atomic_load(&own->is_woken) && atomic_exchange(&own->is_woken, false)) ||
+                          visits_all || own->is_touched || own->due_ms <= files->now_ms;
+        own->is_touched = false;
+        if (own->is_visited) {
+            worker_begin_visit(own);
+            *end = own;
+            end = &own->next_visited;
+        } else {
+            *due_ms = msy_files_min(*due_ms, own->due_ms);
         }
-        if (atomic_exchange(&own->has_damage, false)) {
-            (void)msy_store_count_damage(files->node->store, 1);
-            own->review_due = true;
-            msy_files_notice(
-                files->node, own->space->number, MESHSYNC_E_STORE_CORRUPT,
-                "a stored file was damaged or has gone, and is fetched again if it is wanted");
-            msy_fetch_queue_rewind(own);
-        }
-        msy_leases_step(own, &due_ms);
     }
+    *end = NULL;
+    return visited;
+}
+
+static uint64_t worker_step(struct msy_files *files)
+{
+    uint64_t due_ms = UINT64_MAX;
+    struct msy_files_space *visited = worker_begin_step(files, &due_ms);
     /* Index first, because a peer's request may follow the change at once. */
-    worker_run(files, MSY_FILES_FOLLOW, &due_ms);
-    worker_run(files, MSY_FILES_COLLECT, &due_ms);
-    worker_run(files, MSY_FILES_ERASURE, &due_ms);
+    worker_run(files, visited, MSY_FILES_FOLLOW);
+    worker_run(files, visited, MSY_FILES_COLLECT);
+    worker_run(files, visited, MSY_FILES_ERASURE);
     worker_drain(files);
-    worker_run(files, MSY_FILES_COLD, &due_ms);
-    worker_run(files, MSY_FILES_FETCH, &due_ms);
-    worker_run(files, MSY_FILES_HAND_OVER, &due_ms);
+    worker_run(files, visited, MSY_FILES_COLD);
+    worker_run(files, visited, MSY_FILES_FETCH);
+    worker_run(files, visited, MSY_FILES_HAND_OVER);
     const uint64_t now_us = msy_files_now_us(files);
     const uint64_t due_us = msy_transfer_step(files->transfer, now_us);
-    worker_run(files, MSY_FILES_SETTINGS, &due_ms);
-    worker_run(files, MSY_FILES_SYNC, &due_ms);
+    worker_run(files, visited, MSY_FILES_SETTINGS);
+    worker_run(files, visited, MSY_FILES_SYNC);
+    due_ms = msy_files_min(due_ms, files->open_at_ms);
+    for (struct msy_files_space *own = visited; own != NULL; own = own->next_visited) {
+        own->is_touched = own->is_touched || msy_fetch_queue_awaits_room(own);
+        due_ms = msy_files_min(due_ms, own->due_ms);
+    }
     if (files->must_repeat || due_us <= now_us) {
         return 0;
     }
-    due_ms = msy_files_min(due_ms, files->open_at_ms);
     return due_us == UINT64_MAX ? due_ms : msy_files_min(due_ms, (due_us + 999) / 1000);
 }
 
@@ -508,7 +585,7 @@ void msy_worker_committed(meshsync_node *node)
         return;
     }
     if (node->simulation != NULL) {
-        msy_files_wake(files);
+        msy_files_wake_worker(files);
         return;
     }
     (void)pthread_mutex_lock(&files->lock);
@@ -553,7 +630,7 @@ meshsync_status msy_worker_post(meshsync_node *node, const struct msy_content_li
     files->inbox_end = &event->next;
     files->inbox_bytes += size;
     (void)pthread_mutex_unlock(&files->lock);
-    msy_files_wake(files);
+    msy_files_wake_worker(files);
     return MESHSYNC_OK;
 }
 
@@ -607,6 +684,6 @@ void msy_files_gained(meshsync_space *space, const struct msy_content_root *root
         }
         msy_files_end_turn(files);
     }
-    msy_files_wake(files);
+    msy_files_wake_space(own);
     msy_files_release(own);
 }
