@@ -3,6 +3,7 @@
  * the format, and attaches the journal. */
 #include "store/format_upgrade.h"
 #include "store/lmdb_store.h"
+#include "store/resident.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -284,6 +285,9 @@ static MDB_env *open_env(const struct opening *opening, const char *path, unsign
     if (*result != MDB_SUCCESS) {
         mdb_env_close(env);
         return NULL;
+    }
+    if ((flags & MDB_RDONLY) == 0) {
+        msy_lmdb_unmap_page_lists(env);
     }
     return env;
 }

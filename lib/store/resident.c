@@ -5,10 +5,12 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "store/journaled.h"
+#include "store/lmdb_page_check.h"
 #include "store/lmdb_store.h"
 
 enum {
@@ -67,4 +69,42 @@ void msy_store_limit_resident(struct msy_store *store, struct msy_store_resident
                      __ATOMIC_RELAXED);
     msy_lmdb_limit_resident((const struct msy_lmdb_store *)((struct journaled_store *)store)->tree,
                             resident);
+}
+
+/* The members before the user's context in the MDB_env of LMDB 0.9. */
+struct resident_env_end {
+    size_t *free_pages; /* Its capacity precedes its length, and is that of dirty_pages too. */
+    uint8_t *dirty_pages;
+    uint32_t free_per_page, node_bytes_max, has_lock;
+    void *context;
+};
+
+static void resident_discard(uint8_t *bytes, size_t len)
+{
+    const size_t page_bytes = (size_t)sysconf(_SC_PAGESIZE);
+    const size_t skipped = -(uintptr_t)bytes % page_bytes;
+    if (len > skipped) {
+        (void)madvise(bytes + skipped, (len - skipped) / page_bytes * page_bytes, MADV_DONTNEED);
+    }
+}
+
+/* LMDB allocates 3 MiB for the lists, which calloc() or an earlier use may have made resident. A
+ * hub has a store for the files of each space. */
+void msy_lmdb_unmap_page_lists(struct MDB_env *env)
+{
+    struct resident_env_end end = {.context = NULL};
+    MDB_stat about;
+    if (mdb_env_stat(env, &about) != MDB_SUCCESS || mdb_env_set_userctx(env, &end) != MDB_SUCCESS) {
+        return;
+    }
+    for (const uint8_t *at = (const uint8_t *)env; end.context != &end; at += sizeof(void *)) {
+        memcpy(&end, at, sizeof end);
+    }
+    (void)mdb_env_set_userctx(env, NULL);
+    const size_t room = about.ms_psize - MSY_PAGE_HEAD_BYTES;
+    if (end.free_per_page == room / sizeof(size_t) - 1 && end.node_bytes_max == room / 2 - 2) {
+        const size_t count = end.free_pages[-1];
+        resident_discard(end.dirty_pages, count * 2 * sizeof(size_t));
+        resident_discard((uint8_t *)(end.free_pages + 1), count * sizeof(size_t));
+    }
 }

@@ -23,4 +23,8 @@ struct msy_lmdb_store;
 void msy_lmdb_limit_resident(const struct msy_lmdb_store *tree,
                              struct msy_store_resident *resident);
 
+struct MDB_env;
+/* Returns the memory of a new writer's empty page lists to the system, until they are used. */
+void msy_lmdb_unmap_page_lists(struct MDB_env *env);
+
 #endif
