@@ -10,6 +10,7 @@ enum {
     /* Rows of smaller changes are scattered over the log, which would slow down scans. This limit
      * is part of the format, because trimming finds the references by it. */
     BULK_OPS_MIN = 256,
+    BULK_RUNS_MAX = 8,        /* Rows in more ascending runs than these are scattered too. */
     BULK_STEP_ITEMS = 16384,  /* Leaves, ops and records per transaction: 64 MiB of dirty pages. */
     BULK_BYTES_MAX = 16 << 20 /* The longest value of the store. */
 };
@@ -42,16 +43,28 @@ meshsync_status msy_bulk_allow(struct msy_store_txn *txn, bool allowed)
                          MSY_PUT_ANY);
 }
 
+/* True if the ops include rows, and a scan would read those rows nearly in sequence. */
+static bool bulk_has_ordered_rows(const struct msy_op *op, const struct msy_op *end)
+{
+    const struct msy_op *last = NULL;
+    uint32_t runs = 0;
+    for (; op < end && runs <= BULK_RUNS_MAX; op++) {
+        if (bulk_is_row(op->payload)) {
+            runs += last == NULL || last->collection != op->collection ||
+                    msy_bytes_compare(last->path, op->path) > 0;
+            last = op;
+        }
+    }
+    return runs > 0 && runs <= BULK_RUNS_MAX;
+}
+
 meshsync_status msy_bulk_begin(struct msy_store_txn *txn, const struct msy_change *change,
                                uint32_t first, uint32_t end, bool *bulk)
 {
     meshsync_bytes flag;
-    uint32_t i = change->ops_count >= BULK_OPS_MIN ? first : end;
     *bulk = false;
-    while (i < end && !bulk_is_row(change->ops[i].payload)) {
-        i++;
-    }
-    if (i >= end) {
+    if (change->ops_count < BULK_OPS_MIN ||
+        !bulk_has_ordered_rows(change->ops + first, change->ops + end)) {
         return MESHSYNC_OK;
     }
     const meshsync_status status =

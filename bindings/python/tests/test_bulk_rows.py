@@ -190,3 +190,15 @@ def test_a_peer_repairs_a_row_that_was_damaged_at_rest(tmp_path):
                 except ms.Corrupt:
                     time.sleep(0.05)
     check(folder, rows("old"))
+
+
+def test_rows_out_of_key_order_are_copied_for_scans(tmp_path):
+    scattered = [key * 7919 % ROWS for key in range(ROWS)]
+    write(tmp_path, rows("old", scattered))  # load() sorts them.
+    values = rows("new", [ROWS + key for key in scattered])
+    with ms.open(tmp_path, network=False) as node:
+        node.space("lab").table("t").update(values)
+    for _ in range(2):
+        assert (copies(tmp_path, b"<old-"), copies(tmp_path, b"<new-")) == (ROWS, 2 * ROWS)
+        check(tmp_path, rows("old") | values)
+        ms.migrate(tmp_path, "0.4")
