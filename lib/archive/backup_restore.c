@@ -206,11 +206,11 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     restore->file.has_tail = has_keys ? restore->header[MSY_BACKUP_AT_HAS_TAIL] != 0
                                       : version == MSY_BACKUP_VERSION_TAIL;
     if (version < MSY_BACKUP_VERSION || version > MSY_BACKUP_VERSION_TAIL ||
-        store_version > MSY_SCHEMA_VERSION_MAX) {
+        store_version > MSY_BACKUP_STORE_BULK) {
         return msy_fail(
             error, MESHSYNC_E_STORE_VERSION,
             "backup format %u, store format %u: this release supports 1 to 3, and up to %d",
-            (unsigned)version, (unsigned)store_version, (int)MSY_SCHEMA_VERSION_MAX);
+            (unsigned)version, (unsigned)store_version, (int)MSY_BACKUP_STORE_BULK);
     }
     const uint64_t length = msy_get_be64(restore->header + MSY_BACKUP_AT_LENGTH);
     restore->length = length - msy_get_be64(restore->header + MSY_BACKUP_AT_SETTINGS);

@@ -23,6 +23,7 @@ static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsy
     if (status == MESHSYNC_OK && value.len == MSY_BACKUP_STORE_ID_BYTES) {
         memcpy(header + MSY_BACKUP_AT_STORE_ID, value.data, value.len);
         status = msy_log_format(txn, &format);
+        format = msy_log_has_bulk_rows(txn) ? MSY_BACKUP_STORE_BULK : format;
     } else {
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the store's id cannot be read");
     }

@@ -49,6 +49,15 @@ def migrations(checks, place):
         stores(checks, CURRENT, "check_bulk_0_4", node)
         answer = old.run("verify", "lab")
         checks.that(answer.code != 0 and "newer version" in answer.err, "0.3 refuses it", answer)
+        backup, restored = f"{node.folder}.backup", place.node(f"{name}-restored")
+        checks.equal(node.run("backup", backup).code, 0, "the backup")
+        current, restored.program = restored.program, program
+        answer = restored.run("restore", backup)
+        checks.that(answer.code != 0 and "store format 6" in answer.err, "0.3 refuses the backup",
+                    answer)
+        restored.program = current
+        checks.equal(restored.run("restore", backup).code, 0, "the restore")
+        stores(checks, CURRENT, "check_bulk_0_4", restored)
         checks.equal(node.run("migrate", "0.3").code, 0, "the rollback")
         stores(checks, package, "check_bulk_0_4", node)
         checks.equal(old.run("verify", "lab").code, 0, "0.3 verifies it")
