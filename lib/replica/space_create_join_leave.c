@@ -243,7 +243,9 @@ static const char *spaces_join_refusal(struct msy_replica *replica,
                                        const struct msy_space_row_descriptor *row)
 {
     const struct msy_ticket *ticket = event->ticket;
-    if (ticket->expires_ms != 0 && ticket->expires_ms < replica->now_ms) {
+    /* The founder needs no admission. After a restore, nobody else may be able to invite it. */
+    if (ticket->expires_ms != 0 && ticket->expires_ms < replica->now_ms &&
+        memcmp(ticket->founder, msy_identity_public(replica->identity), sizeof row->founder) != 0) {
         return "the ticket has expired: ask for a new one";
     }
     if (!spaces_name_valid(msy_key_name(row->name))) {

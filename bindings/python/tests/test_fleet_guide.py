@@ -6,7 +6,9 @@ import re
 import shutil
 import subprocess
 import sys
+import time
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 from test_docs import read_page
@@ -54,3 +56,53 @@ def test_devices_find_a_second_hub_that_joins_their_spaces_one_by_one(tmp_path):
             second.join(hub.space(name).invite(), wait=60)
             own.table("readings")["08:00"] = 21.5
             own.wait(peers=2, timeout=30)
+
+
+def test_a_restored_hub_joins_a_later_space_with_its_expired_ticket(tmp_path):
+    page = read_page("guides/fleet.md")
+    recover = re.search(r"## Restore the hub.*?```python\n(.*?)```", page, re.DOTALL)[1]
+    with ms.open(tmp_path / "pump") as device, ms.open(tmp_path / "stranger") as stranger:
+        with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+            address = hub.addresses[0]
+            hub.backup(tmp_path / "backup")
+            space = hub.space("device-pump")
+            own = device.join(space.invite(role="writer", uses=1), wait=60)
+            ticket = space.invite(role="writer", uses=1, expires="1s")
+            own.table("readings")["08:00"] = 21.5
+            own.wait(peers=1, timeout=60)
+        time.sleep(1.1)
+        with pytest.raises(ms.Invalid, match="expired"):
+            stranger.join(ticket)
+        ms.restore(tmp_path / "backup", tmp_path / "restored")
+        with ms.open(tmp_path / "restored", listen=address) as hub:
+            exec(recover, {"hub": hub, "tickets": {"pump": (ticket, None)}})
+            own.table("readings")["09:00"] = 22.0
+            space = hub.space("device-pump")
+            space.wait(own.version, timeout=60)
+            assert dict(space.table("readings").items()) == {"08:00": 21.5, "09:00": 22.0}
+            space.table("readings")["10:00"] = 0.0
+            own.wait(space.version, timeout=60)
+
+
+def memory_and_reads():
+    """The anonymous memory of this process in MiB, and the number of its read calls."""
+    text = Path("/proc/self/status").read_text() + Path("/proc/self/io").read_text()
+    return (int(re.search(r"RssAnon:\s*(\d+)", text)[1]) / 1024,
+            int(re.search(r"syscr: (\d+)", text)[1]))
+
+
+def test_the_files_of_other_spaces_cost_little_memory_and_no_work_per_commit(tmp_path):
+    spaces, commits = 60, 30
+    with ms.open(tmp_path / "hub", network=False) as hub:
+        hub.space("first").files("models").write("model", bytes(5000))
+        readings = hub.space("first").table("readings", {"celsius": float})
+        before, _ = memory_and_reads()
+        for number in range(spaces):
+            hub.space(f"device-{number}").files("models").write("model", bytes(5000))
+        memory, reads = memory_and_reads()
+        assert (memory - before) / spaces < 1
+        for number in range(commits):
+            readings["now"] = {"celsius": float(number)}
+            time.sleep(0.02)
+        # A visit of the file worker checks the space's store, which takes a read call.
+        assert (memory_and_reads()[1] - reads) / commits < spaces / 2
