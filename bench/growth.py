@@ -132,6 +132,21 @@ def collection(kind: str, batch: int | None, run: Run, **options: int) -> None:
             space.drop("data", mass=True)
 
 
+def clearing(run: Run) -> None:
+    with run.open() as node:
+        space = node.space("bench")
+        maps, texts = space.maps("maps"), space.texts("texts")
+        fields, elements = space.maps("fields")["one"], space.sets("sets")["one"]
+        for what, data, put in (("maps", maps, lambda key: maps.update({key: {"x": 1}})),
+                                ("texts", texts, lambda key: texts.write(key, "word")),
+                                ("fields of a map", fields, lambda key: fields.update({key: 1})),
+                                ("elements of a set", elements, elements.add)):
+            run.write(space, BATCH, put)
+            with run.timed(what):
+                data.clear()
+            assert count(data) == 0
+
+
 def table(by_column: bool, run: Run) -> None:
     def columns(value: int) -> dict[str, list[Any]]:
         return {"id": run.keys, "x": [value] * run.n, "name": run.keys}
@@ -286,6 +301,7 @@ WORKLOADS: dict[str, tuple[Callable[[Run], None], int]] = {
        (partial(collection, "counters", None, version=version), 2000) for version in (1, 2)},
     "table by row": (partial(table, False), 2000),
     "table by column": (partial(table, True), 2000),
+    "clear()": (clearing, 2000),
     "commits to one key": (one_key, 500),
     "lists and texts": (sequences, 1000),
     **{f"{workload.__name__}, {shape}": (partial(workload, batch), 2000)

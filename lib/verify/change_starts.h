@@ -14,8 +14,8 @@ struct msy_starts {
 
 void msy_starts_init(struct msy_starts *starts, struct msy_alloc *alloc);
 void msy_starts_fini(struct msy_starts *starts);
-/* Like msy_history_record_head(), for a caller that needs only the hash, all.len and the first `len`
- * bytes of the change. They may predate a rewrite of the record, and last until the next call. */
+/* Like msy_history_record_head(), for a caller that needs only the hash, all.len and the first
+ * `len` bytes of the change. They may predate a rewrite, and last until the next call. */
 meshsync_status msy_starts_read(struct msy_starts *starts, struct msy_store_txn *txn, uint64_t lsn,
                                 uint32_t len, struct msy_record *record);
 

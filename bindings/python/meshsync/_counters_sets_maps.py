@@ -71,6 +71,10 @@ class Elements(MutableSet[str]):
         """Remove an element if it is present."""
         self._sets._write(_SET_REMOVE, self._key, _element(value))
 
+    def clear(self) -> None:
+        """Remove all elements that this node has."""
+        self._sets.space._bulk(self.discard, list(self))
+
     @classmethod
     def _from_iterable(cls, it: Iterable[Any]) -> Any:
         return set(it)
@@ -81,6 +85,8 @@ class Elements(MutableSet[str]):
 
 class SetsBase(HistoryMixin, Mapping[str, Elements]):
     """Base class of Sets."""
+
+    space: TxnMixin
 
     def __getitem__(self, key: str | bytes) -> Elements:
         return Elements(self, key)
@@ -129,6 +135,11 @@ class Fields(MutableMapping[str, Any]):
     def __len__(self) -> int:
         return sum(1 for _ in self)
 
+    def clear(self) -> None:
+        """Delete all fields that this node has."""
+        self._maps.space._bulk(lambda field: self._maps._write(_DELETE, (*self._path, field)),
+                               list(self))
+
     def due(self, field: str) -> datetime | None:
         """Return when the value of a field expires, or None if it has no TTL."""
         return _due(self._maps, (*self._path, field))
@@ -167,9 +178,7 @@ class MapsBase(HistoryMixin, MutableMapping[str, Fields]):
 
     def clear(self) -> None:
         """Delete all maps, including the fields in quarantine."""
-        super().clear()
-        for path in _quarantined(self):
-            self._write(_DELETE, path)
+        self.space._bulk(lambda key: self._write(_DELETE, key), [*self, *_quarantined(self)])
 
     def __repr__(self) -> str:
         return f"<meshsync maps {self.name!r}>"

@@ -17,7 +17,7 @@ from ._arguments import flag, warn
 from ._batches import ColumnBatches
 from ._buffers import split_kind
 from ._columns import Columns
-from ._errors import Conflict, Error, Invalid, Limit, NotFound, Unsupported, WrongType
+from ._errors import Conflict, Error, Invalid, NotFound, Unsupported, WrongType
 from ._history import HistoryMixin, converter, stored_prefix
 from ._lazy import LazySource
 from ._policy import Span
@@ -314,37 +314,8 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
             raise WrongType(f"the value at {key!r} is not a row: replace it with put()")
         self._put(key, {**(row or {}), **columns}, _IF_SEEN, seen, _UPDATE)
 
-    def _bulk(self, write: Callable[[Any], object], items: Iterable[Any],
-              done: Callable[[int], object] | None = None) -> None:
-        """Call `write` for each item, using as few transactions as the size limits allow."""
-        if self.space._in_txn():
-            for item in items:
-                write(item)
-            return
-        count = 0
-        txn = self.space.txn().__enter__()
-        try:
-            for item in items:
-                try:
-                    write(item)
-                except Limit:
-                    if txn.writes == 0:
-                        raise
-                    txn.__exit__(None, None, None)
-                    if done is not None:
-                        done(count)
-                    txn = self.space.txn().__enter__()
-                    write(item)
-                count += 1
-        except BaseException as error:
-            txn.__exit__(type(error), error, None)
-            raise
-        txn.__exit__(None, None, None)
-        if done is not None:
-            done(count)
-
     def _fill_all(self, pairs: Iterable[Any]) -> None:
-        """Write (key, value) pairs as _bulk() would, but in C."""
+        """Write (key, value) pairs as Space._bulk() would, but in C."""
         outer = self.space._txn()
         rest = iter(pairs)
         pair = None
@@ -476,8 +447,8 @@ class TableBase(HistoryMixin, LoadMixin, MutableMapping[Any, Any]):
     def clear(self) -> None:
         """Delete all keys that currently exist, including those in quarantine."""
         stored = _core.Table(self.space, self.name, self._snapshot, None, None)
-        self._bulk(lambda key: stored._write(_DELETE, key),
-                   [*(stored if self else ()), *_quarantined(stored)])
+        self.space._bulk(lambda key: stored._write(_DELETE, key),
+                         [*(stored if self else ()), *_quarantined(stored)])
 
     def __bool__(self) -> bool:
         return self._count((None, None, None, None, False, 1)) > 0

@@ -13,6 +13,7 @@ from ._arguments import flag, warn
 from ._errors import Conflict, Limit
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
+from ._table import _DELETE
 from ._txn import TxnMixin
 from ._watch import Watch
 
@@ -324,6 +325,10 @@ class Texts(_Sequences, MutableMapping[str, str]):
 
     def __setitem__(self, key: str | bytes, text: str) -> None:
         self.write(key, text)
+
+    def clear(self) -> None:
+        """Delete all texts that this node has."""
+        self.space._bulk(lambda key: self._write(_DELETE, key), list(self))
 
     def __repr__(self) -> str:
         return f"<meshsync texts {self.name!r}>"

@@ -5,13 +5,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from threading import Event
 from typing import Any, NamedTuple, Protocol, TypedDict, cast
 
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
-from ._errors import Error, Refused, WrongState
+from ._errors import Error, Limit, Refused, WrongState
 from ._messages import counted
 from ._values import Content
 from ._wait import WaitMixin
@@ -312,3 +312,25 @@ class TxnMixin(WaitMixin):
             _arguments.texts("notes", pair)
         txn._lineage = Lineage(why, job, run, _input_names(inputs), notes or None)
         return txn
+
+    def _bulk(self, write: Callable[[Any], object], items: Iterable[Any]) -> None:
+        """Call `write` for each item, using as few transactions as the size limits allow."""
+        if self._in_txn():
+            for item in items:
+                write(item)
+            return
+        txn = self.txn().__enter__()
+        try:
+            for item in items:
+                try:
+                    write(item)
+                except Limit:
+                    if txn.writes == 0:
+                        raise
+                    txn.__exit__(None, None, None)
+                    txn = self.txn().__enter__()
+                    write(item)
+        except BaseException as error:
+            txn.__exit__(type(error), error, None)
+            raise
+        txn.__exit__(None, None, None)

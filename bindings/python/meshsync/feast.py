@@ -232,7 +232,7 @@ class MeshOnlineStore(OnlineStore):
 
         while True:
             try:
-                stored._bulk(write, rows.items())
+                stored.space._bulk(write, rows.items())
                 break
             except Conflict:  # A row changed in the meantime and may be newer. Compare again.
                 if stored.space._in_txn():

@@ -261,3 +261,22 @@ def test_many_single_puts_are_told_of_once(space):
         with ThreadPoolExecutor(32) as threads:  # Concurrent writes share disk syncs.
             list(threads.map(notes.put, map(str, range(1100)), range(1100), chunksize=1))
     assert len([one for one in told if "table.update()" in str(one.message)]) == 1
+
+
+def test_clear_is_one_commit_for_every_type(node, space):
+    keys = [f"k{number}" for number in range(50)]
+    maps, nested, sets, texts = space.maps("m"), space.maps("n"), space.sets("s"), space.texts("t")
+    nested["other"], nested["one"] = {"k1": 1}, {key: {"deep": 1} for key in keys}
+    sets["other"].add("k1")
+    with space.txn():
+        for key in keys:
+            maps[key], texts[key] = {"field": 1}, "two words"
+            sets["one"].add(key)
+    for filled in (maps, nested["one"], sets["one"], texts):
+        assert len(filled) == len(keys)
+        before = node.stats()["commits"]
+        filled.clear()
+        assert (list(filled), node.stats()["commits"] - before) == ([], 1)
+    assert (nested["other"].plain(), set(sets["other"])) == ({"k1": 1}, {"k1"})
+    texts["k1"] = "again"
+    assert dict(texts) == {"k1": "again"}
