@@ -239,7 +239,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_ticket_address_at(const
  * @param[in] name  The local name for the space, or NULL to use the name in the ticket.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID      The text is not a ticket, or the ticket has expired.
+ * @retval MESHSYNC_E_INVALID      The text is not a ticket, or the ticket has expired. The
+ *                                 space's founder may use an expired ticket.
  * @retval MESHSYNC_E_UNSUPPORTED  The ticket has the format of a later release.
  * @retval MESHSYNC_E_EXISTS       This node already has the space, or has another space with that
  *                                 name.

@@ -39,6 +39,7 @@ struct collect_slice {
     struct msy_files_space *own;
     struct msy_store_txn *txn;
     uint64_t flags;
+    msy_collect_destroy_fn destroy; /* Set only in a clean. */
     bool is_paused; /* The state or a tag is incomplete, so a replaced content may be needed. */
     enum { COLLECT_UNASKED, COLLECT_BEHIND, COLLECT_CAUGHT_UP } history;
     uint64_t count, copied_bytes, removed_count, removed_bytes;
@@ -249,7 +250,11 @@ static meshsync_status collect_remove(struct collect_slice *slice,
     if (before->has_extents && !collect_is_caught_up(slice)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status = msy_cstore_remove(own->store, &before->root);
+    /* A recovered content delays erasures, so a folder that has only read it must not keep it. */
+    const bool must_destroy = before->is_found && before->is_tentative && !before->is_held;
+    meshsync_status status = must_destroy && slice->destroy != NULL
+                                 ? slice->destroy(own, &before->root, UINT64_MAX)
+                                 : msy_cstore_remove(own->store, &before->root);
     status = status == MESHSYNC_OK ? msy_cstore_info(own->store, &before->root, &info) : status;
     if (status != MESHSYNC_OK || info.disk_bytes > 0 || info.has_extents) {
         return status;
@@ -521,9 +526,9 @@ void msy_collect_settle(struct msy_files_space *own)
 }
 
 meshsync_status msy_collect_clean(struct msy_files_space *own, uint64_t flags,
-                                  struct msy_files_state *state)
+                                  msy_collect_destroy_fn destroy, struct msy_files_state *state)
 {
-    struct collect_slice slice = {.own = own, .flags = flags};
+    struct collect_slice slice = {.own = own, .flags = flags, .destroy = destroy};
     own->copy_failure = state->position.size == 0 ? MESHSYNC_OK : own->copy_failure;
     meshsync_status status = collect_begin(&slice);
     status = status == MESHSYNC_OK ? collect_pass(&slice, &state->position, true) : status;

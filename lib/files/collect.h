@@ -16,9 +16,13 @@ meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms);
 bool msy_collect_is_idle(const struct msy_files_space *own);
 /* Waits briefly until the contents that were replaced so far can be evicted. Takes the turn. */
 void msy_collect_settle(struct msy_files_space *own);
+/* The type of msy_eraser_destroy(), which is in a layer above the collector. */
+typedef meshsync_status (*msy_collect_destroy_fn)(struct msy_files_space *own,
+                                                  const struct msy_content_root *root,
+                                                  uint64_t replaced_ms);
 /* Does a slice of meshsync_content_clean() after state->position. The follower must be idle. */
 meshsync_status msy_collect_clean(struct msy_files_space *own, uint64_t flags,
-                                  struct msy_files_state *state);
+                                  msy_collect_destroy_fn destroy, struct msy_files_state *state);
 /* Frees the copy of a folder's file that only a tag, which is now deleted, has needed. */
 meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_store_txn *txn,
                                      const struct msy_content_root *root);

@@ -378,6 +378,16 @@ static meshsync_status eraser_destroy(struct msy_files_space *own,
     return status == MESHSYNC_OK ? msy_retention_drop_uses(own, root) : status;
 }
 
+meshsync_status msy_eraser_destroy(struct msy_files_space *own, const struct msy_content_root *root,
+                                   uint64_t replaced_ms)
+{
+    (void)pthread_mutex_lock(&own->files->gate);
+    meshsync_status status = msy_commit_gate_bar(own, root);
+    status = status == MESHSYNC_OK ? eraser_destroy(own, root, replaced_ms) : status;
+    (void)pthread_mutex_unlock(&own->files->gate);
+    return status;
+}
+
 /* A content that was found in the cold tier may have been written after the erasure of its place,
  * in a change that has not arrived. The same bytes may also have been put elsewhere since.
  * Returns E_EXISTS until this node has caught up, and has the version that it had at the upload.
@@ -463,11 +473,7 @@ static meshsync_status eraser_review(struct msy_files_space *own, struct msy_sto
                                                                 msy_buf_bytes(&own->eraser->stamp))
                                            : status;
     }
-    (void)pthread_mutex_lock(&own->files->gate);
-    status = msy_commit_gate_bar(own, root);
-    status = status == MESHSYNC_OK ? eraser_destroy(own, root, replaced_ms) : status;
-    (void)pthread_mutex_unlock(&own->files->gate);
-    return status;
+    return msy_eraser_destroy(own, root, replaced_ms);
 }
 
 static meshsync_status eraser_sweep(struct msy_files_space *own, struct msy_store_txn *txn)

@@ -21,6 +21,10 @@ void msy_eraser_hurry(struct msy_files_space *own);
 /* Reports fetched bytes. If their content has no use, the log is searched for its reference while
  * that can still be read. */
 void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root *root);
+/* Destroys a content unless it was added after `replaced_ms`. An earlier add that awaits its commit
+ * must be repeated. Returns E_BUSY if a commit that refers to the content is not indexed yet. */
+meshsync_status msy_eraser_destroy(struct msy_files_space *own, const struct msy_content_root *root,
+                                   uint64_t replaced_ms);
 /* Searches the log for references and repeats all erasures, because contents have been found. */
 meshsync_status msy_eraser_repeat(struct msy_files_space *own);
 

@@ -419,7 +419,9 @@ static meshsync_status call_clean(struct call *call)
     state->resume = call->request->number;
     meshsync_status status =
         msy_follower_catch_up(call->own, call->own->files->now_ms + MSY_FILES_SLICE_MS);
-    status = status == MESHSYNC_OK ? msy_collect_clean(call->own, state->resume, state) : status;
+    status = status == MESHSYNC_OK
+                 ? msy_collect_clean(call->own, state->resume, msy_eraser_destroy, state)
+                 : status;
     status = status == MESHSYNC_OK && state->is_done
                  ? msy_cstore_purge_request(call->own->store, false)
                  : status;

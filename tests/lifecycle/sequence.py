@@ -5,7 +5,7 @@ from pathlib import Path
 
 from events import EVENTS, INAPPLICABLE, back_up, work
 from routes import ROUTES
-from shell import expect
+from shell import Mismatch, expect
 from world import World
 
 ROUNDS = 3
@@ -64,12 +64,32 @@ def return_of_the_revoked(world: World) -> None:
         device.stop()
 
 
+def finish_erasures(world: World) -> None:
+    """The command fails until the administrators have acknowledged the erasures. A restored node
+    also waits for its operator if it has recovered files whose references are lost."""
+    def finish() -> None:
+        for device in world.devices:
+            device.cli("erase lab")
+
+    try:
+        world.eventually(finish)
+    except Mismatch:
+        tiers = [(device, device.cli("content info lab").rows[-1].get("cold"))
+                 for device in world.devices]
+        waiting = [device for device, tier in tiers if tier and tier["unreferenced"]]
+        if not waiting:
+            raise
+        for device in waiting:
+            device.cli("content clean lab --replaced")
+        world.eventually(finish)
+
+
 def inspect_stores(world: World) -> None:
     """Every store passes verification, and holds neither erased nor unencrypted values."""
     world.say("inspect the stores")
     erased = world.model.destroyed()
-    if erased:  # The command fails until the administrators have acknowledged the erasures.
-        world.eventually(lambda: [device.cli("erase lab") for device in world.devices])
+    if erased:
+        finish_erasures(world)
     for device in world.devices:
         device.stop()
         device.cli("verify lab")

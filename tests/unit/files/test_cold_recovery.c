@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "files/common.h"
 #include "unit/api/vault_kit.h"
 
 enum { FOUNDER = 1, SMALL = 3000 };
@@ -243,9 +244,8 @@ static void a_lost_commit_of_the_hub_does_not_prevent_an_erasure(void **state)
     assert_int_equal(objects_count(), 0);
 }
 
-static void an_erasure_reports_recovered_files_without_a_key(void **state)
+static void recover_a_file_without_a_key(void)
 {
-    (void)state;
     start();
     back_up();
     site_put_random(HUB, NULL, 1, 100 * KIB, &a); /* It is uploaded before its commit. */
@@ -259,9 +259,40 @@ static void an_erasure_reports_recovered_files_without_a_key(void **state)
     EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
                strstr(error.message, "content clean") != NULL);
     assert_true(hub_status()->erasure_pending && objects_count() == 1);
+}
+
+static void clean_and_erase(void)
+{
     hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
     API_OK(site_erase(HUB, NULL, &error));
     assert_true(!hub_status()->erasure_pending && objects_count() == 0);
+}
+
+static void an_erasure_reports_recovered_files_without_a_key(void **state)
+{
+    (void)state;
+    recover_a_file_without_a_key();
+    clean_and_erase();
+}
+
+static void a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure(void **state)
+{
+    struct msy_cstore *store;
+    struct msy_cstore_added added;
+    struct msy_cstore_info info;
+    FILE *file = tmpfile();
+    (void)state;
+    recover_a_file_without_a_key();
+    assert_true(file != NULL && fwrite(sites_bytes(1, 100 * KIB), 100 * KIB, 1, file) == 1 &&
+                fflush(file) == 0);
+    const struct msy_cstore_source source = {.fd = fileno(file), .is_tentative = true};
+    API_OK(msy_files_store(msy_handle_object(sites[HUB].space, MSY_HANDLE_SPACE), true, &store,
+                           &error));
+    API_OK(msy_cstore_add_file(store, &source, &added, &error));
+    API_OK(msy_cstore_info(store, &added.root, &info));
+    assert_true(info.is_found && info.is_tentative);
+    clean_and_erase();
+    assert_int_equal(fclose(file), 0);
 }
 
 static void an_erasure_reports_a_recovered_file_that_was_renamed(void **state)
@@ -719,6 +750,7 @@ int main(int argc, char **argv)
         COLD_TEST(an_old_erasure_spares_the_file_of_a_later_member),
         COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_recovered_files_without_a_key),
+        COLD_TEST(a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure),
         COLD_TEST(an_erasure_reports_a_recovered_file_that_was_renamed),
         COLD_TEST(a_lost_index_is_rebuilt),
         COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
