@@ -10,11 +10,12 @@
 #include <meshsync/rollout.h>
 #include <meshsync/sim.h>
 
-enum { NODES = 200, ROUNDS = 3, WAIT_MS_MAX = 120000 };
+enum { NODES_MAX = 200, NODES_SMALL = 20, ROUNDS = 3, WAIT_MS_MAX = 120000 };
 
 static meshsync_error error;
 static meshsync_sim *sim;
-static meshsync_space *spaces[NODES];
+static meshsync_space *spaces[NODES_MAX];
+static uint32_t nodes_count;
 static uint64_t changes_before;
 
 static void must(meshsync_status status)
@@ -53,7 +54,7 @@ static bool has_rolled_back(uint32_t node, const char *tag)
 static int wait_for_all(bool (*holds)(uint32_t node, const char *name), const char *name)
 {
     int ms = 0;
-    for (uint32_t node = 0; node < NODES; node++) {
+    for (uint32_t node = 0; node < nodes_count; node++) {
         while (!holds(node, name)) {
             must(++ms < WAIT_MS_MAX ? meshsync_sim_run_for(sim, 1) : MESHSYNC_E_TIMEOUT);
         }
@@ -87,16 +88,17 @@ int main(int argc, char **argv)
     meshsync_sim_options options;
     meshsync_sim_options_init(&options, sizeof options);
     options.seed = argc > 1 ? strtoull(argv[1], NULL, 10) : 1;
-    options.nodes_count = NODES;
+    nodes_count = getenv("MESHSYNC_BENCH_SMALL") != NULL ? NODES_SMALL : NODES_MAX;
+    options.nodes_count = nodes_count;
     must(meshsync_sim_new(&options, &sim, &error));
     must(meshsync_sim_space_create(sim, 0, &error));
     must(meshsync_sim_collection_create(sim, 0, &models, &error));
-    for (uint32_t i = 1; i < NODES; i++) {
+    for (uint32_t i = 1; i < nodes_count; i++) {
         must(meshsync_sim_space_join(sim, i, &error));
         must(meshsync_sim_dial(sim, (meshsync_sim_pair){i, (i - 1) / 4}));
     }
     must(meshsync_sim_settle(sim, WAIT_MS_MAX, &error));
-    for (uint32_t i = 0; i < NODES; i++) {
+    for (uint32_t i = 0; i < nodes_count; i++) {
         meshsync_node *node = NULL;
         must(meshsync_sim_node(sim, i, &node, &error));
         must(meshsync_space_find(node, "sim", &spaces[i], &error));
@@ -106,7 +108,7 @@ int main(int argc, char **argv)
     must(meshsync_sim_run_for(sim, 20000)); /* The nodes choose their neighbours. */
     for (int round = 0; round < ROUNDS; round++) {
         const char tag[] = {'v', (char)('1' + round), '\0'};
-        measure(spaces[meshsync_sim_draw(sim, NODES)], tag);
+        measure(spaces[meshsync_sim_draw(sim, nodes_count)], tag);
     }
     meshsync_sim_free(sim);
     return 0;

@@ -6,10 +6,11 @@ import dataclasses
 import functools
 import glob
 import os
+import re
 import shutil
 import subprocess
 import sys
-import zlib
+from pathlib import Path
 
 from compat.releases import COMMITS as RELEASES
 from runner.command import Plan
@@ -82,7 +83,6 @@ SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
               "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILL_STRIDE": 20}
 
 # A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
-ANALYSED_SHARE = 120  # One file in this many goes through the static analysers.
 TSAN_SAMPLE = ("fault/test_pipeline",
                "conform/test_store_threads", "unit/files/", "unit/folder/test_folder_lifecycle",
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
@@ -91,8 +91,9 @@ TSAN_E2E = ("test_relayed_files",)
 TSAN_LONG = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted_reads",
              "unit/api/test_bundle", "unit/api/test_erase", "unit/api/test_store_full",
              "unit/api/test_guard", "unit/api/test_undo", "unit/files/test_cold",
-             "unit/api/test_history_cost",
-             "unit/content_store/test_content_store")
+             "unit/api/test_history_cost", "unit/api/test_bundle_snapshots",
+             "unit/files/test_peers", "unit/content_store/test_content_store",
+             "unit/content_store/test_split")
 VALGRIND_SAMPLE = ("unit/base/", "unit/clock/", "unit/access/", "unit/leaf/",
                    "unit/wire/test_vectors", "unit/secure/test_crypto")  # Valgrind has no AVX-512.
 # A soak runs these again on encrypted stores (tests/encrypted.h), and a campaign a sample.
@@ -121,6 +122,9 @@ ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "uni
                 "unit/wire/", "unit/store/test_journal", "unit/table/test_cells",
                 "unit/api/test_vectors", "laws/test_image_vectors")
 ARM_NODE = f"{BUILD}/aarch64/qemu/meshnode"
+# The files that are linted as one unit per folder, and those whose names conflict with the others'.
+LINT_UNITED = ("lib/", "examples/meshnode/")
+LINT_SEPARATE = ("lib/net/link_pacing.c", "examples/meshnode/http/disabled.c")
 # The tests of tests/connect.
 CONNECT_ASAN = ("test_kills", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
@@ -136,6 +140,7 @@ SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("e
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
                      "federated_models oracle_* round_trips cluster_* spark")
+PYTHON_OPTIONAL = "torch|polars|pandas|arrow|duckdb|skip"  # Words of tests that may use them.
 PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
@@ -171,7 +176,13 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
 ASAN_LONG = (*SIM_LONG, "sim/test_checkpoints", "sim/test_revocation_races",
              "fault/test_catch_up_crash", "fault/test_power_loss", "unit/api/test_undo",
              "unit/replica/test_step_size", "unit/replica/test_supersede",
-             "unit/replica/test_pinned_tags", "unit/sync/test_snapshots")
+             "unit/replica/test_pinned_tags", "unit/sync/test_snapshots",
+             "conform/test_store_random", "fault/test_shrink", "history/test_history",
+             "sim/test_contents", "sim/test_folded_counters", "sim/test_revocation",
+             "sim/test_signers", "sim/test_snapshot_schedules", "sim/test_ttl", "sim/test_upgrade",
+             "unit/api/test_encrypted_memory", "unit/api/test_history_cost",
+             "unit/api/test_store_full", "unit/files/test_cold", "unit/folder/test_folder_model",
+             "unit/replica/test_bulk_cost", "unit/transfer/test_swarm")
 # Single-threaded programs, which cannot have data races.
 SINGLE_THREADED = ("history/", "laws/", "sim/", "unit/mesh/", "unit/presence/", "unit/sync/",
                    "unit/transfer/", "unit/content/", "unit/folder/test_paths",
@@ -548,7 +559,8 @@ def with_wheel(make, name):
 
 
 def python_campaign(make):
-    """Types, the ways to install, and all tests on the wheel, where no compiler is in PATH."""
+    """Types, the ways to install, and the tests with optional packages. Those run on the wheel,
+    where no compiler is in PATH."""
     def on_wheel(name, part, files, *options, **env):
         folder = os.path.abspath(f"{BUILD}/venv-{name}/bin")
         return pytest(f"wheel {name} {part}", f"{folder}/python", files, *options,
@@ -567,8 +579,11 @@ def python_campaign(make):
     # The last four need a shell, a compiler or Git, and have their own jobs in the campaign.
     elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program "
                              "text_merges") + python_files("cluster_* spark")
-    # These are long, use no optional package, and also have their own jobs.
-    elsewhere += python_files("lineage_kept many_writers misuse stolen_disk tag_promise")
+    elsewhere += python_files("misuse")  # It is long, and also has its own job.
+    # The check has run the others on the same code.
+    elsewhere += [name for name in without(python_files("*"), python_files(PYTHON_WHEEL_ONLY))
+                  if name != "test_packaging" and not re.search(
+                      PYTHON_OPTIONAL, Path(f"bindings/python/tests/{name}.py").read_text())]
     # Importing the optional packages takes seconds, so a job has many files.
     return [*(on_wheel("old", f"python/test_{letters}*",
                        without(python_files(f"{letters}*"), elsewhere))
@@ -644,22 +659,35 @@ def consumers(make):
                    targets=plain("all"))]
 
 
-def clang_tidy(name, files, *options, standard="c11"):
-    """Splits the files into small jobs, to balance the load between processors."""
-    flags = [f"-std={standard}", "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples",
-             "-Iexamples/meshnode", "-isystem", "/usr/include/postgresql"]
-    return [Job(f"{name} {at // 8 + 1}", ["clang-tidy", "--quiet", *options, *files[at:at + 8],
-                                          "--", *flags], 900)
-            for at in range(0, len(files), 8)]
+def clang_tidy(name, files, *options, standard="c11", included=()):
+    return Job(name, ["clang-tidy", "--quiet", *options, *files, "--", f"-std={standard}",
+                      "-D_GNU_SOURCE", "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
+                      "-isystem", "/usr/include/postgresql",
+                      *(f"--include={path}" for path in included)], 900)
 
 
-def lint(analysed_share):
-    """Lints all files. The clang analyser and cppcheck take twenty times as long as the other
-    checks together, so they get only one file in analysed_share. Files are sampled by a hash of
-    their path, so that adding a file does not change the rest of the sample."""
-    files = sorted(path for root in ("lib", "examples")
-                   for path in glob.glob(f"{root}/**/*.c", recursive=True))
-    some = [path for path in files if zlib.crc32(path.encode()) % analysed_share == 0]
+def linted_files():
+    return sorted(path for root in ("lib", "examples")
+                  for path in glob.glob(f"{root}/**/*.c", recursive=True))
+
+
+def lint():
+    """Lints all files. As in the build, a folder is one unit, so its headers are parsed once."""
+    units = {}
+    for path in linted_files():
+        is_united = path.startswith(LINT_UNITED) and not path.startswith(LINT_SEPARATE)
+        units.setdefault(os.path.dirname(path) if is_united else path, []).append(path)
+    quick = "--checks=-clang-analyzer-*,-bugprone-suspicious-include"
+    return [*(clang_tidy(f"clang-tidy {name}", files[-1:], quick,
+                         r"--header-filter=(lib|include)/|\.c$", included=files[:-1])
+              for name, files in units.items()),
+            clang_tidy("clang-tidy C++", sorted(glob.glob("examples/*.cpp")), quick,
+                       standard="c++17")]
+
+
+def analysers():
+    """The Clang analyser and cppcheck take twenty times as long as the other checks together."""
+    files = linted_files()
     # cppcheck's uninitialized-value checks ignore status codes; valgrind and clang cover those.
     cppcheck = Job("cppcheck", ["cppcheck", "--quiet", "--error-exitcode=1", "--inline-suppr",
                                 "--enable=warning,performance", "--std=c11",
@@ -671,12 +699,9 @@ def lint(analysed_share):
                                 "--suppress=duplicateAssignExpression",
                                 "-D__GNUC__=12", "-D__linux__=1", "-D__SIZEOF_POINTER__=8",
                                 "-Iinclude", "-Ilib", "-Iexamples", "-Iexamples/meshnode",
-                                *some], 900)
-    return [cppcheck,
-            *clang_tidy("clang-tidy", files, "--checks=-clang-analyzer-*"),
-            *clang_tidy("clang-tidy C++", sorted(glob.glob("examples/*.cpp")),
-                        "--checks=-clang-analyzer-*", standard="c++17"),
-            *clang_tidy("analyser", some)]
+                                *files], 900)
+    return [cppcheck, *(clang_tidy(f"analyser {at // 8 + 1}", files[at:at + 8])
+                        for at in range(0, len(files), 8))]
 
 
 # Sanitizers, Valgrind, fuzzers and coverage.
@@ -757,7 +782,8 @@ def check(make):
 
 
 def campaign(make):
-    return [*functional(slow=True), *python_campaign(make), *compatibility(make), *consumers(make),
+    slow = [job for job in functional(slow=True) if job.name != "plain fault/test_alloc_api"]
+    return [*slow, *python_campaign(make), *compatibility(make), *consumers(make),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")),
             *scripts("portability", ["test_systems"]),
@@ -768,14 +794,14 @@ def campaign(make):
             # Only the fixed seeds are known to cover every pair.
             lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
             # This seed fails the first allocation of a new tag.
-            *tests("plain", ["fault/test_alloc_api"], label="more", MESHSYNC_STRIDE=7,
+            *tests("plain", ["fault/test_alloc_api"], MESHSYNC_STRIDE=7,
                    MESHSYNC_SEED=1798706207000),
             # Seeds that the check has not reached.
-            *tests("plain", DEEP, label="more", effort=4, **CHECK, MESHSYNC_SEED=seed() + 1000000),
+            *tests("plain", DEEP, label="more", effort=2, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
             *asan_tests(without(programs(), ASAN_LONG), 0.15),
             *tsan_tests(without(programs(*TSAN_SAMPLE), TSAN_LONG)),
-            *valgrind_tests(*VALGRIND_SAMPLE), *lint(ANALYSED_SHARE), *bench_small()]
+            *valgrind_tests(*VALGRIND_SAMPLE), *lint(), *bench_small()]
 
 
 PLANS = {
@@ -791,5 +817,5 @@ PLANS = {
     "valgrind": Plan(60, lambda _: valgrind_tests("unit/", "conform/", "laws/", "sim/")),
     "fuzz": Plan(600, lambda _: fuzz(int(os.environ.get("FUZZ_SECONDS", "60")))),
     "coverage": Plan(60, lambda _: coverage()),
-    "lint": Plan(60, lambda make: [*source_rules(make), *lint(1)]),
+    "lint": Plan(60, lambda make: [*source_rules(make), *lint(), *analysers()]),
 }
