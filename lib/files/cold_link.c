@@ -223,10 +223,13 @@ meshsync_status msy_cold_link_wait(struct msy_files_space *own,
     if (state->is_done && (request->flags & MSY_FILES_ERASING) != 0 &&
         (status = msy_cstore_totals(own->store, &totals)) == MESHSYNC_OK &&
         msy_eraser_is_sparing(own, &totals.cold)) {
+        meshsync_catch_up gap = {.size = sizeof gap};
+        status = meshsync_space_catch_up_get((meshsync_space *)own->space->handle, &gap, NULL);
+        const bool is_named = status == MESHSYNC_OK && gap.unheard[0] != '\0';
         return msy_fail(error, MESHSYNC_E_STATE,
-                        "changes that this node lacks may need the recovered files; sync it with "
-                        "all members, and if this persists, run 'meshnode content clean SPACE "
-                        "--replaced'");
+                        "changes that this node lacks may need the recovered files; sync it %swith "
+                        "%s, and if this persists, run 'meshnode content clean SPACE --replaced'",
+                        is_named ? "directly " : "", is_named ? gap.unheard : "all members");
     }
     /* `number` has the failures from before the wait, so the attempt was a fresh one. */
     if (!uploads && !state->is_done && cold.error.status != MESHSYNC_OK &&

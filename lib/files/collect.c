@@ -41,7 +41,8 @@ struct collect_slice {
     uint64_t flags;
     msy_collect_destroy_fn destroy; /* Set only in a clean. */
     bool is_paused; /* The state or a tag is incomplete, so a replaced content may be needed. */
-    enum { COLLECT_UNASKED, COLLECT_BEHIND, COLLECT_CAUGHT_UP } history;
+    bool has_stage;
+    enum msy_catch_up_stage stage;
     uint64_t count, copied_bytes, removed_count, removed_bytes;
 };
 
@@ -232,13 +233,20 @@ meshsync_status msy_collect_untagged(struct msy_files_space *own, struct msy_sto
 
 /* ---- Reviewing ---- */
 
-static bool collect_is_caught_up(struct collect_slice *slice)
+/* A member behind a hub or a relay may never report, and must not delay an erasure forever. Only a
+ * clean removes a content that was found. */
+static bool collect_may_remove_cold(struct collect_slice *slice, const struct msy_cstore_info *info)
 {
-    if (slice->history == COLLECT_UNASKED) {
-        slice->history =
-            msy_retention_is_caught_up(slice->own) ? COLLECT_CAUGHT_UP : COLLECT_BEHIND;
+    struct msy_cstore_totals totals;
+    if (!slice->has_stage) {
+        slice->stage = msy_retention_catch_up(slice->own);
+        slice->has_stage = true;
     }
-    return slice->history == COLLECT_CAUGHT_UP;
+    return slice->stage == MSY_STAGE_HEARD_ALL ||
+           (slice->stage == MSY_STAGE_HEARD_SOME && info->is_found &&
+            msy_cstore_totals(slice->own->store, &totals) == MESHSYNC_OK &&
+            totals.cold.erasing_purge > 0 &&
+            msy_retention_has_upload_version(slice->own, &info->root));
 }
 
 static meshsync_status collect_remove(struct collect_slice *slice,
@@ -247,7 +255,7 @@ static meshsync_status collect_remove(struct collect_slice *slice,
     struct msy_files_space *own = slice->own;
     struct msy_cstore_info info;
     bool is_tagged = false;
-    if (before->has_extents && !collect_is_caught_up(slice)) {
+    if (before->has_extents && !collect_may_remove_cold(slice, before)) {
         return MESHSYNC_OK;
     }
     /* A recovered content delays erasures, so a folder that has only read it must not keep it. */

@@ -413,14 +413,23 @@ static meshsync_status eraser_judge_found(struct msy_files_space *own,
     return status == MESHSYNC_OK ? MESHSYNC_E_EXISTS : status;
 }
 
-/* Marks the spared contents that can now be judged, and then repeats the erasures. */
-static meshsync_status eraser_review_spared(struct msy_files_space *own)
+static bool eraser_can_judge(const struct msy_files_space *own, const struct msy_content_root *root,
+                             enum msy_catch_up_stage stage, bool is_forced)
+{
+    if (stage == MSY_STAGE_HEARD_ALL) {
+        return is_forced || msy_retention_has_upload_version(own, root);
+    }
+    return stage == MSY_STAGE_HEARD_SOME && is_forced &&
+           msy_retention_has_upload_version(own, root);
+}
+
+meshsync_status msy_eraser_review_spared(struct msy_files_space *own, bool is_forced)
 {
     struct msy_content_root root = {.size = 0};
     meshsync_status status = MESHSYNC_OK;
     uint64_t waiting = 0;
     bool repeats = false;
-    const bool is_caught_up = msy_retention_is_caught_up(own);
+    const enum msy_catch_up_stage stage = msy_retention_catch_up(own);
     while (status == MESHSYNC_OK &&
            (status = msy_files_root_next(own, MSY_ROW_SPARED, &root)) == MESHSYNC_OK) {
         const bool was_ready = own->row.len > 0;
@@ -431,9 +440,7 @@ static meshsync_status eraser_review_spared(struct msy_files_space *own)
             repeats = repeats || !was_ready;
             status = status == MESHSYNC_E_NOT_FOUND ? msy_files_row_delete(own, MSY_ROW_SPARED, key)
                                                     : status;
-        } else if (!was_ready && is_caught_up &&
-                   meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) ==
-                       MESHSYNC_OK) {
+        } else if (!was_ready && eraser_can_judge(own, &root, stage, is_forced)) {
             repeats = true;
             status = msy_files_row_put(own, MSY_ROW_SPARED, key, msy_bytes("\1", 1));
         } else {
@@ -543,7 +550,7 @@ meshsync_status msy_eraser_step(struct msy_files_space *own, uint64_t *due_ms)
         return MESHSYNC_OK;
     }
     if (eraser->round.phase == ERASER_CHECK && own->files->now_ms >= eraser->spared_at_ms &&
-        (status = eraser_review_spared(own)) != MESHSYNC_OK) {
+        (status = msy_eraser_review_spared(own, false)) != MESHSYNC_OK) {
         return status;
     }
     *due_ms = msy_files_min(*due_ms, eraser->spared_at_ms);

@@ -18,6 +18,9 @@ bool msy_eraser_is_idle(const struct msy_files_space *own);
 bool msy_eraser_is_sparing(const struct msy_files_space *own, const struct msy_cstore_cold *cold);
 /* Makes the next step look at those contents again. */
 void msy_eraser_hurry(struct msy_files_space *own);
+/* Repeats the erasures for those of these contents that can now be judged: all members have
+ * reported, and the changes from before the upload are here. If forced, one of the two suffices. */
+meshsync_status msy_eraser_review_spared(struct msy_files_space *own, bool is_forced);
 /* Reports fetched bytes. If their content has no use, the log is searched for its reference while
  * that can still be read. */
 void msy_eraser_note(struct msy_files_space *own, const struct msy_content_root *root);

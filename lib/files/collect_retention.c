@@ -5,6 +5,7 @@
 
 #include <meshsync/catch_up.h>
 
+#include "content_store/cold_index.h"
 #include "files/excluded_uses.h"
 #include "files/policy.h"
 
@@ -111,10 +112,21 @@ meshsync_status msy_retention_drop_uses(struct msy_files_space *own,
     return msy_files_ended(status);
 }
 
-bool msy_retention_is_caught_up(const struct msy_files_space *own)
+enum msy_catch_up_stage msy_retention_catch_up(const struct msy_files_space *own)
 {
     meshsync_catch_up state = {.size = sizeof state};
-    return meshsync_space_catch_up_get((meshsync_space *)own->space->handle, &state, NULL) ==
-               MESHSYNC_OK &&
-           state.caught_up != 0 && state.unheard[0] == '\0';
+    if (meshsync_space_catch_up_get((meshsync_space *)own->space->handle, &state, NULL) !=
+            MESHSYNC_OK ||
+        state.caught_up == 0) {
+        return MSY_STAGE_BEHIND;
+    }
+    return state.unheard[0] == '\0' ? MSY_STAGE_HEARD_ALL : MSY_STAGE_HEARD_SOME;
+}
+
+bool msy_retention_has_upload_version(const struct msy_files_space *own,
+                                      const struct msy_content_root *root)
+{
+    meshsync_token version;
+    return msy_cstore_cold_version(own->store, root, &version) == MESHSYNC_OK &&
+           meshsync_wait((meshsync_space *)own->space->handle, &version, 0, 0, NULL) == MESHSYNC_OK;
 }

@@ -20,7 +20,12 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
 meshsync_status msy_retention_drop_uses(struct msy_files_space *own,
                                         const struct msy_content_root *root);
 
-/* False while a restored node may lack changes that need a content whose only copy is cold. */
-bool msy_retention_is_caught_up(const struct msy_files_space *own);
+/* After a restore, a member that this node has not heard from may have references that it lacks. */
+enum msy_catch_up_stage { MSY_STAGE_BEHIND, MSY_STAGE_HEARD_SOME, MSY_STAGE_HEARD_ALL };
+enum msy_catch_up_stage msy_retention_catch_up(const struct msy_files_space *own);
+/* True if a content was recovered from the cold tier, and all changes from before its upload are
+ * here again. */
+bool msy_retention_has_upload_version(const struct msy_files_space *own,
+                                      const struct msy_content_root *root);
 
 #endif

@@ -422,6 +422,10 @@ static meshsync_status call_clean(struct call *call)
     status = status == MESHSYNC_OK
                  ? msy_collect_clean(call->own, state->resume, msy_eraser_destroy, state)
                  : status;
+    if (status == MESHSYNC_OK && state->is_done &&
+        (state->resume & MESHSYNC_CONTENT_DROP_REPLACED) != 0) {
+        status = msy_eraser_review_spared(call->own, true);
+    }
     status = status == MESHSYNC_OK && state->is_done
                  ? msy_cstore_purge_request(call->own->store, false)
                  : status;

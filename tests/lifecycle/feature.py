@@ -15,6 +15,9 @@ from shell import Mismatch, Reply, expect
 if TYPE_CHECKING:
     from world import World
 
+# An erasure says this if it awaits the operator of a restored node.
+SPARED = "changes that this node lacks may need the recovered files"
+
 
 class Feature:
     name: str  # The name of its file, and the topic of its facts.
@@ -75,7 +78,8 @@ class Feature:
 
     def erase_key(self, device: Device, collection: str, key: str) -> Reply:
         reply = device.cli(f"erase lab {collection} {key}", check=False)
-        if reply.code != 0 and not (reply.code == 1 and reply.body and reply["held_by"]):
+        is_pending = SPARED in reply.text or (reply.code == 1 and reply.body and reply["held_by"])
+        if reply.code != 0 and not is_pending:
             raise Mismatch(f"the erasure failed on {device}: {reply.text}")
         return reply
 

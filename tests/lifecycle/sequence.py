@@ -3,8 +3,10 @@
 
 from pathlib import Path
 
+from device import Device
 from events import EVENTS, INAPPLICABLE, back_up, work
-from routes import ROUTES
+from feature import SPARED
+from routes import ROUTES, Bundles
 from shell import Mismatch, expect
 from world import World
 
@@ -64,24 +66,19 @@ def return_of_the_revoked(world: World) -> None:
         device.stop()
 
 
-def finish_erasures(world: World) -> None:
+def finish_erasure(world: World, device: Device) -> None:
     """The command fails until the administrators have acknowledged the erasures. A restored node
-    also waits for its operator if it has recovered files whose references are lost."""
-    def finish() -> None:
-        for device in world.devices:
-            device.cli("erase lab")
-
+    may also need the remedies that its message names."""
     try:
-        world.eventually(finish)
-    except Mismatch:
-        tiers = [(device, device.cli("content info lab").rows[-1].get("cold"))
-                 for device in world.devices]
-        waiting = [device for device, tier in tiers if tier and tier["unreferenced"]]
-        if not waiting:
-            raise
-        for device in waiting:
+        device.cli("erase lab")
+    except Mismatch as failure:
+        if SPARED in str(failure):
             device.cli("content clean lab --replaced")
-        world.eventually(finish)
+            remedy = device.cli("erase lab", check=False).text
+            for other in world.devices:
+                if f"sync it directly with device {other.id[:16]}" in remedy:
+                    Bundles(world).send(other, device, files=False)
+        raise
 
 
 def inspect_stores(world: World) -> None:
@@ -89,7 +86,7 @@ def inspect_stores(world: World) -> None:
     world.say("inspect the stores")
     erased = world.model.destroyed()
     if erased:
-        finish_erasures(world)
+        world.eventually(lambda: [finish_erasure(world, device) for device in world.devices])
     for device in world.devices:
         device.stop()
         device.cli("verify lab")

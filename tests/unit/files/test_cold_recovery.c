@@ -156,7 +156,7 @@ static void an_old_erasure_spares_a_later_file_of_its_key(void **state)
     lose_disk();
     hub_open();
     API_OK(meshsync_cold_flush(sites[HUB].space, &patient, &error));
-    SAYS(MESHSYNC_E_STATE, "sync it with all members", site_erase(HUB, NULL, &error));
+    SAYS(MESHSYNC_E_STATE, "sync it directly with device", site_erase(HUB, NULL, &error));
     assert_true(site_has(HUB, &b) && hub_status()->erasure_pending);
     catch_up();
     site_check(FOUNDER, &b, 2, 200 * KIB);
@@ -293,6 +293,37 @@ static void a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure(void 
     assert_true(info.is_found && info.is_tentative);
     clean_and_erase();
     assert_int_equal(fclose(file), 0);
+}
+
+static void a_silent_member_does_not_prevent_an_erasure(void **state)
+{
+    enum { SILENT = 2 };
+    (void)state;
+    start();
+    site_join(SILENT, FOUNDER, MESHSYNC_WANT_ASK);
+    site_close(SILENT);
+    site_bring(FOUNDER, HUB);
+    back_up();
+    hand_over("secret", 1, 100 * KIB, &a);
+    hand_over("kept", 2, 100 * KIB, &b);
+    site_put_random(HUB, NULL, 3, 100 * KIB, &c); /* It is never committed. */
+    hub_freeze();
+    const uint64_t bytes = objects_bytes();
+    lose_disk();
+    hub_open();
+    catch_up();
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    assert_true(hub_status()->unreferenced_count == 1 && objects_bytes() == bytes);
+
+    API_OK(site_erase(FOUNDER, "secret", &error));
+    site_bring(FOUNDER, HUB);
+    EVENTUALLY(site_erase(HUB, NULL, &error) == MESHSYNC_E_STATE &&
+               strstr(error.message, "sync it directly with device ") != NULL);
+    assert_non_null(strstr(error.message, "--replaced'"));
+    hub_clean(MESHSYNC_CONTENT_DROP_REPLACED);
+    API_OK(site_erase(HUB, NULL, &error));
+    assert_true(hub_status()->count == 1 && objects_bytes() < 150 * KIB);
+    site_check(HUB, &b, 2, 100 * KIB);
 }
 
 static void an_erasure_reports_a_recovered_file_that_was_renamed(void **state)
@@ -751,6 +782,7 @@ int main(int argc, char **argv)
         COLD_TEST(a_lost_commit_of_the_hub_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_recovered_files_without_a_key),
         COLD_TEST(a_folder_that_reads_a_recovered_file_does_not_delay_an_erasure),
+        COLD_TEST(a_silent_member_does_not_prevent_an_erasure),
         COLD_TEST(an_erasure_reports_a_recovered_file_that_was_renamed),
         COLD_TEST(a_lost_index_is_rebuilt),
         COLD_TEST(keys_may_be_rotated_before_and_after_a_restore),
