@@ -69,6 +69,8 @@ def full_disk(world: World) -> None:
             device.recovering for device in world.devices):
         world.sync(world.devices)  # A full node cannot store the records of unknown peers.
     device = world.pick(lambda device: device.writes)
+    if device in world.route.unaware:
+        world.sync([device])  # Nor can it store the record of a new mailbox.
     witness = world.pick(lambda other: other is not device and (hub in (None, device, other)))
     word = world.word()
     if stops := world.chance(0.5):

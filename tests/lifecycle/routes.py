@@ -19,6 +19,7 @@ class Route:
     def __init__(self, world: World) -> None:
         self.world = world
         self.stored: set[Fact] = set()  # The facts that the route itself delivers to any device.
+        self.unaware: set[Device] = set()  # The devices that may still use a lost mailbox.
 
     def set_up(self) -> None:
         """Runs once the founder has created the space."""
@@ -70,6 +71,7 @@ class Relay(Route):
         self.host.stop()
         self.world.shell.run("rm", "-r", self.host.home)
         self.host.cli("restore relay/backup")
+        self.unaware = set(self.world.devices)
         self.create_mailbox()
 
     def create_mailbox(self) -> None:
@@ -81,6 +83,7 @@ class Relay(Route):
         for device in group:
             device.cli("wait lab --relay --timeout 5")
             self.stored |= device.knows
+            self.unaware.discard(device)
 
 
 class Bundles(Route):
