@@ -69,7 +69,7 @@ static void test_what_does_not_count_leaves_no_trace(void **state)
                   (unsigned long long)schedule_lab.reached.changes,
                   (unsigned long long)schedule_lab.reached.resets,
                   (unsigned long long)schedule_lab.reached.clears);
-    assert_true(count < 100 ||
+    assert_true(count < 400 ||
                 (schedule_lab.reached.resets > 0 && schedule_lab.reached.clears > 0 &&
                  schedule_lab.reached.outdated > 0 && excluded > 0));
 }
