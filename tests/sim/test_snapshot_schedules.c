@@ -336,8 +336,14 @@ static void decide(uint32_t by)
         grant(by, device, what != 0);
     } else if (device < run.nodes && !is_revoked(by, device)) {
         fleet_note("node %u revokes node %u", by, device);
-        MUST(meshsync_access_revoke(club_space(by), club_key_of(device), MESHSYNC_REVOKE_DEVICE,
-                                    &fleet.error));
+        const meshsync_status status = meshsync_access_revoke(club_space(by), club_key_of(device),
+                                                              MESHSYNC_REVOKE_DEVICE, &fleet.error);
+        if (status == MESHSYNC_E_NOT_FOUND) {
+            (void)check(by); /* A swap may have brought another revocation first. */
+        }
+        if (status != MESHSYNC_E_NOT_FOUND || !is_revoked(by, device)) {
+            fleet_must(status, "revoking");
+        }
     }
 }
 
@@ -810,16 +816,21 @@ static void test_random_schedules(void **state)
 static void test_fixed_schedules(void **state)
 {
     static const uint64_t seeds[] = {
-        21,    445, /* A join counted an excluded increment of the old copy's snapshot twice. */
-        157,        /* A revoked device that joined again showed its own excluded writes. */
-        24,    118, 285, /* A tag was rewound over changes that came with an image. */
-        229,             /* A tag was not fetched after a compacted change was reinstated. */
-        258,   479,      /* A tag lost its data while its own change was excluded. */
-        156,             /* An empty leaf stayed after its last writer was reinstated. */
-        5139,            /* An install judged a signer by a decision outside its cut. */
-        5361,            /* A swap came between reading a version and committing its tag. */
+        21,
+        445, /* A join counted an excluded increment of the old copy's snapshot twice. */
+        157, /* A revoked device that joined again showed its own excluded writes. */
+        24,
+        118,
+        285, /* A tag was rewound over changes that came with an image. */
+        229, /* A tag was not fetched after a compacted change was reinstated. */
+        258,
+        479,   /* A tag lost its data while its own change was excluded. */
+        156,   /* An empty leaf stayed after its last writer was reinstated. */
+        5139,  /* An install judged a signer by a decision outside its cut. */
+        5361,  /* A swap came between reading a version and committing its tag. */
         26235, /* A value stayed hidden when it was reinstated together with an earlier clear. */
         75635, /* An install kept a counter undo that a dead reset had superseded. */
+        1798744548141, /* A swap brought the revocation that a node was about to make. */
     };
     bool passed = true;
     (void)state;
