@@ -66,19 +66,24 @@ def return_of_the_revoked(world: World) -> None:
         device.stop()
 
 
-def finish_erasure(world: World, device: Device) -> None:
+def finish_erasures(world: World) -> None:
     """The command fails until the administrators have acknowledged the erasures. A restored node
     may also need the remedies that its message names."""
-    try:
-        device.cli("erase lab")
-    except Mismatch as failure:
-        if SPARED in str(failure):
-            device.cli("content clean lab --replaced")
-            remedy = device.cli("erase lab", check=False).text
-            for other in world.devices:
-                if f"sync it directly with device {other.id[:16]}" in remedy:
-                    Bundles(world).send(other, device, files=False)
-        raise
+    for device in world.devices:
+        try:
+            device.cli("erase lab")
+        except Mismatch as failure:
+            if SPARED in str(failure):
+                release_spared_files(world, device)
+            raise
+
+
+def release_spared_files(world: World, device: Device) -> None:
+    device.cli("content clean lab --replaced")
+    remedy = device.cli("erase lab", check=False).text
+    for other in world.devices:
+        if f"sync it directly with device {other.id[:16]}" in remedy:
+            Bundles(world).send(other, device, files=False)
 
 
 def inspect_stores(world: World) -> None:
@@ -86,7 +91,7 @@ def inspect_stores(world: World) -> None:
     world.say("inspect the stores")
     erased = world.model.destroyed()
     if erased:
-        world.eventually(lambda: [finish_erasure(world, device) for device in world.devices])
+        world.eventually(lambda: finish_erasures(world))
     for device in world.devices:
         device.stop()
         device.cli("verify lab")
