@@ -580,7 +580,7 @@ def python_campaign(make):
     elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program "
                              "text_merges") + python_files("cluster_* spark")
     elsewhere += python_files("misuse")  # It is long, and also has its own job.
-    # The check has run the others on the same code.
+    # Files without optional packages have their own jobs, on the build folder.
     elsewhere += [name for name in without(python_files("*"), python_files(PYTHON_WHEEL_ONLY))
                   if name != "test_packaging" and not re.search(
                       PYTHON_OPTIONAL, Path(f"bindings/python/tests/{name}.py").read_text())]
