@@ -93,7 +93,8 @@ static meshsync_status renew_advance(struct msy_blobs *blobs)
     return status;
 }
 
-/* Fills the batch with blobs to move, for about half of the mailbox's free space. */
+/* Fills the batch with blobs to move, for at most half of the mailbox's free space, or with a single
+ * chunk. The size of the next chunk is not known yet, so it counts as the largest. */
 static meshsync_status renew_gather(struct msy_blobs *blobs)
 {
     const struct msy_mailbox_state *state = msy_mailbox_state(blobs->courier->client);
@@ -105,7 +106,9 @@ static meshsync_status renew_gather(struct msy_blobs *blobs)
     blobs->count = 0;
     blobs->bytes = 0;
     while (status == MESHSYNC_OK && msy_blobs_have_room(blobs) &&
-           blobs->bytes + (uint64_t)blobs->count * RENEW_ROW_BYTES <= room / 2 &&
+           (blobs->count == 0 ||
+            blobs->bytes + MSY_CHUNK_BYTES_MAX + (uint64_t)blobs->count * RENEW_ROW_BYTES <=
+                room / 2) &&
            (budget == 0 || blobs->bytes < budget)) {
         status =
             walk->offset < walk->tree.root.size ? msy_blob_walk_next(walk) : renew_advance(blobs);
