@@ -85,16 +85,22 @@ uint64_t msy_lmdb_disk_reserve(struct msy_lmdb_store *store, uint64_t used, uint
     return end > used + kept ? end - used - kept : 0;
 }
 
-void msy_lmdb_disk_trim(struct msy_lmdb_store *store)
+void msy_lmdb_disk_trim(struct msy_lmdb_store *store, bool closes)
 {
     struct usage usage;
     struct stat file;
+    if (!reserve_measure(store, &usage) || fstat(usage.fd, &file) != 0) {
+        return;
+    }
+    /* On a nearly full disk, another program could take the blocks for deletes meanwhile. */
+    const uint64_t allowed =
+        closes && usage.free_bytes >= RESERVE_COMMIT_BYTES ? usage.kept_bytes : RESERVE_IDLE_BYTES;
     /* Count the blocks, because a killed process may have reserved them. Truncating a file to its
      * own length frees those past its end, which punching a hole does not do on ext4. */
-    if (reserve_measure(store, &usage) && fstat(usage.fd, &file) == 0 &&
-        file.st_blocks * MSY_FS_STAT_BLOCK_BYTES >= file.st_size + RESERVE_IDLE_BYTES &&
+    if ((uint64_t)file.st_blocks * MSY_FS_STAT_BLOCK_BYTES > (uint64_t)file.st_size + allowed &&
         ftruncate(usage.fd, file.st_size) == 0) {
         store->reserved_end = 0;
+        usage.free_bytes += allowed;
         /* The next commit allocates the rest, and tries this again if it fails. */
         (void)reserve_up_to(store, &usage, usage.end + usage.kept_bytes);
     }

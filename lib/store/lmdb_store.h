@@ -243,7 +243,7 @@ uint64_t msy_lmdb_disk_left(const struct msy_lmdb_store *store, uint64_t used, b
  * so this function returns ENOSPC if little space is free. */
 int msy_lmdb_disk_why(struct msy_lmdb_store *store, int result);
 /* Returns excess preallocated space to the disk. No thread may write to the B-tree meanwhile. */
-void msy_lmdb_disk_trim(struct msy_lmdb_store *store);
+void msy_lmdb_disk_trim(struct msy_lmdb_store *store, bool closes);
 
 /* Like msy_store_reserve(), for a writer that fills a large table in key order. No tree search is
  * needed if the row directly follows the previous one. */

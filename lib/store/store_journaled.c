@@ -47,11 +47,12 @@ static void rest_journal(struct journaled_store *store)
 }
 
 /* After a complete flush, returns the disk space that was reserved for it and not used. */
-static void rest_reserve(struct journaled_store *store)
+static void rest_reserve(struct journaled_store *store, bool closes)
 {
     struct msy_lmdb_store *tree = (struct msy_lmdb_store *)store->tree;
-    if (tree->reserved_end != store->trimmed_end && !store->flusher.running && !store->distrusted) {
-        msy_lmdb_disk_trim(tree);
+    if (tree->reserved_end != (closes ? 0 : store->trimmed_end) && !store->flusher.running &&
+        !store->distrusted) {
+        msy_lmdb_disk_trim(tree, closes);
         store->trimmed_end = tree->reserved_end;
         store->reserved_bytes = 0;
     }
@@ -73,7 +74,7 @@ static meshsync_status journaled_rest(struct msy_store *base)
     msy_journal_trim(&store->journal);
     if (status == MESHSYNC_OK && !msy_journaled_check_lost(store, true)) {
         rest_journal(store);
-        rest_reserve(store);
+        rest_reserve(store, false);
     }
     (void)pthread_mutex_unlock(&store->turn);
     return status;
@@ -119,7 +120,7 @@ static void journaled_close(struct msy_store *base)
     } else if (!base->read_only && msy_journaled_flush(store) == MESHSYNC_OK) {
         msy_journaled_show_nothing(store);
         msy_journaled_end_journal(store);
-        rest_reserve(store);
+        rest_reserve(store, true);
     }
     msy_journaled_free(store);
 }

@@ -58,7 +58,7 @@ def test_the_space_reserved_for_a_flush_is_returned(loader, tmp_path, end):
         loader.kill()
         loader.wait()
         ms.open(tmp_path, network=False).close()
-    eventually(lambda: reserved() < 6 * MIB)
+    eventually(lambda: reserved() < (1.1 if end == "close" else 6) * MIB)
     with ms.open(tmp_path, read_only=True) as node:
         assert len(node.space("lab").table("t")) == 10_000
 
