@@ -142,11 +142,14 @@ def mesh_tables(results):
 
 
 def profile_tables(results):
+    def instructions(one):
+        has_budget = f"instructions: {one['name']}" in targets.CEILINGS
+        return "See above" if has_budget else f"{one['instructions']:,.0f}"
     return {"profile": lines_of(
         ["Workload", "Operations", "Instructions", "Allocations", "System calls",
          "Most frequent system calls"],
         ([f"{targets.WORKLOADS.get(one['name'], one['name'])} (`{one['name']}`)", f"{one['ops']:,}",
-          f"{one['instructions']:,.0f}", f"{one['allocations']:.3g}", f"{one['calls']:.3g}",
+          instructions(one), f"{one['allocations']:.3g}", f"{one['calls']:.3g}",
           ", ".join(f"{name} {count:.3g}" for name, count in one["by_name"].items() if count > 0)]
          for one in results))}
 
