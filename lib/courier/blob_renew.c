@@ -93,7 +93,7 @@ static meshsync_status renew_advance(struct msy_blobs *blobs)
     return status;
 }
 
-/* Fills the batch with blobs to move, for at most half of the mailbox's free space, or with a single
+/* Fills the batch with blobs to move, for at most half of the mailbox's free space, or with one
  * chunk. The size of the next chunk is not known yet, so it counts as the largest. */
 static meshsync_status renew_gather(struct msy_blobs *blobs)
 {
