@@ -242,7 +242,8 @@ static void test_tickets_that_are_on_record(void **state)
             found += 1;
         } else if (invite.own == 1) {
             assert_int_equal(invite.uses, 1);
-            assert_int_equal(invite.expires_ms / 1000 - invite.made_ms / 1000, 600);
+            /* The two times come from separate readings of the clock. */
+            assert_in_range(invite.expires_ms / 1000 - invite.made_ms / 1000, 590, 600);
             found += 10;
         } else {
             found += 100;
