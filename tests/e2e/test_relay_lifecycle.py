@@ -83,7 +83,7 @@ def uploader_revoked(scene: Scene, checks: Checks) -> None:
 def announced_by_a_member(scene: Scene, checks: Checks) -> None:
     hub, a = begin(scene, quota="1MB")
     b, gone, phone = (admit(scene, a, name) for name in ("b", "gone", "phone"))
-    # Two neighboring chunks of this file together exceed the free space.
+    # The sizes of these chunks can make a batch exceed the free space.
     files = {"f": put(scene, gone, "f", random.Random(4).randbytes(600000))}
     sync(gone)
     hub.process.send_signal(signal.SIGSTOP)
