@@ -10,10 +10,13 @@
 
 _Static_assert(sizeof(_Atomic uint32_t) == 4, "a futex word has 32 bits");
 
+/* The lowest bit of the futex word. The other bits count wake-ups. */
+enum { WAKEUP_SLEEPERS = 1 };
+
 void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done)
 {
     while (!atomic_load(done)) {
-        uint32_t rings = atomic_load(&wakeup->count);
+        uint32_t rings = atomic_fetch_or(&wakeup->count, WAKEUP_SLEEPERS) | WAKEUP_SLEEPERS;
         if (!atomic_load(done)) {
             /* The futex call may return early, for example on a signal, so the loop checks *done
              * again. */
@@ -24,6 +27,8 @@ void msy_wakeup_wait(struct msy_wakeup *wakeup, const atomic_bool *done)
 
 void msy_wakeup_signal(struct msy_wakeup *wakeup)
 {
-    (void)atomic_fetch_add(&wakeup->count, 1);
-    (void)syscall(SYS_futex, &wakeup->count, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
+    if ((atomic_load(&wakeup->count) & WAKEUP_SLEEPERS) != 0) {
+        (void)atomic_fetch_add(&wakeup->count, 1);
+        (void)syscall(SYS_futex, &wakeup->count, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
+    }
 }

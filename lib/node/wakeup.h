@@ -9,7 +9,7 @@
 #include <stdint.h>
 
 struct msy_wakeup {
-    _Atomic uint32_t count; /* The futex word, which counts wake-ups. Zeroed memory is valid. */
+    _Atomic uint32_t count; /* The futex word. Zeroed memory is valid. */
 };
 
 /* Waits until *done is true. The thread that sets *done must then call msy_wakeup_signal(), and

@@ -127,10 +127,20 @@ static bool journal_reserve(struct msy_journal *journal, uint64_t len)
     return journal_grow(journal, to);
 }
 
+static void journal_open(struct msy_journal *journal, int flags)
+{
+    journal->fd =
+        openat(journal->folder_fd, journal->name, flags | O_RDWR | O_CLOEXEC | O_NOFOLLOW, 0600);
+    if (journal->fd >= 0) {
+        /* Each commit reads the previous record, which would update the inode. Only the file's
+         * owner may turn that off. */
+        (void)fcntl(journal->fd, F_SETFL, O_NOATIME);
+    }
+}
+
 static bool journal_make(struct msy_journal *journal)
 {
-    int flags = O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW;
-    journal->fd = openat(journal->folder_fd, journal->name, flags, 0600);
+    journal_open(journal, O_CREAT | O_TRUNC);
     journal->filled[0] = journal->filled[1] = journal->half = 0;
     if (journal->fd >= 0) {
         msy_disk_disable_cow(journal->fd);
@@ -255,7 +265,7 @@ void msy_journal_trim(struct msy_journal *journal)
 static bool journal_adopt(struct msy_journal *journal)
 {
     if (journal->fd < 0) {
-        journal->fd = openat(journal->folder_fd, journal->name, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
+        journal_open(journal, 0);
     }
     return journal->fd >= 0;
 }
