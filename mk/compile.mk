@@ -52,8 +52,21 @@ define compile
 @mkdir -p $(@D)
 $(call say,CC)$(CCACHE) $(1) $(ERRORS) -Iinclude $(OWN_FLAGS) -Ilib $(DEP_CFLAGS) \
     $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MMD -MP -MT $@ -MF $(@:.o=.d) -c $< \
-    2>$(@:.o=.warnings) -o $(PUBLISH); status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
+    2>$(@:.o=.warnings) -o $@.tmp $(GROUP_HOT) && mv -f $@.tmp $@; \
+    status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
 endef
+
+# Linkers place the .text.hot.* sections together. A commit after a pause then touches a quarter as
+# many pages of code. bench/hot_functions.py writes the list; an outdated one only costs speed.
+ifeq ($(FLAVOUR)$(CC_KIND)$(findstring -flto,$(CFLAGS)),plaingcc)
+HOT_OBJECTS := $(call objects,$(filter-out lib/sim/% lib/reader/%,$(wildcard lib/*/*.c)))
+$(HOT_OBJECTS): $(O)/hot-sections
+$(HOT_OBJECTS): private GROUP_HOT = \
+    && "$$($(CC) -print-prog-name=objcopy)" @$(O)/hot-sections $@.tmp
+$(O)/hot-sections: mk/hot-functions.txt
+	@mkdir -p $(@D)
+	@sed 's/.*/--rename-section .text.&=.text.hot.&/' $< >$(PUBLISH)
+endif
 
 $(O)/obj/lib/%.o: private OWN_FLAGS = $(LIB_STACK)
 $(O)/obj/lib/ml/%.o $(O)/obj/lib/reader/%.o: private OWN_FLAGS = $(LIBPCRE2_8_CFLAGS)
