@@ -21,6 +21,7 @@ from typing import Any
 import meshsync
 
 BATCH = 100
+EDITS = 30000
 WAIT_S = 600
 SECRET = "a secret that protects only the data of a benchmark"
 
@@ -252,6 +253,23 @@ def replication(batch: int | None, run: Run) -> None:
             newcomer.join(space.invite()).wait(space.version, timeout=WAIT_S)
 
 
+def loaded_by_a_peer(loads: int, run: Run) -> None:
+    """Makes the same number of small edits to a table of either size."""
+    with run.online() as node, run.online("editor") as editor:
+        space = node.space("bench")
+        for value in range(loads):
+            space.table("data", {"x": int}).load({"id": run.keys, "x": [value] * run.n}, "id")
+        editor.join(space.invite()).wait(space.version, timeout=WAIT_S)
+    with run.open("editor") as editor:
+        space = editor.space("bench")
+        data = space.table("data")
+        edits = min(EDITS, run.n)
+        with run.timed("edits in small transactions", edits):
+            for first in range(0, edits, BATCH):
+                with space.txn():
+                    data.update({key: {"x": -1} for key in run.keys[first:first + BATCH]})
+
+
 def revocation(batch: int | None, run: Run) -> None:
     """A witness has applied writes that the administrator has not seen, and must exclude them."""
     with run.online() as node, run.online("member") as member, run.online("witness") as witness:
@@ -301,6 +319,8 @@ WORKLOADS: dict[str, tuple[Callable[[Run], None], int]] = {
        (partial(collection, "counters", None, version=version), 2000) for version in (1, 2)},
     "table by row": (partial(table, False), 2000),
     "table by column": (partial(table, True), 2000),
+    "table that a peer loaded once": (partial(loaded_by_a_peer, 1), EDITS),
+    "table that a peer loaded twice": (partial(loaded_by_a_peer, 2), EDITS),
     "clear()": (clearing, 2000),
     "commits to one key": (one_key, 500),
     "lists and texts": (sequences, 1000),

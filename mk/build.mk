@@ -134,7 +134,8 @@ $(O)/tests/sim/test_relays: TEST_WRAPS = \
     $(shell sed -n 's/^WRAP.\([a-z_]*\),.*/-Wl,--wrap=msy_mailbox_\1/p' tests/sim/fake_mailbox.c)
 $(O)/tests/unit/ml/test_federated: TEST_WRAPS = -Wl,--wrap=renameat,--wrap=meshsync_txn_commit
 $(O)/tests/unit/ml/test_query: TEST_WRAPS = -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc
-$(O)/tests/unit/replica/test_bulk_cost: TEST_WRAPS = -Wl,--wrap=msy_aead_open,--wrap=msy_crc32c
+$(O)/tests/unit/replica/test_bulk_cost: TEST_WRAPS = \
+    -Wl,--wrap=msy_aead_open,--wrap=msy_crc32c,--wrap=msy_hash_short
 $(O)/tests/unit/api/test_history_cost: TEST_WRAPS = -Wl,--wrap=msy_aead_open,--wrap=msy_crc32c
 $(O)/tests/unit/api/test_share: TEST_WRAPS = -Wl,--wrap=fstatat
 $(O)/tests/unit/api/test_encrypted_reads: TEST_WRAPS = -Wl,--wrap=msy_aead_open

@@ -71,6 +71,10 @@ meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
  * and the header of the change. An encrypted store then decrypts only the start of the record. */
 meshsync_status msy_history_record_head(struct msy_store_txn *txn, uint64_t lsn,
                                         struct msy_record *record);
+/* Gets the LSN of the last change before op `index` that wrote its path, without reading the ops.
+ * That is 0 if there is none, and `lsn` if the same change did. Verifies only a short record. */
+meshsync_status msy_history_previous(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
+                                     uint64_t *previous);
 /* Gets `len` bytes of the payload of op `index`, for which a leaf has the offset leaf_at. */
 meshsync_status msy_history_payload(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
                                     uint32_t leaf_at, uint32_t len, meshsync_bytes *payload);

@@ -112,6 +112,47 @@ meshsync_status msy_history_record_head(struct msy_store_txn *txn, uint64_t lsn,
                : msy_history_record_raw(txn, lsn, record);
 }
 
+/* Skips whole blocks of varints, in a loop that compilers vectorize. */
+static void slices_skip_varints(struct msy_cursor *cursor, uint32_t count)
+{
+    enum { BLOCK_BYTES = 128 };
+    while (count > BLOCK_BYTES && msy_cursor_left(cursor) >= BLOCK_BYTES) {
+        uint8_t ends = 0;
+        for (size_t i = 0; i < BLOCK_BYTES; i++) {
+            ends = (uint8_t)(ends + (cursor->at[i] < 0x80));
+        }
+        count -= ends;
+        cursor->at += BLOCK_BYTES;
+    }
+    while (count > 0 && msy_cursor_left(cursor) > 0) {
+        count -= *cursor->at++ < 0x80;
+    }
+}
+
+meshsync_status msy_history_previous(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
+                                     uint64_t *previous)
+{
+    struct msy_record record;
+    struct msy_cursor cursor;
+    size_t change_len = 0;
+    meshsync_status status = slices_start(txn, lsn, &record, &change_len);
+    if (change_len > 0) {
+        uint8_t longest[MSY_VARINT_BYTES_MAX];
+        struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + change_len,
+                                        .len = ((size_t)index + 1) * msy_put_varint(longest, lsn)};
+        status = slices_get(txn, lsn, &range, &record.trailer);
+    } else if (status == MESHSYNC_OK && record.all.len <= SLICES_HEAD_BYTES &&
+               !msy_record_checksum_ok(&record, lsn)) {
+        status = MESHSYNC_E_STORE_CORRUPT;
+    }
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_cursor_init(&cursor, record.trailer);
+    slices_skip_varints(&cursor, index);
+    return msy_cursor_varint(&cursor, previous) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+}
+
 /* Like msy_record_payload_at(), for a record whose trailer has not been read. */
 static meshsync_status slices_payload_at(struct msy_store_txn *txn, uint64_t lsn,
                                          const struct msy_record *record, uint32_t index,

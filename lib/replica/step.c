@@ -31,6 +31,7 @@
 #include "replica/save_peer_state.h"
 #include "replica/snapshot_seal.h"
 #include "replica/space_create_join_leave.h"
+#include "replica/supersede.h"
 #include "replica/tag_pin.h"
 #include "replica/ttl_delete_expired.h"
 #include "store/deferred_commit.h"
@@ -238,6 +239,7 @@ static meshsync_status replica_tick(struct msy_replica *replica)
     msy_pending_time(&replica->pending, now_ms);
     msy_held_expire(replica, now_ms);
     msy_lease_expire(replica);
+    msy_supersede_tick(replica->supersede);
     meshsync_status status = msy_sweep_tick(replica);
     if (status == MESHSYNC_OK) {
         status = msy_install_tick(replica);

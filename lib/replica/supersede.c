@@ -19,9 +19,10 @@ enum {
     SUPERSEDE_LARGE_OPS = 32,   /* A change with at least this many ops is cached. */
     SUPERSEDE_KEPT_OPS_MIN = 4, /* Lower threshold for caching, used while half of the slots are
                                    free. */
-    /* Maximum numbers of cached ops, at 24 bytes each. The first limit applies while a change is
-     * being built, and the second limit applies between changes. */
-    SUPERSEDE_KEPT_OPS_MAX = 1 << 20,
+    /* Maximum numbers of cached ops, at 24 bytes each: those that one change may add, those that
+     * stay for the next change, and those that stay while the cache is idle or memory is limited. */
+    SUPERSEDE_ADDED_OPS_MAX = 1 << 20,
+    SUPERSEDE_BUSY_OPS_MAX = 1 << 20,
     SUPERSEDE_LEFT_OPS_MAX = 1 << 16,
     SUPERSEDE_PART_BYTES = 16, /* Buffer size for the first component of a path. */
     /* Checksums are verified only for records up to this size. For a larger record, verification
@@ -59,6 +60,8 @@ struct msy_supersede_cache {
     uint32_t ops_cap;
     struct supersede_change kept[SUPERSEDE_SLOTS]; /* Open-addressing hash table, keyed by LSN. */
     uint32_t kept_count, kept_ops;
+    uint32_t added_ops; /* Cached for the change that is being built. */
+    bool used;          /* True if a change was looked up since the last tick. */
 };
 
 /* ---- Reading changes ---- */
@@ -82,6 +85,17 @@ void msy_supersede_free(struct msy_supersede_cache *cache)
     supersede_clear(cache);
     msy_free(cache->alloc, cache->ops, cache->ops_cap * sizeof *cache->ops);
     msy_free(cache->alloc, cache, sizeof *cache);
+}
+
+void msy_supersede_tick(struct msy_supersede_cache *cache)
+{
+    if (cache == NULL) {
+        return;
+    }
+    if (!cache->used && cache->kept_ops > SUPERSEDE_LEFT_OPS_MAX) {
+        supersede_clear(cache);
+    }
+    cache->used = false;
 }
 
 /* Allocates the cache on first use. A space with one writer never needs the cache. Returns false if
@@ -201,7 +215,8 @@ static bool supersede_read_op(const struct msy_replica *replica, struct msy_curs
 }
 
 /* Lists the ops of a record in the cache's scratch array. The change was validated when it was
- * accepted, so only the needed fields are read. Returns E_STORE_CORRUPT if they are malformed. */
+ * accepted, so only the needed fields are read. Returns E_STORE_CORRUPT if they are malformed, and
+ * E_LIMIT for a large change that does not fit in the cache. */
 static meshsync_status supersede_list(const struct msy_replica *replica,
                                       const struct msy_record *record,
                                       struct supersede_change *found)
@@ -213,6 +228,11 @@ static meshsync_status supersede_list(const struct msy_replica *replica,
     if (!supersede_read_header(&cursor, &found->ref) ||
         !supersede_read_tables(replica, &cursor, names, &found->count)) {
         return MESHSYNC_E_STORE_CORRUPT;
+    }
+    if (found->count >= SUPERSEDE_LARGE_OPS &&
+        (cache->kept_count + 1 >= SUPERSEDE_SLOTS ||
+         cache->added_ops + found->count > SUPERSEDE_ADDED_OPS_MAX)) {
+        return MESHSYNC_E_LIMIT;
     }
     if (!msy_array_grow(cache->alloc, &cache->ops, &cache->ops_cap, found->count,
                         sizeof *cache->ops)) {
@@ -250,17 +270,10 @@ static struct supersede_change *supersede_slot(struct msy_supersede_cache *cache
     return &cache->kept[at];
 }
 
-/* Caches a large change, so that it is read only once even if many of its paths are looked up. If
- * the cache is full, the change is treated as having no ops, which ends the backward scan of the
- * path's history. */
+/* Caches a large change, so that it is read only once even if many of its paths are looked up. */
 static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
                                       struct supersede_change *found)
 {
-    if (cache->kept_count + 1 >= SUPERSEDE_SLOTS ||
-        cache->kept_ops + found->count > SUPERSEDE_KEPT_OPS_MAX) {
-        *found = (struct supersede_change){.lsn = found->lsn};
-        return MESHSYNC_OK;
-    }
     struct supersede_op *ops =
         (struct supersede_op *)msy_new_array(cache->alloc, found->count, sizeof *ops);
     if (ops == NULL) {
@@ -271,6 +284,7 @@ static meshsync_status supersede_keep(struct msy_supersede_cache *cache,
     *supersede_slot(cache, found->lsn) = *found;
     cache->kept_count += 1;
     cache->kept_ops += found->count;
+    cache->added_ops += found->count;
     return MESHSYNC_OK;
 }
 
@@ -282,13 +296,15 @@ static bool supersede_is_complete(uint32_t flags)
 }
 
 /* Gets the ops of the change at `lsn`, borrowed until the next call. A stub or a damaged record
- * yields no ops, so damage does not fail the write. */
+ * yields no ops, so damage does not fail the write. So does a large change if the cache is full,
+ * which ends the backward scan of the path's history. */
 static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
                                       struct supersede_change *found)
 {
     struct msy_supersede_cache *cache = replica->supersede;
     const struct supersede_change *slot = supersede_slot(cache, lsn);
     struct msy_record record;
+    cache->used = true;
     if (slot->lsn == lsn) {
         *found = *slot;
         return MESHSYNC_OK;
@@ -303,6 +319,8 @@ static meshsync_status supersede_read(struct msy_replica *replica, uint64_t lsn,
     status = sound ? supersede_list(replica, &record, found) : MESHSYNC_E_STORE_CORRUPT;
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         (void)msy_store_suspect(replica->txn, lsn, status);
+    }
+    if (status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_LIMIT) {
         *found = (struct supersede_change){.lsn = lsn};
         return MESHSYNC_OK;
     }
@@ -319,9 +337,13 @@ void msy_supersede_begin(struct msy_commit *at, uint64_t ops, uint64_t bytes)
 {
     struct msy_supersede_cache *cache = at->replica->supersede;
     const uint64_t bytes_max = MESHSYNC_TXN_BYTES_MAX;
-    if (cache != NULL &&
-        (cache->kept_ops > SUPERSEDE_LEFT_OPS_MAX || cache->kept_count >= SUPERSEDE_SLOTS / 2)) {
-        supersede_clear(cache);
+    if (cache != NULL) {
+        const uint32_t ops_max =
+            cache->alloc->bytes_max == 0 ? SUPERSEDE_BUSY_OPS_MAX : SUPERSEDE_LEFT_OPS_MAX;
+        if (cache->kept_ops > ops_max || cache->kept_count >= SUPERSEDE_SLOTS / 2) {
+            supersede_clear(cache);
+        }
+        cache->added_ops = 0;
     }
     at->kill_budget.kills = MSY_CHANGE_KILLS_MAX / 2;
     at->kill_budget.ops = (uint32_t)ops; /* The cast is safe, because requests limit their number of
@@ -514,6 +536,25 @@ static meshsync_status supersede_none(struct msy_commit *at, const struct msy_le
     return status;
 }
 
+/* Moves *lsn past a change whose first op at the path is still live. That change has no
+ * superseded value there, so its ops need not be read. */
+static meshsync_status supersede_skip_live(struct msy_replica *replica, const struct msy_leaf *leaf,
+                                           uint64_t *lsn)
+{
+    const struct msy_leaf_entry *last =
+        leaf->entries_count > 0 ? &leaf->entries[leaf->entries_count - 1] : NULL;
+    uint64_t previous = *lsn;
+    if (last == NULL || last->lsn != *lsn ||
+        supersede_slot(replica->supersede, *lsn)->lsn == *lsn) {
+        return MESHSYNC_OK;
+    }
+    const meshsync_status status = msy_history_previous(replica->txn, *lsn, last->index, &previous);
+    *lsn = status == MESHSYNC_OK && previous < *lsn ? previous : *lsn;
+    /* The ordinary scan deals with stubs and damage. */
+    return status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                                                                : status;
+}
+
 /* Returns true if `path` is the path of an access decision. A decision references all earlier
  * decisions about the same device, regardless of their authors (access/rules.h). Other control
  * records reference only live values. */
@@ -549,6 +590,8 @@ meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws
                                         .newest = supersede_newest(context),
                                         .whole = control};
     const uint32_t mark = msy_store_mark(replica->txn);
+    status = control ? MESHSYNC_OK : supersede_skip_live(replica, &leaf->leaf, &lsn);
+    msy_store_release(replica->txn, mark);
     for (uint32_t i = 0;
          lsn != 0 && (control || i < MSY_SUPERSEDE_OPS_MAX) && status == MESHSYNC_OK; i++) {
         msy_store_release(replica->txn, mark);

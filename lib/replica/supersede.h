@@ -19,6 +19,8 @@
 struct msy_supersede_cache; /* Opaque cache of changes read from the log. */
 
 void msy_supersede_free(struct msy_supersede_cache *dead);
+/* Frees a large cache that was not used since the last call. `cache` may be NULL. */
+void msy_supersede_tick(struct msy_supersede_cache *cache);
 /* Computes how much room the new change has for references to already superseded values. `ops` and
  * `bytes` are the expected size of the change. The references may use only the room that remains
  * within the limits of a change. */

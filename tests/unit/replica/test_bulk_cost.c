@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Tests that the work of bulk operations follows their size. Reading a log record verifies its
- * checksum, so the work is counted in checksummed bytes, and in decrypted pages. */
+ * checksum, so the work is counted in checksummed bytes, decrypted pages and hashes. */
 #include "unit/replica/install_kit.h"
 
 #include "encrypted.h"
@@ -13,11 +13,18 @@ enum { FEW = 500, KEY_STRIDE = 7919, VALUE_BYTES = 100 };
 
 static const uint8_t one[1] = {1};
 static const uint8_t text[2 + VALUE_BYTES] = {0xc4, VALUE_BYTES};
-static _Thread_local uint64_t checksummed, decrypted;
+static _Thread_local uint64_t checksummed, decrypted, hashed;
 
 /* NOLINTBEGIN: the linker prescribes these names. */
 __typeof__(msy_crc32c) __real_msy_crc32c, __wrap_msy_crc32c;
 __typeof__(msy_aead_open) __real_msy_aead_open, __wrap_msy_aead_open;
+__typeof__(msy_hash_short) __real_msy_hash_short, __wrap_msy_hash_short;
+
+uint64_t __wrap_msy_hash_short(const uint8_t *key, meshsync_bytes bytes)
+{
+    hashed += 1;
+    return __real_msy_hash_short(key, bytes);
+}
 
 uint32_t __wrap_msy_crc32c(uint32_t crc, const void *data, size_t n)
 {
@@ -314,6 +321,71 @@ static void test_resetting_counters(void **state)
     assert_linear(2, reset_counters);
 }
 
+/* ---- Overwriting what a peer has written in bulk ---- */
+
+/* Checks how many values the only op of the last change supersedes. */
+static void assert_kills(struct kit *kit, uint32_t count)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_record record;
+    OK(msy_store_begin(kit->store, MSY_TXN_READ, &txn));
+    OK(msy_history_record_raw(txn, kit->machine->lsn_last, &record));
+    OK(msy_change_parse(&kit->machine->change, record.change, NULL));
+    assert_int_equal(kit->machine->change.ops[0].kills_count, count);
+    msy_store_abort(txn);
+}
+
+static void join(struct kit *kit, struct kit *founder)
+{
+    struct msy_ticket ticket;
+    kit_ticket(founder, &ticket);
+    struct msy_replica_event event = {.type = MSY_REPLICA_JOIN, .ticket = &ticket};
+    kit->space = kit_step(kit, &event).space;
+    assert_int_equal(kit_bring(kit, founder).pending, 0);
+}
+
+/* Single puts do not read the peer's last load, and read the earlier ones only once. */
+static void overwrite_loads(uint32_t loads, uint32_t keys, bool encrypts)
+{
+    enum { PUTS = 60, HASHES_PER_PUT_MAX = 50, ONE_BYTE_LSNS = 128 };
+    struct kit author, kit;
+    char folder[API_PATH_BYTES_MAX];
+    api_folder(folder);
+    kit_open(&author, 1, NULL);
+    kit_open(&kit, 2, NULL);
+    if (encrypts) {
+        reopen_encrypted(&kit, folder);
+    }
+    create_space(&author, 3);
+    join(&kit, &author);
+    write_all(&author, MSY_INTENT_ADD, "counts", ONE_BYTE_LSNS, 1);
+    for (uint32_t i = 0; i < 2 * loads; i++) {
+        put_keys(&author, i % 2 * keys / 2, keys / 2, 1);
+    }
+    assert_int_equal(kit_bring(&kit, &author).pending, 0);
+    hashed = 0;
+    for (uint32_t i = 0; i < PUTS; i++) {
+        put_keys(&kit, i * KEY_STRIDE % keys, 1, 1);
+        assert_kills(&kit, loads);
+    }
+    assert_in_range(hashed, 1, (loads - 1) * keys + PUTS * HASHES_PER_PUT_MAX);
+    const size_t busy_bytes = kit.alloc.bytes_used;
+    tick(&kit, 1000, NULL);
+    tick(&kit, 1000, NULL);
+    assert_true((loads - 1) * keys <= 1 << 16 || kit.alloc.bytes_used + (1 << 20) < busy_bytes);
+    kit_close(&kit);
+    kit_close(&author);
+    api_remove(folder);
+}
+
+static void test_overwriting_the_loads_of_a_peer(void **state)
+{
+    (void)state;
+    overwrite_loads(1, 8000, false);
+    overwrite_loads(3, 34000, false);
+    overwrite_loads(2, 8000, true);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -325,6 +397,7 @@ int main(void)
         cmocka_unit_test(test_excluding_a_change),
         cmocka_unit_test(test_erasing),
         cmocka_unit_test(test_resetting_counters),
+        cmocka_unit_test(test_overwriting_the_loads_of_a_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
