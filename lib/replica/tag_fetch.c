@@ -29,6 +29,18 @@ static meshsync_status fetch_move(struct msy_tag_job *job, struct msy_space_stat
     return msy_tag_fetch_put(job->replica->txn, space->number, fetch);
 }
 
+static meshsync_status fetch_alarm(struct msy_tag_job *job, const struct msy_space_state *space,
+                                   const meshsync_error *error)
+{
+    struct msy_replica_effect *effect = msy_replica_effect(job->replica, MSY_REPLICA_ALARM);
+    if (effect == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    effect->space = space->first;
+    effect->error = *error;
+    return MESHSYNC_OK;
+}
+
 /* ---- Pages ---- */
 
 /* Notes that no connected peer has any of the wanted tags. */
@@ -74,9 +86,17 @@ static meshsync_status fetch_stage(struct msy_tag_job *job, struct msy_space_sta
     }
     if (memcmp(fetch->tag, page->tag, sizeof fetch->tag) != 0 || fetch->base != page->base ||
         memcmp(fetch->base_tag, page->base_tag, sizeof fetch->base_tag) != 0 ||
-        !fetch_rows_valid(page->rows) || msy_store_free_bytes(job->replica->txn) < needed) {
+        !fetch_rows_valid(page->rows)) {
         fetch->phase = MSY_TAG_FETCH_DROPPING;
         return MESHSYNC_OK;
+    }
+    if (msy_store_free_bytes(job->replica->txn) < needed) {
+        meshsync_error error;
+        fetch->phase = MSY_TAG_FETCH_DROPPING;
+        (void)msy_fail(&error, MESHSYNC_E_STORE_FULL,
+                       "cannot store the data of a tag: free disk space, raise the store's size "
+                       "limit or delete the tag");
+        return fetch_alarm(job, space, &error);
     }
     if (!msy_bytes_equal(page->after, msy_bytes(fetch->position, fetch->position_len))) {
         return MESHSYNC_OK;
@@ -143,21 +163,6 @@ static meshsync_status fetch_open(struct msy_tag_job *job, const struct msy_tag_
     return MESHSYNC_OK;
 }
 
-/* A difference can be wrong without anybody's fault, if the peer lacked changes of this node. */
-static meshsync_status fetch_alarm(struct msy_tag_job *job, const struct msy_space_state *space)
-{
-    struct msy_replica_effect *effect = msy_replica_effect(job->replica, MSY_REPLICA_ALARM);
-    if (effect == NULL) {
-        return MESHSYNC_E_NO_MEMORY;
-    }
-    effect->space = space->first;
-    (void)msy_fail(&effect->error, MESHSYNC_E_CONFLICT,
-                   "a peer's data for the tag \"%s\" of \"%s\" does not match the tag's digest: "
-                   "read it on the node that created it, or delete it",
-                   job->fetched.tag.name, space->row.name);
-    return MESHSYNC_OK;
-}
-
 static meshsync_status fetch_check(struct msy_tag_job *job, struct msy_space_state *space,
                                    const struct msy_tag_fetch *fetch, struct msy_pinned_tag *entry)
 {
@@ -178,11 +183,19 @@ static meshsync_status fetch_check(struct msy_tag_job *job, struct msy_space_sta
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
     const bool good = status == MESHSYNC_E_END;
+    /* A difference can be wrong without anybody's fault, if the peer lacked local changes. */
     const bool alarms = !good && entry->failures == MSY_TAG_DIFFERENCES_MAX;
     entry->state = good ? MSY_PIN_HELD : entry->state;
     entry->failures = (uint8_t)(entry->failures + (good || entry->failures == UINT8_MAX ? 0 : 1));
     status = msy_tag_job_put_entry(job, space, entry);
-    status = status == MESHSYNC_OK && alarms ? fetch_alarm(job, space) : status;
+    if (status == MESHSYNC_OK && alarms) {
+        meshsync_error error;
+        (void)msy_fail(&error, MESHSYNC_E_CONFLICT,
+                       "a peer's data for the tag \"%s\" of \"%s\" does not match the tag's "
+                       "digest: read it on the node that created it, or delete it",
+                       job->fetched.tag.name, space->row.name);
+        status = fetch_alarm(job, space, &error);
+    }
     return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
 }
 

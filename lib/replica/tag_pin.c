@@ -530,6 +530,9 @@ meshsync_status msy_tags_work(struct msy_replica *replica, const struct msy_repl
             space->tags.erasure_waits = false;
             status = msy_tag_fetch_some(job, space, false);
         }
+        if (status == MESHSYNC_E_END && job->erasing.space == space->number) {
+            status = msy_tag_scrub_some(job, &job->erasing);
+        }
         if (status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT) {
             space->tags.has_work = false;
             /* After damage, the next tick looks again. */
@@ -654,6 +657,10 @@ meshsync_status msy_tags_after_erasure(struct msy_replica *replica, struct msy_s
         }
     }
     scrub->space = status == MESHSYNC_OK ? scrub->space : 0;
+    if (scrub->space == space->number) { /* No tag can arrive meanwhile, so do not await ticks. */
+        space->tags.has_work = true;
+        msy_background_request(replica, MSY_JOB_TAGS);
+    }
     return status;
 }
 

@@ -18,8 +18,6 @@
 /* A peer that puts a request off this often counts as lacking the tag for that round. Two nodes
  * that both want a tag would otherwise wait for each other. */
 enum { MSY_TAG_DELAYS_MAX = 6 };
-/* Another tag or an erasure can displace a download. If this many are dropped, room is lacking. */
-enum { MSY_TAG_DROPS_MAX = 3 };
 
 /* Orders the tags from the oldest to the newest. Never 0. */
 static uint64_t tags_order(const struct msy_pinned_tag *entry)
@@ -230,23 +228,6 @@ static void tags_choose(struct msy_mesh *mesh, struct msy_mesh_space *space, str
     plan->exhausted = peers > 0 && exhausted == peers && plan->channel == NULL;
 }
 
-/* Backs off if the replica keeps dropping downloads, which would otherwise repeat endlessly. */
-static void tags_note_drop(struct msy_mesh *mesh, struct msy_mesh_space *space)
-{
-    struct msy_tags_space *tags = &space->fetch->tags;
-    tags->drops += 1;
-    if (tags->drops >= MSY_TAG_DROPS_MAX) {
-        tags->retry_ms =
-            mesh->now_ms + msy_backoff_ms(MSY_TAG_ANSWER_MS, tags->drops - MSY_TAG_DROPS_MAX,
-                                          MSY_TAG_BACKOFF_MS_MAX);
-        const char *message = "cannot store the data of a tag: free disk space, raise the store's "
-                              "size limit or delete the tag";
-        msy_mesh_log(mesh, MSY_LOG_WARN, NULL, space->number, "space %u: %s", space->first,
-                     message);
-        msy_effect_alarm(mesh, NULL, space->number, message);
-    }
-}
-
 /* Returns true while a reply or the replica is awaited, or during a backoff. */
 static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
                        const struct msy_tag_fetch *fetch)
@@ -268,7 +249,9 @@ static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
     tags->submitted = false;
     tags->pages = fetch->pages;
     if (tags->unfinished && fetch->phase != MSY_TAG_FETCH_RECEIVING) {
-        tags_note_drop(mesh, space);
+        /* Another tag, an erasure or a full store has displaced the download. */
+        tags->retry_ms = mesh->now_ms + msy_backoff_ms(MSY_TAG_BACKOFF_MS_MIN, tags->drops++,
+                                                       MSY_TAG_BACKOFF_MS_MAX);
     }
     tags->unfinished = false;
     if (tags->retry_ms > mesh->now_ms) {

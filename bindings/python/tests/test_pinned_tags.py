@@ -30,6 +30,18 @@ def test_a_table_outlives_its_history(tmp_path):
         assert read("after") == before
 
 
+def test_an_erasure_that_delays_a_tag_is_not_reported_as_a_full_disk(tmp_path, caplog):
+    keys = [f"{n:06}" for n in range(6000)]
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub, ms.open(tmp_path / "edge") as edge:
+        space = hub.space("lab")
+        space.table("rows").load({"id": keys, "text": [key * 20 for key in keys]}, "id")
+        space.tag("v1")
+        space.erase("rows", *keys[::2])
+        space.compact(keep=0)
+        assert len(edge.join(space.invite(), wait=120).at("v1")["rows"]) == 3000
+    assert "cannot store" not in caplog.text
+
+
 def test_a_tag_that_does_not_fit_is_reported_and_fetched_later(tmp_path, caplog):
     with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
         space = hub.space("lab")
