@@ -48,6 +48,8 @@ void warn_if_write_stays_local(struct cli_context *ctx)
                        (handler == cmd_erase && args->argc == 1);
     if (ctx->space != NULL && !local && !reads) {
         warn_if_not_admitted(ctx, ctx->space);
+    }
+    if (ctx->space != NULL && !local && (!reads || cli_given(args, CLI_OPT_DRY_RUN))) {
         warn_if_not_caught_up(ctx);
     }
 }

@@ -10,6 +10,7 @@
 #include <meshsync/access.h>
 
 #include "base/dynamic_array.h"
+#include "node/catch_up.h"
 #include "node/recovery_key_commit.h"
 #include "secure/recovery_key.h"
 
@@ -42,6 +43,8 @@ struct decide {
     uint8_t author[32]; /* The signer: this node or the recovery key. */
     uint32_t level;     /* The author's administrator level. */
     uint32_t version;   /* The space version. */
+    bool lacks_history;    /* True if this node has lost changes, and has not caught up. */
+    bool restricts;        /* True if the change being built takes rights from a member. */
     meshsync_error *error;
 };
 
@@ -250,10 +253,13 @@ static meshsync_status decide_init(struct decide *decide, meshsync_space *space,
                                    const uint8_t *author, meshsync_error *error)
 {
     meshsync_node *node = space->node;
+    meshsync_catch_up state;
+    const bool known = msy_catch_up_get(space, &state, NULL) == MESHSYNC_OK;
     meshsync_status status = decide_open(decide, space, error);
     if (status != MESHSYNC_OK) {
         return status;
     }
+    decide->lacks_history = known && state.caught_up == 0 && state.cause > MESHSYNC_GAP_JOINED;
     memcpy(decide->author, author != NULL ? author : node->id, sizeof decide->author);
     status = msy_spaces_copy_perms(node, decide->txn, msy_space_in(decide->txn, space->number),
                                    &decide->perms);
@@ -307,6 +313,9 @@ static meshsync_status decide_check_and_put(struct decide *decide, const uint8_t
     if (found != NULL && (spec->actions & MSY_ACTION_INVITE) == 0) {
         found->loses_invite = true;
     }
+    if (found != NULL && found->access.member && (found->access.actions & ~spec->actions) != 0) {
+        decide->restricts = true;
+    }
     meshsync_status status = decide_check(decide, device, spec);
     return status == MESHSYNC_OK ? decide_put(decide, device, spec) : status;
 }
@@ -326,6 +335,19 @@ static meshsync_status decide_keep_guests(struct decide *decide)
             device->access.why == MSY_ACCESS_INVITED && inviter != NULL && inviter->loses_invite) {
             status = decide_put(decide, device->id, &spec);
         }
+    }
+    return status;
+}
+
+/* A revocation must work without the device, so a node that has lost changes only warns. */
+static meshsync_status decide_done(const struct decide *decide, meshsync_status status)
+{
+    static const meshsync_error warning = {
+        .message = "this node has not caught up, so the decision also excludes writes that the "
+                   "node had acknowledged and then lost: if you trust the device, grant its role "
+                   "again, sync with it, and repeat the decision"};
+    if (status == MESHSYNC_OK && decide->lacks_history && decide->restricts) {
+        msy_node_alarm(decide->space->node, decide->space->number, &warning);
     }
     return status;
 }
@@ -350,7 +372,7 @@ static meshsync_status decide_commit(struct decide *decide)
     if (status != MESHSYNC_OK && decide->error != NULL) {
         *decide->error = answer.error;
     }
-    return status;
+    return decide_done(decide, status);
 }
 
 /* ---- Entry points ---- */
@@ -565,7 +587,7 @@ static meshsync_status decide_recover(struct decide *decide, const uint8_t seed[
                                                 .txn = decide->txn,
                                                 .seed = seed,
                                                 .request = &decide->work->request};
-    return msy_recovery_commit(&foreign, decide->error);
+    return decide_done(decide, msy_recovery_commit(&foreign, decide->error));
 }
 
 meshsync_status msy_decide_recover(meshsync_space *space, const char *key, const uint8_t *instead,

@@ -13,7 +13,7 @@ from . import _core
 from ._arguments import flag, integer
 from ._errors import Invalid, NotFound, Refused
 from ._history import converter
-from ._log import logger
+from ._log import logger, warn_unless_caught_up
 from ._space_base import SpaceBase
 from ._table import Key
 from ._values import from_us
@@ -225,6 +225,7 @@ def ticket(space: _core.Space, expires_ms: int, uses: int | None, role: str | No
         return space._invite(expires_ms)
     if uses is not None and uses < 1:
         raise Invalid(f"uses={uses}: pass 1 or more, or None for no limit")
+    warn_unless_caught_up(space)
     return _core.access_invite(space, expires_ms, uses or 0, 0 if role is None else _role(role),
                                mine)
 
@@ -301,6 +302,7 @@ class AccessMixin(SpaceBase):
             raise Invalid(f"level={level} is out of range: it must be from {_ADMIN_LEVEL} to "
                           f"{_LEVEL_MAX}")
         device = device_of(self, device)
+        warn_unless_caught_up(self)
         _core.access_grant(self, device, _GRANTS[role], level if role == "admin" else 0, label)
         self._warn_of_keys(device)
 
@@ -336,6 +338,7 @@ class AccessMixin(SpaceBase):
         targets = [explain(self, one, "read", None, None)
                  for one in (device, *(found[0] for found in invited))]
         if dry_run:
+            warn_unless_caught_up(self)
             self._check_revoke(targets, what != 0)
             targets = [one for one in targets if one]
         return self._check_tickets(targets, withdraw_tickets, dry_run)

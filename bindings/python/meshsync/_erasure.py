@@ -15,6 +15,7 @@ from ._file_paths import encoded
 from ._files import Files
 from ._history import converter
 from ._escape import escaped
+from ._log import warn_unless_caught_up
 
 _WARNED_MAX = 10
 
@@ -121,6 +122,7 @@ class ErasureMixin(_core.Space):
         if table is not None and not keys:
             raise ValueError(f"no keys were given: name the keys of {table!r} to erase")
         if table:
+            warn_unless_caught_up(self)
             of = converter(self, table)
             keys = tuple(of._pack(key, True) for key in _file_keys(self, table, keys))
         found, notes = dependents(self, table, *keys) if table else ((), [])

@@ -21,6 +21,13 @@ _SWEEP_MS = 1000
 _thread: threading.Thread | None = None
 
 
+def warn_unless_caught_up(space: _core.Space) -> None:
+    """For calls that build on earlier decisions, which a restored node may have forgotten."""
+    caught_up, has_data, *_, message = _core.catch_up(space, False)
+    if has_data and not caught_up:
+        logger.warning("%s", message)
+
+
 def _forward(line: tuple[int, str, str]) -> None:
     level, component, message = line
     logger.log(_LEVELS.get(level, logging.INFO), "%s: %s", component, _core.for_python(message))

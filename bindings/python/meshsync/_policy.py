@@ -35,6 +35,9 @@ class Policy(_Parts):
     history: timedelta | Literal["all", "live", "off"] = "off"
     """How long past versions are retained. This attribute is not an element of the tuple."""
 
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]}, history={self.history!r})"
+
 
 def _seconds(name: str, value: Span) -> float:
     span = _times.duration(name, value)

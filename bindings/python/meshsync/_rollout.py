@@ -14,6 +14,7 @@ from typing import Any, NamedTuple, cast
 from . import _core
 from ._arguments import flag, integer, text, texts, warn
 from ._errors import Invalid, Timeout, WrongState
+from ._log import warn_unless_caught_up
 from ._space_base import SpaceBase
 
 _WAITING, _STARTED, _HEALTHY, _FAILED = range(4)
@@ -120,6 +121,7 @@ class RolloutMixin(SpaceBase):
             raise Invalid("tag and abort contradict each other: pass only one")
         if tag is not None or abort:
             self._outside_txn()
+            warn_unless_caught_up(self)
             _core.rollout_set(self, alias, None if abort else text("tag", tag), share, patterns,
                               limit)
         if tag is not None and (failure := _core.rollout_check(self, tag)):

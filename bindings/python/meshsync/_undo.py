@@ -10,6 +10,7 @@ from . import _core
 from ._access import Access, device_of
 from ._arguments import flag, warn
 from ._history import converter, stored_prefix, version_or_none
+from ._log import warn_unless_caught_up
 from ._messages import counted
 
 
@@ -85,6 +86,7 @@ class UndoMixin(_core.Space):
             load = load.id
         if table and not (isinstance(prefix, str) and not prefix):
             prefix = stored_prefix(converter(self, table), prefix)
+        warn_unless_caught_up(self)
         result, missing = _core.undo(
             self, (commit, to, author, since, until, table, prefix, why, dry_run), mass, load)
         if missing:

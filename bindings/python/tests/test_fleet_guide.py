@@ -24,7 +24,8 @@ with meshsync.open("hub", client=True) as early:
 CHECKS = """
 assert weights == b"weights"
 assert sorted(rows, key=str) == [{"device": name, "time": "08:00", "celsius": 21.5}
-                                 for name in tickets], rows
+                                 for name in devices], rows
+assert not models.explain(devices["pump3"].id, "read") and "pump3" not in tickets
 assert hub.space("device-pump1").table("readings").due("08:00") is not None
 for name, device in devices.items():
     assert sorted(device.spaces()) == [f"device-{name}", "models"]
@@ -58,9 +59,41 @@ def test_devices_find_a_second_hub_that_joins_their_spaces_one_by_one(tmp_path):
             own.wait(peers=2, timeout=30)
 
 
-def test_a_restored_hub_joins_a_later_space_with_its_expired_ticket(tmp_path):
+def recover(hub, tickets, retired):
     page = read_page("guides/fleet.md")
-    recover = re.search(r"## Restore the hub.*?```python\n(.*?)```", page, re.DOTALL)[1]
+    retire = re.search(r"(def retire.*?)\n\n\n", page, re.DOTALL)[1]
+    loops = re.search(r"## Restore the hub.*?```python\n(.*?)```", page, re.DOTALL)[1]
+    exec(f"{retire}\n{loops}", {"hub": hub, "tickets": tickets, "retired": retired})
+
+
+def test_a_restored_hub_repeats_a_retirement_and_warns_of_the_lost_rows(tmp_path, caplog):
+    with ms.open(tmp_path / "pump") as device:
+        with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+            address = hub.addresses[0]
+            own = device.join(hub.space("device-pump").invite(role="writer", uses=1), wait=60)
+            own.wait(peers=1, timeout=60)
+            hub.backup(tmp_path / "backup")
+            own.table("readings")["08:00"] = 21.5
+            own.wait(peers=1, timeout=60)
+        ms.restore(tmp_path / "backup", tmp_path / "restored")
+        with ms.open(tmp_path / "restored", network=False) as hub:
+            hub.space("device-pump").revoke(device.id, dry_run=True)
+            assert "has not caught up since it was restored" in caplog.text
+            for _ in range(2):
+                recover(hub, {}, {"pump": device.id, "unknown": "ab" * 32})
+            assert hub.spaces() == ["device-pump"]
+            assert not hub.space("device-pump").explain(device.id, "read")
+            deadline = time.monotonic() + 30
+            while "excludes writes that the node had acknowledged" not in caplog.text:
+                assert time.monotonic() < deadline
+                time.sleep(0.05)
+            hub.space("device-pump").grant(device.id, "writer")  # The remedy in the warning.
+        with ms.open(tmp_path / "restored", listen=address) as hub:
+            hub.space("device-pump").wait(own.version, timeout=60)
+            assert dict(hub.space("device-pump").table("readings")) == {"08:00": 21.5}
+
+
+def test_a_restored_hub_joins_a_later_space_with_its_expired_ticket(tmp_path):
     with ms.open(tmp_path / "pump") as device, ms.open(tmp_path / "stranger") as stranger:
         with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
             address = hub.addresses[0]
@@ -75,7 +108,8 @@ def test_a_restored_hub_joins_a_later_space_with_its_expired_ticket(tmp_path):
             stranger.join(ticket)
         ms.restore(tmp_path / "backup", tmp_path / "restored")
         with ms.open(tmp_path / "restored", listen=address) as hub:
-            exec(recover, {"hub": hub, "tickets": {"pump": (ticket, None)}})
+            for _ in range(2):
+                recover(hub, {"pump": (ticket, None)}, {})
             own.table("readings")["09:00"] = 22.0
             space = hub.space("device-pump")
             space.wait(own.version, timeout=60)
