@@ -20,7 +20,7 @@ enum {
     SUPERSEDE_KEPT_OPS_MIN = 4, /* Lower threshold for caching, used while half of the slots are
                                    free. */
     /* Maximum numbers of cached ops, at 24 bytes each: those that one change may add, those that
-     * stay for the next change, and those that stay while the cache is idle or memory is limited. */
+     * stay for the next change, and those that stay if the cache is idle or memory is limited. */
     SUPERSEDE_ADDED_OPS_MAX = 1 << 20,
     SUPERSEDE_BUSY_OPS_MAX = 1 << 20,
     SUPERSEDE_LEFT_OPS_MAX = 1 << 16,
