@@ -43,8 +43,8 @@ struct decide {
     uint8_t author[32]; /* The signer: this node or the recovery key. */
     uint32_t level;     /* The author's administrator level. */
     uint32_t version;   /* The space version. */
-    bool lacks_history;    /* True if this node has lost changes, and has not caught up. */
-    bool restricts;        /* True if the change being built takes rights from a member. */
+    bool lacks_history; /* True if this node has lost changes, and has not caught up. */
+    bool restricts;     /* True if the change being built takes rights from a member. */
     meshsync_error *error;
 };
 
