@@ -72,7 +72,8 @@ meshsync_status msy_history_record_raw(struct msy_store_txn *txn, uint64_t lsn,
 meshsync_status msy_history_record_head(struct msy_store_txn *txn, uint64_t lsn,
                                         struct msy_record *record);
 /* Gets the LSN of the last change before op `index` that wrote its path, without reading the ops.
- * That is 0 if there is none, and `lsn` if the same change did. Verifies only a short record. */
+ * That is 0 if there is none. It is `lsn` if the same change did, or if the record is a stub or
+ * malformed. Verifies the checksum only of a short record. */
 meshsync_status msy_history_previous(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
                                      uint64_t *previous);
 /* Gets `len` bytes of the payload of op `index`, for which a leaf has the offset leaf_at. */

@@ -136,6 +136,7 @@ meshsync_status msy_history_previous(struct msy_store_txn *txn, uint64_t lsn, ui
     struct msy_cursor cursor;
     size_t change_len = 0;
     meshsync_status status = slices_start(txn, lsn, &record, &change_len);
+    *previous = lsn;
     if (change_len > 0) {
         uint8_t longest[MSY_VARINT_BYTES_MAX];
         struct msy_store_range range = {.at = MSY_RECORD_HEAD_BYTES + change_len,
@@ -143,14 +144,17 @@ meshsync_status msy_history_previous(struct msy_store_txn *txn, uint64_t lsn, ui
         status = slices_get(txn, lsn, &range, &record.trailer);
     } else if (status == MESHSYNC_OK && record.all.len <= SLICES_HEAD_BYTES &&
                !msy_record_checksum_ok(&record, lsn)) {
-        status = MESHSYNC_E_STORE_CORRUPT;
+        return MESHSYNC_OK;
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
     msy_cursor_init(&cursor, record.trailer);
     slices_skip_varints(&cursor, index);
-    return msy_cursor_varint(&cursor, previous) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    if (!msy_cursor_varint(&cursor, previous)) {
+        *previous = lsn;
+    }
+    return MESHSYNC_OK;
 }
 
 /* Like msy_record_payload_at(), for a record whose trailer has not been read. */

@@ -550,9 +550,7 @@ static meshsync_status supersede_skip_live(struct msy_replica *replica, const st
     }
     const meshsync_status status = msy_history_previous(replica->txn, *lsn, last->index, &previous);
     *lsn = status == MESHSYNC_OK && previous < *lsn ? previous : *lsn;
-    /* The ordinary scan deals with stubs and damage. */
-    return status == MESHSYNC_E_STORE_CORRUPT || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
-                                                                                : status;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 /* Returns true if `path` is the path of an access decision. A decision references all earlier
