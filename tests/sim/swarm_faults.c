@@ -415,6 +415,7 @@ static void trouble_node(struct swarm *swarm, uint32_t node, uint32_t what)
     switch (what) {
     case TROUBLE_RESTART: trouble_restart(swarm, node); return;
     case TROUBLE_FULL:
+        world->filled = true;
         world_must(world, meshsync_sim_store_set(world->sim, node, MESHSYNC_SIM_STORE_FULL),
                    "store");
         return;

@@ -84,12 +84,14 @@ bool world_chance(struct world *world, uint32_t percent)
 
 static void world_follow_node(struct world *world, uint32_t node, bool installs);
 
-/* Nothing that the faults do is a reason for one but clocks that are far off: nobody here is
- * malicious. */
+/* Only wrong clocks and full stores justify an alarm, because no node is malicious. */
 static void world_alarm(void *user, uint32_t node, const char *words)
 {
     struct world *world = user;
     if (world->damaged || strncmp(words, MSY_PEER_TIME_ALARM, strlen(MSY_PEER_TIME_ALARM)) == 0) {
+        return;
+    }
+    if (world->filled && strstr(words, "raise the store's size limit") != NULL) {
         return;
     }
     world_fail(world, "alarm at node %u: %s", node, words);

@@ -92,6 +92,7 @@ struct world {
     struct world *beside;  /* That of the other space; may be NULL. */
     bool followed;         /* The beginning is over. */
     bool damaged;          /* Some node's state is: it must be noticed, and mended in the end. */
+    bool filled;           /* True once a fault has made a store full. */
     uint64_t members;      /* Bits: nodes that are to be in it. */
     struct msy_prng draws; /* Of the step at hand. */
     struct world_node nodes[WORLD_NODES_MAX];
