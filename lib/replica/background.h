@@ -16,7 +16,7 @@
 enum msy_job_kind {
     MSY_JOB_SNAPSHOT, /* Computes the image of a snapshot, to sign or adopt it. */
     MSY_JOB_INSTALL,  /* Installs staged images, and deletes what that leaves behind. */
-    MSY_JOB_TAGS,     /* Pins fetched tags, and releases deleted ones. */
+    MSY_JOB_TAGS,     /* Pins fetched tags, releases deleted ones, and applies erasures. */
     MSY_JOB_COUNT
 };
 
