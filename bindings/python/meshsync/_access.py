@@ -468,4 +468,5 @@ class AccessMixin(SpaceBase):
         if len(text) < _ID_CHARS:
             text = _expand_id(text, [one.id for one in self.invitations()], "invitation",
                               "see space.invitations()")
+        warn_unless_caught_up(self)
         _core.access_withdraw(self, text)

@@ -189,6 +189,37 @@ def test_a_client_gives_up_on_lost_members_and_a_reader_sees_it(lab):
     assert lab.state("b") == (True, "restored", "assumed")
 
 
+def test_decisions_warn_until_a_restored_node_has_caught_up(lab, caplog):
+    table = lab["a"].table("t")
+    table["k"] = 1
+    lab["a"].tag("v1")
+    lab["a"].alias("prod", "v1")
+    table["k"] = 2
+    lab["a"].tag("v2")
+    lab.restore("a")
+    lab.open("a", network=False, share=True)
+    space, device = lab["a"], lab.nodes["b"].id
+    decisions = {
+        "grant": lambda: space.grant(device, "admin"),
+        "revoke": lambda: space.revoke(device, dry_run=True),
+        "invite": lambda: space.invite(uses=1),
+        "withdraw": lambda: space.withdraw(space.invitations()[-1]),
+        "undo": lambda: space.undo(to="v1", dry_run=True),
+        "erase": lambda: space.erase("t", "other"),
+        "rollout": lambda: space.rollout("prod", "v2", percent=100),
+    }
+    command = ["meshnode", "-d", lab.folder / "a", "access", "revoke", "lab", device, "--dry-run"]
+    warning = "has not caught up"
+    for warns in (True, False):
+        for name, decide in decisions.items():
+            caplog.clear()
+            decide()
+            assert (warning in caplog.text) == warns, name
+        done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=True)
+        assert (warning in done.stderr) == warns
+        lab.send("c", "a")
+
+
 @pytest.mark.parametrize("name", "ab")
 @pytest.mark.parametrize("event", ["leave", "erase", "repair"])
 def test_a_returning_member_is_no_newcomer(lab, name, event):

@@ -143,6 +143,7 @@ def test_arguments_take_text(space, tmp_path):
     space.set_policy("t", ttl="PT1H30M", history="P30D")
     assert space.policy("t").ttl == timedelta(minutes=90)
     assert space.policy("t").history == timedelta(days=30)
+    assert repr(space.policy("t")).endswith(", history=datetime.timedelta(days=30))")
     assert space.compact(keep="1d12h", dry_run=True).changes == 0
     space.invite(expires="Wed, 01 Jan 2200 01:00:00 +0100")
     space.invite(expires="P1D")
