@@ -84,6 +84,7 @@ static void on_alarm(void *user, uint32_t node, const char *text)
                                            "that an access decision excludes",
                                            "this device is not in"};
     bool known = fleet.altered && strstr(text, "do not match its digest") != NULL;
+    known = known || (strstr(text, "was removed") != NULL && fold_was_revoked(club_key_of(node)));
     (void)user;
     fleet_note("  alarm at node %u: %s", node, text);
     for (size_t i = 0; i < sizeof expected / sizeof *expected; i++) {

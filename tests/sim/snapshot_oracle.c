@@ -267,6 +267,16 @@ bool fold_is_revoked(const struct fold_set *changes, const uint8_t device[32])
     return false;
 }
 
+bool fold_was_revoked(const uint8_t device[32])
+{
+    for (uint32_t i = 0; i < decisions_count; i++) {
+        if (decisions[i].revokes && is_about(&decisions[i], device)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 struct fold_set fold_authorized(const struct fold_set *changes, const struct fold_set *sealed)
 {
     struct fold_set authorized = *changes;

@@ -52,6 +52,8 @@ bool fold_is_closed(const struct fold_set *changes);
 /* Adds the changes that a snapshot seals. */
 void fold_seal(struct fold_set *sealed, const struct msy_cert *cert);
 bool fold_is_revoked(const struct fold_set *changes, const uint8_t device[32]);
+/* True if any known change revokes the device, even if a later one reinstates it. */
+bool fold_was_revoked(const uint8_t device[32]);
 struct fold_set fold_authorized(const struct fold_set *changes, const struct fold_set *sealed);
 /* `live`, unless NULL, gets the changes that have a live value, reset or undo. */
 struct fold_state fold_state(const struct fold_set *authorized, struct fold_set *live);

@@ -548,16 +548,12 @@ static struct known pool(const uint32_t *line, uint32_t count)
 static uint32_t draw_line(uint32_t line[NODES])
 {
     const struct known admins = pool((const uint32_t[]){F, A}, ADMINS);
-    struct fold_set ever = {{0}};
     uint32_t count = 0;
     for (uint32_t node = 0; node < run.nodes; node++) {
-        bool revoked = fold_is_revoked(&admins.view.changes, club_key_of(node));
         /* A real neighbour closes the link if it has a revocation, but not the reinstatement. */
-        for (uint32_t i = 0; i < fold_history.count && fleet.networked; i++) {
-            fold_put(&ever, i);
-            revoked = revoked || fold_is_revoked(&ever, club_key_of(node));
-        }
-        ever = (struct fold_set){{0}};
+        const bool revoked = fleet.networked
+                                 ? fold_was_revoked(club_key_of(node))
+                                 : fold_is_revoked(&admins.view.changes, club_key_of(node));
         if (!revoked && fleet_draw(10) != 0) {
             const uint32_t place = fleet_draw(count + 1);
             line[count++] = line[place];
@@ -837,6 +833,8 @@ static void test_fixed_schedules(void **state)
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {
         passed = passes(seeds[i], false) && passed;
     }
+    /* A reinstated device received its revocation before the causes of that change. */
+    passed = passes(1798782758211, true) && passed;
     assert_true(passed);
 }
 
