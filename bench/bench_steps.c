@@ -24,6 +24,7 @@
 #include "replica/compact_discard.h"
 #include "replica/compact_sweep.h"
 #include "replica/snapshot_build.h"
+#include "replica/step.h"
 #include "replica/tag_pin.h"
 #include "store/memtable_flush.h"
 #include "system/clock.h"
@@ -88,7 +89,7 @@ WRAP(tags_before_compaction);
 WRAP(compact_sweep);
 WRAP(compact_trim_some);
 WRAP(store_repack);
-WRAP(replica_step);
+WRAP(replica_prepare);
 
 /* Within a step, time passes only while the thread runs. Load would otherwise shorten the step. */
 uint64_t wrap_clock_mono_us(void)
@@ -172,10 +173,9 @@ static enum phase phase_of(const struct msy_replica *replica, enum msy_replica_e
                                                         : PHASES;
 }
 
-meshsync_status wrap_replica_step(struct msy_replica *replica,
-                                  const struct msy_replica_event *events, uint32_t count,
-                                  uint64_t now_ms, msy_replica_early_fn early, void *user,
-                                  struct msy_replica_effects *effects)
+meshsync_status wrap_replica_prepare(struct msy_replica *replica,
+                                     const struct msy_replica_event *events, uint32_t count,
+                                     uint64_t now_ms, struct msy_replica_effects *effects)
 {
     const double start_s = kit_now_s();
     enum phase phase = PHASES;
@@ -191,8 +191,7 @@ meshsync_status wrap_replica_step(struct msy_replica *replica,
     step.flush_us = 0;
     step.wall_us = real_clock_mono_us();
     step.cpu_us = cpu_us();
-    const meshsync_status status =
-        real_replica_step(replica, events, count, now_ms, early, user, effects);
+    const meshsync_status status = real_replica_prepare(replica, events, count, now_ms, effects);
     const double ms = (double)(cpu_us() - step.cpu_us - step.flush_us) / 1000;
     step.wall_us = 0;
     for (uint32_t i = 0; i < count && phase == PHASES && !ordinary; i++) {
@@ -500,7 +499,11 @@ static void run(const struct workload *load)
 
 static void measure(const struct workload *load, struct kit_figures figures[PHASES])
 {
+    const uint64_t steps_before = steps_count;
     (is_kind(load, "unpinned") ? run_unpinned : run)(load);
+    if (steps_count == steps_before) {
+        kit_fail(load->name, "no step was timed: the library bypasses the WRAP() functions");
+    }
     for (int phase = 0; phase < PHASES; phase++) {
         if (longest_ms[phase] > 0) {
             kit_add(&figures[phase], longest_ms[phase]);
