@@ -219,6 +219,8 @@ static meshsync_status install_advance(struct msy_install_job *job,
                            (change->stage == MSY_APPLY_LOADED && change->hashing.hashed > 0);
         enough =
             limiter != NULL && (msy_step_enough(limiter, job->replica->txn) || pause) && quota == 0;
+        /* Folded counters need digests of totals, to which only the end of a step switches. */
+        enough = enough || (job->copy.row.version >= 3 && !job->copy.row.totals);
         quota -= quota > 0 && !extra ? 1 : 0;
     }
     job->seen_lsn = job->replica->lsn_last;

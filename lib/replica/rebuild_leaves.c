@@ -174,8 +174,10 @@ static meshsync_status exclude_op(struct exclude *at, const struct msy_exclusion
         return status;
     }
     const uint8_t *hash = NULL;
-    status = exclude_hash(at, found, op, &hash);
-    return status == MESHSYNC_OK
+    bool dead = false; /* An install never adds a dead op to the digest. */
+    status = msy_history_dead(at->replica->txn, at->space->number, mark->lsn, op->index, &dead);
+    status = status == MESHSYNC_OK ? exclude_hash(at, found, op, &hash) : status;
+    return status == MESHSYNC_OK && !dead
                ? exclude_digest(at, collection, found, op->index, hash, mark->authorized)
                : status;
 }

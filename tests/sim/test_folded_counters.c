@@ -50,17 +50,24 @@ static void hear_alarm(void *user, uint32_t node, const char *words)
     }
 }
 
-static void begin(int32_t version)
+static void begin_with(int32_t version, bool totals)
 {
     const struct msy_sim_hooks hooks = {.alarm = hear_alarm};
     ignored_alarms = 0;
     other_alarms = 0;
     club_compactable = true;
-    club_begin(version);
+    club_prepare(version);
+    club->space_terms.totals = totals;
+    OK(meshsync_sim_begin(club, &club_collection, 1, &error));
     msy_sim_hook(club, &hooks);
     OK(meshsync_collection_create(club_space(F), "n", MESHSYNC_COUNTER, MESHSYNC_VIEW_LWW, NULL, 0,
                                   &error));
     club_run(10 * SECOND_MS);
+}
+
+static void begin(int32_t version)
+{
+    begin_with(version, true);
 }
 
 /* Reads the counter at a version, or now if `version` is NULL. */
@@ -349,6 +356,28 @@ static void test_a_restored_reset_ends_in_an_excluded_change(void **state)
     end(BIT_ALL & ~BIT_B, 300);
 }
 
+/* An install excludes the first reset, which it never applied, before the digests use totals. */
+static void test_an_excluded_reset_is_superseded(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < 3; i++) {
+        begin_with(i == 0 ? 3 : 2, i < 2);
+        (void)add(A, 1);
+        (void)add(B, NONE);
+        if (i > 0) {
+            upgrade();
+        }
+        (void)add(A, 20);
+        (void)add(A, NONE);
+        assert_int_equal(club_decide_from(F, B, OUT, OTHERS, NULL, 0), MESHSYNC_OK);
+        club_run(MINUTE_MS);
+        for (uint32_t k = 0; k < 20; k++) { /* Leaves something to discard. */
+            (void)add(A, 300);
+        }
+        end(BIT_ALL & ~BIT_B, 6000);
+    }
+}
+
 static void test_undos_after_a_fork(void **state)
 {
     (void)state;
@@ -590,6 +619,7 @@ int main(void)
         cmocka_unit_test(test_exclusion_and_reinstatement),
         cmocka_unit_test(test_two_resets_end_in_one_change),
         cmocka_unit_test(test_a_restored_reset_ends_in_an_excluded_change),
+        cmocka_unit_test(test_an_excluded_reset_is_superseded),
         cmocka_unit_test(test_undos_after_a_fork),
         cmocka_unit_test(test_an_undo_from_before_the_upgrade_stays),
         cmocka_unit_test(test_a_tag_from_before_the_upgrade_keeps_its_digest),
