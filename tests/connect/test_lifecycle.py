@@ -68,6 +68,7 @@ def failover_through_relay(checks, place):
            lambda: b.values(RECORDS)["source/in"]["serial"] >= serial + 3, a, b)
     checks.equal(outside.read("starts"), [None], "the owner keeps the source")
     a.kill()
+    a.must("sync")  # An unsent record would be an overlap, which the first node wins.
     outside.put("2")
     expect(checks, "the standby takes over",
            lambda: outside.acked() and outside.replica() == outside.state, b)
