@@ -5,6 +5,7 @@
 #include "net/lan_multicast.h"
 #include "net/link_socket.h"
 #include "net/network.h"
+#include "system/pulse.h"
 #include "system/thread.h"
 
 /* Number of slots in the cache of verified membership proofs. Each slot takes 32 bytes. The number
@@ -17,6 +18,7 @@ static void *net_main(void *user)
 {
     struct msy_network *net = (struct msy_network *)user;
     atomic_store(&net->self, pthread_self());
+    msy_pulse("network"); /* A thread is watched only from its first heartbeat on. */
     (void)uv_run(net->loop, UV_RUN_DEFAULT); /* Returns after the last handle is closed. */
     (void)uv_loop_close(net->loop);
     net->port.ended(net->port.node);

@@ -115,6 +115,15 @@ def stuck(fault: str, role: str) -> Callable[[Scene, Checks], None]:
     return scenario
 
 
+def stuck_at_start(scene: Scene, checks: Checks) -> None:
+    scene.place.write("meshsync-net", "")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        node = watched(scene, manager)
+        checks.that(becomes(node, "/livez", 503, "network thread is stuck"), "in its first step")
+        os.unlink(scene.place.path("meshsync-net"))
+        checks.that(becomes(node, "/livez", 200), "and is live again")
+
+
 def long_work(scene: Scene, checks: Checks) -> None:
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         node = watched(scene, manager)
@@ -223,7 +232,7 @@ def blocked_output(scene: Scene, checks: Checks) -> None:
 
 def test(checks: Checks) -> None:
     run_scenes(checks, revocation, stuck("disk", "writer"), stuck("meshsync-net", ""),
-               stuck("meshsync-folder", "folder"), long_work, expiry, blocked_output)
+               stuck("meshsync-folder", "folder"), stuck_at_start, long_work, expiry, blocked_output)
 
 
 if __name__ == "__main__":
