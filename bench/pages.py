@@ -97,6 +97,7 @@ def rows_tables(results):
     if not results:
         return {}, []
     base, count = results[0]["n"], results[-1]["n"]
+    base_us = {one["what"]: one["cpu_us_each"] for one in results if one["n"] == base}
     full, short, misses = [], [], []
     for one in results:
         title = PHASES.get(one["what"], one["what"].capitalize())
@@ -104,18 +105,18 @@ def rows_tables(results):
                      number(one["wall_ms"] / 1000), f"{one['mib']:,}", f"{one['store_mib']:,}"])
         if one["n"] != count:
             continue
-        growth = one["us_each"] / one["its_us_each"]
-        short.append([title, number(one["its_us_each"]), number(one["us_each"]), number(growth),
-                      f"{one['mib']:,}"])
+        small, large = base_us[one["what"]], one["cpu_us_each"]
+        growth = large / small
+        short.append([title, number(small), number(large), number(growth), f"{one['mib']:,}"])
         if one["what"] in targets.ROWS_PHASES and growth > targets.ROWS_GROWTH_MAX:
-            misses.append(f"- {title}, {count:,} rows: {number(growth)} times the time per row, "
-                          f"where the target is at most {targets.ROWS_GROWTH_MAX}.")
+            misses.append(f"- {title}, {count:,} rows: {number(growth)} times the CPU time per "
+                          f"row, where the target is at most {targets.ROWS_GROWTH_MAX}.")
         if one["mib"] >= targets.ROWS_MIB_MAX:
             misses.append(f"- {title}, {count:,} rows: {one['mib']:,} MiB, where the target is "
                           f"below {targets.ROWS_MIB_MAX}.")
     return {"rows": lines_of(["Phase", "Rows", "µs per row", "CPU µs per row", "Seconds",
                               "Private memory, MiB", "Store, MiB"], full),
-            "summary_rows": lines_of(["Phase", f"µs per row at {base:,} rows", f"At {count:,}",
+            "summary_rows": lines_of(["Phase", f"CPU µs per row at {base:,} rows", f"At {count:,}",
                                       "Growth", "Private memory, MiB"], short)}, misses
 
 
@@ -170,7 +171,7 @@ def provenance(conditions, parts):
     for text, names in runs.items():
         loads = [conditions[name]["load"] for name in names if "load" in conditions.get(name, ())]
         sentences.append(f"Part{'s' * (len(names) > 1)} `{'`, `'.join(names)}`: {text}" +
-                         (f", with a load average of up to {max(loads)}." if loads else "."))
+                         (f", starting at a load of up to {max(loads)}." if loads else "."))
     return textwrap.wrap(" ".join(sentences), 100, initial_indent="> ", subsequent_indent="> ",
                          break_on_hyphens=False)
 

@@ -16,7 +16,7 @@ HEADLINES = {
 }
 # Upper limits for meshsync's own figure.
 CEILINGS = {"writes: pause": 10, "instructions: batched": 17500, "instructions: replicate": 35000}
-# The phases of bench_rows whose time per row may grow by at most ROWS_GROWTH_MAX.
+# The phases of bench_rows whose CPU time per row may grow by at most ROWS_GROWTH_MAX.
 ROWS_PHASES = ("load", "scan", "get", "verify", "install")
 ROWS_GROWTH_MAX = 2
 ROWS_MIB_MAX = 256

@@ -232,7 +232,8 @@ def blocked_output(scene: Scene, checks: Checks) -> None:
 
 def test(checks: Checks) -> None:
     run_scenes(checks, revocation, stuck("disk", "writer"), stuck("meshsync-net", ""),
-               stuck("meshsync-folder", "folder"), stuck_at_start, long_work, expiry, blocked_output)
+               stuck("meshsync-folder", "folder"), stuck_at_start, long_work, expiry,
+               blocked_output)
 
 
 if __name__ == "__main__":
