@@ -29,15 +29,14 @@ enum { ROWS_BATCH = 1000, ROWS_FLIGHTS = 16, ROWS_SAMPLE_US = 10000 };
 enum { ROWS_GETS_MAX = 2000000, ROWS_GETS_S_MAX = 20, ROWS_WRITES_MAX = 100000 };
 /* Disk space per row for both nodes, including the newcomer's staged image. */
 enum { ROWS_DISK_BYTES = 850, ROWS_DISK_BYTES_RANDOM = 1100 };
-enum { ROWS_PHASES = 8, ROWS_WAIT_MS = 3600000 };
+/* Installing 50 million random keys can take over an hour. */
+enum { ROWS_WAIT_MS = 6 * 3600000 };
 
 /* Memory that all processes share. */
 static struct rows_shared {
     uint64_t count, base;
     bool random;
     char folder[KIT_PATH_BYTES_MAX];
-    double base_us[ROWS_PHASES];
-    uint32_t phase;
     _Atomic uint64_t peak_kib; /* Of any one node, during the phase. */
     sem_t invited, installed;
     char ticket[MESHSYNC_TICKET_TEXT_BYTES_MAX];
@@ -89,17 +88,13 @@ static void rows_phase(const char *what, uint64_t (*run)(struct mesh_node *),
     const double count = (double)run(node);
     const double us = (kit_now_s() - start_s) * 1e6;
     const double cpu_us = (double)(clock() - cpu) * 1e6 / CLOCKS_PER_SEC;
-    double *base_us = &rows->base_us[rows->phase++];
-    *base_us = rows->count == rows->base ? us / count : *base_us;
     rows_sample();
     (void)printf("{\"bench\": \"rows\", \"what\": \"%s\", \"order\": \"%s\", \"n\": %" PRIu64
                  ", \"us_each\": %.3f, \"cpu_us_each\": %.3f, \"wall_ms\": %.0f, \"mib\": %" PRIu64
-                 ", \"store_mib\": %" PRIu64 ", \"compared_with\": %" PRIu64
-                 ", \"its_us_each\": %.3f, \"disk_read_mib\": %ld}\n",
+                 ", \"store_mib\": %" PRIu64 ", \"disk_read_mib\": %ld}\n",
                  what, rows->random ? "random" : "ascending", rows->count, us / count,
                  cpu_us / count, us / 1e3, atomic_load(&rows->peak_kib) >> 10,
-                 mesh_stats(node).store_used_bytes >> 20, rows->base, *base_us,
-                 rows_disk_mib() - disk_mib);
+                 mesh_stats(node).store_used_bytes >> 20, rows_disk_mib() - disk_mib);
     (void)fflush(stdout);
 }
 
@@ -348,7 +343,6 @@ static void rows_run(uint64_t count)
 {
     int state = 0;
     rows->count = count;
-    rows->phase = 0;
     kit_folder(rows->folder);
     rows_spawn(rows_first, NULL);
     rows_spawn(rows_newcomer, &rows->invited);
