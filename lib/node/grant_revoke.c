@@ -437,8 +437,11 @@ static meshsync_status decide_revoke(struct decide *decide, const uint8_t device
     struct decide_device *found = decide_find(decide, device);
     meshsync_status status = MESHSYNC_OK;
     if (found == NULL || (!found->access.member && what == MESHSYNC_REVOKE_DEVICE)) {
-        return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"",
-                        decide_name(decide, device, name), decide->space->name);
+        return msy_fail(decide->error, MESHSYNC_E_NOT_FOUND, "there is no member %s in \"%s\"%s",
+                        decide_name(decide, device, name), decide->space->name,
+                        found == NULL ? ": to keep out a device that this node has not seen, grant "
+                                        "it a role and then revoke it"
+                                      : "");
     }
     if (with_invited) {
         status = msy_guests_find(decide->perms, decide->txn,

@@ -93,6 +93,38 @@ def test_a_restored_hub_repeats_a_retirement_and_warns_of_the_lost_rows(tmp_path
             assert dict(hub.space("device-pump").table("readings")) == {"08:00": 21.5}
 
 
+@pytest.mark.parametrize("invited", ["before the backup", "after the backup"])
+def test_a_restored_hub_keeps_out_a_retired_device_that_it_has_forgotten(tmp_path, invited):
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        address, models = hub.addresses[0], hub.space("models")
+        tickets = {"before the backup": models.invite(role="writer", uses=1)}
+        hub.backup(tmp_path / "backup")
+        tickets["after the backup"] = models.invite(role="writer", uses=1)
+        with ms.open(tmp_path / "pump") as device:
+            device.join(tickets[invited], wait=60).wait(peers=1, timeout=60)
+            retired = {"pump": device.id}
+        recover(hub, {}, retired)
+    ms.restore(tmp_path / "backup", tmp_path / "restored")
+    with ms.open(tmp_path / "restored", network=False) as hub:
+        with pytest.raises(ms.NotFound, match="grant it a role and then revoke it"):
+            hub.space("models").revoke(retired["pump"])
+        for _ in range(2):
+            recover(hub, {}, retired)
+        hub.space("models").table("weights")["new"] = 1
+    with ms.open(tmp_path / "pump", network=False) as device:
+        device.space("models").table("weights")["late"] = 2
+    with ms.open(tmp_path / "restored", listen=address) as hub, \
+            ms.open(tmp_path / "pump") as device:
+        theirs = device.space("models")
+        deadline = time.monotonic() + 30
+        while theirs.refusal() is None:
+            assert time.monotonic() < deadline
+            time.sleep(0.05)
+        assert "new" not in theirs.table("weights")
+        assert dict(hub.space("models").table("weights")) == {"new": 1}
+        assert not hub.space("models").explain(device.id, "read")
+
+
 def test_a_restored_hub_joins_a_later_space_with_its_expired_ticket(tmp_path):
     with ms.open(tmp_path / "pump") as device, ms.open(tmp_path / "stranger") as stranger:
         with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
