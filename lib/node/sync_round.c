@@ -201,8 +201,9 @@ static void round_explain(meshsync_node *node, meshsync_error *error)
     }
 }
 
-/* A round that leaves values missing must not report that everything is in sync. */
-static meshsync_status round_check_proven(meshsync_node *node, meshsync_error *error)
+/* A round that leaves values missing must not report that everything is in sync. Through a relay,
+ * the data of a tag arrives only in a later round, after another member has seen the request. */
+static meshsync_status round_check_values(meshsync_node *node, bool *more, meshsync_error *error)
 {
     meshsync_space *space = NULL;
     meshsync_status status = MESHSYNC_OK;
@@ -212,6 +213,7 @@ static meshsync_status round_check_proven(meshsync_node *node, meshsync_error *e
         if (msy_wait_refusal(node, space->number, &refusal) != MESHSYNC_OK ||
             refusal.reason != MESHSYNC_REFUSAL_LEFT) {
             status = msy_wait_check_proven(space, MESHSYNC_E_UNREACHABLE, error);
+            *more = *more || msy_wait_lacks_tag(space);
         }
     }
     return status;
@@ -279,7 +281,7 @@ static meshsync_status round_run(meshsync_node *node, enum msy_round_owner owner
                                                  round_unspent(&round, round.out_bytes));
     }
     if (status == MESHSYNC_OK && round.peers > 0 && !round.more) {
-        status = round_check_proven(node, error);
+        status = round_check_values(node, &round.more, error);
     }
     if (!runs || round_release(node, owner)) {
         status = msy_fail(error, MESHSYNC_E_BUSY, "a sync is already running");

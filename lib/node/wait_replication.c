@@ -209,6 +209,17 @@ meshsync_status msy_wait_check_proven(meshsync_space *space, meshsync_status fai
                                             meshsync_strerror(status));
 }
 
+bool msy_wait_lacks_tag(meshsync_space *space)
+{
+    struct msy_store_txn *txn = NULL;
+    if (msy_node_begin_read(space->node, &txn, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    const bool lacks = msy_tag_any_awaited(txn, msy_space_in(txn, space->number));
+    msy_node_end_read(txn);
+    return lacks;
+}
+
 bool msy_wait_explain(meshsync_node *node, uint32_t space, meshsync_error *error)
 {
     meshsync_refusal refusal = {.size = sizeof refusal};
@@ -470,6 +481,12 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
             (msy_wait_explain(node, space->number, error) ||
              (!here && msy_wait_check_proven(space, status, error) == status))) {
             return status;
+        }
+        if (status == MESHSYNC_E_TIMEOUT && !here && wait->k == 0 && msy_wait_lacks_tag(space)) {
+            return msy_fail(error, status,
+                            "space \"%s\": the data of a tag is not here yet; a member that has it "
+                            "must connect, or sync with the relay once more",
+                            space->name);
         }
         if (status == MESHSYNC_E_TIMEOUT) {
             return here && wait->agreed ? wait_not_agreed(space, wait, error)

@@ -89,5 +89,7 @@ void msy_waits_end(meshsync_node *node);
 /* Fails with `failure` while the space lacks values that arrived redacted without an erasure. */
 meshsync_status msy_wait_check_proven(meshsync_space *space, meshsync_status failure,
                                       meshsync_error *error);
+/* True while the space awaits the data of a tag. Returns false if the store cannot be read. */
+bool msy_wait_lacks_tag(meshsync_space *space);
 
 #endif

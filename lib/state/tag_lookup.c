@@ -521,6 +521,26 @@ meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const str
                : msy_fail(error, status, "the changes of the tag \"%s\" cannot be read", tag->name);
 }
 
+/* True if the data of a tag that is not newer than `lsn` is still being fetched or checked. */
+static bool tag_is_awaited(meshsync_bytes table, uint64_t lsn)
+{
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+        const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
+        if (entry.bound <= lsn &&
+            (entry.state == MSY_PIN_WANTED || entry.state == MSY_PIN_PROVING)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool msy_tag_any_awaited(struct msy_store_txn *txn, uint32_t space)
+{
+    meshsync_bytes table;
+    return msy_tag_table_get(txn, space, &table) == MESHSYNC_OK &&
+           tag_is_awaited(table, UINT64_MAX);
+}
+
 meshsync_status msy_tag_arrived(struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_tip *tip, bool *arrived)
 {
@@ -534,12 +554,7 @@ meshsync_status msy_tag_arrived(struct msy_store_txn *txn, uint32_t space,
     status = msy_history_find(txn, space, &tip->actor, tip->seq, NULL, &lsn);
     status = status == MESHSYNC_OK ? msy_history_record_raw(txn, lsn, &record) : status;
     lsn = status == MESHSYNC_OK ? lsn : UINT64_MAX;
-    for (uint32_t i = 0; i < msy_tag_table_count(table) && (record.flags & MSY_RECORD_LOCAL) == 0;
-         i++) {
-        const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
-        *arrived = *arrived && (entry.bound > lsn ||
-                                (entry.state != MSY_PIN_WANTED && entry.state != MSY_PIN_PROVING));
-    }
+    *arrived = *arrived && ((record.flags & MSY_RECORD_LOCAL) != 0 || !tag_is_awaited(table, lsn));
     return status == MESHSYNC_E_FORGOTTEN || status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 

@@ -61,6 +61,8 @@ meshsync_status msy_tag_cut(struct msy_store_txn *txn, uint32_t space, const str
  * being fetched. */
 meshsync_status msy_tag_arrived(struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_tip *tip, bool *arrived);
+/* True if the data of any tag is still being fetched. Damage is left for reads to report. */
+bool msy_tag_any_awaited(struct msy_store_txn *txn, uint32_t space);
 /* Combines msy_tag_resolve() and msy_tag_cut(). */
 meshsync_status msy_tag_find_cut(struct msy_store_txn *txn, uint32_t space, const char *name,
                                  struct msy_cut *cut, meshsync_error *error);

@@ -97,6 +97,8 @@ class WaitMixin(RelayMixin):
         except Timeout as late:
             if agreed:
                 late.args = (why,)
+            elif why is not None and why.startswith('space "'):  # The core knows what is missing.
+                late.args = (f"{failure} after {timeout:g} s: {why}",)
             late.version = version
             raise
 

@@ -35,6 +35,37 @@ def test_join_wait_and_catch_up(tmp_path, hub):
             there.wait_relay(0.1)
 
 
+def test_a_sync_is_incomplete_until_a_member_has_sent_the_data_of_a_tag(tmp_path, hub):
+    with ms.open(tmp_path / "a") as a:
+        here = a.space("lab")
+        here.add_relay(hub.create_mailbox("lab", quota=10 ** 7))
+        here.table("t")["k"] = "tagged"
+        with ms.open(tmp_path / "b") as b:
+            b.join(here.invite(), wait=60).wait_relay(60)
+        here.wait_relay(60)
+    with ms.open(tmp_path / "b") as b:
+        there = b.space("lab")
+        there.table("t")["other"] = 1
+        there.tag("v1")
+        there.wait_relay(60)
+        version = there.version
+    with ms.open(tmp_path / "a", network=False) as a:  # It discards a value that the tag has.
+        for number in range(3):
+            a.space("lab").table("t")["k"] = number
+        a.space("lab").compact()
+    with ms.open(tmp_path / "a", metered=True) as a:
+        assert a.sync().more and a.sync().more
+        with pytest.raises(ms.Timeout, match="data of a tag"):
+            a.space("lab").wait(version, timeout=0.1)
+        with ms.open(tmp_path / "b", metered=True) as b:
+            b.sync()
+        a.sync()
+        a.space("lab").wait(version, timeout=60)
+        assert not a.sync().more
+        with a.space("lab").at("v1") as tagged:
+            assert dict(tagged["t"]) == {"k": "tagged", "other": 1}
+
+
 def test_a_client_process_uses_the_owners_relay(tmp_path, hub, run):
     with ms.open(tmp_path / "a") as a:
         a.space("lab")
