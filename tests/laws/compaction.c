@@ -820,17 +820,47 @@ static bool let_signers_merge(struct lab *lab)
     return healed;
 }
 
+static bool let_founder_sign(struct lab *lab)
+{
+    bool healed = true;
+    for (uint32_t round = 0; round < 2 && healed; round++) { /* Ask, then sign. */
+        compaction_run_all(lab, 0);
+        compaction_work(lab, 0, UINT32_MAX);
+        healed = compaction_heal(lab) && let_signers_merge(lab);
+    }
+    return healed;
+}
+
+/* True if a revoked device holds several snapshots. It cannot request a merge, and the signers may
+ * have skipped one of them. */
+static bool outsider_awaits_merge(struct lab *lab)
+{
+    bool awaits = false;
+    for (uint32_t i = 0; i < lab->count && !awaits; i++) {
+        struct model_set sealed;
+        struct msy_perms *perms = NULL;
+        const bool several = compaction_sealed(lab, i, &sealed) > 1;
+        struct msy_store_txn *txn = begin(lab, i, MSY_TXN_READ);
+        must(lab, msy_perms_new(&lab->alloc, txn, lab->replicas[i].space, NULL, NULL, &perms),
+             "the permissions");
+        awaits =
+            several && !msy_perms_now(perms, msy_identity_public(lab->base[i].identity)).member;
+        msy_perms_free(perms);
+        msy_store_abort(txn);
+    }
+    return awaits;
+}
+
 const char *compaction_check_residue(struct lab *lab)
 {
     enum { SIGN_RETRY_MS = 5000 }; /* A signer pauses this long after a failed attempt. */
-    const char *wrong = NULL;
     lab->now_ms += SIGN_RETRY_MS;
-    for (uint32_t round = 0; round < 2 && wrong == NULL; round++) { /* Ask, then sign. */
-        compaction_run_all(lab, 0);
-        compaction_work(lab, 0, UINT32_MAX);
-        wrong = compaction_heal(lab) && let_signers_merge(lab) ? NULL
-                                                               : "the replicas never stop syncing";
+    bool healed = let_founder_sign(lab);
+    if (healed && outsider_awaits_merge(lab)) { /* The next snapshot must replace them all. */
+        compaction_commit(lab, 0, false);
+        healed = let_founder_sign(lab);
     }
+    const char *wrong = healed ? NULL : "the replicas never stop syncing";
     for (uint32_t i = 0; i < lab->count && wrong == NULL; i++) {
         compaction_work(lab, i, UINT32_MAX);
         compaction_run_all(lab, i);

@@ -469,6 +469,13 @@ static void test_a_signer_tries_again(void **state)
     play(1798510801242);
 }
 
+/* Only a revoked device holds a snapshot that a restored founder has lost. */
+static void test_the_next_snapshot_replaces_a_skipped_one(void **state)
+{
+    (void)state;
+    play(1798815735255);
+}
+
 /* Two named signers answer one checkpoint with concurrent snapshots. */
 static void test_named_signers_merge(void **state)
 {
@@ -564,7 +571,9 @@ int main(void)
         cmocka_unit_test(test_a_reinstated_erasure_is_not_final),
         cmocka_unit_test(test_administrators_merge)};
     const struct CMUnitTest named[] = {cmocka_unit_test(test_named_signers_merge)};
-    const struct CMUnitTest second[] = {cmocka_unit_test(test_a_signer_tries_again)};
+    const struct CMUnitTest second[] = {
+        cmocka_unit_test(test_a_signer_tries_again),
+        cmocka_unit_test(test_the_next_snapshot_replaces_a_skipped_one)};
     const struct CMUnitTest starved[] = {cmocka_unit_test(test_without_memory)};
     int failed = cmocka_run_group_tests(tests, setup_third, teardown);
     failed += cmocka_run_group_tests(named, setup_third, teardown);
