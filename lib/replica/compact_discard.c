@@ -159,6 +159,23 @@ static meshsync_status discard_read_leaf(const struct msy_compact_step *at, mesh
     return msy_store_flag_leaf(txn, key, msy_leaf_read(&at->own->leaf, key, value));
 }
 
+/* Sets *drops unless the empty leaves that a change wrote last must stay. An excluded change may be
+ * reinstated, and a retained one may have undone a counter that is not folded. Both need the
+ * history, which starts from the leaf. */
+static meshsync_status discard_frees_leaves(const struct msy_compact_step *at, uint64_t lsn,
+                                            bool *drops)
+{
+    struct msy_record record;
+    meshsync_status status =
+        msy_history_authorized(at->replica->txn, at->space->number, lsn, drops);
+    if (status != MESHSYNC_OK || !*drops || at->space->row.version >= 3) {
+        return status;
+    }
+    status = msy_history_record_head(at->replica->txn, lsn, &record);
+    *drops = status != MESHSYNC_OK || (record.flags & MSY_RECORD_RETAINED) == 0;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_compact_drop_leaf(struct msy_compact_step *at, meshsync_bytes key,
                                       uint64_t watermark, bool *later)
 {
@@ -168,9 +185,7 @@ meshsync_status msy_compact_drop_leaf(struct msy_compact_step *at, meshsync_byte
     meshsync_status status = discard_read_leaf(at, key);
     if (status == MESHSYNC_OK && leaf->entries_count == 0 && !leaf->has_counter &&
         !msy_leaf_is_folded(leaf) && leaf->last_lsn != 0 && leaf->last_lsn < watermark) {
-        /* An excluded change may be reinstated, which starts from this leaf. */
-        status =
-            msy_history_authorized(at->replica->txn, at->space->number, leaf->last_lsn, &drops);
+        status = discard_frees_leaves(at, leaf->last_lsn, &drops);
     }
     /* The leaf's history leads to the values that a later write to an ancestor superseded. */
     size_t len = MSY_STATE_PREFIX_BYTES;

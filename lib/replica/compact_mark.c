@@ -95,7 +95,6 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
     const struct msy_op *op = &change->ops[index];
     const meshsync_bytes name = change->collections[op->collection];
     struct msy_liveness_op target = {.collection = collection, .path = op->path};
-    bool counter = false;
     /* A path whose ops are all permanent keeps a readable history, and needs no marks. The
      * references of an undo record name changes, not superseded ops. */
     if ((msy_image_op_is_permanent(name, op->path, op->payload) &&
@@ -104,7 +103,10 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
         return MESHSYNC_OK;
     }
     const bool folds = at->space->row.version >= 3;
-    meshsync_status status = folds ? MESHSYNC_OK : mark_has_counter(at, &target, &counter);
+    /* A leaf has no counter once all increments are undone, but a later reset must list them. */
+    bool counter = !folds && (op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET);
+    meshsync_status status =
+        folds || counter ? MESHSYNC_OK : mark_has_counter(at, &target, &counter);
     if (status != MESHSYNC_OK || counter) {
         at->own->slice.incomplete = true;
         return status;

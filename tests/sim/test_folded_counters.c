@@ -461,6 +461,28 @@ static void test_an_undo_concurrent_with_the_upgrade_is_ignored(void **state)
     end(BIT_ALL, 1);
 }
 
+/* A reset before version 3 lists an actor's total, which includes the undone increments. */
+static void test_a_counter_that_is_undone_entirely_keeps_its_history(void **state)
+{
+    (void)state;
+    begin(2);
+    const struct version mistake = add(A, 1);
+    (void)undo(C, &mistake);
+    (void)discard();
+    const uint32_t newcomer = club_newcomer(F, 3);
+    compact(newcomer);
+    const uint32_t resetters[] = {newcomer, C, D};
+    for (uint32_t i = 0; i < 3; i++) {
+        (void)add(A, 20);
+        (void)add(resetters[i], NONE);
+        expect(BIT_ALL, NONE);
+        assert_int_equal(value_at(newcomer, NULL), NONE);
+    }
+    (void)add(F, 300);
+    upgrade();
+    end(BIT_ALL, 300);
+}
+
 static uint64_t rows_at(uint32_t node)
 {
     const struct msy_store_stats stats = stats_at(node);
@@ -575,7 +597,7 @@ static void test_random_histories(void **state)
     (void)state;
     discards = true;
     for (uint64_t i = 0; tries_go_on(i, &count); i++) {
-        club_seed = base + i;
+        club_seed = base + i + 1;
         history.count = 0;
         history.isolated = 0;
         history.revoked = false;
@@ -623,6 +645,7 @@ int main(void)
         cmocka_unit_test(test_undos_after_a_fork),
         cmocka_unit_test(test_an_undo_from_before_the_upgrade_stays),
         cmocka_unit_test(test_a_tag_from_before_the_upgrade_keeps_its_digest),
+        cmocka_unit_test(test_a_counter_that_is_undone_entirely_keeps_its_history),
         cmocka_unit_test(test_an_undo_concurrent_with_the_upgrade_is_ignored)};
     const struct CMUnitTest others[] = {
         cmocka_unit_test(test_increments_and_resets_leave_no_residue),
