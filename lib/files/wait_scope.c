@@ -67,22 +67,15 @@ static bool scope_needs_place(struct msy_files_space *own, struct msy_view *view
     return status != MESHSYNC_E_END && status != MESHSYNC_E_NOT_FOUND;
 }
 
-bool msy_wait_scope_needs(struct msy_files_space *own, const struct msy_wait_scope *scope,
-                          const struct msy_content_root *root, bool is_local)
+/* True if a view has a file that the wait needs at one of the content's places. A view that is NULL
+ * stands for a version that cannot be read. */
+static bool scope_needs_in(struct msy_files_space *own, meshsync_bytes collection,
+                           struct msy_view *view, const struct msy_content_root *root,
+                           bool is_local)
 {
     struct msy_cstore_use use = {.replaced_ms = 0};
-    struct msy_cstore_info info;
-    meshsync_snapshot *snapshot = NULL;
-    bool is_tagged = false;
-    const bool is_whole = scope->collection.len == 0;
-    if ((is_whole && (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_pinned ||
-                      !info.is_used || msy_policy_is_tagged(own, root, &is_tagged) != MESHSYNC_OK ||
-                      is_tagged)) ||
-        msy_references_open(own->space, NULL, &snapshot) != MESHSYNC_OK) {
-        return true;
-    }
+    const bool is_whole = collection.len == 0;
     meshsync_status status = MESHSYNC_OK;
-    const bool is_readable = scope_rewind(snapshot, scope);
     bool is_needed = false;
     for (uint32_t i = 0; !is_needed && i < MSY_FILES_SLICE_ITEMS &&
                          (status = msy_cstore_use_next(own->store, root, &use)) == MESHSYNC_OK;
@@ -91,11 +84,58 @@ bool msy_wait_scope_needs(struct msy_files_space *own, const struct msy_wait_sco
         if (!is_whole && !is_local && msy_policy_rule(own, &use.place, root->size).is_ignored) {
             continue;
         }
-        is_needed = (is_whole || msy_bytes_equal(use.place.collection, scope->collection)) &&
-                    (!is_readable || scope_needs_place(own, &snapshot->view, &use.place, is_local));
+        is_needed = (is_whole || msy_bytes_equal(use.place.collection, collection)) &&
+                    (view == NULL || scope_needs_place(own, view, &use.place, is_local));
     }
-    msy_snapshot_free(snapshot);
     return status != MESHSYNC_E_END;
+}
+
+/* An unfinished erasure hides a file at every tag, but leaves it tagged. Peers that have finished
+ * the erasure no longer have the file, so only what a tag still shows is needed. */
+static bool scope_tag_needs(struct msy_files_space *own, const struct msy_content_root *root,
+                            bool is_local)
+{
+    struct msy_store_txn *txn = NULL;
+    struct msy_tag tag = {.name = ""};
+    char after[sizeof tag.name] = "";
+    bool is_tagged = false;
+    meshsync_status status = msy_policy_is_tagged(own, root, &is_tagged);
+    if (status != MESHSYNC_OK || !is_tagged || own->erasure_at_ms == UINT64_MAX) {
+        return status != MESHSYNC_OK || is_tagged;
+    }
+    for (bool is_needed = false; status == MESHSYNC_OK && !is_needed;) {
+        meshsync_snapshot *snapshot = NULL;
+        if ((status = msy_node_begin_read(own->files->node, &txn, NULL)) == MESHSYNC_OK) {
+            status =
+                msy_tag_next(txn, msy_space_in(txn, own->space->number), msy_key_name(after), &tag);
+            msy_node_end_read(txn);
+        }
+        memcpy(after, tag.name, sizeof after);
+        if (status == MESHSYNC_OK && tag.of[0] == '\0' &&
+            (status = msy_references_open(own->space, tag.name, &snapshot)) == MESHSYNC_OK) {
+            is_needed = scope_needs_in(own, msy_bytes(NULL, 0), &snapshot->view, root, is_local);
+            msy_snapshot_free(snapshot);
+        }
+    }
+    return status != MESHSYNC_E_END;
+}
+
+bool msy_wait_scope_needs(struct msy_files_space *own, const struct msy_wait_scope *scope,
+                          const struct msy_content_root *root, bool is_local)
+{
+    struct msy_cstore_info info;
+    meshsync_snapshot *snapshot = NULL;
+    if ((scope->collection.len == 0 &&
+         (msy_cstore_info(own->store, root, &info) != MESHSYNC_OK || info.is_pinned ||
+          !info.is_used || scope_tag_needs(own, root, is_local))) ||
+        msy_references_open(own->space, NULL, &snapshot) != MESHSYNC_OK) {
+        return true;
+    }
+    const bool is_needed =
+        scope_needs_in(own, scope->collection,
+                       scope_rewind(snapshot, scope) ? &snapshot->view : NULL, root, is_local);
+    msy_snapshot_free(snapshot);
+    return is_needed;
 }
 
 /* Gets the entry after `position` in any of the queues. */

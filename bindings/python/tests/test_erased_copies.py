@@ -617,3 +617,28 @@ def test_a_reinstated_erasure_empties_a_folder(tmp_path, exchange):
         with here.snapshot() as after:
             assert after._erased() != version
             here.wait(after._erased(), timeout=120)
+
+
+def test_a_wait_for_files_skips_a_tagged_file_whose_erasure_is_unfinished(tmp_path):
+    def send(source, node):
+        source.create_bundle(tmp_path / "bundle")
+        node.apply_bundle(tmp_path / "bundle")
+        (tmp_path / "bundle").unlink()
+
+    with ms.open(tmp_path / "a", network=False) as a, ms.open(tmp_path / "b") as b:
+        here = a.space("lab")
+        there = b.join(here.invite())
+        send(there, a)
+        here.grant("ab" * 32, "admin")  # The erasure waits for this device.
+        for name in ("first", "second"):
+            here.files("f").write(name, name.encode() * 1000)
+        here.tag("v1")
+        for name in ("first", "second"):
+            here.files("f").delete(name)
+        for name in ("first", "second"):
+            send(here, b)
+            with pytest.raises(ms.Timeout):
+                there.contents.wait(timeout=1)
+            assert here.erase("f", name).waits_for
+        send(here, b)
+        there.contents.wait(timeout=30)
