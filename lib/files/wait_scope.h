@@ -15,8 +15,9 @@ struct msy_wait_scope {
 /* `token` has arrived, or is NULL for the current state. Needs no turn. */
 meshsync_status msy_wait_scope_find(meshsync_space *space, const meshsync_token *token,
                                     struct msy_wait_scope *scope);
-/* True for a pinned or tagged content, one of the version, and one that has replaced such a
- * content. With `is_local`, a replacement is needed only if the original has not arrived. */
+/* True for a content that is pinned, shown by a tag or in the version, and for one that has
+ * replaced such a content. With `is_local`, a replacement is needed only if the original has not
+ * arrived. */
 bool msy_wait_scope_needs(struct msy_files_space *own, const struct msy_wait_scope *scope,
                           const struct msy_content_root *root, bool is_local);
 /* Advances *position over a bounded number of queued contents that are not needed. Returns E_BUSY
