@@ -20,6 +20,7 @@ COMMITS = {
     "0.1": "7d4a9909e3017d048ca9f21c94d3b0c328377ab2",
     "0.2": "777aeb0f46683e0f9350772394e807b81cf233c1",
     "0.3": "8f7e92b85ebdcd52bbc179df2ef406190eb91874",
+    "0.4": "2d4a10529dd268fc7bdc28e2550aec714e738f3d",
 }
 SKIPPED_CODE = 77
 
