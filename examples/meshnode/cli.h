@@ -34,6 +34,7 @@ enum cli_option {
     CLI_OPT_PROXY,
     CLI_OPT_NO_PROXY,
     CLI_OPT_SESSIONS_MAX,
+    CLI_OPT_COMPAT,
     CLI_OPT_LAN,
     CLI_OPT_LAN_GROUP,
     CLI_OPT_MAP_PORTS,

@@ -255,8 +255,8 @@ meshsync_content_save(meshsync_space *space, const meshsync_value *value, const 
 /** How much of a content a peer has. */
 typedef enum meshsync_holding {
     MESHSYNC_HOLDING_PART = 1,     /**< Some of the bytes. This release omits such peers. */
-    MESHSYNC_HOLDING_RETAINED = 2, /**< All bytes, which its rules keep. */
-    MESHSYNC_HOLDING_CACHED = 3    /**< All bytes, but no rule keeps them there. */
+    MESHSYNC_HOLDING_RETAINED = 2, /**< All bytes, which its rules or pins keep. */
+    MESHSYNC_HOLDING_CACHED = 3    /**< All bytes, but no rule or pin keeps them there. */
 } meshsync_holding;
 
 /** A peer that has a content. This struct will never get more members. */
@@ -326,8 +326,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_prefetch(
 
 /**
  * Wait until this node has a version and all contents that its rules and pins want. If @p k is not
- * 0, also wait until each content that is live or tagged is durable on @p k other nodes whose
- * rule for it is MESHSYNC_WANT_ALL. Nodes behind hubs count; caches, relays and bundles do not.
+ * 0, also wait until each content that is live or tagged is durable on @p k other nodes that pin it
+ * or apply MESHSYNC_WANT_ALL to it. Nodes behind hubs count; caches, relays and bundles do not.
  * A content that was written after the version counts only if it is pinned or
  * tagged, or has replaced one of the version. The progress covers all missing contents. With
  * the option `collection`, only that collection's files in the version and their replacements

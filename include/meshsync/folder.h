@@ -56,6 +56,7 @@ typedef struct meshsync_folder_options {
  * Sync a directory with a collection. Both are created if they do not exist, and both may already
  * hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if
  * this device may set it. Repeating the call changes only the options that are given or reset.
+ * The node option `compat` resets more; see docs/reference/compatibility.md.
  *
  * The call returns before the files are synced; see meshsync_folder_sync().
  *

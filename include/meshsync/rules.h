@@ -42,7 +42,9 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_rules_enable(meshsync_n
  * Set the rules of a register or map collection, for all nodes. The collection need not exist yet.
  *
  * @param[in] json   The schema, as zero-terminated UTF-8. "{}" removes the rules. The stored text
- *                   gains "x-dialect" if release 0.3 would read it differently.
+ *                   gains "x-dialect" if release 0.3 would read it differently. Without that
+ *                   keyword, a schema that equals the stored one keeps its dialect, and the node
+ *                   option `compat` selects the dialect of any other.
  * @param[in] force  1 to set the rules even if they hide existing values, otherwise 0. Either may
  *                   be combined with MESHSYNC_RULES_NEW_DIALECT.
  *

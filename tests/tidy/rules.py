@@ -178,6 +178,7 @@ BANNED_IN_CORE = {
 }
 # Files that exist to make a banned call.
 MAY_CALL = {
+    "lib/api/options.c": ("getenv",),
     "lib/base/errno_text.h": ("strerror_r",),
     "lib/fs/kernel.c": ("faccessat", "realpath"),
     "lib/fs/private_table.c": ("clock_gettime",),

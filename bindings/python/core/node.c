@@ -39,7 +39,7 @@ static int node_options_from(PyObject *args, meshsync_options *options)
     meshsync_options_init(options, sizeof *options);
     const int failed =
         PyArg_ParseTuple(args, "O!", &PyDict_Type, &given) ? node_options(given, options) : -1;
-    options->path = options->content_path = NULL;
+    options->path = options->content_path = options->compat = NULL;
     options->advertise = options->proxy = options->fallback_proxy = options->no_proxy = NULL;
     return failed;
 }

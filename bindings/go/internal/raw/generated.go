@@ -636,9 +636,10 @@ type Options struct {
 	FallbackProxy     *byte
 	NoProxy           *byte
 	SessionsMax       uint64
+	Compat            *byte
 }
 
-var _ [336]int = [unsafe.Sizeof(Options{})]int{}
+var _ [344]int = [unsafe.Sizeof(Options{})]int{}
 var _ [8]int = [unsafe.Offsetof(Options{}.Path)]int{}
 var _ [16]int = [unsafe.Offsetof(Options{}.Log)]int{}
 var _ [24]int = [unsafe.Offsetof(Options{}.LogUser)]int{}
@@ -682,6 +683,7 @@ var _ [304]int = [unsafe.Offsetof(Options{}.Proxy)]int{}
 var _ [312]int = [unsafe.Offsetof(Options{}.FallbackProxy)]int{}
 var _ [320]int = [unsafe.Offsetof(Options{}.NoProxy)]int{}
 var _ [328]int = [unsafe.Offsetof(Options{}.SessionsMax)]int{}
+var _ [336]int = [unsafe.Offsetof(Options{}.Compat)]int{}
 
 type Path struct {
 	Parts      *Bytes
@@ -1214,14 +1216,14 @@ func (c *Call) CellText(cell_ *Cell, out_ *byte, len_ *int) bool {
 
 func (c *Call) OptionsInit(options_ *Options, size_ int) {
 	if options_ != nil {
-		options_.Size = 336
+		options_.Size = 344
 	}
 	C.go_meshsync_options_init(unsafe.Pointer(options_), C.size_t(size_))
 }
 
 func (c *Call) OptionsSet(options_ *Options, key_ *byte, value_ *byte) bool {
 	if options_ != nil {
-		options_.Size = 336
+		options_.Size = 344
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_options_set(unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(key_)), (*C.char)(unsafe.Pointer(value_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
@@ -1239,7 +1241,7 @@ func (c *Call) SetInterrupt(handler_ unsafe.Pointer, user_ *byte) {
 
 func (c *Call) NodeOpen(options_ *Options, node_ *Node) bool {
 	if options_ != nil {
-		options_.Size = 336
+		options_.Size = 344
 	}
 	return c.OK() && c.check(int32(C.go_meshsync_node_open(unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(node_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }

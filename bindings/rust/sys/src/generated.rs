@@ -328,6 +328,9 @@ pub type meshsync_cost = i32;
 pub const MESHSYNC_COST_DEFAULT: meshsync_cost = 0;
 pub const MESHSYNC_COST_LOW: meshsync_cost = 1;
 pub const MESHSYNC_COST_MINIMAL: meshsync_cost = 2;
+pub type meshsync_compat = i32;
+pub const MESHSYNC_COMPAT_NONE: meshsync_compat = 0;
+pub const MESHSYNC_COMPAT_0_3: meshsync_compat = 3;
 pub type meshsync_held_by = i32;
 pub const MESHSYNC_HELD_BY_NOTHING: meshsync_held_by = 0;
 pub const MESHSYNC_HELD_BY_HISTORY: meshsync_held_by = 1;
@@ -1648,9 +1651,11 @@ pub struct meshsync_options {
     pub no_proxy: *const c_char,
     /// Number of sessions at which the node turns further peers away: 1 to 2048. The default, 0, selects 2048.
     pub sessions_max: u64,
+    /// The release that the program was written for: "0.3", "0.4" or "0.5". The default, NULL or "", selects the environment variable MESHSYNC_COMPAT. Since 0.5.
+    pub compat: *const c_char,
 }
 default!(meshsync_options, size);
-layout!(meshsync_options 336: size 0, path 8, log 16, log_user 24, allocate 32, allocate_user 40, store_map_bytes 48, store_bytes_max 56, memory_bytes_max 64, snapshot_ms_max 72, busy_wait_ms 80, keepalive_ms 88, retry_ms_max 96, clock_ahead_ms_max 104, readers_max 112, mode 116, log_level 120, create 124, compression 128, send_bytes_per_s 136, send_peer_bytes_per_s 144, send_burst_bytes 152, send_day_bytes 160, send_hours 168, metered 176, exchange 184, remember 192, history_ms 200, content_path 208, content_bytes_max 216, secret 224, secret_user 232, encrypt 240, protect 248, cost 256, pinned_bytes_max 264, syncs_per_day 272, sync_bytes 280, memtable_bytes_max 288, advertise 296, proxy 304, fallback_proxy 312, no_proxy 320, sessions_max 328);
+layout!(meshsync_options 344: size 0, path 8, log 16, log_user 24, allocate 32, allocate_user 40, store_map_bytes 48, store_bytes_max 56, memory_bytes_max 64, snapshot_ms_max 72, busy_wait_ms 80, keepalive_ms 88, retry_ms_max 96, clock_ahead_ms_max 104, readers_max 112, mode 116, log_level 120, create 124, compression 128, send_bytes_per_s 136, send_peer_bytes_per_s 144, send_burst_bytes 152, send_day_bytes 160, send_hours 168, metered 176, exchange 184, remember 192, history_ms 200, content_path 208, content_bytes_max 216, secret 224, secret_user 232, encrypt 240, protect 248, cost 256, pinned_bytes_max 264, syncs_per_day 272, sync_bytes 280, memtable_bytes_max 288, advertise 296, proxy 304, fallback_proxy 312, no_proxy 320, sessions_max 328, compat 336);
 /// Options for meshsync_space_compact(). Set unused members to zero.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3758,7 +3763,7 @@ unsafe extern "C" {
     pub fn meshsync_content_fetch(space: *mut meshsync_space, values: *const meshsync_value, count: usize, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Fetch contents into the cache in the background, in the given order and after earlier prefetches. Prefetching pauses while unread contents fill a quarter of the cache. A of 0 cancels the prefetches that have not begun.
     pub fn meshsync_content_prefetch(space: *mut meshsync_space, values: *const meshsync_value, count: usize, error: *mut meshsync_error) -> meshsync_status;
-    /// Wait until this node has a version and all contents that its rules and pins want. If is not 0, also wait until each content that is live or tagged is durable on other nodes whose rule for it is MESHSYNC_WANT_ALL. Nodes behind hubs count; caches, relays and bundles do not. A content that was written after the version counts only if it is pinned or tagged, or has replaced one of the version. The progress covers all missing contents. With the option `collection`, only that collection's files in the version and their replacements count.
+    /// Wait until this node has a version and all contents that its rules and pins want. If is not 0, also wait until each content that is live or tagged is durable on other nodes that pin it or apply MESHSYNC_WANT_ALL to it. Nodes behind hubs count; caches, relays and bundles do not. A content that was written after the version counts only if it is pinned or tagged, or has replaced one of the version. The progress covers all missing contents. With the option `collection`, only that collection's files in the version and their replacements count.
     pub fn meshsync_content_wait(space: *mut meshsync_space, token: *const meshsync_token, k: u32, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
     /// Replace this node's rules for a space. They are stored, and are not replicated.
     pub fn meshsync_content_set_rules(space: *mut meshsync_space, rules: *const meshsync_content_rule, count: usize, error: *mut meshsync_error) -> meshsync_status;
@@ -3832,6 +3837,8 @@ unsafe extern "C" {
     pub fn meshsync_cold_count_erased_spaces(node: *mut meshsync_node, count: *mut u32, error: *mut meshsync_error) -> meshsync_status;
     /// Wait until the cold tier has every complete content that this node keeps, and no erased bytes. To include the contents that are still on other nodes, call meshsync_content_wait() first.
     pub fn meshsync_cold_flush(space: *mut meshsync_space, options: *const meshsync_content_options, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the effect of the option `compat`. A client has its own setting, not that of the owner.
+    pub fn meshsync_compat_get(node: *const meshsync_node, compat: *mut i32, error: *mut meshsync_error) -> meshsync_status;
     /// Set all options to their defaults.
     pub fn meshsync_options_init(options: *mut meshsync_options, size: usize);
     /// Set one option from text. is the name of a member of meshsync_options, other than the callbacks and their arguments.
@@ -3874,7 +3881,7 @@ unsafe extern "C" {
     pub fn meshsync_erasable_next(space: *mut meshsync_space, collection: *mut meshsync_erasable, error: *mut meshsync_error) -> meshsync_status;
     /// List the copies and renames of erased files that the erasing node had not received. A path may be listed more than once. First call meshsync_erase() without an erasure, to finish earlier ones. See docs/guides/erasure.md for the copies that each node can recognize.
     pub fn meshsync_erasure_survivors(space: *mut meshsync_space, callback: meshsync_survivor_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
-    /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset.
+    /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset. The node option `compat` resets more; see docs/reference/compatibility.md.
     pub fn meshsync_folder_add(space: *mut meshsync_space, collection: *const c_char, directory: *const c_char, options: *const meshsync_folder_options, error: *mut meshsync_error) -> meshsync_status;
     /// Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The directory's .meshsync subdirectory is deleted, with the earlier versions in it.
     pub fn meshsync_folder_remove(space: *mut meshsync_space, collection: *const c_char, error: *mut meshsync_error) -> meshsync_status;
