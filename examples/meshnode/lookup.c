@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
+
 static const char *const collection_types[] = {
     [MESHSYNC_REGISTER] = "register",
     [MESHSYNC_COUNTER] = "counter",
@@ -53,18 +55,11 @@ int find_collection(struct cli_context *ctx, meshsync_space *space, const char *
 
 int refuse_internal_collection(struct cli_context *ctx, const char *name)
 {
-    static const char *const owners[][2] = {
-        {"meshsync.rules", "rules"},    {"meshsync.rollouts", "rollout"},
-        {"meshsync.branches", "merge"}, {"meshsync.sources", "connector"},
-        {"meshsync.tasks", "task"},     {"meshsync.budgets", "budget"}};
-    for (size_t i = 0; i < sizeof owners / sizeof owners[0]; i++) {
-        if (strcmp(name, owners[i][0]) == 0) {
-            return cli_fail(ctx, MESHSYNC_E_REFUSED,
-                            "'%s' is an internal collection; change it with 'meshnode %s'", name,
-                            owners[i][1]);
-        }
-    }
-    return CLI_EXIT_DONE;
+    const struct msy_collection_traits *traits = msy_collection_traits(meshsync_bytes_of(name));
+    return traits->importable == MSY_IMPORTABLE_ALWAYS
+               ? CLI_EXIT_DONE
+               : cli_fail(ctx, MESHSYNC_E_REFUSED, "'%s' is an internal collection; %s", name,
+                          traits->remedy);
 }
 
 static int32_t name_index(const char *const *names, size_t count, const char *name)

@@ -12,8 +12,7 @@ int find_space(struct cli_context *ctx, const char *name, meshsync_space **space
 /* Looks up a collection by name, and reports an error if it does not exist. */
 int find_collection(struct cli_context *ctx, meshsync_space *space, const char *name,
                     meshsync_collection_info *info);
-/* Refuses the collections of libmeshsync-ml. Their records carry this device's authority, so they
- * must not come from an HTTP request or an imported file. */
+/* Refuses the collections whose records must not come from an HTTP request or an imported file. */
 int refuse_internal_collection(struct cli_context *ctx, const char *name);
 
 /* If the collection has conflicting declarations, writes a description of them to `text`; otherwise

@@ -260,6 +260,7 @@ typedef struct meshsync_load_report {
  * @retval MESHSYNC_E_INVALID    A key is missing or repeated, a column is unknown, or the stream
  *                               failed. @p error says where, and how many rows were written.
  * @retval MESHSYNC_E_TYPE       A value does not fit its column. @p error says the same.
+ * @retval MESHSYNC_E_REFUSED    The table is an internal collection, or a write was refused.
  * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.
  * @threads One at a time per table. Blocks on the disk.
  * @since 0.3

@@ -71,9 +71,9 @@ typedef struct meshsync_undo_report {
  * nodes of earlier releases also apply.
  *
  * The outcome equals a replay of the changes that remain in effect, so newer writes and deletes are
- * kept. Erased values are never restored. Collections, members and invitations are not affected.
- * Each commit of the undo records the selection in its lineage, in a note named "undo". Undoing
- * those commits puts the original changes back in effect.
+ * kept. Erased values are never restored. Collections, members, invitations and the positions of
+ * connectors are not affected. Each commit of the undo records the selection in its lineage, in a
+ * note named "undo". Undoing those commits puts the original changes back in effect.
  *
  * A large undo takes several commits, so readers may see a partial result. If the call fails, the
  * commits already made are kept, and repeating the call completes the undo.
@@ -91,7 +91,7 @@ typedef struct meshsync_undo_report {
  *     changes can be undone.
  * @retval MESHSYNC_E_REFUSED    This device lacks a required right, or a delete guard refused the
  *     undo and nothing was written. Guards also apply in a dry run. Set selection->mass to override
- *     them.
+ *     them. Also if the selection names an internal collection that cannot be undone.
  * @retval MESHSYNC_E_LIMIT      The writes for a single path do not fit in one commit.
  * @retval MESHSYNC_E_CONFLICT   Concurrent writes to one path made the undo fail repeatedly.
  * @retval MESHSYNC_E_CANCELLED  The progress callback cancelled the call.

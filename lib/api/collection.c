@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "base/internal_collections.h"
 #include "replica/replica.h"
 
 static meshsync_status collection_check(const struct msy_collection_spec *spec,
@@ -150,7 +151,8 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
             memcpy(at.name, schema->name, sizeof at.name);
             status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), schema);
             at.next +=
-                status == MESHSYNC_OK && !msy_collection_is_hidden(msy_key_name(at.name)) ? 1 : 0;
+                status == MESHSYNC_OK && !msy_collection_traits(msy_key_name(at.name))->hidden ? 1
+                                                                                               : 0;
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
         }
     }

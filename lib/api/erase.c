@@ -5,6 +5,7 @@
 
 #include "api/check_arguments.h"
 #include "base/branch_records.h"
+#include "base/internal_collections.h"
 
 _Static_assert(sizeof(meshsync_erase_report) == offsetof(meshsync_erase_report, reserved) +
                                                     sizeof(((meshsync_erase_report *)0)->reserved),
@@ -161,7 +162,7 @@ static meshsync_status erase_next(struct msy_store_txn *txn, uint32_t space,
         }
         memcpy(found->name, schema.name, sizeof found->name);
     } while ((schema.type != MESHSYNC_REGISTER && schema.type != MESHSYNC_MAP) ||
-             msy_collection_is_hidden(msy_key_name(schema.name)));
+             msy_collection_traits(msy_key_name(schema.name))->hidden);
     struct msy_watermark watermark = {.past = 0};
     status = msy_watermark_read(txn, space, &watermark);
     if (status != MESHSYNC_OK) {

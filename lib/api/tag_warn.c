@@ -6,9 +6,8 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "base/internal_collections.h"
 #include "base/json_scan.h"
-
-#define PROMOTION_RECORDS "meshsync.rollouts"
 
 struct promotion {
     meshsync_space *handle, *space;
@@ -73,7 +72,7 @@ static bool promotion_matches(const struct promotion *at, struct msy_json_span t
     char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
     struct msy_tag failed;
     meshsync_diff *diff = NULL;
-    meshsync_difference found = {.size = sizeof found, .collection = "meshsync."};
+    meshsync_difference found = {.size = sizeof found, .collection = MSY_RESERVED_PREFIX};
     if (promotion_has_digest(&at->tag, digest)) {
         return true;
     }
@@ -84,8 +83,7 @@ static bool promotion_matches(const struct promotion *at, struct msy_json_span t
         return false;
     }
     meshsync_status status = meshsync_diff_open(at->handle, name, at->tag.name, NULL, &diff, NULL);
-    while (status == MESHSYNC_OK &&
-           strncmp(found.collection, "meshsync.", strlen("meshsync.")) == 0) {
+    while (status == MESHSYNC_OK && msy_collection_is_reserved(found.collection)) {
         status = meshsync_diff_next(diff, &found, NULL);
     }
     meshsync_diff_close(diff);
@@ -109,7 +107,7 @@ static meshsync_status promotion_get(const struct promotion *at, const char *fie
 {
     const meshsync_bytes parts[] = {msy_key_name(at->alias), msy_key_name(field)};
     const meshsync_status status =
-        meshsync_get(at->snapshot, PROMOTION_RECORDS, &(meshsync_path){parts, 2}, entry, at->error);
+        meshsync_get(at->snapshot, MSY_ROLLOUTS, &(meshsync_path){parts, 2}, entry, at->error);
     if (status != MESHSYNC_OK || entry->kind != 0) {
         *entry = (meshsync_entry){.siblings_count = 0};
     }
@@ -191,9 +189,8 @@ void meshsync_tag_warn(meshsync_space *space, const char *tag)
     }
     meshsync_status status = msy_check_name(tag, "tag name", &error);
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &scanned, &error) : status;
-    status = status == MESHSYNC_OK
-                 ? meshsync_scan_open(scanned, PROMOTION_RECORDS, &all, &scan, &error)
-                 : status;
+    status = status == MESHSYNC_OK ? meshsync_scan_open(scanned, MSY_ROLLOUTS, &all, &scan, &error)
+                                   : status;
     status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     status = status == MESHSYNC_OK ? promotion_resolve(&at, tag, &at.tag) : status;
     status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &at.snapshot, &error) : status;

@@ -10,6 +10,7 @@
 
 #include "api/check_arguments.h"
 #include "base/callback_wrappers.h"
+#include "base/internal_collections.h"
 #include "node/files_hooks.h"
 #include "undo/undo.h"
 
@@ -125,14 +126,13 @@ static meshsync_status undo_parse_commit(struct undo_run *run, meshsync_error *e
     return MESHSYNC_OK;
 }
 
-/* These records count by their author, and an undo would write them again as this device. */
 static meshsync_status undo_check_collection(const char *name, meshsync_error *error)
 {
-    if (strcmp(name, "meshsync.rollouts") == 0 || strcmp(name, "meshsync.tasks") == 0 ||
-        strcmp(name, "meshsync.budgets") == 0) {
+    const struct msy_collection_traits *traits = msy_collection_traits(msy_key_name(name));
+    if (traits->undoable == MSY_UNDOABLE_NEVER) {
         return msy_fail(error, MESHSYNC_E_REFUSED,
-                        "the records in \"%s\" cannot be undone; start a new roll-out or task",
-                        name);
+                        "the internal collection \"%s\" cannot be undone; %s", name,
+                        traits->remedy);
     }
     return msy_check_name(name, "collection name", error);
 }

@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "base/buf.h"
+#include "base/internal_collections.h"
 
-#define MSY_BRANCHES "meshsync.branches"
 #define MSY_BRANCHES_COPY "copy"
 #define MSY_BRANCHES_BASE "base"
 

@@ -2,8 +2,7 @@
 /* Reads the properties of collections from their schema records. */
 #include "state/collection_schema.h"
 
-#include <meshsync/watch.h>
-
+#include "base/internal_collections.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "leaf/digest_sums.h"
@@ -412,28 +411,9 @@ static meshsync_status schema_read_row(const struct msy_control_row *row, void *
     return status == MESHSYNC_OK ? schema_name(row->txn, row->space, row->name, schema) : status;
 }
 
-bool msy_collection_is_hidden(meshsync_bytes name)
-{
-    /* Earlier releases did not reserve the prefix, so other names with it remain visible. */
-    static const char *const hidden[] = {MESHSYNC_SURVEY_COLLECTION, "meshsync.rules",
-                                         "meshsync.rollouts",        "meshsync.tasks",
-                                         "meshsync.budgets",         "meshsync.branches",
-                                         "meshsync.sources",         "meshsync.publications"};
-    const size_t dot = strlen("meshsync");
-    if (name.len <= dot || name.data[dot] != '.') {
-        return false;
-    }
-    for (size_t i = 0; i < sizeof hidden / sizeof hidden[0]; i++) {
-        if (msy_bytes_equal(name, msy_key_name(hidden[i]))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 bool msy_collection_matches(meshsync_bytes name, meshsync_bytes only)
 {
-    return only.len > 0 ? msy_bytes_equal(name, only) : !msy_collection_is_hidden(name);
+    return only.len > 0 ? msy_bytes_equal(name, only) : !msy_collection_traits(name)->hidden;
 }
 
 meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,

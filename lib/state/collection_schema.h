@@ -7,6 +7,7 @@
 #include <meshsync/space.h>
 
 #include "base/buf.h"
+#include "base/internal_collections.h"
 #include "store/store.h"
 
 /* A collection that was created implicitly or dropped has one of these creation timestamps until
@@ -14,9 +15,6 @@
 #define MSY_BORN_PROVISIONAL (UINT64_MAX - 2)
 #define MSY_BORN_PROVISIONAL_REGISTER (UINT64_MAX - 1) /* The default type is the weakest. */
 #define MSY_BORN_DROPPED UINT64_MAX
-
-/* The collection in which the Python package of release 0.2 stores the columns of its tables. */
-#define MSY_OLD_SCHEMAS_TABLE "meshsync.schemas"
 
 enum msy_schema_flag {
     MSY_SCHEMA_IMPLICIT = 1,    /* The settings yield to those of a concurrent explicit record. */
@@ -66,8 +64,6 @@ static inline bool msy_schema_is_mixed(const struct msy_schema *schema)
 {
     return schema->type == MESHSYNC_REGISTER && (schema->flags & MSY_SCHEMA_WAS_MAP) != 0;
 }
-/* True for the collections of the survey and of libmeshsync-ml, which are not the user's data. */
-bool msy_collection_is_hidden(meshsync_bytes name);
 /* True if `only` names the collection, or if `only` is empty and the collection is not hidden. */
 bool msy_collection_matches(meshsync_bytes name, meshsync_bytes only);
 /* Appends the array of a schema record. */

@@ -3,6 +3,7 @@
 #include "state/rules_filter.h"
 
 #include "base/error.h"
+#include "base/internal_collections.h"
 #include "base/path_encoding.h"
 
 void msy_checker_release(struct msy_checker *checker)
@@ -70,13 +71,12 @@ static meshsync_status rules_latest(const struct msy_view *view, const struct ms
 
 meshsync_status msy_filter_find_rules(const struct msy_view *view, struct msy_checker **checker)
 {
-    static const char reserved[] = "meshsync.";
     meshsync_value rules = {.type = MESHSYNC_VALUE_NIL};
     struct msy_leaf leaf;
     uint32_t collection = 0;
     *checker = NULL;
     if ((view->schema.type != MESHSYNC_REGISTER && view->schema.type != MESHSYNC_MAP) ||
-        strncmp(view->schema.name, reserved, sizeof reserved - 1) == 0) {
+        msy_collection_is_reserved(view->schema.name)) {
         return MESHSYNC_OK;
     }
     meshsync_status status = msy_control_number(

@@ -4,6 +4,7 @@
 #include "state/point_read.h"
 
 #include "base/error.h"
+#include "base/internal_collections.h"
 #include "base/interrupt.h"
 #include "base/path_encoding.h"
 #include "base/text_note.h"
@@ -376,7 +377,7 @@ static meshsync_status scan_conflict(struct msy_scanner *walk, meshsync_bytes ke
         msy_is_text_note_path(
             msy_bytes(key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES)) ||
         walk->collection_name[0] == '\0' ||
-        msy_collection_is_hidden(msy_key_name(walk->collection_name))) {
+        msy_collection_traits(msy_key_name(walk->collection_name))->hidden) {
         return status == MESHSYNC_OK ? MESHSYNC_E_NOT_FOUND : status;
     }
     status = msy_view_schema(view, msy_key_name(walk->collection_name), error);

@@ -8,6 +8,7 @@
 #include "api/check_arguments.h"
 #include "base/callback_wrappers.h"
 #include "base/dynamic_array.h"
+#include "base/internal_collections.h"
 #include "base/path_encoding.h"
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
@@ -553,6 +554,15 @@ static meshsync_status load_batches(struct msy_load *load, struct ArrowArrayStre
 
 /* The caller's handle is in use only at the start and the end, so the stream and the progress
  * callback may read through it. */
+static meshsync_status load_check_target(const char *name, meshsync_error *error)
+{
+    const struct msy_collection_traits *traits = msy_collection_traits(msy_key_name(name));
+    return traits->importable == MSY_IMPORTABLE_ALWAYS
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_REFUSED, "\"%s\" is an internal collection; %s", name,
+                          traits->remedy);
+}
+
 static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
                                 struct ArrowArrayStream *stream)
 {
@@ -565,7 +575,8 @@ static meshsync_status load_run(struct msy_load *load, meshsync_table *handle,
     if (status == MESHSYNC_OK) {
         const meshsync_txn *txn =
             load->options.txn != NULL ? msy_load_txn(load->options.txn, NULL) : NULL;
-        status = msy_load_plan(load, table);
+        status = load_check_target(msy_table_name(table), &load->error);
+        status = status == MESHSYNC_OK ? msy_load_plan(load, table) : status;
         if (status == MESHSYNC_OK && (txn == NULL || !txn->unchecked)) {
             status = msy_checker_current(load->space, &load->rules_view,
                                          msy_key_name(msy_table_name(table)), &load->checker,

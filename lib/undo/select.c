@@ -5,6 +5,7 @@
 #include "base/branch_records.h"
 #include "base/dynamic_array.h"
 #include "base/error.h"
+#include "base/internal_collections.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
 #include "log/log.h"
@@ -329,6 +330,13 @@ static bool select_branch_record(const struct selector *at, meshsync_bytes path,
             msy_bytes_equal(part, msy_key_name(MSY_BRANCHES_COPY)));
 }
 
+/* meshsync_undo() has checked that a named collection can be undone. */
+static bool select_collection(meshsync_bytes name, meshsync_bytes only)
+{
+    return only.len > 0 ? msy_bytes_equal(name, only)
+                        : msy_collection_traits(name)->undoable == MSY_UNDOABLE_ALWAYS;
+}
+
 /* Lists the paths that one change touched. Sets *any to true if a path matches the collection and
  * prefix filters. */
 static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_change *change,
@@ -343,7 +351,7 @@ static meshsync_status select_ops(struct selector *at, const struct msy_pathlog_
         const meshsync_bytes name = change->collections[op->collection];
         struct msy_pathlog_decoded decoded;
         const bool is_record = msy_bytes_equal(name, msy_key_name(MSY_BRANCHES));
-        if (name.len == 0 || !(is_record || msy_collection_matches(name, only))) {
+        if (name.len == 0 || !(is_record || select_collection(name, only))) {
             continue;
         }
         if (op->collection != collection) {
@@ -461,7 +469,7 @@ static meshsync_status select_whole_collections(struct selector *at)
         meshsync_bytes prefix = msy_bytes(at->prefix, at->prefix_len);
         const meshsync_bytes only = at->choice->collection;
         const bool is_record = msy_bytes_equal(name, msy_key_name(MSY_BRANCHES));
-        if (schema.collection == 0 || !(is_record || msy_collection_matches(name, only))) {
+        if (schema.collection == 0 || !(is_record || select_collection(name, only))) {
             continue;
         }
         if (is_record) { /* See select_branch_record(). */

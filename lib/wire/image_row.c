@@ -2,6 +2,7 @@
 /* Encodes, parses and hashes the rows of an image. */
 #include "wire/image_row.h"
 
+#include "base/internal_collections.h"
 #include "wire/msgpack_check.h"
 #include "wire/value.h"
 
@@ -50,7 +51,7 @@ bool msy_image_op_is_permanent(meshsync_bytes collection, meshsync_bytes path,
     static const char records[][8] = {"genesis", "upgrade", "member", "invite",
                                       "access",  "ahead",   "erased"};
     if (collection.len > 0) {
-        return msy_bytes_equal(collection, msy_key_name("meshsync.schemas"));
+        return msy_bytes_equal(collection, msy_key_name(MSY_OLD_SCHEMAS_TABLE));
     }
     for (size_t i = 0; i < sizeof records / sizeof *records; i++) {
         if (row_is_record(path, records[i])) {

@@ -12,7 +12,8 @@ STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h")
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h",
-             "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h")
+             "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h",
+             "base/internal_collections.h")
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
                       "system/pulse.h", "system/thread.h")

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "drivers/postgres/source.h"
 
 enum { COLLECTION_BYTES_MAX = 64, DECIMAL_DIGITS_MAX = 38, LIST_LEVELS_MAX = 3 };
@@ -414,7 +415,7 @@ static void name_collection(const struct pg_source *source, struct pg_capture *c
     text_printf(name, "%s%s", source->prefix, field(source, capture->row, F_NAME));
     pg_fit_name(name, COLLECTION_BYTES_MAX);
     text_add_quoted(&capture->table.collection, text_span(name));
-    if (strncmp(name->data, "meshsync.", 9) == 0 || strcmp(name->data, "_local") == 0) {
+    if (msy_collection_is_reserved(name->data) || strcmp(name->data, "_local") == 0) {
         text_printf(&capture->trouble,
                     "the collection name of table %s is reserved; set collection_prefix",
                     capture->table.name);

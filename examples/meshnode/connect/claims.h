@@ -5,10 +5,11 @@
 #ifndef MESHNODE_CONNECT_CLAIMS_H
 #define MESHNODE_CONNECT_CLAIMS_H
 
+#include "base/internal_collections.h"
 #include "connect/connector.h"
 #include "transfer/rows.h"
 
-#define CLAIMS_COLLECTION "meshsync.sources"
+#define CLAIMS_COLLECTION MSY_SOURCE_CLAIMS
 /* How the message of a refusal begins. The collection's name follows in quotes. */
 #define CLAIMS_REFUSAL "the source is not the owner of "
 

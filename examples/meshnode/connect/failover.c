@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "audit/local.h"
+#include "base/internal_collections.h"
 #include "connect/failover_nodes.h"
 #include "connect/record_copy.h"
 #include "connect/record_hidden.h"
@@ -242,7 +243,6 @@ static bool standby_is_synced(const struct failover *own)
 /* Receipts that answered meshsync's own records would answer each other forever. */
 static bool standby_has_new_data(struct standby *standby, const meshsync_cursor *last)
 {
-    static const char reserved[] = "meshsync.";
     const meshsync_feed_options options = {
         .size = sizeof options, .from = standby->scanned.len != 0 ? standby->scanned : *last};
     meshsync_feed *feed = NULL;
@@ -252,7 +252,7 @@ static bool standby_has_new_data(struct standby *standby, const meshsync_cursor 
         meshsync_event event = {.size = sizeof event};
         status = meshsync_feed_next(feed, 0, &event, NULL);
         if (status != MESHSYNC_OK || event.collection == NULL ||
-            strncmp(event.collection, reserved, strlen(reserved)) != 0) {
+            !msy_collection_is_reserved(event.collection)) {
             break;
         }
         standby->scanned = event.cursor;

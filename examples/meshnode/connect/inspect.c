@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "commands.h"
 #include "connect/child.h"
 #include "connect/record_store.h"
@@ -113,7 +114,7 @@ static void inspect_sink(struct inspection *own, json_t *names)
                    settings->prefix != NULL ? settings->prefix : "");
     for (uint32_t i = 0; (status = meshsync_collection_at(space, i, &info, &error)) == MESHSYNC_OK;
          i++) {
-        if (strncmp(info.name, "meshsync.", strlen("meshsync.")) == 0) {
+        if (msy_collection_is_reserved(info.name)) {
             continue;
         }
         if (settings->all_collections || settings_list_has(&settings->collections, info.name)) {
@@ -195,7 +196,7 @@ static void inspect_all_targets(struct inspection *own)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = 0; (status = meshsync_collection_at(space, i, &info, &error)) == MESHSYNC_OK;
          i++) {
-        if (strncmp(info.name, "meshsync.", strlen("meshsync.")) == 0) {
+        if (msy_collection_is_reserved(info.name)) {
             continue;
         }
         if (claims_admit(&own->claims, info.name, CLAIMS_WRITE) ||

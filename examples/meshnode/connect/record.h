@@ -7,9 +7,10 @@
 #ifndef MESHNODE_CONNECT_RECORD_H
 #define MESHNODE_CONNECT_RECORD_H
 
+#include "base/internal_collections.h"
 #include "connect/connector.h"
 
-#define RECORD_COLLECTION "meshsync.connectors"
+#define RECORD_COLLECTION MSY_CONNECTOR_RECORDS
 /* The key under which a sink keeps its cursor with connector_save(). */
 #define RECORD_CURSOR_KEY "cursor"
 

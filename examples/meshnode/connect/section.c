@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/internal_collections.h"
 #include "connect/letters.h"
 
 #define SECTION_WORD "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-"
@@ -200,7 +201,7 @@ static bool section_set_sink(struct settings *settings, struct connector_setting
         own->start_given = true;
     } else if (strcmp(entry->key, "collections") == 0) {
         settings_list_add(settings, &own->collections, section_name(file, entry));
-        if (strncmp(entry->value, "meshsync.", strlen("meshsync.")) == 0) {
+        if (msy_collection_is_reserved(entry->value)) {
             config_problem(file, entry->line,
                            "a sink never sends meshsync's own collections; remove '%.64s'",
                            entry->value);

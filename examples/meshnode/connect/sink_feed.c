@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "base/text_note.h"
 #include "connect/sink.h"
 
@@ -13,7 +14,7 @@ bool sink_wants_collection(const struct sink *sink, const char *name)
     for (size_t i = 0; i < list->count && !listed; i++) {
         listed = strcmp(list->items[i], name) == 0;
     }
-    return listed && strncmp(name, "meshsync.", strlen("meshsync.")) != 0;
+    return listed && !msy_collection_is_reserved(name);
 }
 
 bool sink_wants_key(const struct sink *sink, meshsync_bytes text)

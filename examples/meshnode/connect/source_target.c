@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "connect/source_write.h"
 
 bool source_error(struct source_writer *writer, meshsync_status status, const char *format, ...)
@@ -19,13 +20,12 @@ bool source_error(struct source_writer *writer, meshsync_status status, const ch
 
 bool source_check_name(struct source_writer *writer, const char *name, size_t len)
 {
-    static const char reserved[] = "meshsync.";
     if (name == NULL || len == 0 || len > MESHSYNC_NAME_BYTES_MAX || strlen(name) != len) {
         return source_error(writer, MESHSYNC_E_INVALID,
                             "the name of a collection must be text of 1 to %d bytes",
                             MESHSYNC_NAME_BYTES_MAX);
     }
-    return strncmp(name, reserved, sizeof reserved - 1) != 0 ||
+    return !msy_collection_is_reserved(name) ||
            row_fail(&writer->error, name, "is reserved: choose another collection");
 }
 

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/internal_collections.h"
 #include "commands.h"
 #include "commands/pasted_ticket.h"
 #include "durations.h"
@@ -63,7 +64,7 @@ static int share_reuse(struct sharing *sharing)
     for (uint32_t i = 0; status == MESHSYNC_OK && alone; i++) {
         status = meshsync_collection_at(ctx->space, i, &other, &sharing->error);
         alone = status != MESHSYNC_OK || strcmp(other.name, sharing->manifest.collection) == 0 ||
-                strncmp(other.name, "meshsync.", strlen("meshsync.")) == 0;
+                msy_collection_is_reserved(other.name);
     }
     if (!alone) {
         return cli_fail(ctx, MESHSYNC_E_REFUSED,

@@ -8,10 +8,11 @@
 #include <jansson.h>
 #include <limits.h>
 
+#include "base/internal_collections.h"
 #include "cli.h"
 #include "files/progress.h"
 
-#define SHARING_MANIFEST "meshsync.share"
+#define SHARING_MANIFEST MSY_SHARE_MANIFEST
 #define SHARING_MARKER ".meshsync/id"
 /* The name of the default data directory, which is ignored at any depth of a folder. */
 #define SHARING_NODE_NAME "meshnode-data"

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/internal_collections.h"
 #include "commands.h"
 #include "commands/policy.h"
 #include "commit.h"
@@ -516,6 +517,31 @@ static int import_file(struct import *import, const char *format)
     return code == CLI_EXIT_DONE && import->mirror == NULL ? import_print_result(import) : code;
 }
 
+/* An empty copy of a listed internal collection takes exported records, but no rows. */
+static int import_check_internal(const struct import *import, const char *name)
+{
+    struct cli_context *ctx = import->ctx;
+    if (msy_collection_traits(meshsync_bytes_of(name))->importable != MSY_IMPORTABLE_IF_EMPTY ||
+        import->key != NULL) {
+        return refuse_internal_collection(ctx, name);
+    }
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_status status = meshsync_snapshot_open(import->space, &snapshot, &error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_scan_open(snapshot, name, NULL, &scan, &error);
+    }
+    status = status == MESHSYNC_OK ? meshsync_scan_next(scan, &entry, &error) : status;
+    meshsync_scan_close(scan);
+    meshsync_snapshot_close(snapshot);
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        return refuse_internal_collection(ctx, name);
+    }
+    return status == MESHSYNC_E_END ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+}
+
 static int import_find_target(struct import *import, const char *name,
                               meshsync_collection_info *info)
 {
@@ -568,7 +594,7 @@ int import_run(struct cli_context *ctx, char **argv, struct mirror *mirror)
         code = find_space(ctx, argv[0], &import.space);
     }
     if (code == CLI_EXIT_DONE) {
-        code = refuse_internal_collection(ctx, argv[1]);
+        code = import_check_internal(&import, argv[1]);
     }
     code = code == CLI_EXIT_DONE ? import_find_target(&import, argv[1], &info) : code;
     if (code != CLI_EXIT_DONE) {

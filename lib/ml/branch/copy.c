@@ -2,6 +2,7 @@
 /* Implements meshsync_branch_create(), which copies a collection between two tags. */
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "ml/branch/batch.h"
 #include "ml/branch/definition.h"
 #include "ml/branch/registry.h"
@@ -26,7 +27,7 @@ static meshsync_status copy_check_names(struct copy *copy, const char *source, c
                         "a branch needs a name of its own, of at most %d bytes",
                         MESHSYNC_BRANCH_NAME_BYTES_MAX);
     }
-    if (msy_branch_is_reserved(source) || msy_branch_is_reserved(name)) {
+    if (msy_collection_is_reserved(source) || msy_collection_is_reserved(name)) {
         return msy_fail(
             error, MESHSYNC_E_INVALID,
             "names that begin with \"meshsync.\" belong to the library: choose another");

@@ -5,8 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The columns that the Python package of release 0.2 stored. */
-#define OLD_SCHEMAS "meshsync.schemas"
+#include "base/internal_collections.h"
 
 static meshsync_status definition_optional(meshsync_status status)
 {
@@ -98,7 +97,8 @@ meshsync_status msy_definition_copy(struct msy_side *source, const char *name)
     status = status == MESHSYNC_OK ? definition_policy(source->call, name, &policy) : status;
     status =
         status == MESHSYNC_OK ? definition_record(source, MESHSYNC_RULES_COLLECTION, name) : status;
-    status = status == MESHSYNC_OK ? definition_record(source, OLD_SCHEMAS, name) : status;
+    status =
+        status == MESHSYNC_OK ? definition_record(source, MSY_OLD_SCHEMAS_TABLE, name) : status;
     status = status == MESHSYNC_OK ? definition_fields(source, name, true) : status;
     return status == MESHSYNC_OK && source->has_columns
                ? meshsync_table_copy_columns(source->table, source->snapshot, name, error)

@@ -5,17 +5,13 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "ml/branch/definition.h"
 #include "ml/common/tags.h"
 
 #define NOTE "branch of "
 /* Tags can be made by hand, so a chain of sources may be a cycle. */
 enum { SUFFIX_BYTES = 5, ANCESTORS_MAX = 1000 };
-
-bool msy_branch_is_reserved(const char *name)
-{
-    return strncmp(name, "meshsync.", strlen("meshsync.")) == 0;
-}
 
 static meshsync_status registry_read(const struct msy_branch_call *call, const char *name,
                                      struct msy_branch_tags *tags, bool *has)
@@ -25,7 +21,7 @@ static meshsync_status registry_read(const struct msy_branch_call *call, const c
     const char *source = tag.note + strlen(NOTE);
     *has = status == MESHSYNC_OK && strncmp(tag.note, NOTE, strlen(NOTE)) == 0 &&
            msy_ml_check_name(source, "source", NULL) == MESHSYNC_OK &&
-           !msy_branch_is_reserved(source);
+           !msy_collection_is_reserved(source);
     if (*has) {
         memcpy(tags->source, source, strlen(source) + 1);
         tags->hlc = tag.hlc;
@@ -40,7 +36,7 @@ meshsync_status msy_branch_tags_read(const struct msy_branch_call *call, const c
     meshsync_status status = msy_ml_check_name(name, "branch", call->error);
     *tags = (struct msy_branch_tags){.has_base = false};
     if (status != MESHSYNC_OK || strlen(name) > MESHSYNC_BRANCH_NAME_BYTES_MAX ||
-        msy_branch_is_reserved(name)) {
+        msy_collection_is_reserved(name)) {
         return status;
     }
     (void)snprintf(tags->base, sizeof tags->base, "%.59s.base", name);

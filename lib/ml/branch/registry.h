@@ -28,8 +28,6 @@ struct msy_branch_tags {
     bool taken; /* True if a tag of another kind has one of the names. */
 };
 
-/* The library's collections are never a branch or a source, even if a hand-made tag says so. */
-bool msy_branch_is_reserved(const char *name);
 /* Checks the name, and succeeds whether or not it is a branch. */
 meshsync_status msy_branch_tags_read(const struct msy_branch_call *call, const char *name,
                                      struct msy_branch_tags *tags);

@@ -8,10 +8,8 @@
 
 #include "base/buf.h"
 #include "base/error.h"
+#include "base/internal_collections.h"
 #include "base/sized.h"
-
-/* The records of published tables, which lineage queries and erasures read. */
-#define MSY_PUBLICATIONS "meshsync.publications"
 
 static inline meshsync_status msy_ml_no_memory(meshsync_error *error)
 {

@@ -5,10 +5,9 @@
 
 #include <meshsync/private.h>
 
+#include "base/internal_collections.h"
 #include "ml/federated/layout.h"
 
-#define MSY_FED_TASKS "meshsync.tasks"
-#define MSY_FED_LEDGER "meshsync.budgets"
 #define MSY_FED_NOBODY UINT32_MAX
 enum { MSY_FED_FILE_NAME_BYTES = 96 };
 

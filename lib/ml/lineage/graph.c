@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
+
 /* ---- Memory and indexes ---- */
 
 static bool graph_copy(struct msy_graph *graph, const char *text, const char **copy)
@@ -112,8 +114,7 @@ static bool graph_key_add(struct msy_graph *graph, char role, const char *text)
 bool msy_graph_is_internal(const char *collection)
 {
     /* The record of a published copy stands for that copy, which was made from a table. */
-    return strncmp(collection, "meshsync.", strlen("meshsync.")) == 0 &&
-           strcmp(collection, MSY_PUBLICATIONS) != 0;
+    return msy_collection_is_reserved(collection) && strcmp(collection, MSY_PUBLICATIONS) != 0;
 }
 
 /* The mark of an HTTP request differs in every commit, and would make each a step of its own. */

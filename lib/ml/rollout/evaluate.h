@@ -5,9 +5,9 @@
 
 #include <meshsync/meshsync.h>
 
+#include "base/internal_collections.h"
 #include "ml/rollout/records.h"
 
-#define MSY_ROLLOUTS "meshsync.rollouts"
 #define MSY_ROLLOUT_PLAN_FIELD "plan"
 
 /* Set the first five members, and the rest to zero. */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "ml/common/tags.h"
 #include "ml/rollout/evaluate.h"
 
@@ -97,15 +98,14 @@ static meshsync_status failures_compare(const struct failures_search *search, co
 {
     meshsync_tag failed;
     meshsync_diff *diff = NULL;
-    meshsync_difference found = {.size = sizeof found, .collection = "meshsync."};
+    meshsync_difference found = {.size = sizeof found, .collection = MSY_RESERVED_PREFIX};
     *is_same = failures_has_digest(&search->tag, digest);
     meshsync_status status = msy_ml_tag_find(search->space, name, &failed, search->error);
     if (status == MESHSYNC_OK && !*is_same && failures_has_digest(&failed, digest) &&
         failed.hlc < search->tag.hlc) {
         status =
             meshsync_diff_open(search->space, name, search->tag.name, NULL, &diff, search->error);
-        while (status == MESHSYNC_OK &&
-               strncmp(found.collection, "meshsync.", strlen("meshsync.")) == 0) {
+        while (status == MESHSYNC_OK && msy_collection_is_reserved(found.collection)) {
             status = meshsync_diff_next(diff, &found, search->error);
         }
         meshsync_diff_close(diff);

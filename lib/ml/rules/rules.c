@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/internal_collections.h"
 #include "ml/rules/check.h"
 
 /* Removing rules stores this text. A delete would need another permission, and would let compaction
@@ -194,7 +195,7 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
                         json == NULL ? "json is NULL: pass \"{}\" to remove the rules"
                                      : "force is neither 0 nor 1");
     }
-    if (strncmp(collection, "meshsync.", strlen("meshsync.")) == 0) {
+    if (msy_collection_is_reserved(collection)) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "\"%s\" belongs to meshsync and cannot have rules", collection);
     }
