@@ -36,7 +36,9 @@ typedef enum meshsync_folder_reset {
     MESHSYNC_FOLDER_RESET_ALL_MODES = 4,    /**< The member `all_modes`. */
     MESHSYNC_FOLDER_RESET_RECEIVE_ONLY = 8, /**< The member `receive_only`. */
     MESHSYNC_FOLDER_RESET_NO_GUARD = 16,    /**< The member `no_guard`. */
-    MESHSYNC_FOLDER_RESET_EVERYTHING = 31   /**< All options. */
+    MESHSYNC_FOLDER_RESET_EVERYTHING = 31,  /**< All options. */
+    MESHSYNC_FOLDER_RESET_COMPAT_0_3 = 32,  /**< Act as if `compat` were "0.3". Since 0.5. */
+    MESHSYNC_FOLDER_RESET_COMPAT_NONE = 64  /**< Ignore the node option `compat`. Since 0.5. */
 } meshsync_folder_reset;
 
 /** Options for a folder. They apply to this node only. A member that is 0 or empty selects the

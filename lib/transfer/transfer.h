@@ -101,7 +101,7 @@ enum msy_transfer_question {
     MSY_TRANSFER_RETAINS,
     /* The same for a hand-over. The peer deletes its copy on this answer, so it is worth a sync. */
     MSY_TRANSFER_TAKES_OVER,
-    /* Does a rule keep this complete content, in the content store or in a folder? */
+    /* Does a rule or a pin keep this complete content, in the content store or in a folder? */
     MSY_TRANSFER_KEEPS,
     /* Is a change durable here? The id holds its actor and its big-endian sequence number. */
     MSY_TRANSFER_HAS_CHANGE

@@ -27,6 +27,7 @@ struct driver_setting {
 struct driver {
     bool is_source, check;
     bool archive_times; /* The node accepts a time as the member "archive". */
+    bool compat_0_3;    /* The node gives the results of release 0.3. */
     bool inspect;       /* 'meshnode connector check' asks for findings. `check` is set too. */
     bool can_inspect; /* Set this before driver_settings_done() if the driver handles `inspect`. */
     struct span collections; /* With `inspect`: a JSON array of the names that a sink would send. */

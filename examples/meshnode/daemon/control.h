@@ -37,7 +37,13 @@ enum control_type {
     CONTROL_BUSY = 'B'
 };
 
-enum control_flag { CONTROL_ERR_TTY = 1, CONTROL_OUT_TTY = 2, CONTROL_CONFIRMS = 4 };
+enum control_flag {
+    CONTROL_ERR_TTY = 1,
+    CONTROL_OUT_TTY = 2,
+    CONTROL_CONFIRMS = 4,
+    CONTROL_COMPAT_GIVEN = 8,
+    CONTROL_COMPAT_0_3 = 16
+};
 
 enum {
     CONTROL_VERSION = 1,

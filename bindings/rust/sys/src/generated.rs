@@ -53,6 +53,8 @@ pub const MESHSYNC_REFERENCE_BYTES_MAX: usize = 256;
 pub const MESHSYNC_ROLLOUT_DEVICES_MAX: usize = 10000;
 pub const MESHSYNC_ROLLOUT_WHY_BYTES_MAX: usize = 1023;
 pub const MESHSYNC_RULES_BYTES_MAX: usize = 65536;
+pub const MESHSYNC_RULES_COMPAT_0_3: usize = 512;
+pub const MESHSYNC_RULES_COMPAT_NONE: usize = 1024;
 pub const MESHSYNC_RULES_COPY_BYTES_MAX: usize = 65568;
 pub const MESHSYNC_RULES_DEPTH_MAX: usize = 8;
 pub const MESHSYNC_RULES_NEW_DIALECT: usize = 256;
@@ -357,6 +359,8 @@ pub const MESHSYNC_FOLDER_RESET_ALL_MODES: meshsync_folder_reset = 4;
 pub const MESHSYNC_FOLDER_RESET_RECEIVE_ONLY: meshsync_folder_reset = 8;
 pub const MESHSYNC_FOLDER_RESET_NO_GUARD: meshsync_folder_reset = 16;
 pub const MESHSYNC_FOLDER_RESET_EVERYTHING: meshsync_folder_reset = 31;
+pub const MESHSYNC_FOLDER_RESET_COMPAT_0_3: meshsync_folder_reset = 32;
+pub const MESHSYNC_FOLDER_RESET_COMPAT_NONE: meshsync_folder_reset = 64;
 pub type meshsync_folder_state = i32;
 pub const MESHSYNC_FOLDER_IDLE: meshsync_folder_state = 0;
 pub const MESHSYNC_FOLDER_SYNCING: meshsync_folder_state = 1;
@@ -4305,7 +4309,7 @@ unsafe extern "C" {
     pub fn meshsync_rules_set(space: *mut meshsync_space, collection: *const c_char, json: *const c_char, force: i32, error: *mut meshsync_error) -> meshsync_status;
     /// Get the stored rules of a collection as of a snapshot. To set them again, use meshsync_rules_copy().
     pub fn meshsync_rules_get(snapshot: *mut meshsync_snapshot, collection: *const c_char, json: *mut meshsync_bytes, error: *mut meshsync_error) -> meshsync_status;
-    /// Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it.
+    /// Copy the rules of a collection in a form that keeps its meaning in meshsync_rules_set(). New rules read as they were given. Rules of release 0.3 gain `"x-dialect":1` if they need it. If the node option `compat` is "0.3", set the result with MESHSYNC_RULES_NEW_DIALECT.
     pub fn meshsync_rules_copy(snapshot: *mut meshsync_snapshot, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Look for likely mistakes in a collection's current rules: an unknown column or device, or a keyword that does not suit its column's type.
     pub fn meshsync_rules_review(space: *mut meshsync_space, collection: *const c_char, out: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
