@@ -155,16 +155,20 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *fold
                                                                 meshsync_error *error);
 
 /**
- * Convert the store in `options->path` to the format of a release, which the node then keeps
- * writing. The format of 0.4 needs less disk space for tables, but release 0.3 cannot open it. No
- * node may have the folder open, and the disk needs free space for a copy of the data. After a
- * failure or a crash, this release still reads all data, and the call can be repeated.
+ * Convert the node in `options->path`, with its files and synced folders, to the format of a
+ * release, which the node then keeps writing. The format of 0.4 and 0.5 needs less disk space. A
+ * rollback to 0.3 first checks that everything can be converted, and otherwise changes nothing. No
+ * node may have the folder open. After a crash, this release still reads all data, and the call can
+ * be repeated.
  *
  * @param[in] options  The node's folder, and its secret if it is encrypted.
- * @param[in] release  "0.4" or "0.3".
+ * @param[in] release  "0.5", "0.4" or "0.3".
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_INVALID        The release is unknown.
+ * @retval MESHSYNC_E_INVALID        The release is another one.
+ * @retval MESHSYNC_E_STATE          The node uses a feature that cannot be converted, such as a
+ *                                   cold tier. The message names the remedy.
+ * @retval MESHSYNC_E_STORE_FULL     The converted files would exceed `content_bytes_max`.
  * @retval MESHSYNC_E_NOT_FOUND      The folder contains no store.
  * @retval MESHSYNC_E_SECRET         The secret is missing or wrong.
  * @retval MESHSYNC_E_STORE_LOCKED   A node has the folder open, for writing or reading.

@@ -48,7 +48,6 @@ static meshsync_status encryption_run(struct msy_protection_call *call,
 {
     struct msy_thread_guard guard;
     struct msy_alloc alloc;
-    memset(call, 0, sizeof *call);
     meshsync_status status = msy_options_complete(options, &call->options, error);
     if (status != MESHSYNC_OK) {
         return status;
@@ -66,26 +65,26 @@ static meshsync_status encryption_run(struct msy_protection_call *call,
 
 meshsync_status meshsync_key_protect(const meshsync_options *options, meshsync_error *error)
 {
-    struct msy_protection_call call;
+    struct msy_protection_call call = {0};
     return encryption_run(&call, options, msy_protection_set, "protect", error);
 }
 
 meshsync_status meshsync_key_unprotect(const meshsync_options *options, meshsync_error *error)
 {
-    struct msy_protection_call call;
+    struct msy_protection_call call = {0};
     return encryption_run(&call, options, msy_protection_remove, "unprotect", error);
 }
 
 meshsync_status meshsync_encrypt(const meshsync_options *options, meshsync_error *error)
 {
-    struct msy_protection_call call;
+    struct msy_protection_call call = {0};
     return encryption_run(&call, options, msy_protection_encrypt, "encrypt", error);
 }
 
 meshsync_status meshsync_shrink_with(const meshsync_options *options, uint64_t *freed_bytes,
                                      meshsync_error *error)
 {
-    struct msy_protection_call call;
+    struct msy_protection_call call = {0};
     const meshsync_status status =
         encryption_run(&call, options, msy_protection_shrink, "shrink", error);
     if (freed_bytes != NULL) {
@@ -97,20 +96,13 @@ meshsync_status meshsync_shrink_with(const meshsync_options *options, uint64_t *
 meshsync_status meshsync_migrate(const meshsync_options *options, const char *release,
                                  meshsync_error *error)
 {
-    struct msy_protection_call call;
+    struct msy_protection_call call = {0};
     meshsync_status status = msy_check_given(options, "options", error);
     status = status == MESHSYNC_OK ? msy_check_given(release, "release", error) : status;
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    const bool upgrades = strcmp(release, "0.4") == 0;
-    if (!upgrades && strcmp(release, "0.3") != 0) {
-        return msy_fail(error, MESHSYNC_E_INVALID,
-                        "unknown release: give 0.4 for the current format, or 0.3 for a rollback");
-    }
-    return encryption_run(&call, options,
-                          upgrades ? msy_protection_upgrade : msy_protection_downgrade, "migrate",
-                          error);
+    status = status == MESHSYNC_OK ? msy_migration_parse(release, &call.release, error) : status;
+    return status == MESHSYNC_OK
+               ? encryption_run(&call, options, msy_protection_migrate, "migrate", error)
+               : status;
 }
 
 meshsync_status meshsync_salvage(const meshsync_options *options, meshsync_journal_damage *damage,
@@ -132,7 +124,7 @@ meshsync_status meshsync_salvage(const meshsync_options *options, meshsync_journ
 meshsync_status meshsync_known_peers_with(const meshsync_options *options, uint32_t *count,
                                           meshsync_error *error)
 {
-    struct msy_protection_call call;
+    struct msy_protection_call call = {0};
     meshsync_status status = msy_check_given(count, "count", error);
     if (status == MESHSYNC_OK) {
         status = encryption_run(&call, options, msy_protection_count_peers, "count peers", error);

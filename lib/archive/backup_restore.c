@@ -12,6 +12,7 @@
 #include "fs/fs.h"
 #include "node/backup_copy.h"
 #include "node/cold_record.h"
+#include "node/format_mark.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
 #include "node/share_client.h"
@@ -206,11 +207,11 @@ static meshsync_status restore_check(struct restore *restore, const char *path)
     restore->file.has_tail = has_keys ? restore->header[MSY_BACKUP_AT_HAS_TAIL] != 0
                                       : version == MSY_BACKUP_VERSION_TAIL;
     if (version < MSY_BACKUP_VERSION || version > MSY_BACKUP_VERSION_TAIL ||
-        store_version > MSY_BACKUP_STORE_BULK) {
+        store_version > msy_format_of_backup_max()) {
         return msy_fail(
             error, MESHSYNC_E_STORE_VERSION,
             "backup format %u, store format %u: this release supports 1 to 3, and up to %d",
-            (unsigned)version, (unsigned)store_version, (int)MSY_BACKUP_STORE_BULK);
+            (unsigned)version, (unsigned)store_version, (int)msy_format_of_backup_max());
     }
     const uint64_t length = msy_get_be64(restore->header + MSY_BACKUP_AT_LENGTH);
     restore->length = length - msy_get_be64(restore->header + MSY_BACKUP_AT_SETTINGS);
@@ -278,18 +279,6 @@ static meshsync_status restore_copy(struct restore *restore)
     return status;
 }
 
-static meshsync_status restore_find_tier(struct msy_store_txn *txn, bool *has_tier)
-{
-    struct msy_space_row_descriptor row;
-    uint32_t number = 0;
-    meshsync_status status = MESHSYNC_OK;
-    while (!*has_tier && (status = msy_history_next_space(txn, &number, &row)) == MESHSYNC_OK) {
-        *has_tier = row.local && strcmp(row.name, MSY_COLD_RECORD) == 0;
-    }
-    msy_wipe(&row, sizeof row);
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
 /* Gives the restored store a new id. The restored store then refuses feed cursors and causal
  * contexts that came from the original store. */
 static meshsync_status restore_new_id(struct restore *restore, bool *has_tier)
@@ -323,13 +312,14 @@ static meshsync_status restore_new_id(struct restore *restore, bool *has_tier)
             status =
                 msy_gap_open_all(restore->alloc, txn, MESHSYNC_GAP_RESTORED, msy_clock_unix_ms());
         }
-        status = status == MESHSYNC_OK ? restore_find_tier(txn, has_tier) : status;
+        status = status == MESHSYNC_OK ? msy_cold_record_find(txn, has_tier) : status;
         if (status == MESHSYNC_OK) {
             status = msy_store_commit(txn);
         } else {
             msy_store_abort(txn);
         }
     }
+    status = status == MESHSYNC_OK ? msy_format_mark_update(restore->folder_fd, store) : status;
     msy_store_close(store);
     return status == MESHSYNC_OK ? MESHSYNC_OK
                                  : msy_fail(restore->error, status, "cannot set the store id: %s",
@@ -355,6 +345,7 @@ static void restore_undo(const struct restore *restore)
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
+    (void)msy_format_mark_set(restore->folder_fd, MSY_FORMAT_CURRENT);
     restore->job->undo(restore->job->user);
     if (restore->made_folder) {
         (void)rmdir(restore->folder);

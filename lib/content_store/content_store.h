@@ -61,6 +61,9 @@ struct msy_cstore_options {
      * read-only process should ask the writing one to call msy_cstore_verify(). */
     void (*on_damage)(void *user, const struct msy_content_root *root);
     msy_cstore_cold_fn read_cold; /* Optional. */
+    /* Optional. Called without a lock before a content is split. E_BUSY postpones that, and any
+     * other failure leaves the content whole. */
+    meshsync_status (*may_split)(void *user, bool has_pieces);
     void *user;
 };
 /* If the index is lost or corrupt, this rebuilds it from the files. Uses, pins, in-place copies and

@@ -341,16 +341,27 @@ int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd
     return 0;
 }
 
+static uint64_t disk_reserve_of(const struct statvfs *system)
+{
+    const uint64_t share = system->f_blocks * system->f_frsize / 100 * DISK_RESERVE_PERCENT;
+    return share < DISK_RESERVE_BYTES ? share : DISK_RESERVE_BYTES;
+}
+
+uint64_t msy_cs_disk_reserve(const struct msy_cs_disk *disk)
+{
+    struct statvfs system;
+    return disk->memory == NULL && fstatvfs(disk->fd, &system) == 0 ? disk_reserve_of(&system) : 0;
+}
+
 int64_t msy_cs_disk_spare(const struct msy_cs_disk *disk)
 {
     struct statvfs system;
     if (disk->memory != NULL || fstatvfs(disk->fd, &system) != 0 || system.f_blocks == 0) {
         return (int64_t)MSY_CONTENT_BYTES_MAX;
     }
-    const uint64_t share = system.f_blocks * system.f_frsize / 100 * DISK_RESERVE_PERCENT;
     const uint64_t available = system.f_bavail * system.f_frsize;
     return (int64_t)(available < MSY_CONTENT_BYTES_MAX ? available : MSY_CONTENT_BYTES_MAX) -
-           (int64_t)(share < DISK_RESERVE_BYTES ? share : DISK_RESERVE_BYTES);
+           (int64_t)disk_reserve_of(&system);
 }
 
 static DIR *disk_open_directory(int dir_fd, const char *name)

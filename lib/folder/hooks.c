@@ -4,6 +4,7 @@
 #include "folder/commands.h"
 #include "folder/registry.h"
 #include "folder/remote.h"
+#include "folder/rollback.h"
 #include "folder/step.h"
 
 static meshsync_status hooks_open(meshsync_node *node, meshsync_error *error)
@@ -131,5 +132,6 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .erase = hooks_erase,
                                                   .commit = hooks_commit,
                                                   .request = msy_folder_remote_serve,
+                                                  .migrate = msy_folders_roll_back,
                                                   .completed = hooks_completed,
                                                   .rules_changed = hooks_rules_changed};

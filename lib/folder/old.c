@@ -46,7 +46,9 @@ static void old_mark(struct msy_folder *folder, const struct msy_folder_old *old
     const struct msy_content_root *root = &old->copy.content.root;
     if (root->size >= MSY_CSTORE_SPLIT_BYTES_MIN &&
         msy_cstore_mark(folder->contents, root, MSY_CSTORE_OLD) == MESHSYNC_OK) {
-        msy_files_marked(folder->space);
+        if (folder->space != NULL) {
+            msy_files_marked(folder->space);
+        }
         folder->old_splits =
             msy_folder_content_info(folder, root).is_split ? UINT64_MAX : folder->old_splits;
     }

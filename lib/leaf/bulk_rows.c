@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Records whether leaves may refer to bulk rows, and migrates a store in either direction. */
+/* Decides whether leaves may refer to bulk rows, and migrates a store in either direction. */
 #include "leaf/bulk_rows.h"
 
 #include "base/error.h"
@@ -33,14 +33,7 @@ bool msy_is_bulk_row(const struct msy_change *change, meshsync_bytes payload)
 
 bool msy_bulk_in_use(struct msy_store_txn *txn, const struct msy_change *change)
 {
-    return change->ops_count >= BULK_OPS_MIN && msy_log_has_bulk_rows(txn);
-}
-
-meshsync_status msy_bulk_allow(struct msy_store_txn *txn, bool allowed)
-{
-    const uint8_t flag = allowed ? 1 : 0;
-    return msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_BULK), msy_bytes(&flag, 1),
-                         MSY_PUT_ANY);
+    return change->ops_count >= BULK_OPS_MIN && msy_log_has_need(txn, MSY_NEED_BULK_ROWS);
 }
 
 /* True if the ops include rows, and a scan would read those rows nearly in sequence. */
@@ -61,19 +54,18 @@ static bool bulk_has_ordered_rows(const struct msy_op *op, const struct msy_op *
 meshsync_status msy_bulk_begin(struct msy_store_txn *txn, const struct msy_change *change,
                                uint32_t first, uint32_t end, bool *bulk)
 {
-    meshsync_bytes flag;
     *bulk = false;
     if (change->ops_count < BULK_OPS_MIN ||
         !bulk_has_ordered_rows(change->ops + first, change->ops + end)) {
         return MESHSYNC_OK;
     }
-    const meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_BULK), &flag);
+    const meshsync_status status = msy_format_permit(txn, MSY_USES_BULK_ROWS, false, NULL);
     if (status != MESHSYNC_OK) { /* Copies are always valid, so a damaged flag stops no write. */
-        return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
-                                                                                    : status;
+        return status == MESHSYNC_E_UNSUPPORTED || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                                      : status;
     }
-    *bulk = flag.len == 1 && flag.data[0] == 1;
+    /* A process checks the store's features only when it opens the store. */
+    *bulk = msy_log_has_need(txn, MSY_NEED_BULK_ROWS) || !msy_store_has_earlier_readers(txn);
     return *bulk ? msy_log_need(txn, MSY_NEED_BULK_ROWS) : MESHSYNC_OK;
 }
 
@@ -154,13 +146,47 @@ static meshsync_status bulk_refer_next(struct bulk_migration *at)
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_E_STORE_CORRUPT : status;
 }
 
+/* Reads the bulk rows of a leaf into its entries, and adds their sizes to *bytes. */
+static meshsync_status bulk_load_rows(struct msy_store_txn *txn, struct msy_leaf *leaf,
+                                      uint64_t *bytes)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf->entries_count; i++) {
+        struct msy_leaf_entry *entry = &leaf->entries[i];
+        if (msy_entry_is_bulk(entry)) {
+            meshsync_bytes payload = {NULL, 0};
+            status = msy_control_payload(txn, entry, &payload);
+            entry->payload = payload;
+            *bytes += payload.len;
+        }
+    }
+    return status;
+}
+
+meshsync_status msy_bulk_measure(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                 uint64_t *bytes)
+{
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE, .releases = true};
+    struct msy_leaf leaf;
+    msy_leaf_init(&leaf, alloc);
+    msy_store_allow_interrupt(txn);
+    while (msy_store_each(&row)) {
+        uint64_t added = 0;
+        row.status = msy_leaf_read(&leaf, row.key, row.value);
+        row.status = row.status == MESHSYNC_OK ? bulk_load_rows(txn, &leaf, &added) : row.status;
+        *bytes += added > 0 ? row.key.len + row.value.len + added : 0;
+    }
+    msy_leaf_fini(&leaf);
+    return row.status;
+}
+
 /* Gives the next leaf copies of its bulk rows. Returns E_END after the last one. */
 static meshsync_status bulk_copy_next(struct bulk_migration *at)
 {
     struct msy_store_each row = {
         .txn = at->txn, .table = MSY_TABLE_STATE, .from = msy_bytes(at->key, at->key_len)};
     meshsync_status status = MESHSYNC_E_END;
-    bool changed = false;
+    uint64_t added = 0;
     while (msy_store_each(&row)) {
         const int order = msy_bytes_compare(row.key, row.from);
         if (order < 0 || row.key.len > sizeof at->key) {
@@ -173,17 +199,9 @@ static meshsync_status bulk_copy_next(struct bulk_migration *at)
         }
     }
     status = row.status != MESHSYNC_OK ? row.status : status;
-    for (uint32_t i = 0; status == MESHSYNC_OK && i < at->leaf.entries_count; i++) {
-        struct msy_leaf_entry *entry = &at->leaf.entries[i];
-        if (msy_entry_is_bulk(entry)) {
-            meshsync_bytes payload = {NULL, 0};
-            status = msy_control_payload(at->txn, entry, &payload);
-            entry->payload = payload;
-            changed = true;
-        }
-    }
-    return status == MESHSYNC_OK && changed ? bulk_put_leaf(at, msy_bytes(at->key, at->key_len))
-                                            : status;
+    status = status == MESHSYNC_OK ? bulk_load_rows(at->txn, &at->leaf, &added) : status;
+    return status == MESHSYNC_OK && added > 0 ? bulk_put_leaf(at, msy_bytes(at->key, at->key_len))
+                                              : status;
 }
 
 /* Fills one transaction, and sets *done if it is the last. */
@@ -191,7 +209,7 @@ static meshsync_status bulk_step(struct bulk_migration *at, bool refers, bool *d
 {
     msy_store_expect_many(at->txn);
     msy_store_allow_interrupt(at->txn);
-    meshsync_status status = msy_bulk_allow(at->txn, refers);
+    meshsync_status status = MESHSYNC_OK;
     const uint32_t mark = msy_store_mark(at->txn);
     for (at->items = 0; status == MESHSYNC_OK && at->items < BULK_STEP_ITEMS; at->items++) {
         msy_store_release(at->txn, mark);
@@ -201,45 +219,33 @@ static meshsync_status bulk_step(struct bulk_migration *at, bool refers, bool *d
     if (!*done) {
         return status;
     }
-    return refers ? MESHSYNC_OK : msy_log_drop_bulk_rows(at->txn);
+    /* An erasure may have written MSY_RECORD_OFFSETS, so release 0.2 must stay out. */
+    return refers ? MESHSYNC_OK : msy_log_need(at->txn, MSY_NEED_SNAPSHOTS);
 }
 
-static meshsync_status bulk_run(struct bulk_migration *at, struct msy_store *store, bool refers,
-                                meshsync_error *error)
+static meshsync_status bulk_run(struct bulk_migration *at, struct msy_store *store, bool refers)
 {
     meshsync_status status = MESHSYNC_OK;
     bool done = false;
     while (status == MESHSYNC_OK && !done &&
            (status = msy_store_begin(store, MSY_TXN_WRITE, &at->txn)) == MESHSYNC_OK) {
-        status = msy_log_check_format(at->txn, error);
-        if (status != MESHSYNC_OK) {
-            msy_store_abort(at->txn);
-            return status;
-        }
         msy_store_fail(at->txn, bulk_step(at, refers, &done));
         status = msy_store_commit(at->txn);
     }
-    return status == MESHSYNC_OK
-               ? status
-               : msy_fail(error, status, "the migration is incomplete: %s; %s and run it again",
-                          meshsync_strerror(status),
-                          status == MESHSYNC_E_STORE_CORRUPT
-                              ? "verify each space while a peer is connected,"
-                              : "remove the cause");
+    return status;
 }
 
-static meshsync_status bulk_migrate(struct msy_alloc *alloc, struct msy_store *store, bool refers,
-                                    meshsync_error *error)
+static meshsync_status bulk_migrate(struct msy_alloc *alloc, struct msy_store *store, bool refers)
 {
     struct bulk_migration *at = (struct bulk_migration *)msy_new(alloc, sizeof *at);
     if (at == NULL) {
-        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+        return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(&at->change, alloc);
     msy_leaf_init(&at->leaf, alloc);
     msy_buf_init(&at->bytes, alloc, BULK_BYTES_MAX);
     msy_buf_init(&at->encoded, alloc, BULK_BYTES_MAX);
-    const meshsync_status status = bulk_run(at, store, refers, error);
+    const meshsync_status status = bulk_run(at, store, refers);
     msy_buf_fini(&at->encoded);
     msy_buf_fini(&at->bytes);
     msy_leaf_fini(&at->leaf);
@@ -248,14 +254,12 @@ static meshsync_status bulk_migrate(struct msy_alloc *alloc, struct msy_store *s
     return status;
 }
 
-meshsync_status msy_bulk_upgrade(struct msy_alloc *alloc, struct msy_store *store,
-                                 meshsync_error *error)
+meshsync_status msy_bulk_upgrade(struct msy_alloc *alloc, struct msy_store *store)
 {
-    return bulk_migrate(alloc, store, true, error);
+    return bulk_migrate(alloc, store, true);
 }
 
-meshsync_status msy_bulk_downgrade(struct msy_alloc *alloc, struct msy_store *store,
-                                   meshsync_error *error)
+meshsync_status msy_bulk_downgrade(struct msy_alloc *alloc, struct msy_store *store)
 {
-    return bulk_migrate(alloc, store, false, error);
+    return bulk_migrate(alloc, store, false);
 }

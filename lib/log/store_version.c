@@ -61,23 +61,21 @@ meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need)
     return status;
 }
 
-bool msy_log_has_bulk_rows(struct msy_store_txn *txn)
+bool msy_log_has_need(struct msy_store_txn *txn, enum msy_need need)
 {
     uint32_t needs = 0;
     const meshsync_status status = meta_number(txn, MSY_META_NEEDS, &needs);
-    return status == MESHSYNC_OK ? (needs & MSY_NEED_BULK_ROWS) != 0
-                                 : status != MESHSYNC_E_NOT_FOUND;
+    return status == MESHSYNC_OK ? (needs & need) != 0 : status != MESHSYNC_E_NOT_FOUND;
 }
 
-meshsync_status msy_log_drop_bulk_rows(struct msy_store_txn *txn)
+meshsync_status msy_log_drop_need(struct msy_store_txn *txn, enum msy_need need)
 {
     uint32_t needs = 0;
     const meshsync_status status = meta_number(txn, MSY_META_NEEDS, &needs);
-    if ((needs & MSY_NEED_BULK_ROWS) == 0) {
+    if ((needs & need) == 0) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    /* An erasure may have written MSY_RECORD_OFFSETS, so release 0.2 must stay out. */
-    return meta_put_number(txn, MSY_META_NEEDS, (needs - MSY_NEED_BULK_ROWS) | MSY_NEED_SNAPSHOTS);
+    return meta_put_number(txn, MSY_META_NEEDS, needs & ~(uint32_t)need);
 }
 
 meshsync_status msy_log_check_format(struct msy_store_txn *txn, meshsync_error *error)

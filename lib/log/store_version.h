@@ -27,10 +27,10 @@ enum msy_need {
 /* Records that, from this commit on, only a library with the given feature can read the store. txn
  * must be a write transaction. Costs two reads if the feature is already recorded. */
 meshsync_status msy_log_need(struct msy_store_txn *txn, enum msy_need need);
-/* False if the store certainly lacks MSY_NEED_BULK_ROWS. */
-bool msy_log_has_bulk_rows(struct msy_store_txn *txn);
-/* Withdraws MSY_NEED_BULK_ROWS, once no leaf depends on it. */
-meshsync_status msy_log_drop_bulk_rows(struct msy_store_txn *txn);
+/* False if the store certainly lacks the feature. */
+bool msy_log_has_need(struct msy_store_txn *txn, enum msy_need need);
+/* Withdraws a feature, once nothing depends on it. */
+meshsync_status msy_log_drop_need(struct msy_store_txn *txn, enum msy_need need);
 /* Checks that this library can read the store, and fills in `error` if it cannot. Returns
  * E_NOT_FOUND if the store has no format record yet, E_STORE_VERSION if it is too new, or
  * E_STORE_CORRUPT. */

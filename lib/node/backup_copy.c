@@ -22,8 +22,7 @@ static meshsync_status backup_store(meshsync_node *node, uint8_t *header, meshsy
     status = msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_STORE_ID), &value);
     if (status == MESHSYNC_OK && value.len == MSY_BACKUP_STORE_ID_BYTES) {
         memcpy(header + MSY_BACKUP_AT_STORE_ID, value.data, value.len);
-        status = msy_log_format(txn, &format);
-        format = msy_log_has_bulk_rows(txn) ? MSY_BACKUP_STORE_BULK : format;
+        status = msy_format_of_backup(txn, &format);
     } else {
         status = msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the store's id cannot be read");
     }

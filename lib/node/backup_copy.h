@@ -14,8 +14,6 @@ enum {
     MSY_BACKUP_VERSION = 1,
     MSY_BACKUP_VERSION_KEYS = 2, /* A key file takes the place of the seed. */
     MSY_BACKUP_VERSION_TAIL = 3, /* Contents follow the checksum. */
-    /* Stands for a store of format 5 with bulk rows, so that release 0.3 refuses the backup. */
-    MSY_BACKUP_STORE_BULK = 6,
     MSY_BACKUP_HEADER_BYTES = 4096,
     MSY_BACKUP_STORE_ID_BYTES = 16,
     /* Offsets of the header's fields. All other bytes are zero. */

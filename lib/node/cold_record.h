@@ -3,10 +3,16 @@
 #ifndef MSY_NODE_COLD_RECORD_H
 #define MSY_NODE_COLD_RECORD_H
 
+#include "store/store.h"
+
 /* This local space exists while the node has a tier. Backups have it, but not the index. */
 #define MSY_COLD_RECORD "_cold"
 
 /* This empty file exists from the restore of such a backup until the tier is found or given up. */
 #define MSY_COLD_EXPECTED_FILE "cold.expected"
+
+meshsync_status msy_cold_record_find(struct msy_store_txn *txn, bool *has_tier);
+/* Checks that the record exists, or that the node's format allows it. */
+meshsync_status msy_cold_record_permit(struct msy_store *store, meshsync_error *error);
 
 #endif

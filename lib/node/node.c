@@ -14,6 +14,7 @@
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
 #include "node/folder_check.h"
+#include "node/format_mark.h"
 #include "node/keyed_store.h"
 #include "node/net_callbacks.h"
 #include "node/private_files.h"
@@ -178,6 +179,9 @@ static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *err
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     const meshsync_status status = msy_writer_init(&node->writer, node, error);
+    if (status == MESHSYNC_OK) { /* A full disk leaves this to the next opening. */
+        (void)msy_format_mark_update(node->folder_fd, node->store);
+    }
     if (status == MESHSYNC_OK && node->options.advertise != NULL) {
         msy_addrfile_set_publics(node->remember, node->options.advertise);
     }

@@ -256,25 +256,19 @@ meshsync_status msy_protection_shrink(struct msy_protection_call *call)
     return protection_with_key(call, protection_shrink);
 }
 
-static meshsync_status protection_upgrade(struct msy_protection_call *call, const uint8_t *key)
+static meshsync_status protection_migrate(struct msy_protection_call *call, const uint8_t *key)
 {
-    return msy_store_rewrite(call->alloc, call->options.path, key, msy_bulk_upgrade, &call->error);
+    struct msy_migration migration = {.alloc = call->alloc,
+                                      .folder = call->options.path,
+                                      .key = key,
+                                      .release = call->release,
+                                      .error = &call->error};
+    return msy_migration_run(&migration);
 }
 
-meshsync_status msy_protection_upgrade(struct msy_protection_call *call)
+meshsync_status msy_protection_migrate(struct msy_protection_call *call)
 {
-    return protection_with_key(call, protection_upgrade);
-}
-
-static meshsync_status protection_downgrade(struct msy_protection_call *call, const uint8_t *key)
-{
-    return msy_store_rewrite(call->alloc, call->options.path, key, msy_bulk_downgrade,
-                             &call->error);
-}
-
-meshsync_status msy_protection_downgrade(struct msy_protection_call *call)
-{
-    return protection_with_key(call, protection_downgrade);
+    return protection_with_key(call, protection_migrate);
 }
 
 static meshsync_status protection_count(struct msy_protection_call *call, const uint8_t *key)

@@ -6,6 +6,8 @@
 #include <meshsync/encryption.h>
 #include <meshsync/salvage.h>
 
+#include "node/migration.h"
+
 /* `folder_fd` is the open folder, or -1. */
 meshsync_status msy_protection_inspect(int folder_fd, const char *folder, meshsync_key_info *info,
                                        meshsync_error *error);
@@ -16,6 +18,7 @@ meshsync_status msy_protection_export(const meshsync_node *node, uint8_t *key,
 struct msy_protection_call {
     meshsync_options options;
     struct msy_alloc *alloc;
+    enum msy_release release; /* The target of a migration. */
     uint64_t freed_bytes;
     uint32_t peers_count;
     meshsync_journal_damage damage;
@@ -25,9 +28,7 @@ meshsync_status msy_protection_set(struct msy_protection_call *call);
 meshsync_status msy_protection_remove(struct msy_protection_call *call);
 meshsync_status msy_protection_encrypt(struct msy_protection_call *call);
 meshsync_status msy_protection_shrink(struct msy_protection_call *call);
-/* These migrate the store to the format of this release, and to that of release 0.3. */
-meshsync_status msy_protection_upgrade(struct msy_protection_call *call);
-meshsync_status msy_protection_downgrade(struct msy_protection_call *call);
+meshsync_status msy_protection_migrate(struct msy_protection_call *call);
 meshsync_status msy_protection_count_peers(struct msy_protection_call *call);
 
 #endif

@@ -37,7 +37,7 @@ static meshsync_status open_get_u64(struct msy_store_txn *txn, const char *name,
     return status;
 }
 
-static meshsync_status open_new_store(struct msy_replica *replica)
+static meshsync_status open_new_store(struct msy_replica *replica, enum msy_format new_format)
 {
     uint8_t format[4];
     msy_put_be32(format, MSY_SCHEMA_VERSION);
@@ -53,7 +53,7 @@ static meshsync_status open_new_store(struct msy_replica *replica)
         status = msy_store_put(replica->txn, MSY_TABLE_META, msy_key_name(MSY_META_IDENTITY),
                                msy_bytes(msy_identity_public(replica->identity), 32), MSY_PUT_ANY);
     }
-    return status == MESHSYNC_OK ? msy_bulk_allow(replica->txn, true) : status;
+    return status == MESHSYNC_OK ? msy_format_set(replica->txn, new_format) : status;
 }
 
 /* Fails unless the store is empty. This prevents a store that has lost its format record from being
@@ -257,7 +257,8 @@ static meshsync_status open_memory(struct msy_replica *replica)
                : MESHSYNC_E_NO_MEMORY;
 }
 
-static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *error)
+static meshsync_status open_tables(struct msy_replica *replica, enum msy_format new_format,
+                                   meshsync_error *error)
 {
     bool fresh = false;
     meshsync_status status = msy_store_begin(replica->store, MSY_TXN_WRITE, &replica->txn);
@@ -266,7 +267,7 @@ static meshsync_status open_tables(struct msy_replica *replica, meshsync_error *
     }
     status = open_check(replica, &fresh, error);
     if (status == MESHSYNC_OK && fresh) {
-        status = open_new_store(replica);
+        status = open_new_store(replica, new_format);
     }
     if (status == MESHSYNC_OK) {
         status = msy_store_load_flags(replica->txn);
@@ -350,7 +351,7 @@ meshsync_status msy_replica_open(const struct msy_replica_options *options, uint
         status = open_repair(replica, options->check_entries_max, error);
     }
     if (status == MESHSYNC_OK) {
-        status = open_tables(replica, error);
+        status = open_tables(replica, options->new_format, error);
     }
     if (status != MESHSYNC_OK) {
         msy_replica_close(replica);

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "base/close_on_fork.h"
+#include "fs/lock_list.h"
 #include "store/lmdb_store.h"
 
 /* A reader that needs each commit in the B-tree locks this byte while it has the store open. */
@@ -32,8 +33,12 @@
 #define READERS_COMMITS_AT (READERS_OPEN_AT + 1)
 /* Only readers of release 0.2 lock this byte while they open the store. */
 #define READERS_OLD_AT (INT64_MAX - 1)
-/* Every reader of this release locks this byte. Release 0.2 takes it for a reader's lock too. */
+/* Every reader since release 0.3 locks this byte. Release 0.2 takes it for a reader's lock too. */
 #define READERS_FOLLOWING_AT (READERS_OLD_AT - 1)
+/* Since release 0.5, that lock starts here. */
+#define READERS_CURRENT_AT (READERS_FOLLOWING_AT - 1)
+/* Only readers of releases 0.2 to 0.4 lock this byte while they open the store. */
+#define READERS_EARLIER_AT (READERS_CURRENT_AT - 1)
 
 /* Under a lower memory limit, the rows of a full journal could leave a reader too little. */
 enum { READERS_FOLLOWING_BYTES_MIN = 512 << 20 };
@@ -67,7 +72,8 @@ bool msy_lmdb_want_flushes(const struct msy_lmdb_store *store, bool wants)
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 {
     const int64_t from = readers_can_follow(store) ? READERS_COMMITS_AT : READERS_OPEN_AT;
-    struct flock lock = readers_range(F_RDLCK, from, READERS_OLD_AT - from);
+    struct flock lock = readers_range(F_RDLCK, from, READERS_EARLIER_AT - from);
+    struct flock current = readers_range(F_RDLCK, READERS_CURRENT_AT, 2);
     struct stat mapped;
     struct stat own;
     struct stat named;
@@ -83,6 +89,7 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
     /* Set the lock, then look up the file name again. Until the lock is set, msy_store_shrink() may
      * replace the file. */
     if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
+        fcntl(store->data_fd, F_OFD_SETLK, &current) != 0 ||
         fstatat(folder_fd, MSY_LMDB_DATA_NAME, &named, 0) != 0) {
         return false;
     }
@@ -93,7 +100,7 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
 void msy_lmdb_announce_opened(const struct msy_lmdb_store *store)
 {
     struct flock lock =
-        readers_range(F_UNLCK, READERS_COMMITS_AT, READERS_FOLLOWING_AT - READERS_COMMITS_AT);
+        readers_range(F_UNLCK, READERS_COMMITS_AT, READERS_EARLIER_AT - READERS_COMMITS_AT);
     (void)fcntl(store->data_fd, F_OFD_SETLK, &lock); /* Releasing a lock cannot fail. */
 }
 
@@ -179,6 +186,27 @@ bool msy_lmdb_has_any_readers(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
     return readers_hold(store->data_fd, READERS_FOLLOWING_AT, 1) || msy_lmdb_has_readers(base);
+}
+
+bool msy_lmdb_has_earlier_readers(const struct msy_store *base)
+{
+    const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
+    struct flock lock = readers_range(F_WRLCK, READERS_FOLLOWING_AT, 1);
+    if (fcntl(store->data_fd, F_OFD_GETLK, &lock) != 0) {
+        return true;
+    }
+    if (lock.l_type == F_UNLCK) {
+        return msy_lmdb_has_readers(base);
+    }
+    /* The query shows only one of the locks. */
+    return lock.l_start != READERS_CURRENT_AT ||
+           !msy_fs_locks_start_at(store->data_fd, READERS_CURRENT_AT, READERS_FOLLOWING_AT);
+}
+
+bool msy_lmdb_bar_earlier_readers(const struct msy_store *base, bool bars)
+{
+    struct flock lock = readers_range(bars ? F_WRLCK : F_UNLCK, READERS_EARLIER_AT, 1);
+    return fcntl(((const struct msy_lmdb_store *)base)->data_fd, F_OFD_SETLK, &lock) == 0;
 }
 
 bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit)

@@ -334,6 +334,10 @@ bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit);
 bool msy_lmdb_has_any_readers(const struct msy_store *store);
 /* True if such a process needs each commit in the B-tree, as those of earlier releases do. */
 bool msy_lmdb_has_readers(const struct msy_store *store);
+/* False if all readers certainly run release 0.5 or later. */
+bool msy_lmdb_has_earlier_readers(const struct msy_store *store);
+/* Sets whether other readers are kept from opening the store. Fails while one is opening it. */
+bool msy_lmdb_bar_earlier_readers(const struct msy_store *store, bool bars);
 /* Prevents readers from opening this data file until the store is closed. Returns 0 on success,
  * EAGAIN if a reader has the file open, or another errno value. Readers of earlier releases are
  * detected but cannot be locked out. */

@@ -30,6 +30,7 @@ struct shrink {
     int folder_fd;
     const uint8_t *key;
     msy_store_edit_fn edit; /* May be NULL. */
+    void *user;
     struct stat before, after;
     meshsync_error *error;
 };
@@ -128,7 +129,10 @@ static meshsync_status shrink_edit(struct shrink *at, const char *folder)
 {
     struct msy_store *store = &at->store->head;
     meshsync_status status = shrink_bar_readers(at);
-    status = status == MESHSYNC_OK ? at->edit(at->store->alloc, store, at->error) : status;
+    status = status == MESHSYNC_OK ? at->edit(at->user, store) : status;
+    if (status == MESHSYNC_E_END) {
+        return MESHSYNC_OK;
+    }
     return status == MESHSYNC_OK ? msy_store_convert(store, folder, at->key, at->error) : status;
 }
 
@@ -190,9 +194,9 @@ static meshsync_status shrink_path(struct shrink *at, struct msy_alloc *alloc, c
 }
 
 meshsync_status msy_store_rewrite(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
-                                  msy_store_edit_fn edit, meshsync_error *error)
+                                  msy_store_edit_fn edit, void *user, meshsync_error *error)
 {
-    struct shrink at = {.key = key, .edit = edit, .error = error};
+    struct shrink at = {.key = key, .edit = edit, .user = user, .error = error};
     return shrink_path(&at, alloc, folder);
 }
 

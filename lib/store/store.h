@@ -133,11 +133,14 @@ meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, co
  * keeps other writers out. Returns E_STORE_LOCKED if a reader has the store open. */
 meshsync_status msy_store_convert(struct msy_store *store, const char *folder, const uint8_t *key,
                                   meshsync_error *error);
-typedef meshsync_status (*msy_store_edit_fn)(struct msy_alloc *alloc, struct msy_store *store,
-                                             meshsync_error *error);
+/* Returns E_END if it has succeeded, and the store needs no new pages. */
+typedef meshsync_status (*msy_store_edit_fn)(void *user, struct msy_store *store);
 /* Like msy_store_shrink(), but first calls `edit` with the store, and refills all pages. */
 meshsync_status msy_store_rewrite(struct msy_alloc *alloc, const char *folder, const uint8_t *key,
-                                  msy_store_edit_fn edit, meshsync_error *error);
+                                  msy_store_edit_fn edit, void *user, meshsync_error *error);
+/* In the owner, false if certainly no process of release 0.4 or earlier has the store open. If
+ * `txn` writes, no such process can then open the store until `txn` ends. It may take 20 ms. */
+bool msy_store_has_earlier_readers(struct msy_store_txn *txn);
 bool msy_store_is_encrypted(const struct msy_store *store);
 /* Opens a store in memory, for the simulator. A simulated crash aborts any open transaction, but
  * committed data survives. */

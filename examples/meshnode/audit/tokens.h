@@ -17,6 +17,7 @@ struct token {
     char space[MESHSYNC_NAME_BYTES_MAX + 1]; /* Name of the only permitted space, or "" for all. */
     uint8_t space_id[MESHSYNC_SPACE_ID_BYTES]; /* Identifies that space, whatever its name. */
     bool orphaned;                             /* True if the node no longer has that space. */
+    bool name_is_reused; /* The name that the token stores now belongs to another space. */
     enum token_role role;
     uint64_t created_ms;
     uint64_t expires_ms; /* Unix time, or 0 for never. */

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The 'space compact', 'migrate' and 'shrink' commands, which reclaim disk space. */
+/* The 'space compact' and 'shrink' commands, which reclaim disk space. */
 #include <inttypes.h>
 
 #include "commands.h"
@@ -137,23 +137,6 @@ int cmd_space_compact(struct cli_context *ctx, int argc, char **argv)
         return CLI_EXIT_DONE;
     }
     return json_line(ctx, compact_json(&blocker)) ? CLI_EXIT_DONE : no_memory(ctx);
-}
-
-int cmd_migrate(struct cli_context *ctx, int argc, char **argv)
-{
-    meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_options options;
-    (void)argc;
-    cli_node_options(ctx, &options);
-    const meshsync_status status = meshsync_migrate(&options, argv[0], &error);
-    if (status != MESHSYNC_OK) {
-        return cli_error(ctx, status, &error);
-    }
-    if (!ctx->json) {
-        io_printf(&ctx->io, "the store has the format of release %s\n", argv[0]);
-        return CLI_EXIT_DONE;
-    }
-    return json_line(ctx, json_pack("{s:s}", "release", argv[0])) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
 int cmd_shrink(struct cli_context *ctx, int argc, char **argv)

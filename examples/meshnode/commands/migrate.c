@@ -1,0 +1,64 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The 'migrate' command. The library checks all records but meshnode's API tokens. */
+#include <meshsync/compact.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "audit/tokens.h"
+#include "commands.h"
+#include "durations.h"
+#include "lookup.h"
+#include "print.h"
+#include "secret/unlock.h"
+#include "values/values.h"
+
+/* Release 0.3 knows a token's space only by its name. */
+static int migrate_check_tokens(struct cli_context *ctx, meshsync_options options)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_node *node = NULL;
+    struct token *tokens = NULL;
+    size_t count = 0;
+    options.mode = MESHSYNC_MODE_READ;
+    meshsync_status status = cli_node_open(&options, &node, &error);
+    if (status == MESHSYNC_E_STORE_VERSION) {
+        return CLI_EXIT_DONE; /* It is too old to have tokens, or the migration refuses it too. */
+    }
+    status = status == MESHSYNC_OK ? token_list(node, &tokens, &count, &error) : status;
+    int code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
+    for (size_t i = 0; i < count && code == CLI_EXIT_DONE; i++) {
+        if (tokens[i].name_is_reused && !token_expired(&tokens[i])) {
+            code = cli_fail(ctx, MESHSYNC_E_STATE,
+                            "release 0.3 would accept the token '%s' for another space, which now "
+                            "has the name of its own: remove it with 'meshnode token revoke'",
+                            tokens[i].name);
+        }
+    }
+    free(tokens);
+    if (node != NULL) {
+        (void)meshsync_node_close(node);
+    }
+    return code;
+}
+
+int cmd_migrate(struct cli_context *ctx, int argc, char **argv)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_options options;
+    (void)argc;
+    cli_node_options(ctx, &options);
+    const int code =
+        strcmp(argv[0], "0.3") == 0 ? migrate_check_tokens(ctx, options) : CLI_EXIT_DONE;
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    const meshsync_status status = meshsync_migrate(&options, argv[0], &error);
+    if (status != MESHSYNC_OK) {
+        return cli_error(ctx, status, &error);
+    }
+    if (!ctx->json) {
+        io_printf(&ctx->io, "the store has the format of release %s\n", argv[0]);
+        return CLI_EXIT_DONE;
+    }
+    return json_line(ctx, json_pack("{s:s}", "release", argv[0])) ? CLI_EXIT_DONE : no_memory(ctx);
+}
