@@ -5,7 +5,8 @@ LIB_SOURCES := $(sort $(filter-out lib/sim/% lib/reader/%,$(wildcard lib/*/*.c))
 SIM_SOURCES := $(sort $(wildcard lib/sim/*.c))
 # libmeshsync-ml calls only the core's public API. It has its own copy of a few utilities.
 ML_SOURCES := $(sort $(wildcard lib/ml/*/*.c))
-ML_UTILITIES := $(addprefix lib/base/,bytes.c base64.c error.c glob.c json_scan.c sized.c)
+ML_UTILITIES := $(addprefix lib/base/,bytes.c base64.c dead_letter.c error.c glob.c json_scan.c \
+    sized.c)
 # The file reader is part of both meshnode and the Python extension.
 READER_SOURCES := $(sort $(wildcard lib/reader/*.c))
 MESHNODE_SOURCES := $(sort $(wildcard examples/meshnode/*.c examples/meshnode/*/*.c)) \

@@ -13,10 +13,10 @@ OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
              "base/byte_size.h", "base/duration.h", "base/json_scan.h", "base/utf8.h",
              "base/link_walk.h", "base/branch_records.h", "base/text_note.h", "base/date.h",
-             "base/internal_collections.h")
+             "base/internal_collections.h", "base/dead_letter.h")
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
-                      "system/pulse.h", "system/thread.h")
+                      "system/pulse.h", "system/thread.h", "files/erased_letter.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.

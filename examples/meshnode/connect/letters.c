@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores each dead letter under "letter/ROLE/NAME/" and a hash of its id. The value is the time in
- * microseconds as 20 digits, followed by JSON. */
+/* Stores each dead letter under "letter/ROLE/NAME/" and a hash of its id. base/dead_letter.h
+ * defines the value. */
 #include "connect/letters.h"
 
 #include <inttypes.h>
@@ -10,11 +10,12 @@
 #include <string.h>
 
 #include "audit/local.h"
+#include "base/dead_letter.h"
 #include "connect/state.h"
 #include "doctor/findings.h"
 #include "values/values.h"
 
-enum { LETTER_TIME_DIGITS = 20, LETTER_TEXT_BYTES = 2048 };
+enum { LETTER_TEXT_BYTES = 2048 };
 
 static void letters_key(const char *label, const char *id, char key[STATE_KEY_BYTES])
 {
@@ -24,22 +25,13 @@ static void letters_key(const char *label, const char *id, char key[STATE_KEY_BY
         (void)crypto_generichash(hash, sizeof hash, (const uint8_t *)id, strlen(id), NULL, 0);
         (void)sodium_bin2hex(hex, sizeof hex, hash, sizeof hash);
     }
-    (void)snprintf(key, STATE_KEY_BYTES, LETTERS_PREFIX "%s%s%s", label != NULL ? label : "",
+    (void)snprintf(key, STATE_KEY_BYTES, MSY_LETTERS "%s%s%s", label != NULL ? label : "",
                    label != NULL ? "/" : "", hex);
-}
-
-static uint64_t letters_time(meshsync_bytes value)
-{
-    char digits[LETTER_TIME_DIGITS + 1] = "";
-    if (value.len >= LETTER_TIME_DIGITS) {
-        memcpy(digits, value.data, LETTER_TIME_DIGITS);
-    }
-    return strtoull(digits, NULL, 10);
 }
 
 static bool letters_expired(meshsync_bytes value)
 {
-    return letters_time(value) + LETTERS_KEEP_US <= local_now_us();
+    return msy_letter_time_us(value) + LETTERS_KEEP_US <= local_now_us();
 }
 
 static meshsync_status letters_index(void *user, const char *key, meshsync_bytes value)
@@ -59,7 +51,7 @@ static meshsync_status letters_index(void *user, const char *key, meshsync_bytes
         list->capacity = capacity;
     }
     struct letter_ref *ref = &list->items[list->count];
-    *ref = (struct letter_ref){.time_us = letters_time(value), .bytes = value.len};
+    *ref = (struct letter_ref){.time_us = msy_letter_time_us(value), .bytes = value.len};
     ref->key = strdup(key);
     if (ref->key == NULL) {
         return MESHSYNC_E_NO_MEMORY;
@@ -98,10 +90,10 @@ void letters_fini(struct letters *list)
     *list = (struct letters){.count = 0};
 }
 
-json_t *letters_decode(meshsync_bytes value)
+static json_t *letters_json(meshsync_bytes value)
 {
-    const size_t skip = value.len > LETTER_TIME_DIGITS ? LETTER_TIME_DIGITS : 0;
-    return json_loadb((const char *)value.data + skip, value.len - skip, JSON_ALLOW_NUL, NULL);
+    const struct msy_json_span json = msy_letter_json(value);
+    return json_loadb(json.at, json.len, JSON_ALLOW_NUL, NULL);
 }
 
 meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
@@ -109,9 +101,7 @@ meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, 
 {
     char *text = NULL;
     meshsync_status status = state_get(node, ref->key, &text, error);
-    *letter = text != NULL
-                  ? json_loads(text + strnlen(text, LETTER_TIME_DIGITS), JSON_ALLOW_NUL, NULL)
-                  : NULL;
+    *letter = text != NULL ? letters_json(meshsync_bytes_of(text)) : NULL;
     if (text != NULL && *letter == NULL) {
         status = daemon_fail(error, MESHSYNC_E_NO_MEMORY, "cannot decode a dead letter");
     }
@@ -158,7 +148,8 @@ static char *letters_encode(const struct connector *connector, const struct dead
         json_put(object, "truncated", json_boolean(letter->message.len > LETTER_MESSAGE_BYTES_MAX));
     char *json = good ? json_dumps(object, JSON_COMPACT) : NULL;
     char *text = NULL;
-    if (json != NULL && asprintf(&text, "%0*" PRIu64 "%s", LETTER_TIME_DIGITS, now_us, json) < 0) {
+    if (json != NULL &&
+        asprintf(&text, "%0*" PRIu64 "%s", MSY_LETTER_TIME_DIGITS, now_us, json) < 0) {
         text = NULL;
     }
     free(json);
@@ -219,7 +210,7 @@ static json_t *index_child(json_t *parent, const char *name)
 static meshsync_status index_add(void *user, const char *stored, meshsync_bytes value)
 {
     struct letters_batch *batch = user;
-    json_t *letter = letters_decode(value);
+    json_t *letter = letters_json(value);
     const char *collection = json_text_at(letter, "collection");
     char *key = json_dumps(json_object_get(letter, "key"), JSON_ENCODE_ANY);
     const bool good =
@@ -335,9 +326,10 @@ struct letters_range {
 static meshsync_status letters_keeps(void *user, const char *key, meshsync_bytes value)
 {
     const struct letters_range *range = user;
-    const bool letter = strncmp(key, LETTERS_PREFIX, strlen(LETTERS_PREFIX)) == 0;
+    const bool letter = strncmp(key, MSY_LETTERS, strlen(MSY_LETTERS)) == 0;
     const bool own = strncmp(key, range->prefix, strlen(range->prefix)) == 0;
-    return (letter && letters_expired(value)) || (own && letters_time(value) <= range->until_us)
+    return (letter && letters_expired(value)) ||
+                   (own && msy_letter_time_us(value) <= range->until_us)
                ? MESHSYNC_E_NOT_FOUND
                : MESHSYNC_OK;
 }

@@ -11,7 +11,6 @@ enum {
     LETTERS_BATCH_BYTES = 256 * 1024,    /* Enough to amortize a sync of the disk. */
     LETTER_MESSAGE_BYTES_MAX = 64 * 1024 /* What a dead letter keeps of a message. */
 };
-#define LETTERS_PREFIX "letter/"
 #define LETTERS_KEEP_US (UINT64_C(14) * 24 * 3600 * 1000 * 1000)
 
 /* An index of letters, oldest first. */
@@ -40,8 +39,6 @@ struct letters_batch {
 meshsync_status letters_list(meshsync_node *node, const char *label, struct letters *list,
                              meshsync_error *error);
 void letters_fini(struct letters *list);
-/* Parses a stored letter. Returns NULL if out of memory. */
-json_t *letters_decode(meshsync_bytes value);
 /* Sets *letter to the JSON that cli.md shows, or to NULL if the letter was deleted meanwhile. */
 meshsync_status letters_read(meshsync_node *node, const struct letter_ref *ref, json_t **letter,
                              meshsync_error *error);

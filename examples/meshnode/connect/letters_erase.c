@@ -7,12 +7,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "connect/letters.h"
 #include "connect/service.h"
 #include "connect/state.h"
 #include "daemon/daemon.h"
 #include "doctor/findings.h"
-#include "tables/tables.h"
+#include "files/erased_letter.h"
+#include "values/values.h"
 
 #define ERASING_MARK_KEY "erasures"
 enum { ERASING_MARK_BYTES = 16, ERASING_SPACE_CHARS = 2 * MESHSYNC_SPACE_ID_BYTES + 1 };
@@ -63,52 +63,24 @@ static meshsync_status erasing_mark(struct erasing *at, char mark[2 * ERASING_MA
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Sets *erased if the letter's key has an erasure that is not older than the letter. */
-static meshsync_status erasing_check(const struct erasing *at, const char *space,
-                                     const json_t *letter, bool *erased)
-{
-    const char *collection = json_text_at(letter, "collection");
-    const uint64_t time_ms = (uint64_t)json_integer_value(json_object_get(letter, "time_ms"));
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    struct tables tables = {.space = NULL};
-    struct owned_bytes text = {.memory = NULL};
-    struct table_key key;
-    if (bytes_from_json(json_object_get(letter, "key"), &text) != NULL) {
-        return MESHSYNC_OK;
-    }
-    meshsync_status status = meshsync_space_find(at->node, space, &tables.space, at->error);
-    if (status == MESHSYNC_OK &&
-        key_from_text(&tables, collection, text.bytes, KEY_WHOLE, &key) == MESHSYNC_OK) {
-        const meshsync_path path = {&key.bytes, 1};
-        status = meshsync_history_open(tables.space, collection, &path, &history, at->error);
-    }
-    while (history != NULL && !*erased &&
-           (status = meshsync_history_next(history, &change, at->error)) == MESHSYNC_OK) {
-        *erased = change.erasure != 0 && change.excluded == 0 && change.hlc >> 16 >= time_ms;
-    }
-    meshsync_history_close(history);
-    tables_close(&tables);
-    free(text.memory);
-    /* The message may have been rejected for its collection or key. */
-    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ||
-                   status == MESHSYNC_E_INVALID || status == MESHSYNC_E_LIMIT
-               ? MESHSYNC_OK
-               : status;
-}
-
 static meshsync_status erasing_visit(void *user, const char *stored, meshsync_bytes value)
 {
     struct erasing *at = user;
-    json_t *letter = letters_decode(value);
-    const char *space = json_text_at(at->names, json_text_at(letter, "space_id"));
-    meshsync_status status = letter != NULL ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    struct msy_letter letter;
+    meshsync_space *space = NULL;
     bool erased = false;
-    if (letter != NULL && !json_is_null(json_object_get(letter, "message"))) {
-        erased = space[0] == '\0';
-        status = erased ? MESHSYNC_OK : erasing_check(at, space, letter, &erased);
+    if (!msy_letter_decode(value, &letter)) {
+        return daemon_fail(at->error, MESHSYNC_E_INVALID,
+                           "'%s' is damaged; remove it with 'meshnode connector discard'", stored);
     }
-    json_decref(letter);
+    const char *name = json_string_value(json_object_get(at->names, letter.space_id));
+    meshsync_status status =
+        name != NULL ? meshsync_space_find(at->node, name, &space, at->error) : MESHSYNC_OK;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        return MESHSYNC_OK; /* The list of spaces has changed, which causes another search. */
+    }
+    status =
+        status == MESHSYNC_OK ? msy_letter_is_erased(space, &letter, &erased, at->error) : status;
     return erased && !json_put(at->found, stored, json_true()) ? MESHSYNC_E_NO_MEMORY : status;
 }
 
@@ -128,7 +100,7 @@ static meshsync_status erasing_notice(void *any, const char *stored, meshsync_by
 
 static meshsync_status erasing_purge(struct erasing *at, const char *mark)
 {
-    meshsync_status status = state_scan(at->node, LETTERS_PREFIX, erasing_visit, at, at->error);
+    meshsync_status status = state_scan(at->node, MSY_SOURCE_LETTERS, erasing_visit, at, at->error);
     /* This also destroys the history, which still has the letters that were retried. */
     if (status == MESHSYNC_OK) {
         status = state_purge(at->node, erasing_keeps, at->found, at->error);
@@ -149,7 +121,7 @@ meshsync_status letters_follow_erasures(meshsync_node *node, meshsync_error *err
     meshsync_status status = state_get(node, ERASING_MARK_KEY, &handled, error);
     bool any = handled != NULL;
     if (status == MESHSYNC_OK && !any) {
-        status = state_scan(node, LETTERS_PREFIX "source/", erasing_notice, &any, error);
+        status = state_scan(node, MSY_SOURCE_LETTERS, erasing_notice, &any, error);
     }
     if (status == MESHSYNC_OK && any) {
         struct erasing at = {node, json_object(), json_object(), error};
@@ -175,15 +147,13 @@ void letters_erase(struct cli_context *ctx)
 static meshsync_status erasing_visit_keyless(void *user, const char *stored, meshsync_bytes value)
 {
     struct erasing *at = user;
-    json_t *letter = letters_decode(value);
-    const bool counts = json_object_get(at->names, json_text_at(letter, "space_id")) != NULL &&
-                        json_is_null(json_object_get(letter, "key"));
-    const bool good =
-        letter != NULL &&
-        (!counts || json_put(at->found, json_text_at(letter, "connector"), json_true()));
+    struct msy_letter letter;
     (void)stored;
-    json_decref(letter);
-    return good ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    if (!msy_letter_decode(value, &letter) || letter.has_key ||
+        json_object_get(at->names, letter.space_id) == NULL) {
+        return MESHSYNC_OK;
+    }
+    return json_put(at->found, letter.connector, json_true()) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
 }
 
 void letters_warn_of_keyless(struct cli_context *ctx)
@@ -192,7 +162,7 @@ void letters_warn_of_keyless(struct cli_context *ctx)
     meshsync_error error = {.status = MESHSYNC_OK};
     struct erasing at = {ctx->node, json_object(), json_object(), &error};
     if (erasing_add_space(&at, ctx->space, id) != MESHSYNC_OK ||
-        state_scan(at.node, LETTERS_PREFIX "source/", erasing_visit_keyless, &at, &error) !=
+        state_scan(at.node, MSY_SOURCE_LETTERS, erasing_visit_keyless, &at, &error) !=
             MESHSYNC_OK) {
         cli_warn(ctx, "dead letters cannot be searched: %s", error.message);
     }

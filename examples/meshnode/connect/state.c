@@ -12,10 +12,8 @@
 #include <string.h>
 
 #include "audit/local.h"
+#include "base/dead_letter.h"
 #include "daemon/daemon.h"
-
-#define STATE_SPACE "_connectors."
-#define STATE_COLLECTION "state"
 
 enum {
     STATE_CHANGE_BYTES = 1024,     /* About what a small change adds to the store. */
@@ -49,8 +47,9 @@ static meshsync_status state_find(meshsync_node *node, meshsync_error *error)
         uint64_t number = 0;
         status = meshsync_local_at(node, index, &space);
         const char *name = status == MESHSYNC_OK ? meshsync_space_name(space) : NULL;
-        if (name != NULL && strncmp(name, STATE_SPACE, strlen(STATE_SPACE)) == 0 &&
-            parse_u64(name + strlen(STATE_SPACE), INT64_MAX, &number) &&
+        if (name != NULL &&
+            strncmp(name, MSY_CONNECTOR_SPACES, strlen(MSY_CONNECTOR_SPACES)) == 0 &&
+            parse_u64(name + strlen(MSY_CONNECTOR_SPACES), INT64_MAX, &number) &&
             (state_shared.space == NULL || number < state_shared.generation)) {
             state_shared.space = space;
             state_shared.generation = number;
@@ -70,8 +69,8 @@ static meshsync_status state_ensure(uint64_t generation, meshsync_space **space,
                                     meshsync_error *error)
 {
     char name[MESHSYNC_NAME_BYTES_MAX];
-    (void)snprintf(name, sizeof name, STATE_SPACE "%" PRIu64, generation);
-    return local_ensure(state_shared.node, name, STATE_COLLECTION, space, error);
+    (void)snprintf(name, sizeof name, MSY_CONNECTOR_SPACES "%" PRIu64, generation);
+    return local_ensure(state_shared.node, name, MSY_CONNECTOR_STATE, space, error);
 }
 
 static meshsync_status state_each(const char *prefix, state_visitor visit, void *user,
@@ -86,7 +85,7 @@ static meshsync_status state_each(const char *prefix, state_visitor visit, void 
                                  ? meshsync_snapshot_open(state_shared.space, &snapshot, error)
                                  : MESHSYNC_E_END;
     if (status == MESHSYNC_OK) {
-        status = meshsync_scan_open(snapshot, STATE_COLLECTION, &options, &scan, error);
+        status = meshsync_scan_open(snapshot, MSY_CONNECTOR_STATE, &options, &scan, error);
         status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
     while (status == MESHSYNC_OK &&
@@ -168,7 +167,7 @@ static meshsync_status state_copy_entry(void *user, const char *key, meshsync_by
     meshsync_status status =
         copy->txn == NULL ? meshsync_txn_begin(copy->to, &copy->txn, copy->error) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
-        status = meshsync_txn_put(copy->txn, STATE_COLLECTION, &path, &value, NULL, copy->error);
+        status = meshsync_txn_put(copy->txn, MSY_CONNECTOR_STATE, &path, &value, NULL, copy->error);
     }
     copy->bytes += STATE_KEY_BYTES + bytes.len;
     return status == MESHSYNC_OK && copy->bytes - copy->committed_bytes >= STATE_COPY_BYTES
@@ -225,8 +224,8 @@ static meshsync_status state_commit(json_t *entries, meshsync_error *error)
         const meshsync_path path = {&part, 1};
         state_shared.written_bytes += STATE_CHANGE_BYTES + value.bytes.len;
         status = json_is_null(text)
-                     ? meshsync_txn_delete(txn, STATE_COLLECTION, &path, NULL, error)
-                     : meshsync_txn_put(txn, STATE_COLLECTION, &path, &value, NULL, error);
+                     ? meshsync_txn_delete(txn, MSY_CONNECTOR_STATE, &path, NULL, error)
+                     : meshsync_txn_put(txn, MSY_CONNECTOR_STATE, &path, &value, NULL, error);
     }
     if (status != MESHSYNC_OK) {
         meshsync_txn_abort(txn);

@@ -5,7 +5,7 @@
 
 #include "ml/dependents/command.h"
 
-/* Reports the letters of sources that are for the collection, or for no known collection. */
+/* Reports the sources whose letters have no key, and so may hold values of the collection. */
 meshsync_status msy_letters_report(struct msy_command *call, meshsync_space *space,
                                    const char *collection);
 

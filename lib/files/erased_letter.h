@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether an erasure covers a dead letter, for both the library and meshnode. */
+#ifndef MSY_FILES_ERASED_LETTER_H
+#define MSY_FILES_ERASED_LETTER_H
+
+#include "base/dead_letter.h"
+
+/* Sets *is_erased if the letter's key has an erasure that is not older than the letter. `space` is
+ * the application's handle of the letter's space, or NULL if the node has erased that space. */
+meshsync_status msy_letter_is_erased(meshsync_space *space, struct msy_letter *letter,
+                                     bool *is_erased, meshsync_error *error);
+
+#endif
