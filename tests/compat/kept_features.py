@@ -190,7 +190,8 @@ def keep(release: str) -> None:
         for write in (write_formats, write_connectors, write_cold):
             write(place, program)
         with tarfile.open(archive_of(release), "w:xz") as archive:
-            for name in ("formats", "formats.backup", "connectors", "cold", "cold.backup", "bucket"):
+            for name in ("formats", "formats.backup", "connectors", "cold", "cold.backup",
+                         "bucket"):
                 archive.add(place.path(name), name)
 
 
