@@ -6,6 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/dead_letter.h"
+
 meshsync_status local_find(meshsync_node *node, const char *name, meshsync_space **space)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -44,7 +46,7 @@ meshsync_status local_repair(struct cli_context *ctx, meshsync_node *node, uint3
         const char *name = meshsync_space_name(space);
         *count += 1;
         cli_warn(ctx, "discarding the damaged local space '%s', with %s", name,
-                 strncmp(name, "_connectors.", strlen("_connectors.")) == 0
+                 strncmp(name, MSY_CONNECTOR_SPACES, strlen(MSY_CONNECTOR_SPACES)) == 0
                      ? "the dead letters and the cursors of sinks; run 'meshnode connector resync' "
                        "for each sink"
                      : "any API tokens or audit records in it");
