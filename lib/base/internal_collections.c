@@ -9,7 +9,7 @@
 #include "base/buf.h"
 
 static const struct msy_collection_traits internal_collections[] = {
-    {MSY_CONNECTOR_RECORDS, false, MSY_UNDOABLE_ALWAYS, MSY_IMPORTABLE_IF_EMPTY,
+    {MSY_CONNECTOR_RECORDS, false, MSY_UNDOABLE_NEVER, MSY_IMPORTABLE_IF_EMPTY,
      "reset a position with 'meshnode connector resync'"},
     {MSY_SOURCE_CLAIMS, true, MSY_UNDOABLE_NEVER, MSY_IMPORTABLE_NEVER,
      "change it with 'meshnode connector'"},

@@ -609,7 +609,10 @@ def foreign_writes(checks, place):
             now = b.values(RECORDS).get(key)
             return isinstance(now, dict) and now == {**before, "serial": before["serial"] + 1}
         b.must(*harm)
-        expect(checks, f"the running owner repairs {harm}", repaired, a, b)
+        if harm[0] == "undo":
+            checks.equal(b.values(RECORDS)[key], before, "an undo leaves the record alone")
+        else:
+            expect(checks, f"the running owner repairs {harm}", repaired, a, b)
         outside.put(str(outside.count))
         expect(checks, "and continues", outside.acked, a)
         reload(a)

@@ -10,7 +10,7 @@ import sys
 import time
 from pathlib import Path
 
-from harness import Place, concurrently, main, wait
+from harness import MESHNODE, Place, concurrently, main, wait
 from test_failover import DRIVER, RECORDS, Link, Outside, expect, expect_roles, mesh, states
 
 
@@ -410,7 +410,14 @@ def repeats_after_stale_member(checks, place):
     checks.equal(a.values("sums")["n"], 1222, "the source continues")
 
 
-def repeats_without_history(checks, place, event):
+def undo_last_count(node, program):
+    version = node.must("history", "s", "sums", "n", "--limit", "1").one()["version"]
+    node.program = program
+    node.must("undo", "s", version)
+    node.program = MESHNODE
+
+
+def repeats_without_history(checks, place, event, undoer=MESHNODE):
     """The lost commits end amid the messages that the restored source finds."""
     b, a, holder = mesh(place, f"repeats-{event}", 3)
     outside = Outside(place, f"repeats-{event}")
@@ -426,7 +433,7 @@ def repeats_without_history(checks, place, event):
         count(checks, b, outside, delta, key=key)
     b.stop()
     if event == "undo":
-        b.must("undo", "s", b.must("history", "s", "sums", "n", "--limit", "1").one()["version"])
+        undo_last_count(b, undoer)
     elif event == "compact":
         b.must("put", "s", "c", "k", "v")
         b.must("erase", "s", "c", "k")
@@ -492,14 +499,14 @@ def stale_member_after_joining(checks, place):
         checks.equal(b.values("sums"), {"n": 1111}, loss)
 
 
-def undone_correction(checks, place):
-    """The undo brings back both records, but no lost commit has arrived again."""
+def undone_correction(checks, place, undoer=MESHNODE):
+    """An undo by release 0.4 brings back both records, but no lost commit has arrived again."""
     b, outside = repeat_lost_messages(checks, place, "uncorrected")
     b.must("bundle", "apply", b.folder + ".lost")
     expect_alarms(checks, b, "increments count once", 1)
     b.stop()
     Path(b.log).write_text("")
-    b.must("undo", "s", b.must("history", "s", "sums", "n", "--limit", "1").one()["version"])
+    undo_last_count(b, undoer)
     count(checks, b.start(), outside, 1)
     checks.equal((b.values("sums"), outside.read("starts")[-1]), ({"n": 1222}, 4),
                  "the undo holds, and the position stays")

@@ -11,6 +11,10 @@ from urllib.parse import urlsplit
 from ml_site import INTERNAL, RULES, do, populate, readings, submit
 from support import Place, converged, main, until
 
+POSITIONS = "meshsync.connectors"
+OTHERS = (POSITIONS, "meshsync.sources", "meshsync.publications", "meshsync.survey",
+          "meshsync.branches")
+
 
 def records(node):
     return {name: do(node, f"export lab {name}") for name in INTERNAL}
@@ -40,7 +44,9 @@ def foreign_writes(checks, node):
     before = records(node)
     token = node.json("token", "create", "app", "--role", "write").one()["token"]
     address = urlsplit(node.json("ui").one()["url"]).netloc
-    for name in ("prompts", *INTERNAL):
+    for name in OTHERS[:-1]:
+        do(node, f"collection lab {name} --type register")
+    for name in ("prompts", *INTERNAL, *OTHERS):
         key = f"collections/{name}/keys/k"
         delete = json.dumps([{"op": "del", "collection": name, "key": "k"}])
         for method, path, body in (("PUT", key + "?field=f", "1"), ("DELETE", key, None),
@@ -48,7 +54,7 @@ def foreign_writes(checks, node):
             connection = http.client.HTTPConnection(address, timeout=20)
             connection.request(method, "/v1/spaces/lab/" + path, body, {
                 "Authorization": "Bearer " + token, "Content-Type": "application/json"})
-            checks.equal(connection.getresponse().status, 403 if name in INTERNAL else 200,
+            checks.equal(connection.getresponse().status, 200 if name == "prompts" else 403,
                          f"{method} in {name}")
             connection.close()
     for name in INTERNAL:
@@ -91,6 +97,37 @@ def undo(checks, node):
     checks.equal(node.run(*bad).code, 0, "until they are reverted by name")
 
 
+def other_records(checks, node):
+    """Positions are listed, so a program that copies a space exports and imports them."""
+    with_data = ("c", "meshsync.mine", "meshsync.share")
+    do(node, "space create s")
+    for name in (*OTHERS, *with_data):
+        do(node, f"collection s {name} --type register")
+        do(node, f"put s {name} k early")
+    do(node, "tag s early")
+    for name in (*OTHERS, *with_data):
+        early = do(node, f"export s {name}")
+        do(node, f"put s {name} k late")
+        for line in (f"import s {name} -", f"undo s --to early --collection {name}"):
+            answer = node.run(*line.split(), data=early)
+            checks.equal((answer.code, "internal collection" in answer.err),
+                         (5, True) if name in OTHERS else (0, False), line)
+    for selection in ("--to early", "--by " + do(node, "id")):
+        for name in with_data:
+            do(node, f"put s {name} k late")
+        do(node, f"undo s {selection} --mass")
+        kept = [name for name in (*OTHERS[:-1], *with_data)  # Branches follow their data.
+                if "late" in do(node, f"export s {name}")]
+        checks.equal(kept, list(OTHERS[:-1]), f"undo {selection} reverts only data")
+    do(node, "space create copy")
+    checks.equal(node.run("import", "copy", POSITIONS, "-", "--key", "k", data='{"k": 1}').code, 5,
+                 "an import cannot make a table of the positions")
+    for one in node.json("collection", "list", "s").lines():
+        do(node, f"collection copy {one['name']} --type {one['type']}")
+        do(node, f"import copy {one['name']} -", do(node, f"export s {one['name']}"))
+    checks.equal(do(node, f"get copy {POSITIONS} k"), "late", "an empty copy takes the positions")
+
+
 def test(checks):
     with Place("internal") as place:
         node, writer, reader = map(place.node, ("node", "writer", "reader"))
@@ -111,6 +148,7 @@ def test(checks):
         foreign_writes(checks, node)
         guard(checks, node)
         undo(checks, node)
+        other_records(checks, node)
 
 
 if __name__ == "__main__":

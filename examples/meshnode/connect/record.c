@@ -381,8 +381,8 @@ const char *record_take_ack(struct record *record)
     return record->taken;
 }
 
-/* An undo also writes the record, but with a serial that has been used before. The lineage is
- * slower to read, and decides only if the serial does not. */
+/* An undo by release 0.4 also writes the record, but with a serial that has been used before. The
+ * lineage is slower to read, and decides only if the serial does not. */
 static bool echo_is_genuine(struct record *record, const char *key, const meshsync_event *event)
 {
     const json_int_t serial = (json_int_t)record_event_serial(event);
