@@ -285,7 +285,8 @@ static bool holders_has_change(struct msy_files_space *own, const uint8_t *id)
            meshsync_wait((meshsync_space *)own->space->handle, &token, 0, 0, NULL) == MESHSYNC_OK;
 }
 
-/* A copy that awaits its own hand-over does not count, because it may be handed to the asker. */
+/* An unpinned copy that awaits its own hand-over does not count, because it may be handed to the
+ * asker. */
 static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_verdict *verdict)
 {
     const struct msy_cstore_info *info = &verdict->info;
@@ -297,8 +298,11 @@ static bool holders_keeps(struct msy_files_space *own, const struct msy_policy_v
         (msy_policy_is_tagged(own, &info->root, &is_tagged) != MESHSYNC_OK || is_tagged)) {
         return false;
     }
-    return verdict->is_current && verdict->want == MESHSYNC_WANT_ALL &&
-           (info->flags & MSY_CSTORE_KEEP) != 0 &&
+    const bool by_rule = verdict->want == MESHSYNC_WANT_ALL && (info->flags & MSY_CSTORE_KEEP) != 0;
+    /* Like a pinned file, one that was fetched into a folder stays until its user releases it. */
+    const bool by_folder = info->has_copies && !info->is_stored && !is_cold &&
+                           (info->flags & (MSY_CSTORE_KEEP | MSY_CSTORE_HANDED_OVER)) == 0;
+    return verdict->is_current && (by_rule || by_folder || info->is_pinned) &&
            (is_cold ||
             (info->is_local && msy_cstore_read_raw(own->store, &info->root, info->root.size - 1,
                                                    &last, 1) == MESHSYNC_OK));

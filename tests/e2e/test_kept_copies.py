@@ -61,7 +61,26 @@ def uncommitted(star):
     must(star.camera, *WAITS[0], "--peers", "1", "--timeout", str(SECONDS))
 
 
+def pinned(checks, place):
+    star = Star(checks, place)
+    (star.data / "clip").write_bytes(os.urandom(300_000))
+    must(star.camera, *WAITS[0])
+    star.bring(star.camera, star.hub)
+    must(star.hub, "content", "pin", "s", "p", "data")
+    star.counts(1, "a pin counts")
+    checks.equal(star.kept(), 1, "content info agrees")
+    must(star.hub, "content", "unpin", "s", "p")
+    checks.equal(star.kept(), 0, "until it is removed")
+    must(star.hub, "folder", "add", "s", place.path("mirror"), "--collection", "data")
+    must(star.hub, "folder", "get", "s", "clip")
+    star.counts(1, "a file that was fetched into a folder counts")
+    must(star.hub, "folder", "release", "s", "clip")
+    checks.that(support.until(lambda: star.kept() == 0, SECONDS), "until it is released")
+
+
 def test(checks):
+    with support.Place("pinned-copies") as place:
+        pinned(checks, place)
     with support.Place("kept-copies") as place:
         star = Star(checks, place)
         camera, clip, data = star.camera, star.data / "clip", os.urandom(300_000)
