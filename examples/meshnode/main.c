@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "commands.h"
+#include "compat.h"
 #include "first_process.h"
 #include "fs/fs.h"
 #include "home_paths.h"
@@ -144,7 +145,8 @@ static int main_run(struct cli_context *ctx, const struct main_words *words, con
     }
     int code = cli_check(ctx);
     if (code == CLI_EXIT_DONE && ctx->command->handler != cmd_run) { /* 'run' has a file too. */
-        code = unlock_check(ctx);
+        code = compat_read_variable(ctx);
+        code = code == CLI_EXIT_DONE ? unlock_check(ctx) : code;
     }
     if (code != CLI_EXIT_DONE) {
         return code;

@@ -2,6 +2,7 @@
 /* The public functions of synced folders. They check their arguments, and leave the work to the
  * folder thread or, in a client, to the owner. */
 #include "api/check_arguments.h"
+#include "base/compat.h"
 #include "files/ignore.h"
 #include "folder/remote.h"
 
@@ -83,7 +84,7 @@ static meshsync_status api_check_request(const struct msy_folder_request *reques
          ~1) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the switches of a folder must be 0 or 1");
     }
-    if (options->reset > MESHSYNC_FOLDER_RESET_EVERYTHING) {
+    if (options->reset > (MESHSYNC_FOLDER_RESET_EVERYTHING | MESHSYNC_FOLDER_RESET_COMPAT_NONE)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "reset is not a set of meshsync_folder_reset");
     }
     if (options->ignore != NULL && strlen(options->ignore) > MSY_IGNORE_BYTES_MAX) {
@@ -113,6 +114,10 @@ meshsync_status meshsync_folder_add(meshsync_space *space, const char *collectio
                                       &call.error);
     }
     status = status == MESHSYNC_OK ? api_check_request(&request, &call.error) : status;
+    if (status == MESHSYNC_OK && request.options.reset <= MESHSYNC_FOLDER_RESET_EVERYTHING &&
+        msy_compat_of(&call.space->node->options) == MESHSYNC_COMPAT_0_3) {
+        request.options.reset |= MESHSYNC_FOLDER_RESET_COMPAT_0_3;
+    }
     if (status == MESHSYNC_OK && call.is_client) {
         return api_leave(&call, msy_folder_remote_add(&request, &call.error), error);
     }

@@ -478,9 +478,17 @@ static bool registry_has_moved(struct msy_folder *folder, const char *directory)
 static void registry_set_options(struct msy_folder *folder, const struct msy_folder *known,
                                  const meshsync_folder_options *options)
 {
-    const uint64_t kept = ~options->reset;
     const char *ignore = options->ignore != NULL ? options->ignore : "";
-    if (ignore[0] == 0 && (kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0) {
+    const bool gives_any = (ignore[0] | options->all_links | options->all_modes |
+                            options->receive_only | options->no_guard) != 0;
+    /* Release 0.3 replaced all options, unless a restored folder was given none. That does not
+     * count as a reset of the patterns, which would publish the files that they ignored. */
+    const bool replaces =
+        (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 && (known == folder || gives_any);
+    const bool drops_patterns = replaces && known == folder;
+    const uint64_t kept = ~options->reset & (replaces ? MESHSYNC_FOLDER_RESET_IGNORE
+                                                      : MESHSYNC_FOLDER_RESET_EVERYTHING);
+    if (ignore[0] == 0 && !drops_patterns && (kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0) {
         ignore = msy_rows_text(&folder->rows, msy_buf_bytes(&known->local_ignore));
     } else if ((kept & MESHSYNC_FOLDER_RESET_IGNORE) != 0 && folder->local_ignore.len > 1 &&
                strcmp(ignore, (const char *)folder->local_ignore.data) != 0) {

@@ -127,12 +127,15 @@ meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
     msy_buf_init(&data, &request->space->node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
     meshsync_status status = remote_put_directory(&data, request->directory, &fd, error);
     status = remote_put_text(status, &data, options->ignore);
+    /* An owner of release 0.4 would refuse further bits in `number`. */
+    status = remote_put_text(status, &data,
+                             (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 ? "0.3" : "");
     const struct msy_folder_remote call = {
         .op = MSY_FOLDER_OP_ADD,
         .collection = request->collection,
         .number = (uint32_t)(options->all_links | options->all_modes << 1 |
                              options->receive_only << 2 | options->no_guard << 3) |
-                  options->reset << 4,
+                  (options->reset & MESHSYNC_FOLDER_RESET_EVERYTHING) << 4,
         .data = msy_buf_bytes(&data),
         .fd = &fd};
     status = status == MESHSYNC_OK ? msy_folder_remote_call(request->space, &call, error) : status;
@@ -191,13 +194,18 @@ static meshsync_status remote_serve_add(meshsync_space *space, struct msy_folder
                                         meshsync_error *error)
 {
     const char *directory = remote_take_text(&call->data);
-    const meshsync_folder_options options = {.size = sizeof options,
-                                             .ignore = remote_take_text(&call->data),
-                                             .all_links = (call->number & 1) != 0,
-                                             .all_modes = (call->number & 2) != 0,
-                                             .receive_only = (call->number & 4) != 0,
-                                             .no_guard = (call->number & 8) != 0,
-                                             .reset = call->number >> 4};
+    meshsync_folder_options options = {.size = sizeof options,
+                                       .ignore = remote_take_text(&call->data),
+                                       .all_links = (call->number & 1) != 0,
+                                       .all_modes = (call->number & 2) != 0,
+                                       .receive_only = (call->number & 4) != 0,
+                                       .no_guard = (call->number & 8) != 0,
+                                       .reset = call->number >> 4};
+    const char *compat = remote_take_text(&call->data);
+    if (compat != NULL) { /* A client of an earlier release gets the owner's setting. */
+        options.reset |= strcmp(compat, "0.3") == 0 ? MESHSYNC_FOLDER_RESET_COMPAT_0_3
+                                                    : MESHSYNC_FOLDER_RESET_COMPAT_NONE;
+    }
     struct stat theirs;
     struct stat ours;
     if (directory == NULL || fstat(*call->fd, &theirs) != 0) {

@@ -35,6 +35,8 @@ def test(checks):
         new.start()
         checks.that(converged(nodes, "s"), "the node has joined")
         do(new, "branch", "s", "r", "copy")
+        do(new, "rules", "s", "r", "-", data=json.dumps(RULES, indent=1))
+        checks.equal(shows(new, "r"), ["extra", "good"], "the same rules, set again")
         do(new, "rules", "s", "r", "-", data=new.run("rules", "s", "r").out)
         checks.equal(shows(new, "r"), ["extra", "good"], "rules that were read and set again")
         do(new, "rules", "s", "r", "-", "--force",

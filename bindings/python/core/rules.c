@@ -4,22 +4,22 @@
 
 #include <meshsync/rules.h>
 
-/* rules_set(space, table, json, force) -> the warnings, one on each line */
+/* rules_set(space, table, json, force, is_model) -> the warnings, one on each line */
 static PyObject *rules_set(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
     const char *table = NULL, *json = NULL;
     char warnings[MESHSYNC_RULES_REVIEW_BYTES_MAX] = "";
-    int force = 0;
+    int force = 0, is_model = 0;
     meshsync_error error = {.status = 0};
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!ssp", core.space, &space, &table, &json, &force) ||
+    if (!PyArg_ParseTuple(args, "O!sspp", core.space, &space, &table, &json, &force, &is_model) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     PyThreadState *state = core_release_gil(space->node);
-    const meshsync_status status =
-        meshsync_rules_set(space->handle, table, json, force | MESHSYNC_RULES_NEW_DIALECT, &error);
+    const meshsync_status status = meshsync_rules_set(
+        space->handle, table, json, force | (is_model ? MESHSYNC_RULES_NEW_DIALECT : 0), &error);
     if (status == MESHSYNC_OK &&
         meshsync_rules_review(space->handle, table, warnings, &error) != MESHSYNC_OK) {
         PyOS_snprintf(warnings, sizeof warnings,
@@ -30,21 +30,26 @@ static PyObject *rules_set(PyObject *module, PyObject *args)
                                  : core_raise(status, &error);
 }
 
-/* rules_get(snapshot, table) -> the JSON text, or None */
+/* rules_get(snapshot, table, as_stored=False) -> the JSON text, or None */
 static PyObject *rules_get(PyObject *module, PyObject *args)
 {
     struct core_snapshot *snapshot = NULL;
     const char *table = NULL;
     meshsync_error error = {.status = 0};
+    int as_stored = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!s", core.snapshot, &snapshot, &table) ||
+    if (!PyArg_ParseTuple(args, "O!s|p", core.snapshot, &snapshot, &table, &as_stored) ||
         core_snapshot_lock_long(snapshot) != 0) {
         return NULL;
     }
     char *json = PyMem_Malloc(MESHSYNC_RULES_COPY_BYTES_MAX);
-    const meshsync_status status = meshsync_rules_copy(snapshot->handle, table, json, &error);
-    PyObject *text = json == NULL                     ? PyErr_NoMemory()
-                     : status == MESHSYNC_OK          ? core_text(meshsync_bytes_of(json))
+    meshsync_bytes stored = {NULL, 0};
+    const meshsync_status status =
+        as_stored ? meshsync_rules_get(snapshot->handle, table, &stored, &error)
+                  : meshsync_rules_copy(snapshot->handle, table, json, &error);
+    PyObject *text = json == NULL ? PyErr_NoMemory()
+                     : status == MESHSYNC_OK
+                         ? core_text(as_stored ? stored : meshsync_bytes_of(json))
                      : status == MESHSYNC_E_NOT_FOUND ? Py_NewRef(Py_None)
                                                       : core_raise(status, &error);
     core_snapshot_unlock(snapshot);

@@ -156,6 +156,7 @@ class Profile(Mapping[str, ColumnProfile]):
     """
 
     rows: int
+    _compat_0_3: bool | None = None  # The setting of the node that the rows came from, if any.
 
     def __init__(self, data: bytes | bytearray | memoryview) -> None:
         if not isinstance(data, (bytes, bytearray, memoryview)):
@@ -169,15 +170,19 @@ class Profile(Mapping[str, ColumnProfile]):
         return self
 
     @classmethod
-    def _of(cls, handle: object) -> Profile:
-        return cls.__new__(cls)._adopt(handle)
+    def _of(cls, handle: object, compat_0_3: bool | None = None) -> Profile:
+        profile = cls.__new__(cls)._adopt(handle)
+        profile._compat_0_3 = compat_0_3
+        return profile
 
     @classmethod
     def _merged(cls, profiles: Iterable[Profile], names: tuple[str, ...]) -> Profile:
         handle = _core.profile_new(names)
+        compat = None
         for profile in profiles:
             _core.profile_merge(handle, _checked("each item of profiles", profile)._handle)
-        return cls._of(handle)
+            compat = profile._compat_0_3 if compat is None else compat
+        return cls._of(handle, compat)
 
     @classmethod
     def merge(cls, profiles: Iterable[Profile]) -> Profile:
@@ -337,7 +342,10 @@ class ColumnDrift(NamedTuple):
 
 
 class DriftReport(Mapping[str, ColumnDrift]):
-    """The result of drift(), by column name. It is true unless it has `passed`."""
+    """The result of drift(), by column name. It is true unless it has `passed`.
+
+    With MESHSYNC_COMPAT=0.3, it is true only if a column has drifted.
+    """
 
     drifted: list[str]
     """The names of the columns that have drifted."""
@@ -346,6 +354,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
     passed: bool
     """Whether no column has drifted and at least one is known to be stable."""
     rows: tuple[int, int]
+    _compat_0_3 = False
 
     def __init__(self, columns: Iterable[ColumnDrift], rows: tuple[int, int]) -> None:
         self._columns = {column.name: column for column in columns}
@@ -365,7 +374,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
         return len(self._columns)
 
     def __bool__(self) -> bool:
-        return not self.passed
+        return bool(self.drifted) if self._compat_0_3 else not self.passed
 
     def _warning(self) -> str:
         if not self.passed and not self.drifted:
@@ -406,6 +415,8 @@ def drift(before: Profile, after: Profile, *, threshold: float = 0.1,
         before, after = Profile._merged([before], names), Profile._merged([after], names)
     found = _core.profile_drift(before._handle, after._handle, _share("threshold", threshold))
     report = DriftReport(map(ColumnDrift._make, found), (before.rows, after.rows))
+    of_nodes = [one._compat_0_3 for one in (before, after) if one._compat_0_3 is not None]
+    report._compat_0_3 = all(of_nodes) if of_nodes else _core.compat_0_3()
     if report.passed and report.unjudged:
         listed = ", ".join(f"{name!r} ({report[name].note})" for name in report.unjudged)
         warn(f"the report passes, but could not judge {listed}; to accept that, select the other "
@@ -424,7 +435,7 @@ class SnapshotProfileMixin(SnapshotBase):
         """
         vectors = _embeddings(embeddings)
         return Profile._of(_core.profile_new(_selection(columns) + vectors, len(vectors), self,
-                                             text("table", table)))
+                                             text("table", table)), _core.compat_0_3(self))
 
 
 class ProfileMixin(SpaceBase):

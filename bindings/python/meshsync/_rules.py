@@ -85,7 +85,7 @@ def _text(rules: object) -> str:
 
 
 def _rules(snapshot: _core.Snapshot, table: str) -> dict[str, Any] | None:
-    stored = _core.rules_get(snapshot, text("table", table))
+    stored = _core.rules_get(snapshot, text("table", table), _core.compat_0_3(snapshot))
     return None if stored is None else cast("dict[str, Any]", json.loads(stored))
 
 
@@ -191,7 +191,8 @@ class RulesMixin(SpaceBase):
         """
         if self._in_txn():
             raise WrongState("set_rules() commits by itself: call it outside `with space.txn()`")
-        warnings = _core.rules_set(self, text("table", table), _text(rules), flag("force", force))
+        warnings = _core.rules_set(self, text("table", table), _text(rules), flag("force", force),
+                                   isinstance(rules, type))
         for line in warnings.splitlines():
             warn(line)
             self._rules_warned.add((table, line))

@@ -56,6 +56,7 @@ void driver_start(struct driver *driver)
     driver->kept = settings_copy_json(scan_member(line, "kept"));
     driver->instance = settings_copy_json(scan_member(line, "instance"));
     driver->archive_times = span_is(scan_member(line, "archive_times"), "true");
+    driver->compat_0_3 = span_is(scan_member(line, "compat"), "\"0.3\"");
     driver->tables = settings_copy_json(scan_member(line, "tables"));
     driver->collections = settings_copy_json(scan_member(line, "collections"));
     struct span value;

@@ -296,6 +296,8 @@ static void choose_type(const struct pg_source *source, const struct pg_capture 
     const char *type = "str";
     char sized[24];
     captured = captured != NULL ? captured : "";
+    const bool vectors_are_text =
+        captured[0] != '\0' ? strstr(captured, "str") != NULL : source->driver->compat_0_3;
     column->dimensions = (int)number(source, row, F_DIMENSIONS);
     if (is_listed(source, row, source->text_columns) ||
         (column->dimensions > LIST_LEVELS_MAX && strcmp(captured, "str") == 0) ||
@@ -309,7 +311,7 @@ static void choose_type(const struct pg_source *source, const struct pg_capture 
             type = sized;
             column->form = PG_DECIMAL;
         }
-    } else if (!is_key && strstr(captured, "str") == NULL) {
+    } else if (!is_key && !vectors_are_text) {
         column->form = vector_type(source, row, sized);
         type = column->form != PG_TEXT ? sized : type;
     }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "compat.h"
 #include "connect/record_store.h"
 #include "connect/source_write.h"
 
@@ -84,6 +85,7 @@ bool source_greeting(struct claims *claims, json_t *line)
     }
     if ((kept != NULL && !json_put(line, "kept", kept)) ||
         !json_put(line, "archive_times", json_true()) ||
+        (compat_node_is_0_3(connector->node) && !json_put(line, "compat", json_string("0.3"))) ||
         (connector->settings->nodes.count == 0 &&
          !json_put(line, "instance", json_string(key + shared_len + 1))) ||
         (json_object_size(tables) > 0 && json_object_set(line, "tables", tables) != 0)) {

@@ -207,6 +207,8 @@ static int session_run(struct control_session *session, struct cli_context *ctx,
     ctx->io.err_is_tty = (request->flags & CONTROL_ERR_TTY) != 0;
     ctx->io.out_is_tty = (request->flags & CONTROL_OUT_TTY) != 0;
     ctx->io.confirms = (request->flags & CONTROL_CONFIRMS) != 0;
+    ctx->compat.given = (request->flags & CONTROL_COMPAT_GIVEN) != 0;
+    ctx->compat.is_0_3 = (request->flags & CONTROL_COMPAT_0_3) != 0;
     daemon_context(server->daemon, ctx);
     ctx->command = cli_find(request->words_count, request->words, &used);
     if (ctx->command == NULL || (ctx->command->flags & CLI_LOCAL) != 0) {

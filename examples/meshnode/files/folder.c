@@ -13,6 +13,7 @@
 
 #include "commands.h"
 #include "commit.h"
+#include "compat.h"
 #include "files/copies.h"
 #include "files/links.h"
 #include "files/progress.h"
@@ -242,16 +243,18 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     }
     folder_warn_of_patterns(ctx, collection);
     char *ignore = folder_ignore_lines(&ctx->args);
-    const meshsync_folder_options options = {
-        .size = sizeof options,
-        .ignore = ignore,
-        .all_links = links != NULL && strcmp(links, "all") == 0,
-        .all_modes = cli_given(&ctx->args, CLI_OPT_MODES),
-        .receive_only = cli_given(&ctx->args, CLI_OPT_RECEIVE_ONLY),
-        .no_guard = cli_given(&ctx->args, CLI_OPT_NO_GUARD),
-        .reset = cli_given(&ctx->args, CLI_OPT_RESET) ? MESHSYNC_FOLDER_RESET_EVERYTHING
-                 : links != NULL                      ? MESHSYNC_FOLDER_RESET_ALL_LINKS
-                                                      : 0};
+    meshsync_folder_options options = {.size = sizeof options,
+                                       .ignore = ignore,
+                                       .all_links = links != NULL && strcmp(links, "all") == 0,
+                                       .all_modes = cli_given(&ctx->args, CLI_OPT_MODES),
+                                       .receive_only = cli_given(&ctx->args, CLI_OPT_RECEIVE_ONLY),
+                                       .no_guard = cli_given(&ctx->args, CLI_OPT_NO_GUARD),
+                                       .reset = cli_given(&ctx->args, CLI_OPT_RESET)
+                                                    ? MESHSYNC_FOLDER_RESET_EVERYTHING
+                                                : links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS
+                                                                : 0};
+    options.reset |=
+        compat_is_0_3(ctx) ? MESHSYNC_FOLDER_RESET_COMPAT_0_3 : MESHSYNC_FOLDER_RESET_COMPAT_NONE;
     meshsync_status status =
         ignore != NULL ? meshsync_folder_add(ctx->space, collection, argv[1], &options, &error)
                        : MESHSYNC_E_NO_MEMORY;

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "compat.h"
 #include "health/certificate.h"
 #include "health/liveness.h"
 
@@ -41,7 +42,8 @@ static enum ready_state ready_space(meshsync_space *space, char *reason)
                                                                 : READY_FAILS;
 }
 
-/* Joining a further space must not take a node out of service. */
+/* Joining a further space must not take a node out of service. Release 0.3 did not wait for
+ * the first space either. */
 static bool ready_all_spaces(meshsync_node *node, char *reason)
 {
     bool serves = false, joins = false;
@@ -59,7 +61,7 @@ static bool ready_all_spaces(meshsync_node *node, char *reason)
         serves = serves || state == READY_SERVES;
         joins = joins || state == READY_JOINING;
     }
-    return status == MESHSYNC_E_END ? serves || !joins
+    return status == MESHSYNC_E_END ? serves || !joins || compat_node_is_0_3(node)
                                     : ready_refuse(reason, meshsync_strerror(status));
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "commands.h"
+#include "compat.h"
 #include "http/request.h"
 #include "http/server.h"
 
@@ -66,7 +67,8 @@ bool paging_begin(struct request *request)
     struct paging *page = &request->page;
     unsigned accepted = 0;
     (void)mhd.get_connection_values(request->connection, MHD_HEADER_KIND, paging_accept, &accepted);
-    if (page->token == NULL && page->size_text == NULL && accepted != HTTP_ACCEPTS_JSON) {
+    const bool wants_pages = accepted == HTTP_ACCEPTS_JSON && !compat_is_0_3(&request->ctx);
+    if (page->token == NULL && page->size_text == NULL && !wants_pages) {
         return true;
     }
     const char *const sizes[] = {page->size_text, cli_text(&request->ctx.args, CLI_OPT_LIMIT)};

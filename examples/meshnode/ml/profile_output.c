@@ -3,6 +3,7 @@
  * because the widths of its columns depend on all rows. */
 #include "ml/profile_output.h"
 
+#include "compat.h"
 #include "values/values.h"
 
 #include <math.h>
@@ -214,6 +215,9 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
                                          json_of_u64(report.unjudged), "threshold", threshold,
                                          "rows", output_counts(rows), "columns", report.rows))) {
         return no_memory(ctx);
+    }
+    if (compat_is_0_3(ctx) && !cli_given(&ctx->args, CLI_OPT_JUDGE_ALL)) {
+        return report.drifted ? CLI_EXIT_NEGATIVE : CLI_EXIT_DONE;
     }
     return passed ? CLI_EXIT_DONE : CLI_EXIT_NEGATIVE;
 }

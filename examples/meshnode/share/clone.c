@@ -280,7 +280,8 @@ static int clone_add_folder(struct clone *clone)
         .size = sizeof options,
         .ignore = resumes ? NULL : SHARING_NODE_NAME "/\n",
         .all_links = links != NULL && strcmp(links, "all") == 0,
-        .reset = links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS : 0};
+        .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE |
+                 (links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS : 0)};
     return sharing_check(sharing, status == MESHSYNC_OK
                                       ? meshsync_folder_add(ctx->space, name, sharing->path,
                                                             &options, &sharing->error)

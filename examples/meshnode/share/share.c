@@ -177,8 +177,10 @@ static int share_folder(struct sharing *sharing)
     struct cli_context *ctx = sharing->ctx;
     struct manifest *manifest = &sharing->manifest;
     meshsync_folder_info info = {.size = sizeof info};
-    const meshsync_folder_options options = {
-        .size = sizeof options, .ignore = sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL};
+    const meshsync_folder_options options = {.size = sizeof options,
+                                             .ignore =
+                                                 sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
+                                             .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE};
     int code =
         sharing_check(sharing, meshsync_folder_add(ctx->space, manifest->collection, sharing->path,
                                                    &options, &sharing->error));

@@ -166,8 +166,7 @@ static meshsync_status schema_required(struct compiler *at, json_t *json,
     if (!names) {
         return schema_invalid(at, "expected a list of names, next to \"properties\"");
     }
-    if (at->mode == MSY_RULESET_MAP && !at->set->model && at->lists == 0 &&
-        json_array_size(json) > 0) {
+    if (schema_is_for_map(at) && !at->set->model && at->lists == 0 && json_array_size(json) > 0) {
         return schema_invalid(at, "each field of a map, or of a table stored by column, is checked "
                                   "alone; remove \"required\"");
     }
@@ -426,7 +425,7 @@ static meshsync_status schema_prefer(struct compiler *at, json_t *json, struct m
     if (json_object_size(json) != 1 || (devices == NULL && column == NULL)) {
         return schema_invalid(at, "expected either {\"devices\": [ID, ...]} or {\"column\": NAME}");
     }
-    if (column != NULL && at->mode == MSY_RULESET_MAP) {
+    if (column != NULL && schema_is_for_map(at)) {
         return schema_invalid(at, "each field of a map, or of a table stored by column, conflicts "
                                   "alone; use \"devices\"");
     }

@@ -62,4 +62,9 @@ static inline meshsync_status schema_leave(struct compiler *at, size_t len, mesh
     return at->mode == MSY_RULESET_STORED && status != MESHSYNC_E_NO_MEMORY ? MESHSYNC_OK : status;
 }
 
+static inline bool schema_is_for_map(const struct compiler *at)
+{
+    return at->mode == MSY_RULESET_MAP || at->mode == MSY_RULESET_LEGACY_MAP;
+}
+
 #endif

@@ -159,22 +159,54 @@ static meshsync_status rules_too_large(meshsync_error *error)
                     MESHSYNC_RULES_BYTES_MAX);
 }
 
-/* The result of meshsync_rules_get() keeps its meaning, so the stored text gains no dialect. */
-static meshsync_status rules_choose_dialect(meshsync_space *space, const char *collection,
-                                            const char *json, const char **dialect,
-                                            meshsync_error *error)
+/* If `given` is the stored schema, in any layout and apart from its dialect, sets *legacy to
+ * whether that has dialect 1. */
+static meshsync_status rules_keep_dialect(meshsync_space *space, const char *collection,
+                                          const json_t *given, bool *legacy, meshsync_error *error)
 {
     meshsync_snapshot *snapshot = NULL;
-    meshsync_bytes stored = {NULL, 0};
+    struct msy_ruleset *stored = NULL;
+    meshsync_bytes text = {NULL, 0};
     meshsync_error inner;
     meshsync_status status = meshsync_snapshot_open(space, &snapshot, &inner);
     status =
-        status == MESHSYNC_OK ? meshsync_rules_get(snapshot, collection, &stored, &inner) : status;
-    *dialect = msy_bytes_equal(stored, meshsync_bytes_of(json)) ? "{" : rules_dialect_2;
+        status == MESHSYNC_OK ? meshsync_rules_get(snapshot, collection, &text, &inner) : status;
+    status =
+        status == MESHSYNC_OK ? msy_ruleset_new(text, MSY_RULESET_STORED, &stored, &inner) : status;
+    if (stored != NULL) {
+        (void)json_object_del(stored->json, "x-dialect");
+        *legacy = json_equal(stored->json, given) != 0 ? stored->legacy : *legacy;
+    }
+    msy_ruleset_free(stored);
     meshsync_snapshot_close(snapshot);
     return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
                ? MESHSYNC_OK
                : msy_fail(error, status, "%s", inner.message);
+}
+
+/* Changes *mode to its legacy form if a text without "x-dialect" gets dialect 1. A text that
+ * release 0.3 would have refused never does. */
+static meshsync_status rules_choose_dialect(meshsync_space *space, const char *collection,
+                                            const char *json, int32_t flag,
+                                            enum msy_ruleset_mode *mode, meshsync_error *error)
+{
+    const enum msy_ruleset_mode old_mode =
+        *mode == MSY_RULESET_MAP ? MSY_RULESET_LEGACY_MAP : MSY_RULESET_LEGACY;
+    struct msy_ruleset *old = NULL;
+    int32_t compat = flag == MESHSYNC_RULES_COMPAT_0_3 ? MESHSYNC_COMPAT_0_3 : MESHSYNC_COMPAT_NONE;
+    if (flag != MESHSYNC_RULES_NEW_DIALECT &&
+        msy_ruleset_new(meshsync_bytes_of(json), old_mode, &old, NULL) == MESHSYNC_E_NO_MEMORY) {
+        return msy_ml_no_memory(error);
+    }
+    meshsync_status status =
+        flag == 0 ? meshsync_compat_get(meshsync_space_node(space), &compat, error) : MESHSYNC_OK;
+    bool legacy = old != NULL && compat == MESHSYNC_COMPAT_0_3;
+    if (status == MESHSYNC_OK && old != NULL) {
+        status = rules_keep_dialect(space, collection, old->json, &legacy, error);
+    }
+    *mode = legacy ? old_mode : *mode;
+    msy_ruleset_free(old);
+    return status;
 }
 
 meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection, const char *json,
@@ -188,8 +220,12 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
     if (!exists && status != MESHSYNC_E_NOT_FOUND) {
         return msy_fail(error, status, "%s", inner.message);
     }
-    const bool renews = (force & MESHSYNC_RULES_NEW_DIALECT) != 0;
-    force &= ~MESHSYNC_RULES_NEW_DIALECT;
+    const int32_t flag = force & (MESHSYNC_RULES_NEW_DIALECT | MESHSYNC_RULES_COMPAT_0_3 |
+                                  MESHSYNC_RULES_COMPAT_NONE);
+    force &= ~flag;
+    if ((flag & (flag - 1)) != 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "force has several flags: pass at most one");
+    }
     if (json == NULL || (force != 0 && force != 1)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "%s",
                         json == NULL ? "json is NULL: pass \"{}\" to remove the rules"
@@ -199,15 +235,16 @@ meshsync_status meshsync_rules_set(meshsync_space *space, const char *collection
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "\"%s\" belongs to meshsync and cannot have rules", collection);
     }
-    const char *dialect = rules_dialect_2;
-    if (!renews &&
-        (status = rules_choose_dialect(space, collection, json, &dialect, error)) != MESHSYNC_OK) {
+    json += strncmp(json, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* A byte order mark. */
+    enum msy_ruleset_mode mode =
+        exists && info.type == MESHSYNC_MAP ? MSY_RULESET_MAP : MSY_RULESET_REGISTER;
+    if ((status = rules_choose_dialect(space, collection, json, flag, &mode, error)) !=
+        MESHSYNC_OK) {
         return status;
     }
-    json += strncmp(json, "\xef\xbb\xbf", 3) == 0 ? 3 : 0; /* A byte order mark. */
-    status = msy_ruleset_new(
-        meshsync_bytes_of(json),
-        exists && info.type == MESHSYNC_MAP ? MSY_RULESET_MAP : MSY_RULESET_REGISTER, &set, error);
+    /* Dialect 1 is stored without a label, as release 0.3 stored it. */
+    const char *dialect = mode <= MSY_RULESET_LEGACY_MAP ? "{" : rules_dialect_2;
+    status = msy_ruleset_new(meshsync_bytes_of(json), mode, &set, error);
     const bool removes = set == NULL;
     msy_ruleset_free(set);
     if (!removes && exists && info.type != MESHSYNC_REGISTER && info.type != MESHSYNC_MAP) {

@@ -87,7 +87,7 @@ static meshsync_status schema_dialect(struct compiler *at)
     for (void *it = json_object_iter(parts); it != NULL; it = json_object_iter_next(parts, it)) {
         model |= schema_is_model(json_object_iter_value(it));
     }
-    set->legacy = given != NULL ? dialect < 2 : at->mode <= MSY_RULESET_LEGACY;
+    set->legacy = given != NULL ? dialect < 2 : at->mode <= MSY_RULESET_LEGACY_MAP;
     set->ambiguous = set->model = model && !set->legacy;
     return given == NULL || dialect == 1 || dialect == 2
                ? MESHSYNC_OK

@@ -97,8 +97,9 @@ struct msy_ruleset {
 };
 
 enum msy_ruleset_mode {
-    MSY_RULESET_STORED, /* Ignore unusable parts, and fail only for lack of memory. */
-    MSY_RULESET_LEGACY, /* Accept only dialect 1. */
+    MSY_RULESET_STORED,     /* Ignore unusable parts, and fail only for lack of memory. */
+    MSY_RULESET_LEGACY,     /* Accept only dialect 1. */
+    MSY_RULESET_LEGACY_MAP, /* Likewise, with the limits of MSY_RULESET_MAP. */
     MSY_RULESET_REGISTER,
     MSY_RULESET_MAP
 };
