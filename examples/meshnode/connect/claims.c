@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps a source out of the collections of others. A claim names the source that created a
  * collection. Where that does not decide, the lineage of the live values does, which compaction
- * keeps. */
+ * keeps. A source that sends no snapshot may be a guest in the collection of another such one. */
 #include "connect/claims.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "compat.h"
 #include "doctor/findings.h"
 #include "ml/rules.h"
 
@@ -105,6 +106,7 @@ void claims_fini(struct claims *claims)
 {
     json_decref(claims->record);
     json_decref(claims->admitted);
+    json_decref(claims->joined);
     free(claims->changes.slots);
 }
 
@@ -116,60 +118,92 @@ static bool claims_made(const struct claims *claims, const meshsync_history_chan
            strcmp(change->lineage->job, claims->connector->settings->label) == 0;
 }
 
-/* Finds out whether this source made a change of the key: the last one if `lsn` is 0. */
+/* The kinds of other writers, as bits. This source is 0. */
+enum { CLAIMS_BY_SOURCE = 1, CLAIMS_BY_OTHER = 2 };
+#define CLAIMS_LAST_CHANGE 0
+#define CLAIMS_ALL_CHANGES UINT64_MAX
+
+static unsigned claims_writer(const struct claims *claims, const meshsync_history_change *change)
+{
+    const char *job = change->lineage != NULL ? change->lineage->job : NULL;
+    if (claims_made(claims, change)) {
+        return 0;
+    }
+    return job != NULL && strncmp(job, "source/", strlen("source/")) == 0 ? CLAIMS_BY_SOURCE
+                                                                          : CLAIMS_BY_OTHER;
+}
+
+/* Adds the writers of the key's changes that `lsn` selects to *writers. */
 static meshsync_status claims_wrote(struct claims *claims, const char *name, meshsync_bytes key,
-                                    uint64_t lsn, bool *own, meshsync_error *error)
+                                    uint64_t lsn, unsigned *writers, meshsync_error *error)
 {
     meshsync_history *history = NULL;
     meshsync_history_change change = {.size = sizeof change};
-    bool before = false;
-    *own = lsn != 0 && hash_set_has(&claims->changes, 2 * lsn + 1);
-    if (*own || (lsn != 0 && hash_set_has(&claims->changes, 2 * lsn))) {
-        return MESHSYNC_OK;
+    const bool cached = lsn != CLAIMS_LAST_CHANGE && lsn != CLAIMS_ALL_CHANGES;
+    bool found = false, before = false;
+    unsigned writer = 0;
+    for (unsigned kind = 0; cached && kind <= CLAIMS_BY_OTHER; kind++) {
+        if (hash_set_has(&claims->changes, 4 * lsn + kind)) {
+            *writers |= kind;
+            return MESHSYNC_OK;
+        }
     }
     meshsync_status status = meshsync_history_open(claims->connector->space, name,
                                                    &(meshsync_path){&key, 1}, &history, error);
-    while (status == MESHSYNC_OK && (change.lsn == 0 || (lsn != 0 && change.lsn != lsn))) {
+    while (status == MESHSYNC_OK && (!found || lsn == CLAIMS_ALL_CHANGES)) {
         status = meshsync_history_next(history, &change, error);
+        if (status == MESHSYNC_OK && (!cached || change.lsn == lsn)) {
+            writer |= claims_writer(claims, &change);
+            found = true;
+        }
     }
-    *own = status == MESHSYNC_OK && claims_made(claims, &change);
     meshsync_history_close(history);
+    *writers |= found ? writer : CLAIMS_BY_SOURCE | CLAIMS_BY_OTHER;
     if (claims->changes.count >= CLAIMS_CHANGES_MAX) {
         free(claims->changes.slots);
         claims->changes = (struct hash_set){.count = 0};
     }
-    if (status == MESHSYNC_OK && lsn != 0) {
-        (void)hash_set_add(&claims->changes, 2 * lsn + *own, &before); /* Only a cache. */
+    if (found && cached) {
+        (void)hash_set_add(&claims->changes, 4 * lsn + writer, &before); /* Only a cache. */
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-/* Sets *own unless the key has a value from another writer. */
-static meshsync_status claims_key_is_own(struct claims *claims, meshsync_snapshot *snapshot,
-                                         const char *name, meshsync_bytes key, bool *own,
-                                         meshsync_error *error)
+struct claims_key {
+    const char *name;
+    meshsync_bytes key;
+    bool all_parts;   /* Judge by all changes, because the last may have set only a part. */
+    unsigned writers; /* The result. It is 0 if the key is this source's, or has no value. */
+};
+
+static meshsync_status claims_find_writers(struct claims *claims, meshsync_snapshot *snapshot,
+                                           struct claims_key *at, meshsync_error *error)
 {
     meshsync_entry entry;
     meshsync_sibling sibling;
-    meshsync_status status = meshsync_get(snapshot, name, &(meshsync_path){&key, 1}, &entry, error);
-    *own = true;
-    if (status == MESHSYNC_OK && entry.kind != 0) {
-        return claims_wrote(claims, name, key, 0, own, error);
+    meshsync_status status =
+        meshsync_get(snapshot, at->name, &(meshsync_path){&at->key, 1}, &entry, error);
+    if (status == MESHSYNC_OK && (entry.kind != 0 || at->all_parts)) {
+        return claims_wrote(claims, at->name, at->key,
+                            at->all_parts ? CLAIMS_ALL_CHANGES : CLAIMS_LAST_CHANGE, &at->writers,
+                            error);
     }
-    for (uint32_t i = 0; status == MESHSYNC_OK && *own && i < entry.siblings_count; i++) {
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < entry.siblings_count; i++) {
         status = meshsync_sibling_at(snapshot, i, &sibling, error);
-        status = status == MESHSYNC_OK ? claims_wrote(claims, name, key, sibling.lsn, own, error)
-                                       : status;
+        status = status == MESHSYNC_OK
+                     ? claims_wrote(claims, at->name, at->key, sibling.lsn, &at->writers, error)
+                     : status;
     }
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
 struct claims_writers {
-    bool own, others;
+    bool own;
+    unsigned others;
 };
 
-/* Reads the keys up to the first that is this source's, if `own`, or else another writer's. */
-static bool claims_search(struct claims *claims, const char *name, bool own,
+/* Reads the keys up to the first that one of `writers` wrote, or this source if that is 0. */
+static bool claims_search(struct claims *claims, const char *name, unsigned writers,
                           struct claims_writers *found)
 {
     meshsync_snapshot *snapshot = NULL;
@@ -179,15 +213,17 @@ static bool claims_search(struct claims *claims, const char *name, bool own,
     status = status == MESHSYNC_OK ? meshsync_snapshot_hold(snapshot, &error) : status;
     status =
         status == MESHSYNC_OK ? meshsync_scan_open(snapshot, name, NULL, &scan, &error) : status;
-    *found = (struct claims_writers){false, false};
-    for (bool is_own = !own; status == MESHSYNC_OK && is_own != own;) {
+    *found = (struct claims_writers){false, 0};
+    while (status == MESHSYNC_OK && (writers != 0 ? (found->others & writers) == 0 : !found->own)) {
         meshsync_entry entry;
         size_t count = 0;
         meshsync_snapshot_release(snapshot);
         status = meshsync_scan_take(scan, &entry, 1, &count, &error);
         if (status == MESHSYNC_OK) {
-            status = claims_key_is_own(claims, snapshot, name, entry.key, &is_own, &error);
-            *(is_own ? &found->own : &found->others) = true;
+            struct claims_key at = {.name = name, .key = entry.key};
+            status = claims_find_writers(claims, snapshot, &at, &error);
+            found->own = found->own || at.writers == 0;
+            found->others |= at.writers;
         }
     }
     meshsync_snapshot_close(snapshot);
@@ -242,9 +278,9 @@ static bool claims_inherit(struct claims *claims, json_t *kept)
                                                                   &info, &error)) == MESHSYNC_OK;
          i++) {
         struct claims_writers found = {json_object_get(written, info.name) != NULL,
-                                       info.entries > 0};
-        good = !found.own || info.drops == 0 || claims_search(claims, info.name, true, &found);
-        if (good && (found.own || !found.others)) {
+                                       info.entries > 0 ? CLAIMS_BY_OTHER : 0};
+        good = !found.own || info.drops == 0 || claims_search(claims, info.name, 0, &found);
+        if (good && (found.own || found.others == 0)) {
             good = claims_have(claims,
                                json_put(kept, info.name, claim_new(claims, &info, !found.own)));
         }
@@ -269,7 +305,8 @@ bool claims_load(struct claims *claims, bool has_run)
     }
     claims->paused = json_object_get(claims->record, "paused");
     claims->admitted = json_object();
-    return claims_have(claims, claims->admitted != NULL);
+    claims->joined = json_object();
+    return claims_have(claims, claims->admitted != NULL && claims->joined != NULL);
 }
 
 static bool claims_refuse(struct claims *claims, const char *name, const char *why, const char *who)
@@ -289,24 +326,74 @@ static bool claims_is_given(const struct claims *claims, const char *name, enum 
             (sink->all_collections || settings_list_has(&sink->collections, name)));
 }
 
-bool claims_is_contested(const struct claims *claims, const char *name)
+/* Whether another node has created the collection too. */
+static bool claims_is_contested(const struct claims *claims, const char *name)
 {
     return json_object_get(json_object_get(claims->record, "contested"), name) != NULL &&
            !claims_is_given(claims, name, CLAIMS_WRITE);
 }
 
-bool claims_admit_key(struct claims *claims, const char *name, meshsync_bytes key)
+/* Marks have keys of their own, so that a concurrent claim cannot hide them. */
+static const char claims_guests[] = "guests";
+static const char claims_replaced[] = "replaced";
+
+/* Sets *mark to NULL unless the collection has the mark. */
+static bool claims_get_mark(struct claims *claims, const char *kind,
+                            const meshsync_collection_info *info, json_t **mark)
 {
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_error error;
-    bool own = true;
-    meshsync_status status = claims_snapshot(claims, &snapshot, &error);
-    status = status == MESHSYNC_OK ? claims_key_is_own(claims, snapshot, name, key, &own, &error)
-                                   : status;
-    meshsync_snapshot_close(snapshot);
-    return claims_check(claims, status, &error) &&
-           (own ||
-            claims_refuse(claims, name, "which another node has created and written too", ""));
+    char key[CLAIMS_KEY_BYTES];
+    (void)snprintf(key, sizeof key, "%s/%s", kind, info->name);
+    const bool good = claims_get(claims, key, mark);
+    if (!claim_applies(*mark, info)) {
+        json_decref(*mark);
+        *mark = NULL;
+    }
+    return good;
+}
+
+static bool claims_has_mark(struct claims *claims, const char *kind,
+                            const meshsync_collection_info *info, bool *has)
+{
+    json_t *mark = NULL;
+    const bool good = claims_get_mark(claims, kind, info, &mark);
+    *has = mark != NULL;
+    json_decref(mark);
+    return good;
+}
+
+static bool claims_set_mark(struct claims *claims, const char *kind,
+                            const meshsync_collection_info *info)
+{
+    char key[CLAIMS_KEY_BYTES];
+    json_t *mark = NULL;
+    bool good = claims_get_mark(claims, kind, info, &mark);
+    if (good && mark == NULL) {
+        (void)snprintf(key, sizeof key, "%s/%s", kind, info->name);
+        mark = claim_new(claims, info, kind == claims_guests);
+        good = claims_put(claims, key, mark);
+    }
+    json_decref(mark);
+    return good;
+}
+
+static bool claims_refuse_marked(struct claims *claims, const char *kind,
+                                 const meshsync_collection_info *info, const char *why)
+{
+    json_t *mark = NULL;
+    const bool good =
+        claims_get_mark(claims, kind, info, &mark) &&
+        (mark == NULL || claims_refuse(claims, info->name, why, json_text_at(mark, "source")));
+    json_decref(mark);
+    return good;
+}
+
+/* Makes the source a guest, unless the next snapshot of another source would delete its keys. */
+static bool claims_join(struct claims *claims, const meshsync_collection_info *info)
+{
+    return claims_refuse_marked(claims, claims_replaced, info,
+                                "which is replaced as a whole by ") &&
+           claims_set_mark(claims, claims_guests, info) &&
+           claims_have(claims, json_put(claims->joined, info->name, json_true()));
 }
 
 /* The next change of the definition hides that it was concurrent, so the record remembers that. */
@@ -322,64 +409,111 @@ static bool claims_contest(struct claims *claims, const char *name)
     return good;
 }
 
+/* Decides about an existing collection without a claim. Sets *adopt if the source gets one. */
+static bool claims_decide_unclaimed(struct claims *claims, const meshsync_collection_info *info,
+                                    bool replaces, bool *adopt)
+{
+    struct claims_writers found = {false, 0};
+    bool guests = false;
+    if (!replaces && !claims_has_mark(claims, claims_guests, info, &guests)) {
+        return false;
+    }
+    if (guests) {
+        return claims_join(claims, info);
+    }
+    if (!claims_search(claims, info->name, CLAIMS_BY_OTHER | (replaces ? CLAIMS_BY_SOURCE : 0),
+                       &found)) {
+        return false;
+    }
+    if (found.others == 0) { /* Users prepare empty collections for the messages of a source. */
+        *adopt = found.own || !replaces;
+        return *adopt || claims_refuse(claims, info->name, "which someone else has created", "");
+    }
+    return !replaces &&
+                   (found.others == CLAIMS_BY_SOURCE || compat_node_is_0_3(claims->connector->node))
+               ? claims_join(claims, info)
+               : claims_refuse(claims, info->name, "which holds data from other writers", "");
+}
+
+static bool claim_is_own(const struct claims *claims, const json_t *claim)
+{
+    return strcmp(json_text_at(claim, "source"), claims->connector->settings->label) == 0;
+}
+
 /* Decides about an existing collection that was not given. Sets *adopt if it needs a claim. */
 static bool claims_decide(struct claims *claims, const meshsync_collection_info *info,
                           const json_t *claim, enum claims_use use, bool *adopt)
 {
     const char *name = info->name;
     const json_t *kept = json_object_get(json_object_get(claims->record, "kept"), name);
-    struct claims_writers found = {false, false};
+    const bool replaces = use == CLAIMS_REPLACE || claims->refills;
+    struct claims_writers found = {false, 0};
     if (claim_applies(kept, info) &&
         (!claim_applies(claim, info) || json_is_false(json_object_get(kept, "shared")))) {
         claim = kept;
     }
-    *adopt = !claim_applies(claim, info);
-    if (!*adopt && strcmp(json_text_at(claim, "source"), claims->connector->settings->label) != 0) {
-        return claims_refuse(claims, name, "which belongs to ", json_text_at(claim, "source"));
+    if (!claim_applies(claim, info)) {
+        return claims_decide_unclaimed(claims, info, replaces, adopt);
     }
-    const bool shared = *adopt || !json_is_false(json_object_get(claim, "shared"));
+    if (!claim_is_own(claims, claim)) {
+        return replaces
+                   ? claims_refuse(claims, name, "which belongs to ", json_text_at(claim, "source"))
+                   : claims_join(claims, info);
+    }
+    const bool shared = !json_is_false(json_object_get(claim, "shared"));
     if (!shared && claim != kept && info->definitions > 1 && !claims_contest(claims, name)) {
         return false;
     }
     const bool doubtful = shared || info->definitions > 1 || claims_is_contested(claims, name);
-    const bool replaces = use == CLAIMS_REPLACE || claims->refills;
-    if ((*adopt || (doubtful && use == CLAIMS_REPLACE)) &&
-        !claims_search(claims, name, false, &found)) {
+    if (doubtful && use == CLAIMS_REPLACE &&
+        !claims_search(claims, name, CLAIMS_BY_SOURCE | CLAIMS_BY_OTHER, &found)) {
         return false;
     }
-    /* Users prepare empty collections for the messages of a source. */
-    return found.others ? claims_refuse(claims, name, "which holds data from other writers", "")
-                        : !*adopt || found.own || !replaces ||
-                              claims_refuse(claims, name, "which someone else has created", "");
+    return found.others == 0 ||
+           claims_refuse(claims, name, "which holds data from other writers", "");
 }
 
 static bool claims_examine(struct claims *claims, const char *name,
                            const meshsync_collection_info *info, enum claims_use use)
 {
     const bool exists = info->type != 0;
+    const bool given = claims_is_given(claims, name, use);
+    const bool replaces = use == CLAIMS_REPLACE || claims->refills;
     char key[CLAIMS_KEY_BYTES];
     json_t *claim = NULL;
-    bool stake = !exists;
+    bool stake = !exists, replaced = false;
     (void)snprintf(key, sizeof key, "collection/%s", name);
-    bool good =
-        claims_get(claims, key, &claim) && (!exists || claims_is_given(claims, name, use) ||
-                                            claims_decide(claims, info, claim, use, &stake));
-    /* A source that was only given a collection must not take it from one that is creating it. */
-    if (good && stake && !(claim_applies(claim, info) && claims_is_given(claims, name, use))) {
+    (void)json_object_del(claims->joined, name);
+    bool good = claims_get(claims, key, &claim) &&
+                (!exists || given || claims_decide(claims, info, claim, use, &stake));
+    if (good && !given && use == CLAIMS_REPLACE) {
+        good = claims_refuse_marked(claims, claims_guests, info, "which it shares with ");
+    }
+    /* A source that was given a collection, or can share it, must not take it from one that is
+     * creating it. */
+    if (good && !exists && claim_applies(claim, info)) {
+        good = claims_has_mark(claims, claims_replaced, info, &replaced);
+        const bool joins = !given && !replaces && !replaced && !claim_is_own(claims, claim);
+        good = good && (!joins || claims_join(claims, info));
+        stake = !given && !joins;
+    }
+    if (good && stake) {
         json_t *own = claim_new(claims, info, exists);
         good = json_equal(own, claim) != 0 || claims_put(claims, key, own);
         json_decref(own);
     }
     json_decref(claim);
-    return good;
+    return good && (!replaces || claims_set_mark(claims, claims_replaced, info));
 }
 
 static bool claims_find(struct claims *claims, const char *name, meshsync_collection_info *info)
 {
     meshsync_error error;
     *info = (meshsync_collection_info){.size = sizeof *info};
-    return claims_check(
-        claims, meshsync_collection_find(claims->connector->space, name, info, &error), &error);
+    const meshsync_status status =
+        meshsync_collection_find(claims->connector->space, name, info, &error);
+    (void)snprintf(info->name, sizeof info->name, "%s", name); /* Even if it does not exist. */
+    return claims_check(claims, status, &error);
 }
 
 /* Returns a number that changes when the collection is created again, here or on another node. */
@@ -405,6 +539,50 @@ bool claims_admit(struct claims *claims, const char *name, enum claims_use use)
     (void)pthread_mutex_lock(&claims_lock);
     const bool good = claims_find(claims, name, &info) && claims_examine(claims, name, &info, use);
     (void)pthread_mutex_unlock(&claims_lock);
-    return good && claims_have(claims, json_put(claims->admitted, name,
-                                                json_integer(claims_definition(&info))));
+    /* A guest is examined each time, because another source may begin to replace the collection. */
+    const bool lasts = json_object_get(claims->joined, name) == NULL;
+    return good &&
+           claims_have(claims, json_put(claims->admitted, name,
+                                        json_integer(lasts ? claims_definition(&info) : 0)));
+}
+
+/* ---- Single keys ---- */
+
+bool claims_get_limits(struct claims *claims, const char *name, struct claims_limits *limits)
+{
+    meshsync_collection_info info;
+    const bool guest = json_object_get(claims->joined, name) != NULL;
+    limits->guests = guest;
+    const bool good = guest || claims_is_given(claims, name, CLAIMS_WRITE) ||
+                      (claims_find(claims, name, &info) &&
+                       claims_has_mark(claims, claims_guests, &info, &limits->guests));
+    limits->others = guest || claims_is_contested(claims, name);
+    limits->sources = limits->others || limits->guests;
+    return good;
+}
+
+bool claims_admit_key(struct claims *claims, const char *name, meshsync_bytes key,
+                      struct claims_limits limits, enum claims_effect effect)
+{
+    struct claims_key at = {name, key, limits.guests && effect == CLAIMS_REMOVES, 0};
+    unsigned barred =
+        (limits.sources ? CLAIMS_BY_SOURCE : 0U) | (limits.others ? CLAIMS_BY_OTHER : 0U);
+    if (limits.guests && effect <= (compat_node_is_0_3(claims->connector->node) ? CLAIMS_OVERWRITES
+                                                                                : CLAIMS_MERGES)) {
+        barred &= CLAIMS_BY_OTHER;
+    }
+    if (barred == 0 || effect == CLAIMS_ADDS) {
+        return true;
+    }
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_error error;
+    meshsync_status status = claims_snapshot(claims, &snapshot, &error);
+    status = status == MESHSYNC_OK ? claims_find_writers(claims, snapshot, &at, &error) : status;
+    meshsync_snapshot_close(snapshot);
+    return claims_check(claims, status, &error) &&
+           ((at.writers & barred) == 0 ||
+            claims_refuse(claims, name,
+                          limits.guests ? "and would replace or delete the value of another writer"
+                                        : "which another node has created and written too",
+                          ""));
 }

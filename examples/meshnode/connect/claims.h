@@ -19,6 +19,21 @@ enum claims_use {
     CLAIMS_REPLACE /* A snapshot, or the deletion of all keys. */
 };
 
+/* What an operation does to the value that its key has. */
+enum claims_effect {
+    CLAIMS_ADDS,   /* Nothing. */
+    CLAIMS_MERGES, /* It sets some fields. */
+    CLAIMS_OVERWRITES,
+    CLAIMS_REMOVES
+};
+
+/* Whose values a source must leave alone in an admitted collection. */
+struct claims_limits {
+    bool sources; /* Those of other sources. */
+    bool others;  /* Those of all other writers. */
+    bool guests;  /* The reason is that the collection has guests, and not that it is contested. */
+};
+
 /* Set the first two members, and the rest to zero. */
 struct claims {
     const struct connector *connector;
@@ -28,7 +43,8 @@ struct claims {
     json_t *record;
     json_t *paused;          /* Part of `record`: maps collections to the reasons. */
     json_t *admitted;        /* Maps collections to the definition with which they were admitted. */
-    struct hash_set changes; /* Twice the LSN, plus 1 if this source made the change. */
+    json_t *joined;          /* Has the collections in which this source is a guest. */
+    struct hash_set changes; /* Four times the LSN, plus the kind of the change's writer. */
 };
 
 /* A source that `has_run` without a record comes from an earlier release, and keeps what it
@@ -39,11 +55,12 @@ bool claims_save(struct claims *claims);
 bool claims_get(struct claims *claims, const char *key, json_t **json);
 void claims_fini(struct claims *claims);
 
-/* Fails with MESHSYNC_E_REFUSED if the collection is someone else's. Claims one that does not
- * exist. */
+/* Fails with MESHSYNC_E_REFUSED if the collection is someone else's, and the source cannot be its
+ * guest. Claims one that does not exist. */
 bool claims_admit(struct claims *claims, const char *name, enum claims_use use);
-/* Whether another node has created an admitted collection too, so that each key needs a check. */
-bool claims_is_contested(const struct claims *claims, const char *name);
-bool claims_admit_key(struct claims *claims, const char *name, meshsync_bytes key);
+/* Call this in each transaction, because a guest may arrive at any time. */
+bool claims_get_limits(struct claims *claims, const char *name, struct claims_limits *limits);
+bool claims_admit_key(struct claims *claims, const char *name, meshsync_bytes key,
+                      struct claims_limits limits, enum claims_effect effect);
 
 #endif

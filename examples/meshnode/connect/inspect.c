@@ -139,7 +139,7 @@ static void inspect_sink(struct inspection *own, json_t *names)
     }
 }
 
-/* Only the first of two sources would get a new collection. */
+/* An inspection cannot tell whether two sources will keep to their own keys. */
 static void inspect_plan(struct inspection *own, const char *name)
 {
     const struct connector_settings *settings = own->connector.settings;
@@ -152,7 +152,9 @@ static void inspect_plan(struct inspection *own, const char *name)
     } else if (strcmp(first, settings->label) != 0) {
         const bool given =
             settings_list_has(&settings->owns, name) || settings_list_has(&settings->owns, "*");
-        (void)snprintf(text, sizeof text, "%s would write to it too", first);
+        (void)snprintf(
+            text, sizeof text, "%s would write to it too%s", first,
+            given ? "" : ", which fails if either sends a snapshot or replaces the other's keys");
         inspect_add(own, given ? "note" : "problem", name, text,
                     given ? NULL : "give each source a collection of its own");
     }

@@ -153,11 +153,11 @@ bool source_target_open(struct source_writer *writer, const char *name,
             return source_error(writer, MESHSYNC_E_CANCELLED, "the collection is paused");
         }
         if (!claims_admit(&writer->claims, name, type != 0 ? CLAIMS_WRITE : CLAIMS_DELETE) ||
+            !claims_get_limits(&writer->claims, name, &target->limits) ||
             !row_check(&writer->error, target_refresh(writer, target, type),
                        &target->tables.error)) {
             return false;
         }
-        target->contested = claims_is_contested(&writer->claims, name);
     }
     writer->collections += target->round != writer->round;
     target->round = writer->round;
@@ -169,13 +169,33 @@ bool source_is_paused(const struct source_writer *writer, const char *name)
     return json_object_get(writer->claims.paused, name) != NULL;
 }
 
+static enum claims_effect target_effect(const struct source_writer *writer,
+                                        const struct source_line *line)
+{
+    if (line->kind == SOURCE_INCR || line->kind == SOURCE_ADD) {
+        return CLAIMS_ADDS;
+    }
+    if (source_has(line, MEMBER_IF_REFUSED) || writer->from.bytes.data != writer->key.bytes.data) {
+        return CLAIMS_REMOVES;
+    }
+    if (line->kind == SOURCE_MSET || line->kind == SOURCE_PATCH) {
+        return CLAIMS_MERGES;
+    }
+    return line->kind == SOURCE_PUT ? CLAIMS_OVERWRITES : CLAIMS_REMOVES;
+}
+
 bool source_may_change(struct source_writer *writer, const struct source_line *line)
 {
-    const char *name = writer->target->name;
-    return !writer->target->contested || line->kind == SOURCE_INCR || line->kind == SOURCE_ADD ||
-           (claims_admit_key(&writer->claims, name, writer->key.bytes) &&
-            (!source_has(line, MEMBER_FROM) ||
-             claims_admit_key(&writer->claims, name, writer->from.bytes)));
+    const struct source_target *target = writer->target;
+    if (!target->limits.sources) {
+        return true;
+    }
+    const enum claims_effect effect = target_effect(writer, line);
+    return claims_admit_key(&writer->claims, target->name, writer->key.bytes, target->limits,
+                            effect) &&
+           (!source_has(line, MEMBER_FROM) ||
+            claims_admit_key(&writer->claims, target->name, writer->from.bytes, target->limits,
+                             effect));
 }
 
 struct declared_columns {

@@ -29,8 +29,8 @@ struct source_target {
     struct source_column *columns; /* In the table's order. */
     size_t columns_count;
     uint64_t revision; /* Of the columns. */
-    bool contested;    /* See claims_is_contested(). */
-    uint64_t round;    /* When the members above were checked. */
+    struct claims_limits limits;
+    uint64_t round; /* When the members above were checked. */
 };
 
 /* The range of the upstream times of a commit's archived messages, or zeros. The commit's lineage
@@ -80,7 +80,7 @@ bool source_target_open(struct source_writer *writer, const char *name,
 /* Applies a "declare" line. Fails with MESHSYNC_E_TYPE if the collection contradicts it. */
 bool source_declare(struct source_writer *writer, const char *name, const struct source_line *line);
 bool source_is_paused(const struct source_writer *writer, const char *name);
-/* Checks that the located keys do not hold the data of the collection's other creator. */
+/* Checks that the located keys do not hold data that the source must leave alone. */
 bool source_may_change(struct source_writer *writer, const struct source_line *line);
 void source_writer_fini(struct source_writer *writer);
 
