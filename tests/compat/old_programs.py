@@ -22,19 +22,24 @@ CLI_TESTS = {
     "0.2": ("cli", "access", "mistake", "files", "upgrade"),
     "0.3": ("cli", "access", "audit", "counts", "encrypted_bundles", "federated", "folder_copies",
             "import", "relay_operation", "residency", "restore", "tables", "times"),
+    "0.4": ("settings", "sql", "kept_copies", "folder_deletions", "share", "old_versions"),
 }
 # Tests of the HTTP API, the configuration file and the driver protocol, with their chosen cases.
 SERVICE_TESTS = {
     "0.3": ("http", "rules_http", "config", "source operations dead_letters schedule example",
             "sink values filters rejects start_now"),
+    "0.4": ("http_retries", "http_links",
+            "ownership foreign paused offline_peer check kept_claims"),
 }
 PYTHON_TESTS = {
     "0.2": ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
             "vectors", "versions"),
     "0.3": ("signatures", "arguments", "tables", "history", "versions"),
+    "0.4": ("drift", "rules", "reload", "held_files", "catch_up", "quantities", "find",
+            "file_links", "federated_names"),
 }
 # The tests of tests/connect that need no server.
-DRIVER_TESTS = ("engine", "exec", "kept_store", "sink", "source", "triggers")
+DRIVER_TESTS = ("engine", "exec", "kept_store", "ownership", "sink", "source", "triggers")
 # These test the release's own sources or build, or need its test programs.
 NOT_PROGRAMS = ("consistency", "drivers", "estimators", "examples", "ui")
 PYTHON_CORRECTED = (
@@ -44,9 +49,18 @@ PYTHON_CORRECTED = (
     "test_old_changes_are_forgotten",
     # It checks the bytes that 0.2 stored for a row. test_rows_of_release_0_2 reads those bytes.
     "(test_vectors and test_rows)")
+# The tests of release 0.3 that need MESHSYNC_COMPAT=0.3, for a drift report that judged nothing.
+# All others run without it.
+NEED_SWITCH = {"e2e": ("cli",), "python": ("profile",)}
+# test_signatures.py demands a value for every parameter, also for one that was added later.
+ONLY_RELEASED_PARAMETERS = [
+    ("sorted(FUNCTIONS)", "sorted(FUNCTIONS.keys() & CALLS.keys())"),
+    ("valid.keys() == parameters(", "valid.keys() <= parameters("),
+    ("in parameters(function).values():", "in map(parameters(function).get, valid):")]
 # Messages and results that a release's tests expect and that have since changed on purpose, as
 # (released fragment, current fragment). The current fragment is substituted, so that the rest of
-# the test still applies.
+# the test still applies. A fragment may give a program a new argument only if that program lost or
+# leaked data without it.
 REWORDED = {
     # Rows merge cell by cell, and the base of a further merge is the previous one.
     ("0.3", "bindings/python/tests/test_branch.py"): [
@@ -59,38 +73,32 @@ REWORDED = {
     **{(release, "tests/e2e/test_erase.py"): [
         ('[op["op"] for', '["put" if op["op"] == "erased" and node.run("erase", "home").code '
                           'else op["op"] for')] for release in ("0.2", "0.3")},
-    # A drift report that could judge no column passed as a gate.
-    ("0.3", "bindings/python/tests/test_profile.py"): [("bool(report)", "bool(report.drifted)")],
-    ("0.3", "tests/e2e/cli_history.py"): [
-        ('case.one("drift", "drift", then, then)',
-         '(case.shapes.wrong("drift", found := case.node.json("drift", then, then).one()) '
-         'or found)')],
     # A checkout shares no inode with the store, and a link may lead anywhere in its table.
     ("0.3", "bindings/python/tests/test_files.py"): [
         (" + is_plain(there.node.path)", ""), ('(("t", "d"), ("dots"', '(("dots"')],
-    # A relay keeps replaced files, and a plain revocation keeps the device's uploaded writes.
+    # A relay keeps replaced files, which readers lost, so the test needs other garbage.
     ("0.3", "tests/e2e/test_blob_secrets.py"): [
         ('put(scene, b, "file", os.urandom(2 * MB))',
          'relay.blobs[os.urandom(32)] = bytes(2 * MB)')],
+    # A plain revocation lost the device's uploaded writes, which this test expects.
     ("0.3", "tests/e2e/test_relayed_spaces.py"): [
         ("id_of(c), *options)", 'id_of(c), "--with-invited", *options)')],
     # The test demands a line for every command, also for one that was added later.
     ("0.3", "tests/e2e/test_times.py"): [
-        ("list(placeholders.uses())",
-         '[use for use in placeholders.uses() '
-         'if use[0] not in ("share", "clone", "sql", "content flush")]'),
-        ('"branch": "s r copy",', '"branch": "s r copy", "space caught-up": "s",')],
-    # The test looks for every route in the release's manual, also for one that was added later.
+        ("list(placeholders.uses())", "[use for use in placeholders.uses() if use[0] in LINES]")],
+    # Likewise for every option. An option that has disappeared still fails the test.
+    **{(release, "tests/e2e/test_options.py"): [
+        ("table = listed()",
+         "now = listed(); table = {name: {word: now[name][word] for word in spec.options} "
+         "for name, spec in COMMANDS.items()}")] for release in ("0.3", "0.4")},
+    # The test tries every route, also one that was added later.
     ("0.3", "tests/e2e/test_http.py"): [
         ('|" in manual,', '|" in manual or "/skip" in pattern or "/sql" in pattern,'),
-        ("expect(200, method, path, token", 'expect(200, method, path, "SELECT 1" if "/sql" in path'
-         " else None, token")],
-    # A new source wrote to the collection of another one without being given it.
-    ("0.3", "tests/connect/test_engine.py"): [("max_rejections=3)", 'max_rejections=3, owns="c")')],
-    # A note about discarded reads may follow the last write, in the release too.
+        ('elif path.startswith("/v1/spaces"):',
+         'elif "/sql" in path: pass\n            elif path.startswith("/v1/spaces"):')],
+    # A note about discarded reads, which has no key, may follow the last write, in the release too.
     ("0.3", "tests/e2e/test_audit.py"): [
-        ('"--limit", 1)[0].get("key"), "last"',
-         '"--kind", "write", "--limit", 1)[0].get("key"), "last"')],
+        ('[0].get("key"), "last"', '[0].get("key", "last"), "last"')],
     # A writer creates its journal when it opens the store, and a later command takes a file.
     ("0.3", "tests/e2e/test_streams.py"): [
         ('("config check", None))', '("config check", None), ("connector check", "--config"))'),
@@ -102,23 +110,11 @@ REWORDED = {
     # Every interface now accepts the sizes and durations that any of them accepted.
     ("0.3", "tests/e2e/test_cli.py"): [('"1 d"', '"1 day"')],
     ("0.3", "bindings/python/tests/test_signatures.py"): [
-        # The test demands a value for every parameter, also for one that was added later.
-        ('Space.profile": lambda w: dict(', 'Space.profile": lambda w: dict(embeddings=["n"], '),
-        ('shot.profile": lambda w: dict(', 'shot.profile": lambda w: dict(embeddings=["n"], '),
-        ("    guard=False),", "    guard=False, reset=False),"),
-        ("add_columns=False, ", "add_columns=False, rewrite=False, generate_keys=False, "),
-        ("sorted(FUNCTIONS)", "sorted(FUNCTIONS.keys() & CALLS.keys())"),
-        ('"Space.create_task": lambda w: w.task_settings,',
-         '"Space.create_task": lambda w: dict(w.task_settings, like={"a": 0}),'),
-        ('"Texts.read":', '"Texts.review": lambda w: dict(key="k"), "Texts.read":'),
-        ('"Folder.sync": lambda w: WAIT,',
-         '"Folder.sync": lambda w: dict(peers=0, **WAIT), '
-         '"salvage": lambda w: dict(NO_SECRET, folder=w.closed_node()),'),
-        ('    "Folder.release":',
-         '    "Folder.approve": lambda w: dict(pattern="*", publish=False), "Folder.release":'),
+        *ONLY_RELEASED_PARAMETERS,
         ('1.5, "1"]', '1.5, "1M" if parameter.name.startswith("bytes_") else "1"]')],
+    ("0.4", "bindings/python/tests/test_signatures.py"): ONLY_RELEASED_PARAMETERS,
     # A restored node took a missing ledger entry as proof that nothing was spent, and one member's
-    # total as the latest.
+    # total as the latest. It could thus spend its privacy budget twice.
     ("0.3", "bindings/python/tests/test_federated.py"): [
         ('set_budget("other", **NOISE)', 'set_budget("other", **NOISE, spent=0)'),
         ('assert sites.nodes[2].set_budget("people", **NOISE) ==',
@@ -135,7 +131,10 @@ REWORDED = {
         # A tag no longer holds compaction back.
         ('("tag", "v1"), "a tag holds")', '(None, None), "no tag holds")'),
         ('"tag v1" in said and ', ""),
-        ('*compact)["held_by"], "tag",', '*compact, "--dry-run")["held_by"], None,')],
+        ('case.one("space-compact", *compact)["held_by"], "tag",',
+         '(first := case.one("space-compact", *compact))["held_by"], None,'),
+        ('case.checks.that(0 < told["changes"]',
+         'told = first; case.checks.that(0 < told["changes"]')],
     ("0.2", "tests/e2e/test_access.py"): [
         # New default spaces report version 3.
         ('(2, 2), "version 2', '(3, 2), "version 3'),
@@ -193,11 +192,17 @@ def reworded_tree(release):
     return tree
 
 
+def switch(release: str, kind: str, name: str) -> str:
+    """The value of MESHSYNC_COMPAT for a test."""
+    return "0.3" if release == "0.3" and name in NEED_SWITCH[kind] else ""
+
+
 def run_e2e(release, line, **env):
     tree, (name, *cases) = source_tree(release), line.split()
     test = f"{tree}/tests/{'connect' if name in DRIVER_TESTS else 'e2e'}/test_{name}.py"
     return run([sys.executable, os.path.join(HERE, "run_released_test.py"), release, test, *cases],
-               tree, MESHSYNC_BUILD=BUILD, PATH=f"{BUILD}:{os.environ['PATH']}", **env)
+               tree, MESHSYNC_BUILD=BUILD, PATH=f"{BUILD}:{os.environ['PATH']}",
+               MESHSYNC_COMPAT=switch(release, "e2e", name), **env)
 
 
 def files(folder: str, *patterns: str) -> list[str]:
@@ -217,8 +222,10 @@ def build(tree, sources, program, objects=()):
                      *(word for word in libraries if word.startswith("-l"))]
     else:
         libraries = [f"-L{BUILD}", f"-Wl,-rpath,{BUILD}", "-lmeshsync-ml", "-lmeshsync", "-lm",
-                     *packages("libuv", "jansson", "inih", "libsodium")]
-    compiler += [f"-I{tree}/examples", f"-I{tree}/examples/meshnode"]
+                     *packages("libuv", "jansson", "inih", "libsodium", "sqlite3")]
+    if objects:  # meshnode also uses internal helpers, which no shared library exports.
+        libraries.append(f"{tree}/build/libmeshsync.a")
+    compiler += [f"-I{tree}/examples", f"-I{tree}/examples/meshnode", f"-I{tree}/lib", f"-I{tree}"]
     return (run([*compiler, *WARNINGS, "-fsyntax-only", f"-I{ROOT}/include", *sources])
             and run([*compiler, "-pthread", f"-I{tree}/include", "-o", program,
                      *(objects or sources), *libraries]))
@@ -231,7 +238,9 @@ def examples(release):
                     for path in sorted(glob.glob(f"{tree}/examples/*.c*"))}
         programs.update(("ml", [path]) for path in files(tree, "tests/abi/consumer/ml.c"))
         objects = files(f"{built(release)}/obj", "*.o", "examples/meshnode/**/*.o", "*/reader/*.o")
-        programs["meshnode"] = files(tree, "examples/meshnode/**/*.c")
+        # From 0.4 on, the build joins the files of each folder, which then compile much faster.
+        programs["meshnode"] = (files(tree, "build/obj/examples/meshnode/**/unity.c")
+                                or files(tree, "examples/meshnode/**/*.c"))
         if not all([build(tree, sources, f"{out}/{name}", objects if name == "meshnode" else ())
                     for name, sources in programs.items()]):
             return False
@@ -267,7 +276,8 @@ def tests_in(release: str, folder: str) -> list[str]:
 
 def all_cli(release: str) -> bool:
     names = [name for name in tests_in(release, "tests/e2e") if name not in NOT_PROGRAMS]
-    return with_meshnode(release, [*names, *DRIVER_TESTS])
+    return with_meshnode(release, names + [name for name in tests_in(release, "tests/connect")
+                                           if name in DRIVER_TESTS])
 
 
 def run_python(arguments, cwd, **env):
@@ -276,10 +286,14 @@ def run_python(arguments, cwd, **env):
 
 
 def run_pytest(release, names, **env):
-    tests = [f"bindings/python/tests/test_{name}.py" for name in names]
+    groups = {}
+    for name in names:
+        groups.setdefault(switch(release, "python", name), []).append(
+            f"bindings/python/tests/test_{name}.py")
     chosen = ["-k", f"not ({' or '.join(PYTHON_CORRECTED)})"] if release == "0.2" else []
-    return run_python(["-m", "pytest", "-q", "-p", "no:cacheprovider", *tests, *chosen],
-                      reworded_tree(release), **env)
+    return all([run_python(["-m", "pytest", "-q", "-p", "no:cacheprovider", *tests, *chosen],
+                           reworded_tree(release), MESHSYNC_COMPAT=compat, **env)
+                for compat, tests in groups.items()])
 
 
 def python(release, names=()):
