@@ -77,7 +77,7 @@ static meshsync_status backup_fill(meshsync_node *node, const struct msy_file *f
                                    const struct msy_backup_job *job, uint8_t *header,
                                    meshsync_error *error)
 {
-    struct msy_client_call call = {.request = {.code = MSY_SHARE_BACKUP},
+    struct msy_client_call call = {.request = {.code = MSY_SHARE_BACKUP, .a = 1},
                                    .fd = &file->fd,
                                    .result = header,
                                    .result_size = MSY_BACKUP_HEADER_BYTES};

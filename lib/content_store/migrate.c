@@ -6,9 +6,9 @@
 #include <fcntl.h>
 
 #include "base/interrupt.h"
+#include "content_store/budget.h"
 #include "content_store/format.h"
 #include "content_store/pieces.h"
-#include "content_store/placement.h"
 #include "fs/fs.h"
 #include "fs/tree.h"
 
@@ -40,6 +40,16 @@ static meshsync_status migrate_next_split(struct msy_cstore *store, struct msy_c
     return status;
 }
 
+/* A folder's file can stand in for damaged pieces in a read. */
+static meshsync_status migrate_check_stored(struct msy_cstore *store,
+                                            const struct msy_content_root *root)
+{
+    struct msy_cstore_info info;
+    const meshsync_status status = msy_cstore_info(store, root, &info);
+    return status == MESHSYNC_OK && info.is_split && !info.is_stored ? MESHSYNC_E_NOT_FOUND
+                                                                     : status;
+}
+
 meshsync_status msy_cstore_measure_join(struct msy_cstore *store, struct msy_cstore_join_cost *cost)
 {
     struct msy_cs_record record = {.root = {.size = 0}};
@@ -57,6 +67,7 @@ meshsync_status msy_cstore_measure_join(struct msy_cstore *store, struct msy_cst
             bytes = msy_cs_entry_bytes(store, record.root.size);
             cost->disk_bytes += bytes;
             status = msy_cstore_check(store, &record.root, NULL);
+            status = status == MESHSYNC_OK ? migrate_check_stored(store, &record.root) : status;
         }
         const bool is_kept = (record.is.flags & MSY_CSTORE_KEEP) != 0 || record.is.pins > 0;
         if (is_kept && !msy_cs_is_passing(&record.is)) {
@@ -66,16 +77,34 @@ meshsync_status msy_cstore_measure_join(struct msy_cstore *store, struct msy_cst
     return status;
 }
 
-meshsync_status msy_cstore_join_all(struct msy_cstore *store)
+static meshsync_status migrate_join(struct msy_cstore *store)
 {
     struct msy_cstore_info info = {.is_split = false};
     meshsync_status status = MESHSYNC_OK;
-    store->is_unlimited = true; /* The pieces stay until their last version is whole. */
     while (status == MESHSYNC_OK && (status = migrate_next_split(store, &info)) == MESHSYNC_OK) {
-        status = info.is_stored ? msy_cstore_join(store, &info.root) : MESHSYNC_E_STORE_CORRUPT;
+        const uint64_t bytes = msy_cs_entry_bytes(store, info.root.size);
+        msy_cs_begin(store);
+        const bool fits = store->is_unlimited || msy_cs_has_room(store, bytes, bytes);
+        (void)msy_cs_check(store, fits ? MESHSYNC_OK : MESHSYNC_E_STORE_FULL);
+        status = msy_cs_end(store);
+        status = status == MESHSYNC_OK ? msy_cstore_join(store, &info.root) : status;
     }
-    store->is_unlimited = false;
     return status == MESHSYNC_E_END ? msy_cstore_sync(store, NULL) : status;
+}
+
+meshsync_status msy_cstore_join_all(struct msy_cstore *store)
+{
+    store->is_unlimited = true; /* The pieces stay until their last version is whole. */
+    const meshsync_status status = migrate_join(store);
+    store->is_unlimited = false;
+    return status;
+}
+
+meshsync_status msy_cstore_join_for_now(struct msy_cstore *store)
+{
+    const meshsync_status status = migrate_join(store);
+    const meshsync_status proposed = msy_cstore_propose_all(store);
+    return status == MESHSYNC_OK ? proposed : status;
 }
 
 /* Calls `update` for each record, inside an operation. */

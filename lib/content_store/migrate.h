@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Converts a content store between the formats of releases 0.3 and 0.4. No other thread may use the
- * store. Each function can be interrupted and repeated. */
+/* Converts a content store between the formats of releases 0.3 and 0.4. Each function can be
+ * interrupted and repeated. Only msy_cstore_join_for_now() allows other threads in the store. */
 #ifndef MSY_CONTENT_STORE_MIGRATE_H
 #define MSY_CONTENT_STORE_MIGRATE_H
 
@@ -22,6 +22,8 @@ meshsync_status msy_cstore_measure_join(struct msy_cstore *store,
                                         struct msy_cstore_join_cost *cost);
 /* Gives every split content its own bytes, and deletes all pieces. Evicts nothing. */
 meshsync_status msy_cstore_join_all(struct msy_cstore *store);
+/* The same, but only into free space, and the contents become candidates for splitting again. */
+meshsync_status msy_cstore_join_for_now(struct msy_cstore *store);
 /* Makes the old versions candidates for splitting again. */
 meshsync_status msy_cstore_propose_all(struct msy_cstore *store);
 /* Removes what remains of a cold tier that has no objects. */

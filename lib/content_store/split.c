@@ -323,6 +323,8 @@ meshsync_status msy_cstore_split(struct msy_cstore *store, struct msy_content_ro
             if (status == MESHSYNC_OK || status == MESHSYNC_E_BUSY) {
                 return status;
             }
+        } else if (may && split_ask(store) == MESHSYNC_E_BUSY) {
+            return MESHSYNC_E_BUSY;
         }
         /* After a failure the version stays whole, until a similar one proposes it again. */
         status = split_finish(store, root);

@@ -38,4 +38,8 @@ enum {
 meshsync_status msy_backup_copy(meshsync_node *node, int fd, uint8_t *header,
                                 meshsync_error *error);
 
+/* lib/files makes all contents readable for the backup of a client that may run release 0.3. */
+extern meshsync_status (*const msy_backup_prepare_files)(meshsync_node *node,
+                                                         meshsync_error *error);
+
 #endif

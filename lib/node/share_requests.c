@@ -438,6 +438,11 @@ static meshsync_status call_backup(struct call *call)
         return call_malformed(call);
     }
     meshsync_status status = msy_buf_reserve(&call->data, MSY_BACKUP_HEADER_BYTES);
+    if (status == MESHSYNC_OK && call->request->a == 0) { /* Release 0.3 or 0.4. */
+        meshsync_set_interrupt(call_abandoned, call);
+        status = msy_backup_prepare_files(call->node, &call->error);
+        meshsync_set_interrupt(NULL, NULL);
+    }
     if (status == MESHSYNC_OK) {
         call->data.len = MSY_BACKUP_HEADER_BYTES;
         memset(call->data.data, 0, call->data.len);

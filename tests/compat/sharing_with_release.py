@@ -11,9 +11,8 @@ import sys
 from pathlib import Path
 
 import releases
-
-sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
-from support import MESHNODE, Checks, Place, main  # noqa: E402
+from rollback_kit import CURRENT, await_pieces, is_refused_by_0_3, opened, parts, run
+from support import MESHNODE, Checks, Place, main
 
 SERVERS = ("lib/node/share_requests.c", "lib/files/requests.c", "lib/folder/remote.c")
 CLIENT = """
@@ -35,6 +34,44 @@ def sent_structs(tree: str) -> set[str]:
     names.discard("meshsync_folder_options")  # A client sends its members one by one.
     layout = Path(tree, "tests/abi/layout.golden").read_text().splitlines()
     return {line for line in layout if line.split()[1] in names}
+
+
+def later_formats(checks: Checks, place: Place, release: str) -> None:
+    """A daemon postpones the formats that an attached process may be unable to read."""
+    owner, control = place.node("owner"), place.node("control")
+    for node in (owner, control):
+        run(CURRENT, node, "space", "create", "lab")
+        assert node.start(listen=())
+    with opened(release, owner, client=True) as old:
+        old.do("write_rows('own'); read_rows('own')")
+    # The lock of the first process hides that of the second, which never talks to the owner.
+    with opened(CURRENT, owner, client=True) as new:
+        with opened(release, owner, read_only=True) as old:
+            owner.stop()
+            assert owner.start(listen=())
+            new.do("write_rows(); write_files()")
+            with opened(CURRENT, control, client=True) as other:
+                other.do("write_files()")
+                await_pieces(control)
+            checks.equal(parts(owner), [], "no pieces beside an earlier release")
+            old.do("read_rows(); read_files()")
+        await_pieces(owner)
+        with opened(release, owner, client=True) as old:
+            old.do("path = lab.at('v0').files('data').checkout(timeout=20)")
+            old.do("assert pathlib.Path(path, 'plain').read_bytes() == VERSIONS['v0']['plain']")
+            old.do(f"lab.at('v1').files('data').save('', {place.path('saved')!r}, timeout=20)")
+            old.do(f"node.backup({place.path('backup')!r}, content=True)")
+            old.do("read_files()")
+        run(release, place.node("restored"), "restore", place.path("backup"))
+        with opened(release, place.node("restored"), read_only=True) as old:
+            old.do("read_rows(); read_files()")
+        new.do("write_rows('bulk')")
+    checks.that(is_refused_by_0_3(owner), "a current client gets bulk rows, which keep 0.3 out")
+    checks.equal(len(run(release, owner, "scan", "lab", "bulk").splitlines()), 1000,
+                 "the daemon serves the release's meshnode")
+    if release != "0.3":
+        with opened(release, owner, client=True) as old:
+            old.do("read_rows('bulk'); write_rows('more'); read_rows('more')")
 
 
 def test(checks: Checks) -> None:
@@ -59,6 +96,7 @@ def test(checks: Checks) -> None:
             owner.run("get", "lab", "models", "large", "--file", str(copy))
             checks.that(copy.read_bytes() == b"12" * (3 << 20), "its file")
             owner.stop()
+        later_formats(checks, place, release)
 
 
 if __name__ == "__main__":

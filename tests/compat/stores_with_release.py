@@ -43,7 +43,12 @@ def test(checks: Checks) -> None:
         # The release cannot print the JSON keys that were added after it.
         expected = json.loads(json.dumps(write_all(site)),
                               object_hook=lambda one: {key: one[key] for key in known & set(one)})
-        for name in ("plain", "encrypted"):  # The release does not hide the bases of merges.
+        for name in expected:
+            if "killed" not in name and release == "0.3":  # A migration would replay the journal.
+                answer = site.node(name).run("migrate", release)
+                checks.that(answer.code == 0, f"the migration of {name}", answer)
+        # Release 0.3 does not hide the bases of merges.
+        for name in ("plain", "encrypted") if release == "0.3" else ():
             listed = expected[name]["collection list lab"]
             listed.append({"name": "meshsync.branches", "type": "map"})
             listed.sort(key=lambda one: one["name"])

@@ -353,9 +353,10 @@ def migrate(folder: str | os.PathLike[str], release: str, *, secret: Secret = No
     """Convert a node's store to the format of a release, which the node then keeps writing.
 
     Args:
-        release: "0.4", whose tables need less disk space, or "0.3" for a rollback.
+        release: "0.5" or "0.4", whose format needs less disk space, or "0.3" for a rollback.
 
     Raises:
+        WrongState: A feature in use, such as a cold tier, has no way back. Nothing was changed.
         Locked: The node is open in this or another process.
     """
     path = os.path.expanduser(folder)
