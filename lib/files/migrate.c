@@ -72,9 +72,9 @@ static meshsync_status migrate_survey_pieces(struct migrate *at, struct msy_csto
     meshsync_status status = msy_cstore_measure_join(store, &cost);
     if (status == MESHSYNC_E_NOT_FOUND) {
         return msy_fail(at->job->error, MESHSYNC_E_STORE_CORRUPT,
-                        "an old version of a file in space \"%.64s\" is damaged: run 'meshnode "
+                        "an old version of a file in space \"%.48s\" is damaged: run 'meshnode "
                         "content verify' while a peer is connected, or delete its tags and run "
-                        "'meshnode content clean --replaced'",
+                        "'meshnode content clean --replaced --cache'",
                         at->space.name);
     }
     if (status == MESHSYNC_OK && cost.disk_bytes > 0) {

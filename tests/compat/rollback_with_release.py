@@ -156,7 +156,7 @@ def files_that_cannot_return(checks: Checks, place: Place) -> None:
     refuses(checks, damaged, "is damaged", "clean --replaced")
     for tag in range(3):
         run(CURRENT, damaged, "tag", "lab", f"v{tag}", "--delete")
-    run(CURRENT, damaged, "content", "clean", "lab", "--replaced")
+    run(CURRENT, damaged, "content", "clean", "lab", "--replaced", "--cache")
     run(CURRENT, damaged, "migrate", "0.3")
 
     run(CURRENT, node, "migrate", "0.3")
