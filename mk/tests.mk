@@ -252,6 +252,7 @@ TESTS := \
     tests/unit/secure/test_ticket.c \
     tests/unit/store/test_journal.c \
     tests/unit/store/test_memtable.c \
+    tests/unit/store/test_range_lock.c \
     tests/unit/sync/test_catch_up.c \
     tests/unit/sync/test_compact_random.c \
     tests/unit/sync/test_compare_since.c \

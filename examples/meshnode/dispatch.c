@@ -255,7 +255,7 @@ static int dispatch_open_failed(struct cli_context *ctx, meshsync_status status,
     if (status == MESHSYNC_E_STORE_CORRUPT && ctx->command->handler == cmd_doctor) {
         return cmd_doctor_unreadable(ctx, error);
     }
-    if (status == MESHSYNC_E_STORE_LOCKED) {
+    if (status == MESHSYNC_E_STORE_LOCKED && error->system_errno != EREMOTE) {
         char owner[64];
         cli_find_owner(ctx);
         return cli_fail(ctx, status,

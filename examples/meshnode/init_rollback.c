@@ -13,8 +13,18 @@
  * lock is removed after the other files, so that no other writer can open the node meanwhile. Bit i
  * of ctx->absent corresponds to entry i. */
 static const char *const creation_files[] = {
-    "data.mdb",      "journal",  "journal.encrypted", "lock.mdb",    "addresses.txt",
-    "content.limit", "cold.url", "identity.key",      "writer.lock", "."};
+    "data.mdb",
+    "journal",
+    "journal.encrypted",
+    "lock.mdb",
+    "addresses.txt",
+    "content.limit",
+    "cold.url",
+    "identity.key",
+    ".gitignore",
+    "writer.lock",
+    ".",
+};
 enum {
     CREATION_STORE = 0,
     CREATION_KEY = 7,

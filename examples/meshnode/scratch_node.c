@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "fs/range_lock.h"
 #include "fs/tree.h"
 
 enum {
@@ -78,11 +79,9 @@ static int scratch_fill(struct cli_context *ctx, const char *folder)
     }
     (void)snprintf(path, sizeof path, "%s/writer.lock", ctx->dir);
     const int lock_fd = open(path, O_RDONLY | O_CLOEXEC);
-    const bool is_alone = lock_fd >= 0 ? fcntl(lock_fd, F_OFD_SETLK, &lock) == 0 : errno == ENOENT;
+    const bool is_alone = lock_fd >= 0 ? msy_fs_set_lock(lock_fd, &lock) == 0 : errno == ENOENT;
     const int failure = is_alone ? msy_fs_each(AT_FDCWD, ctx->dir, scratch_copy, &to) : errno;
-    if (lock_fd >= 0) {
-        (void)close(lock_fd);
-    }
+    msy_fs_close_locked(lock_fd);
     (void)close(to.fd);
     return failure;
 }

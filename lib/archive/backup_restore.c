@@ -10,9 +10,11 @@
 
 #include "archive/sealed_file.h"
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "node/backup_copy.h"
 #include "node/cold_record.h"
 #include "node/format_mark.h"
+#include "node/git_ignore.h"
 #include "node/keyed_store.h"
 #include "node/private_files.h"
 #include "node/share_client.h"
@@ -116,7 +118,7 @@ struct restore {
     const char *folder;
     struct msy_file file; /* The backup file. */
     int folder_fd;        /* -1 until the folder is opened. */
-    bool made_folder;
+    bool made_folder, had_git_ignore;
     const struct msy_backup_job *job;
     uint64_t length; /* Length of the store's copy in bytes. */
     uint8_t *header; /* As it was read, for the checksum, and then a decrypted copy. */
@@ -125,7 +127,8 @@ struct restore {
     meshsync_error *error;
 };
 
-/* Checks that the target folder is empty. A missing folder counts as empty. */
+/* Checks that the target folder is empty. A missing folder counts as empty, and so does one
+ * with only a .gitignore, which remains when a shell's wildcard deletes a node's files. */
 static meshsync_status restore_check_empty(const struct restore *restore)
 {
     bool empty = true;
@@ -137,7 +140,8 @@ static meshsync_status restore_check_empty(const struct restore *restore)
     }
     const struct dirent *entry = readdir(entries);
     while (entry != NULL && empty) {
-        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0;
+        empty = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
+                strcmp(entry->d_name, MSY_GIT_IGNORE_NAME) == 0;
         entry = readdir(entries);
     }
     (void)closedir(entries);
@@ -346,6 +350,9 @@ static void restore_undo(const struct restore *restore)
         (void)unlinkat(restore->folder_fd, names[i], 0); /* Some of these files may not exist. */
     }
     (void)msy_format_mark_set(restore->folder_fd, MSY_FORMAT_CURRENT);
+    if (!restore->had_git_ignore) {
+        (void)unlinkat(restore->folder_fd, MSY_GIT_IGNORE_NAME, 0);
+    }
     restore->job->undo(restore->job->user);
     if (restore->made_folder) {
         (void)rmdir(restore->folder);
@@ -370,6 +377,8 @@ static meshsync_status restore_fill(struct restore *restore)
 {
     bool has_tier = false;
     meshsync_status status = restore->job->prepare(restore->job->user);
+    restore->had_git_ignore = msy_fs_access(restore->folder_fd, MSY_GIT_IGNORE_NAME, F_OK) == 0;
+    msy_git_hide(restore->folder);
     status = status == MESHSYNC_OK ? restore_copy(restore) : status;
     if (status == MESHSYNC_OK) {
         status = restore_new_id(restore, &has_tier);

@@ -2,6 +2,7 @@
 /* Encrypts and decrypts bundle files. Their plaintext passes only through an encrypted spool. */
 #include "archive/bundle_crypt.h"
 
+#include "node/keyed_store.h"
 #include "secure/envelope.h"
 #include "secure/keyring.h"
 
@@ -12,9 +13,9 @@ static meshsync_status crypt_load_identity(struct msy_bundle_crypt *crypt,
     uint8_t id[MSY_SIGN_PUBLIC_BYTES];
     if (node->keyring == NULL || node->keyring->is_unchecked) {
         status = msy_keyring_new(&crypt->ring, crypt->error);
-        status = status == MESHSYNC_OK ? msy_keyring_read(crypt->ring, node->options.path,
-                                                          MSY_KEY_WRITE, crypt->error)
-                                       : status;
+        status = status == MESHSYNC_OK
+                     ? msy_keyed_read(crypt->ring, &node->options, &node->log, crypt->error)
+                     : status;
         status = status == MESHSYNC_OK
                      ? msy_keyring_unlock(crypt->ring, NULL, MSY_KEY_WRITE, crypt->error)
                      : status;

@@ -2,7 +2,6 @@
 /* Keeps a lock-free bitmap of the file descriptors that a forked child must close. */
 #include "base/close_on_fork.h"
 
-#include <fcntl.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -72,15 +71,6 @@ void msy_inherit_close(int fd)
                                ~(UINT64_C(1) << fd % INHERIT_WORD_BITS));
     }
     (void)close(fd); /* Errors are irrelevant, because no unflushed data depends on this. */
-}
-
-void msy_inherit_close_locked(int fd)
-{
-    struct flock all = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
-    if (fd >= 0) {
-        (void)fcntl(fd, F_OFD_SETLK, &all); /* Releasing a lock cannot fail. */
-    }
-    msy_inherit_close(fd);
 }
 
 void msy_inherit_drop_all(void)

@@ -14,9 +14,6 @@
  * ignored. */
 void msy_inherit_register(int fd);
 void msy_inherit_close(int fd);
-/* Also releases the file's locks. Closing alone would not while a child has a copy, as every child
- * has until its exec. */
-void msy_inherit_close_locked(int fd);
 /* In a forked child, closes the descriptors that the parent had registered. Otherwise does
  * nothing. */
 void msy_inherit_drop_all(void);

@@ -28,6 +28,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/files_hooks.h"
+#include "node/git_ignore.h"
 
 /* ---- Opening and closing ---- */
 
@@ -115,6 +116,7 @@ static meshsync_status files_init(meshsync_node *node, meshsync_error *error)
             ? files_link_directory((const char *)files->path.data, target, scratch, error)
             : msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     msy_free(&node->alloc, scratch, 2 * sizeof *scratch);
+    msy_git_hide(path); /* The link may be new. */
     return status;
 }
 

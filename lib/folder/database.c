@@ -124,7 +124,8 @@ bool msy_database_has_journal(struct msy_folder *folder, const char *local)
 static bool database_is_locked(int fd, short type, off_t byte)
 {
     struct flock lock = {.l_type = type, .l_whence = SEEK_SET, .l_start = byte, .l_len = 1};
-    return msy_fs_lock(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+    /* The descriptor table of a handle holds no locks, so this finds the program's own too. */
+    return msy_fs_lock(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
 }
 
 bool msy_database_is_in_use(struct msy_folder *folder, const struct msy_folder_copy *file)

@@ -5,11 +5,23 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/magic.h>
 #include <sched.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
+#include <sys/utsname.h>
 #include <unistd.h>
+
+bool msy_fs_is_gvisor_volume(uint32_t type)
+{
+    struct utsname system;
+    /* gVisor reports a fixed build date. Only its later releases also give their name. */
+    return type == V9FS_MAGIC && uname(&system) == 0 &&
+           (strcmp(system.version, "#1 SMP Sun Jan 10 15:06:54 PST 2016") == 0 ||
+            strstr(system.release, "-gvisor") != NULL);
+}
 
 int msy_fs_access(int dir_fd, const char *path, int mode)
 {

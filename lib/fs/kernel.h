@@ -4,6 +4,9 @@
 #ifndef MSY_FS_KERNEL_H
 #define MSY_FS_KERNEL_H
 
+#include <stdbool.h>
+#include <stdint.h>
+
 #define MSY_FS_CIFS_MAGIC 0xFF534D42u
 #define MSY_FS_SMB2_MAGIC 0xFE534D42u
 #define MSY_FS_CEPH_MAGIC 0x00C36400u
@@ -22,5 +25,7 @@ char *msy_fs_realpath(const char *path, char *resolved);
 int msy_fs_rename_exclusive(int dir_fd, const char *from, const char *to);
 /* Like clone() with CLONE_CHILD_CLEARTID. Returns a negative number on failure. */
 long msy_fs_clone(int (*run)(void *), void *stack_end, int flags, void *user, int *cleared);
+/* True if a file system of this type is a directory of the host, which gVisor reports as 9p. */
+bool msy_fs_is_gvisor_volume(uint32_t type);
 
 #endif

@@ -27,7 +27,6 @@ enum {
     /* The kernel's value, which the headers of older systems lack. */
     TABLE_CLOSE_RANGE_UNSHARE = 2,
 
-    TABLE_THREADS = 1024, /* One for each thread that is reading a file. */
     TABLE_IDLE_THREADS = 16,
     TABLE_STACK_BYTES = 256 << 10,
     TABLE_SPIN_NS = 50000,    /* About the cost of waking an idle core. */
@@ -57,9 +56,9 @@ struct table_thread {
     int64_t replied_ns;
 };
 
-static struct table_thread table_threads[TABLE_THREADS];
+static struct table_thread table_threads[MSY_FS_TABLE_THREADS];
 /* The process that has reserved each thread. A forked child thus finds them all free. */
-static _Atomic pid_t table_users[TABLE_THREADS];
+static _Atomic pid_t table_users[MSY_FS_TABLE_THREADS];
 
 static void table_post(struct table_signal *to)
 {
@@ -264,10 +263,10 @@ static bool table_reserve(int index, pid_t pid)
     return atomic_exchange(&table_users[index], pid) != pid;
 }
 
-int msy_fs_table_take(void)
+static int table_take_from(int first)
 {
     const pid_t pid = getpid();
-    for (int i = 0; i < TABLE_THREADS; i++) {
+    for (int i = first; i < MSY_FS_TABLE_THREADS; i++) {
         struct table_thread *own = &table_threads[i];
         if (!table_reserve(i, pid)) {
             continue;
@@ -285,6 +284,16 @@ int msy_fs_table_take(void)
     }
     errno = EMFILE;
     return -1;
+}
+
+int msy_fs_table_take(void)
+{
+    return table_take_from(0);
+}
+
+int msy_fs_table_take_for_long(void)
+{
+    return table_take_from(TABLE_IDLE_THREADS);
 }
 
 void msy_fs_table_release(int handle)
@@ -311,7 +320,7 @@ void msy_fs_stop_idle_threads(void)
 
 bool msy_fs_is_handle(int file)
 {
-    return file >= MSY_FS_FIRST_HANDLE && file < MSY_FS_FIRST_HANDLE + TABLE_THREADS &&
+    return file >= MSY_FS_FIRST_HANDLE && file < MSY_FS_FIRST_HANDLE + MSY_FS_TABLE_THREADS &&
            atomic_load(&table_users[file - MSY_FS_FIRST_HANDLE]) == getpid();
 }
 

@@ -8,12 +8,17 @@
 
 #include "fs/fs.h"
 
+/* One for each thread that is reading a file, and for each descriptor with emulated locks. */
+enum { MSY_FS_TABLE_THREADS = 1024 };
+
 /* Runs on the thread. *fd is its file or -1, and `borrowed` its copy of the caller's descriptor.
  * Use syscall() for calls that TSan intercepts, because it assumes one table for each process. */
 typedef long msy_fs_work(int *fd, int borrowed, void *user);
 
 /* Reserves a thread. Returns its handle, or -1 with errno set. */
 int msy_fs_table_take(void);
+/* Starts a new thread, and leaves the idle ones to short uses. */
+int msy_fs_table_take_for_long(void);
 void msy_fs_table_release(int handle);
 /* Returns the result and errno of `work`. A negative `borrowed` is passed on as it is. With a plain
  * descriptor for a handle, the work runs on the calling thread. */

@@ -49,7 +49,7 @@ static const struct {
 static const char *folder_remote(const char *folder)
 {
     struct statfs found;
-    if (statfs(folder, &found) != 0) {
+    if (statfs(folder, &found) != 0 || msy_fs_is_gvisor_volume((uint32_t)found.f_type)) {
         return NULL;
     }
     for (size_t i = 0; i < sizeof folder_remotes / sizeof folder_remotes[0]; i++) {

@@ -4,13 +4,18 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "base/callback_wrappers.h"
 #include "base/interrupt.h"
+#include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/common.h"
 #include "node/files_conversion.h"
+#include "node/git_ignore.h"
 #include "node/outlook_file.h"
 #include "node/private_files.h"
 #include "store/background_flush.h"
@@ -78,11 +83,54 @@ static meshsync_status keyed_generate(struct msy_keyed_store *at, meshsync_error
                : MESHSYNC_OK;
 }
 
+/* Returns true if it has withdrawn the access of other users. */
+static bool keyed_make_private(const char *folder)
+{
+    struct stat file;
+    const int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+    const int folder_fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    const int fd = folder_fd >= 0 ? openat(folder_fd, MSY_KEY_FILE_NAME, flags) : -1;
+    const bool is_done = fd >= 0 && fstat(fd, &file) == 0 && fchmod(fd, file.st_mode & 0700) == 0;
+    msy_fs_close(fd);
+    msy_fs_close(folder_fd);
+    return is_done;
+}
+
+meshsync_status msy_keyed_read(struct msy_keyring *ring, const meshsync_options *options,
+                               const struct msy_log *log, meshsync_error *error)
+{
+    char text[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
+    meshsync_status status = msy_keyring_read(ring, options->path, MSY_KEY_WRITE, error);
+    const unsigned mode = ring->file.mode;
+    if (status != MESHSYNC_E_PERMISSION || (mode & 077) == 0 ||
+        !keyed_make_private(options->path)) {
+        return status;
+    }
+    msy_error_clear(error);
+    status = msy_keyring_read(ring, options->path, MSY_KEY_WRITE, error);
+    if (status == MESHSYNC_E_PERMISSION) {
+        return status; /* The file system ignores modes. */
+    }
+    msy_keyring_tidy(ring, options->path); /* Leftover copies were opened up too. */
+    (void)snprintf(text, sizeof text,
+                   "%.120s/" MSY_KEY_FILE_NAME " had mode %04o, and is private again (%04o); "
+                   "rotate the key if another user may have read it",
+                   options->path, mode & 07777, mode & 0700);
+    if (log != NULL) {
+        msy_log_write(log, MSY_LOG_WARN, "identity", "%s", text);
+    } else if (options->log != NULL && options->log_level >= MESHSYNC_LOG_WARN) {
+        msy_call_log(options->log, options->log_user, MSY_LOG_WARN, "identity", text);
+    }
+    return status;
+}
+
 meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error)
 {
     struct msy_keyring *ring = at->ring;
     meshsync_error why = {0};
-    meshsync_status status = msy_keyring_read(ring, at->options->path, at->use, &why);
+    meshsync_status status = at->use == MSY_KEY_READ
+                                 ? msy_keyring_read(ring, at->options->path, at->use, &why)
+                                 : msy_keyed_read(ring, at->options, at->log, &why);
     const uint8_t flags = status == MESHSYNC_OK ? ring->head.flags : 0;
     const bool demands = at->options->encrypt != 0 || at->options->protect != 0;
     at->found_flags = flags;
@@ -255,6 +303,13 @@ static meshsync_status keyed_update(struct msy_keyed_store *at, meshsync_error *
     return (ring->head.flags & MSY_KEY_CONVERTING) != 0 ? keyed_settle(at, error) : MESHSYNC_OK;
 }
 
+/* A reader of another user must leave no files. */
+static bool keyed_owns_folder(const char *folder)
+{
+    struct stat found;
+    return geteuid() == 0 || (stat(folder, &found) == 0 && found.st_uid == geteuid());
+}
+
 static meshsync_status keyed_attempt(struct msy_keyed_store *at, bool *again, meshsync_error *error)
 {
     const bool writes = at->use != MSY_KEY_READ;
@@ -271,6 +326,9 @@ static meshsync_status keyed_attempt(struct msy_keyed_store *at, bool *again, me
     }
     if (status == MESHSYNC_E_SECRET) {
         return msy_keyed_explain(at, error);
+    }
+    if (status == MESHSYNC_OK && (writes || keyed_owns_folder(at->options->path))) {
+        msy_git_hide(at->options->path); /* This must precede the saving of a new key. */
     }
     if (status == MESHSYNC_OK && writes) {
         status = keyed_update(at, error);

@@ -4,12 +4,14 @@
 #ifndef MSY_NODE_KEYED_STORE_H
 #define MSY_NODE_KEYED_STORE_H
 
+#include "base/logging.h"
 #include "secure/keyring.h"
 #include "store/store.h"
 
 struct msy_keyed_store {
     struct msy_alloc *alloc;
     const meshsync_options *options;
+    const struct msy_log *log; /* NULL without a node. */
     enum msy_key_use use;
     bool may_create;
     bool salvages;
@@ -25,6 +27,10 @@ struct msy_keyed_store {
  * conversion. If there is a store already, this reopens it. */
 meshsync_status msy_keyed_store_open(struct msy_keyed_store *at, meshsync_error *error);
 void msy_keyed_store_close(struct msy_keyed_store *at);
+/* Reads the key file for a writer. If other users have access to it, as after Kubernetes has
+ * mounted the volume, makes it private, and warns through `log` or else the options' callback. */
+meshsync_status msy_keyed_read(struct msy_keyring *ring, const meshsync_options *options,
+                               const struct msy_log *log, meshsync_error *error);
 /* The first step of opening: fills an existing keyring. */
 meshsync_status msy_keyed_load(struct msy_keyed_store *at, meshsync_error *error);
 /* Says why the store has refused the key. */

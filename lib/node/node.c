@@ -73,6 +73,7 @@ static meshsync_status node_open_store(meshsync_node *node, meshsync_error *erro
 {
     struct msy_keyed_store keyed = {.alloc = &node->alloc,
                                     .options = &node->options,
+                                    .log = &node->log,
                                     .use = node->read_only ? MSY_KEY_READ : MSY_KEY_WRITE,
                                     .may_create = true};
     const meshsync_status status = msy_keyed_store_open(&keyed, error);

@@ -14,6 +14,7 @@
 #include "base/close_on_fork.h"
 #include "base/interrupt.h"
 #include "fs/fs.h"
+#include "fs/range_lock.h"
 #include "node/common.h"
 #include "secure/aead.h"
 
@@ -220,7 +221,7 @@ static meshsync_status private_acquire(const struct private_folder *at, int fd, 
 {
     const struct timespec pause = {.tv_nsec = 2000000};
     const uint64_t deadline_ms = msy_clock_mono_ms() + PRIVATE_LOCK_MS_MAX;
-    while (fcntl(fd, F_OFD_SETLK, lock) != 0) {
+    while (msy_fs_set_lock(fd, lock) != 0) {
         if (errno != EAGAIN && errno != EACCES && errno != EINTR) {
             return private_fail(at, "cannot lock a file");
         }
@@ -261,7 +262,7 @@ meshsync_status msy_private_locked(meshsync_node *node, const char *name,
         if (status == MESHSYNC_OK) {
             msy_call_close(callback, user); /* It has the same signature. */
         }
-        msy_inherit_close_locked(fd);
+        msy_fs_close_locked(fd);
     }
     private_close(&at);
     return status;

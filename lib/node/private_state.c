@@ -13,6 +13,7 @@
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "fs/range_lock.h"
 #include "node/common.h"
 
 enum { OPENING_STATE_BYTES_MAX = 64 << 10 };
@@ -56,7 +57,7 @@ static void opening_free(meshsync_node *node, struct msy_opening *opening)
         opening->unstored = state->next;
         msy_free(&node->alloc, state, sizeof *state);
     }
-    msy_inherit_close_locked(opening->fd);
+    msy_fs_close_locked(opening->fd);
     (void)pthread_mutex_destroy(&opening->updating);
     msy_free(&node->alloc, opening, sizeof *opening);
 }
@@ -86,7 +87,7 @@ static meshsync_status opening_ensure(meshsync_node *node, meshsync_error *error
     made->fd = openat(node->folder_fd, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     msy_inherit_register(made->fd);
     const meshsync_status status =
-        made->fd >= 0 && fcntl(made->fd, F_OFD_SETLK, &lock) == 0
+        made->fd >= 0 && msy_fs_set_lock(made->fd, &lock) == 0
             ? MESHSYNC_OK
             : msy_fs_fail("the node's folder", errno, "cannot lock it", error);
     if (status != MESHSYNC_OK || !atomic_compare_exchange_strong(&node->opening, &none, made)) {
@@ -104,7 +105,7 @@ meshsync_status msy_private_is_open(meshsync_node *node, uint64_t opening, int32
         return status;
     }
     const struct msy_opening *own = node->opening;
-    if (fcntl(own->fd, F_OFD_GETLK, &lock) != 0) {
+    if (msy_fs_test_lock(own->fd, &lock) != 0) {
         return msy_fs_fail("the node's folder", errno, "cannot test a lock", error);
     }
     *is_open = opening == own->id || lock.l_type != F_UNLCK;

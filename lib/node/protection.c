@@ -11,6 +11,7 @@
 
 #include "node/common.h"
 #include "node/files_conversion.h"
+#include "node/git_ignore.h"
 #include "node/keyed_store.h"
 
 /* Long enough for a process that took the lock with outdated keys to notice that and let go. */
@@ -66,7 +67,7 @@ static meshsync_status protection_change(struct msy_protection_call *call, struc
 {
     const meshsync_options *options = &call->options;
     meshsync_error *error = &call->error;
-    meshsync_status status = msy_keyring_read(ring, options->path, MSY_KEY_WRITE, error);
+    meshsync_status status = msy_keyed_read(ring, options, NULL, error);
     if (status != MESHSYNC_OK || (!protects && ring->head.flags == 0)) {
         return status;
     }
@@ -74,6 +75,7 @@ static meshsync_status protection_change(struct msy_protection_call *call, struc
         return msy_fail(error, MESHSYNC_E_STATE,
                         "an encrypted node must have a secret: change the secret instead");
     }
+    msy_git_hide(options->path);
     status = msy_keyring_unlock(ring, options, MSY_KEY_WRITE, error);
     if (!protects) {
         ring->head.flags = 0;

@@ -8,6 +8,8 @@
 
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
+#include "fs/range_lock.h"
+#include "node/git_ignore.h"
 #include "node/node.h"
 #include "node/private_files.h"
 
@@ -21,12 +23,13 @@ static meshsync_status aside_fail(const char *folder, const char *what, meshsync
 }
 
 /* Tells later joins that the node has lost data. The folder of an index needs no mark. */
-static bool aside_mark(int folder_fd)
+static bool aside_mark(const char *folder, int folder_fd)
 {
     struct stat found;
     if (fstatat(folder_fd, "identity.key", &found, AT_SYMLINK_NOFOLLOW) != 0) {
         return errno == ENOENT;
     }
+    msy_git_hide(folder);
     const int fd =
         openat(folder_fd, MSY_REPAIRED_FILE, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     return fd >= 0 && close(fd) == 0; /* The file is empty, so the folder's sync covers it. */
@@ -45,7 +48,7 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     if (lock_fd < 0) {
         return aside_fail(folder, "cannot open writer.lock", error);
     }
-    if (fcntl(lock_fd, F_OFD_SETLK, &lock) != 0) {
+    if (msy_fs_set_lock(lock_fd, &lock) != 0) {
         return errno == EAGAIN || errno == EACCES
                    ? msy_fail(error, MESHSYNC_E_STORE_LOCKED,
                               "%.120s is open for writing: close the node first", folder)
@@ -65,7 +68,7 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
                               exist. Do not risk overwriting it. */
         return aside_fail(folder, "cannot stat data.mdb.damaged-*", error);
     }
-    if (!aside_mark(folder_fd)) {
+    if (!aside_mark(folder, folder_fd)) {
         return aside_fail(folder, "cannot mark the folder as repaired", error);
     }
     if (renameat(folder_fd, "data.mdb", folder_fd, name) != 0) {
@@ -98,7 +101,7 @@ meshsync_status msy_node_set_aside(const char *folder, meshsync_error *error)
         status = aside_move(folder, folder_fd, lock_fd, error);
     }
     if (lock_fd >= 0) {
-        msy_inherit_close_locked(lock_fd); /* Nothing was written to the lock file. */
+        msy_fs_close_locked(lock_fd); /* Nothing was written to the lock file. */
     }
     (void)close(folder_fd); /* No data was written through this descriptor. */
     return status;

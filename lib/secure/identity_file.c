@@ -99,8 +99,9 @@ meshsync_status msy_keyring_read(struct msy_keyring *ring, const char *folder, e
     const meshsync_status status = msy_key_file_read(-1, folder, &ring->file, error);
     if (status == MESHSYNC_OK && use != MSY_KEY_READ && (ring->file.mode & 077) != 0) {
         return msy_fail(error, MESHSYNC_E_PERMISSION,
-                        "%.160s/" MSY_KEY_FILE_NAME " has insecure mode %04o; change it to 0600",
-                        folder, (unsigned)ring->file.mode);
+                        "%.140s/" MSY_KEY_FILE_NAME
+                        " has insecure mode %04o; change it to 0600, with user %u as its owner",
+                        folder, (unsigned)ring->file.mode, (unsigned)geteuid());
     }
     return status == MESHSYNC_OK ? msy_key_file_parse(&ring->file, folder, &ring->head, error)
                                  : status;

@@ -15,6 +15,7 @@
 #include <linux/magic.h>
 
 #include "fs/fs.h"
+#include "fs/range_lock.h"
 
 #define DISK_LOCK_NAME "lock.mdb"
 #define DISK_NEW_NAME "lock.new"
@@ -114,7 +115,7 @@ static int disk_repair_lock(int folder_fd, int fd, uint64_t bytes)
         recreate = true;
         result = 0;
     }
-    if (recreate && fcntl(fd, F_OFD_SETLK, &lock) == 0) {
+    if (recreate && msy_fs_set_lock(fd, &lock) == 0) {
         result = disk_make_lock(folder_fd, bytes, true);
     }
     return result;
@@ -129,7 +130,7 @@ int msy_disk_reserve_lock(int folder_fd, uint32_t readers_max)
     int fd = openat(folder_fd, DISK_LOCK_NAME, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
     if (fd >= 0) {
         result = disk_repair_lock(folder_fd, fd, bytes);
-        (void)close(fd); /* Nothing was written, so a close error is harmless. */
+        msy_fs_close_locked(fd);
     } else if (errno == ENOENT) {
         result = disk_make_lock(folder_fd, bytes, false);
     }

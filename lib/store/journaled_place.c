@@ -71,5 +71,6 @@ bool msy_journaled_is_misplaced(const struct journaled_store *store)
     }
     return !store->head.read_only &&
            (msy_fs_is_replaced(folder_fd, MSY_LMDB_LOCK_NAME, tree->lock_fd) ||
+            msy_fs_lease_is_lost(&tree->lease) ||
             (place == WATCH_VACANT && watch_has_left_node(store)));
 }

@@ -21,6 +21,7 @@
 #include "base/error.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "fs/range_lock.h"
 #include "store/encrypted.h"
 #include "store/lmdb_store.h"
 #include "store/reader_watch.h"
@@ -43,7 +44,7 @@ static int64_t tail_start(uint64_t base)
 static bool tail_query(const struct journaled_store *store, struct flock *lock)
 {
     *lock = (struct flock){.l_type = F_RDLCK, .l_start = TAIL_FROM, .l_len = TAIL_TO - TAIL_FROM};
-    return fcntl(((const struct msy_lmdb_store *)store->tree)->data_fd, F_OFD_GETLK, lock) == 0;
+    return msy_fs_test_lock(((const struct msy_lmdb_store *)store->tree)->data_fd, lock) == 0;
 }
 
 /* ---- The owner ---- */
@@ -51,7 +52,7 @@ static bool tail_query(const struct journaled_store *store, struct flock *lock)
 static bool tail_lock(const struct journaled_shown *shown, short type, int64_t from, int64_t to)
 {
     struct flock lock = {.l_type = type, .l_start = from, .l_len = to - from};
-    return fcntl(shown->fd, F_OFD_SETLK, &lock) == 0;
+    return msy_fs_set_lock(shown->fd, &lock) == 0;
 }
 
 bool msy_journaled_show_series(struct journaled_store *store, uint64_t base)
@@ -89,7 +90,7 @@ bool msy_journaled_show_records(const struct journaled_store *store)
 void msy_journaled_show_nothing(struct journaled_store *store)
 {
     if (store->shown.fd >= 0) {
-        msy_inherit_close_locked(store->shown.fd);
+        msy_fs_close_locked(store->shown.fd);
     }
     store->shown = (struct journaled_shown){.fd = -1};
 }

@@ -16,6 +16,7 @@
 #include "base/error.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "fs/range_lock.h"
 #include "store/file_preallocation.h"
 #include "store/journaled.h"
 #include "store/lmdb_check_file.h"
@@ -196,7 +197,7 @@ static bool open_find_lock(int folder_fd, int64_t from, int64_t *len)
 {
     int fd = openat(folder_fd, MSY_LMDB_LOCK_NAME, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     struct flock lock = {.l_type = F_RDLCK, .l_whence = SEEK_SET, .l_start = from};
-    bool locked = fd >= 0 && fcntl(fd, F_OFD_GETLK, &lock) == 0 && lock.l_type == F_WRLCK;
+    bool locked = fd >= 0 && msy_fs_test_lock(fd, &lock) == 0 && lock.l_type == F_WRLCK;
     if (fd >= 0) {
         (void)close(fd); /* Nothing was written, so a close error is harmless. */
     }
@@ -235,7 +236,7 @@ static meshsync_status open_lock(struct opening *opening)
     msy_inherit_register(store->lock_fd);
     struct flock lock = {
         .l_type = F_WRLCK, .l_whence = SEEK_SET, .l_len = OPEN_LOCK_BYTES - getpid()};
-    if (fcntl(store->lock_fd, F_OFD_SETLK, &lock) == 0) {
+    if (msy_fs_set_lock(store->lock_fd, &lock) == 0) {
         return MESHSYNC_OK;
     }
     if (errno == EAGAIN || errno == EACCES) {
@@ -249,6 +250,30 @@ static meshsync_status open_lock(struct opening *opening)
                         opening->options->path, holder);
     }
     return open_fail_errno(opening, errno, "lock " MSY_LMDB_LOCK_NAME);
+}
+
+/* Refuses a store whose writer is in a sandbox that hides its locks. Such a writer would not see a
+ * reader's locks either. */
+static meshsync_status open_lease(const struct opening *opening)
+{
+    int failure = 0;
+    if (!opening->options->read_only) {
+        failure = msy_fs_lease_acquire(&opening->store->lease, opening->dir_fd);
+    } else if (!open_is_locked(opening, 0) && msy_fs_lease_is_live(opening->dir_fd)) {
+        failure = open_is_locked(opening, 0) ? 0 : EAGAIN; /* A writer may have started here. */
+    }
+    if (failure == EAGAIN) {
+        (void)msy_fail(opening->error, MESHSYNC_E_STORE_LOCKED,
+                       "store %.120s: it is open for writing in a gVisor sandbox; run this in the "
+                       "same sandbox, or stop that node",
+                       opening->options->path);
+        if (opening->error != NULL) {
+            opening->error->system_errno = EREMOTE; /* Callers cannot look up this owner. */
+        }
+        return MESHSYNC_E_STORE_LOCKED;
+    }
+    return failure == 0 ? MESHSYNC_OK
+                        : open_fail_errno(opening, failure, "create " MSY_FS_LEASE_NAME);
 }
 
 /* Opens an LMDB environment. Returns NULL on failure, with the reason in *result. */
@@ -650,6 +675,7 @@ static meshsync_status open_steps(struct opening *opening)
     if (writes) {
         status = open_lock(opening);
     }
+    status = status == MESHSYNC_OK ? open_lease(opening) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -745,7 +771,7 @@ void msy_lmdb_remove_copies(int folder_fd)
 {
     static const char *const names[] = {
         MSY_LMDB_DATA_NAME, MSY_LMDB_NEW_NAME, MSY_JOURNAL_NAME, MSY_JOURNAL_ENCRYPTED_NAME,
-        "lock.mdb",         "lock.new",        "writer.lock"};
+        "lock.mdb",         "lock.new",        "writer.lock",    MSY_FS_LEASE_NAME};
     const int fd =
         openat(folder_fd, MSY_LMDB_CONVERT_NAME, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     /* After a failure, the next open tries again. */

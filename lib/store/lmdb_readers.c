@@ -26,6 +26,7 @@
 
 #include "base/close_on_fork.h"
 #include "fs/lock_list.h"
+#include "fs/range_lock.h"
 #include "store/lmdb_store.h"
 
 /* A reader that needs each commit in the B-tree locks this byte while it has the store open. */
@@ -52,7 +53,7 @@ static struct flock readers_range(short type, int64_t at, int64_t len)
 static bool readers_hold(int fd, int64_t at, int64_t len)
 {
     struct flock lock = readers_range(F_WRLCK, at, len);
-    return fcntl(fd, F_OFD_GETLK, &lock) != 0 || lock.l_type != F_UNLCK;
+    return msy_fs_test_lock(fd, &lock) != 0 || lock.l_type != F_UNLCK;
 }
 
 /* ---- The reader ---- */
@@ -66,7 +67,7 @@ bool msy_lmdb_want_flushes(const struct msy_lmdb_store *store, bool wants)
 {
     struct flock lock = readers_range(wants ? F_RDLCK : F_UNLCK, READERS_OPEN_AT, 1);
     const bool always_does = !store->shows || !readers_can_follow(store);
-    return always_does || fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
+    return always_does || msy_fs_set_lock(store->data_fd, &lock) == 0;
 }
 
 bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
@@ -88,8 +89,8 @@ bool msy_lmdb_announce_opening(struct msy_lmdb_store *store, int folder_fd)
     }
     /* Set the lock, then look up the file name again. Until the lock is set, msy_store_shrink() may
      * replace the file. */
-    if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
-        fcntl(store->data_fd, F_OFD_SETLK, &current) != 0 ||
+    if (msy_fs_set_lock(store->data_fd, &lock) != 0 ||
+        msy_fs_set_lock(store->data_fd, &current) != 0 ||
         fstatat(folder_fd, MSY_LMDB_DATA_NAME, &named, 0) != 0) {
         return false;
     }
@@ -101,7 +102,7 @@ void msy_lmdb_announce_opened(const struct msy_lmdb_store *store)
 {
     struct flock lock =
         readers_range(F_UNLCK, READERS_COMMITS_AT, READERS_EARLIER_AT - READERS_COMMITS_AT);
-    (void)fcntl(store->data_fd, F_OFD_SETLK, &lock); /* Releasing a lock cannot fail. */
+    (void)msy_fs_set_lock(store->data_fd, &lock); /* Releasing a lock cannot fail. */
 }
 
 bool msy_lmdb_announce(struct msy_lmdb_txn *txn)
@@ -111,7 +112,7 @@ bool msy_lmdb_announce(struct msy_lmdb_txn *txn)
     struct flock lock = readers_range(F_RDLCK, READERS_COMMITS_AT + (int64_t)commit, 1);
     MDB_envinfo info;
     (void)pthread_mutex_lock(&store->lock);
-    bool shown = fcntl(store->data_fd, F_OFD_SETLK, &lock) == 0;
+    bool shown = msy_fs_set_lock(store->data_fd, &lock) == 0;
     txn->next = store->shown;
     store->shown = txn;
     (void)pthread_mutex_unlock(&store->lock);
@@ -139,7 +140,7 @@ void msy_lmdb_withdraw(struct msy_lmdb_txn *txn)
         at = &(*at)->next;
     }
     if (!read) {
-        (void)fcntl(store->data_fd, F_OFD_SETLK, &lock); /* Releasing a lock cannot fail. */
+        (void)msy_fs_set_lock(store->data_fd, &lock); /* Releasing a lock cannot fail. */
     }
     (void)pthread_mutex_unlock(&store->lock);
     txn->next = NULL;
@@ -192,7 +193,7 @@ bool msy_lmdb_has_earlier_readers(const struct msy_store *base)
 {
     const struct msy_lmdb_store *store = (const struct msy_lmdb_store *)base;
     struct flock lock = readers_range(F_WRLCK, READERS_FOLLOWING_AT, 1);
-    if (fcntl(store->data_fd, F_OFD_GETLK, &lock) != 0) {
+    if (msy_fs_test_lock(store->data_fd, &lock) != 0) {
         return true;
     }
     if (lock.l_type == F_UNLCK) {
@@ -206,7 +207,7 @@ bool msy_lmdb_has_earlier_readers(const struct msy_store *base)
 bool msy_lmdb_bar_earlier_readers(const struct msy_store *base, bool bars)
 {
     struct flock lock = readers_range(bars ? F_WRLCK : F_UNLCK, READERS_EARLIER_AT, 1);
-    return fcntl(((const struct msy_lmdb_store *)base)->data_fd, F_OFD_SETLK, &lock) == 0;
+    return msy_fs_set_lock(((const struct msy_lmdb_store *)base)->data_fd, &lock) == 0;
 }
 
 bool msy_lmdb_is_read(const struct msy_lmdb_store *store, uint64_t commit)
@@ -218,8 +219,8 @@ int msy_lmdb_bar_readers(const struct msy_lmdb_store *store)
 {
     struct flock lock = readers_range(F_WRLCK, READERS_OPEN_AT, READERS_OLD_AT - READERS_OPEN_AT);
     struct flock table = readers_range(F_WRLCK, 0, 1);
-    if (fcntl(store->data_fd, F_OFD_SETLK, &lock) != 0 ||
-        fcntl(store->readers_fd, F_OFD_GETLK, &table) != 0) {
+    if (msy_fs_set_lock(store->data_fd, &lock) != 0 ||
+        msy_fs_test_lock(store->readers_fd, &table) != 0) {
         return errno;
     }
     return table.l_type == F_UNLCK ? 0 : EAGAIN;
@@ -277,7 +278,7 @@ meshsync_status msy_lmdb_pin_readers(struct msy_lmdb_store *store)
 static bool readers_take_over(int fd, int64_t at)
 {
     struct flock lock = readers_range(F_RDLCK, at, 1);
-    if (fcntl(fd, F_SETLK, &lock) != 0 || fcntl(fd, F_OFD_SETLK, &lock) != 0) {
+    if (fcntl(fd, F_SETLK, &lock) != 0 || msy_fs_set_lock(fd, &lock) != 0) {
         return false;
     }
     lock.l_type = F_UNLCK;
@@ -299,8 +300,8 @@ bool msy_lmdb_bar_table(struct msy_lmdb_store *store, int folder_fd)
     struct flock process_ids = readers_range(F_RDLCK, 1, 0);
     const int fd = openat(folder_fd, "lock.mdb", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
     msy_inherit_register(fd);
-    if (fd < 0 || fcntl(fd, F_OFD_SETLK, &process_ids) != 0 || readers_hold(fd, 0, 1)) {
-        msy_inherit_close_locked(fd);
+    if (fd < 0 || msy_fs_set_lock(fd, &process_ids) != 0 || readers_hold(fd, 0, 1)) {
+        msy_fs_close_locked(fd);
         return false;
     }
     store->readers_fd = fd;
@@ -313,10 +314,10 @@ static bool readers_lock_old(const struct msy_lmdb_store *store, bool locks)
     struct flock old = readers_range(locks ? F_WRLCK : F_UNLCK, READERS_OLD_AT, 1);
     struct flock below = readers_range(locks ? F_RDLCK : F_UNLCK, 1, getpid() - 1);
     struct flock above = readers_range(below.l_type, getpid() + 1, 0);
-    return fcntl(store->barring_fd, F_OFD_SETLK, &old) == 0 &&
+    return msy_fs_set_lock(store->barring_fd, &old) == 0 &&
            (store->has_private_table ||
-            ((below.l_len == 0 || fcntl(store->readers_fd, F_OFD_SETLK, &below) == 0) &&
-             fcntl(store->readers_fd, F_OFD_SETLK, &above) == 0));
+            ((below.l_len == 0 || msy_fs_set_lock(store->readers_fd, &below) == 0) &&
+             msy_fs_set_lock(store->readers_fd, &above) == 0));
 }
 
 bool msy_lmdb_bar_old_readers(struct msy_store *base, int folder_fd)
@@ -336,7 +337,7 @@ void msy_lmdb_admit_old_readers(struct msy_store *base)
     struct msy_lmdb_store *store = (struct msy_lmdb_store *)base;
     if (store->barring_fd >= 0) {
         (void)readers_lock_old(store, false); /* Releasing a lock cannot fail. */
-        msy_inherit_close_locked(store->barring_fd);
+        msy_fs_close_locked(store->barring_fd);
         store->barring_fd = -1;
     }
 }

@@ -8,6 +8,7 @@
 
 #include <lmdb.h>
 
+#include "fs/lease.h"
 #include "store/lmdb_page_check.h"
 #include "store/prefetch.h"
 #include "store/store_ops.h"
@@ -122,6 +123,7 @@ struct msy_lmdb_store {
                                         2). */
     uint64_t bytes_max;
     uint64_t page_bytes;
+    struct msy_fs_lease lease;
     int lock_fd;        /* Holds the writer lock; -1 in a read-only store. */
     const uint8_t *map; /* Address of LMDB's map, or NULL if all reads go through LMDB. */
     /* The data file. Normally this is LMDB's descriptor. If the `shows` flag is set, it is a

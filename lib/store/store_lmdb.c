@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/buf.h"
-#include "base/close_on_fork.h"
 #include "base/error.h"
+#include "fs/range_lock.h"
 #include "store/lmdb_check_file.h"
 #include "store/lmdb_map_size.h"
 #include "store/lmdb_page_check.h"
@@ -744,15 +744,17 @@ void msy_lmdb_close(struct msy_store *base)
     lmdb_free_iters(store->alloc, &store->writer.spare);
     if (store->env != NULL) {
         int fd = lmdb_keep_file(store);
+        msy_fs_release_locks(store->shows ? -1 : store->data_fd); /* LMDB closes that one. */
         mdb_env_close(store->env);
         lmdb_mark(store, fd);
     }
     msy_free(store->alloc, store->covered, (size_t)store->page_bytes / 2);
     msy_lmdb_checksum_cache_free(store);
-    msy_inherit_close_locked(store->barring_fd);
-    msy_inherit_close_locked(store->readers_fd);
-    msy_inherit_close_locked(store->shows ? store->data_fd : -1);
-    msy_inherit_close_locked(store->lock_fd); /* The writer lock is released last. */
+    msy_fs_close_locked(store->barring_fd);
+    msy_fs_close_locked(store->readers_fd);
+    msy_fs_close_locked(store->shows ? store->data_fd : -1);
+    msy_fs_lease_release(&store->lease);
+    msy_fs_close_locked(store->lock_fd); /* The writer lock is released last. */
     (void)pthread_mutex_destroy(&store->lock);
     msy_free(store->alloc, store, sizeof *store);
 }

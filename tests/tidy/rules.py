@@ -16,7 +16,8 @@ UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/
              "base/internal_collections.h", "base/dead_letter.h")
 # meshnode links the static library, and writes its own files through the same layer.
 MESHNODE_UTILITIES = ("fs/fs.h", "fs/kernel.h", "fs/tree.h", "secure/ticket_format.h",
-                      "system/pulse.h", "system/thread.h", "files/erased_letter.h")
+                      "system/pulse.h", "system/thread.h", "files/erased_letter.h",
+                      "fs/range_lock.h")
 
 # Which folders of lib/, or single headers of them, a folder may include besides its own. The
 # folders are listed from the bottom up, and none may call a function of a later one.
@@ -116,6 +117,9 @@ NOT_IN_CORE = ("pthread.h", "threads.h", "time.h", "sys/time.h", "sys/socket.h",
 CORE_PORTS = {
     "lib/fs/private_table.c": "threads open the user's files, which no state machine reads",
     "lib/fs/private_table.h": "descriptors reach those threads through sockets",
+    "lib/fs/range_lock.c": "threads share the thread that holds a descriptor's locks",
+    "lib/fs/lease.c": "a lease is a lock that needs a clock",
+    "lib/fs/lease.h": "a thread renews the lease",
     "lib/base/entropy.c": "the entropy port",
     "lib/store/lmdb_store.h": "readers of many threads share one environment",
     "lib/store/background_flush.h": "a store on disk flushes on a thread that the node starts",
@@ -184,6 +188,7 @@ MAY_CALL = {
     "lib/base/errno_text.h": ("strerror_r",),
     "lib/fs/kernel.c": ("faccessat", "realpath"),
     "lib/fs/private_table.c": ("clock_gettime",),
+    "lib/fs/lease.c": ("clock_gettime", "nanosleep"),
     "lib/base/alloc.c": ("free", "realloc"),
     # Reached in test and simulator builds alone.
     "lib/base/error.c": ("fprintf", "abort"),
@@ -210,6 +215,7 @@ OUTSIDE_MAY_CALL = ("malloc", "calloc", "realloc", "free", "strdup", "strndup")
 MAY_KEEP = {
     # POSIX locks belong to the process, not to a node.
     "lib/fs/private_table.c": ("table_threads", "table_users"),
+    "lib/fs/range_lock.c": ("range_served", "range_turns"),
     "lib/fs/user_file.c": ("user_has_no_locks",),
     "lib/base/crc32c.c": ("crc32c_features",),
     "lib/base/error.c": ("assert_failures",),

@@ -158,6 +158,7 @@ static PyObject *secret_maintain(PyObject *module, PyObject *args)
         return NULL;
     }
     core_secret_attach(&options, supplier);
+    options.log = core_log_push;
     options.cost = cost;
     PyThreadState *state = PyEval_SaveThread();
     const meshsync_status status =
@@ -189,6 +190,7 @@ static PyObject *secret_rotate(PyObject *module, PyObject *args)
         return NULL;
     }
     core_secret_attach(&options, supplier);
+    options.log = core_log_push;
     const meshsync_rotate when = anyway ? MESHSYNC_ROTATE_ANYWAY : MESHSYNC_ROTATE_IF_SAFE;
     PyThreadState *state = PyEval_SaveThread();
     const meshsync_status status = discard ? meshsync_key_discard(&options, when, &count, &error)

@@ -6,7 +6,7 @@ from __future__ import annotations
 import os
 from typing import Literal, NamedTuple
 
-from . import _core
+from . import _core, _log
 from ._arguments import warn
 from ._errors import Error, Invalid, Locked, NotFound, WrongState
 from ._secrets import Secret, SecretCommand, SecretFile, Source
@@ -82,6 +82,7 @@ def protect(folder: str | os.PathLike[str], *, secret: Secret = None,
         new = old
     _core.maintain("protect", path, lambda is_new: (new if is_new else old)(is_new),
                    _cost(cost, found))
+    _log.drain()
 
 
 def unprotect(folder: str | os.PathLike[str], *, secret: Secret = None,
@@ -89,6 +90,7 @@ def unprotect(folder: str | os.PathLike[str], *, secret: Secret = None,
     """Remove the secret of a node that is not encrypted."""
     path = os.path.expanduser(folder)
     _core.maintain("unprotect", path, Source(path, secret, secret_file, secret_command))
+    _log.drain()
 
 
 def encrypt(folder: str | os.PathLike[str], *, secret: Secret = None,
@@ -111,3 +113,5 @@ def encrypt(folder: str | os.PathLike[str], *, secret: Secret = None,
     except Locked as error:
         error.args = (f"cannot encrypt {path} while it is open: close it in every process first",)
         raise
+    finally:
+        _log.drain()

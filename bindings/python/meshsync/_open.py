@@ -403,6 +403,8 @@ def _maintain(action: str, path: str, source: Source, release: str = "") -> int:
         remedy = "call node.close()" if is_open(path) else "close it in the other process"
         error.args = (f"cannot {action} {path} while its node is open: {remedy} first",)
         raise
+    finally:
+        _log.drain()
 
 
 def _close_all() -> None:

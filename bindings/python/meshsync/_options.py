@@ -12,7 +12,7 @@ from . import _arguments, _core
 from ._errors import Invalid, NotFound, ReadOnly, WrongState
 
 _NODE_FILES = ("addresses.txt", "data.mdb", "identity.key", "journal", "journal.encrypted",
-               "lock.mdb", "writer.lock")
+               "lock.mdb", ".gitignore", "writer.lock")
 _SWITCHES = ("create", "encrypt", "metered", "mode", "protect", "remember")
 _ROUTES = ("advertise", "fallback_proxy", "no_proxy", "proxy")
 _TEXTS = ("compat", *_ROUTES)

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import os
 
-from . import _core
+from . import _core, _log
 from ._arguments import flag
 from ._errors import Locked
 from ._secrets import Secret, SecretCommand, SecretFile, Source
@@ -17,6 +17,8 @@ def _change_keys(source: Source, anyway: bool, discard: bool) -> int:
     except Locked as error:
         error.args = (f"cannot change the keys of {source.folder} while it is open: close it",)
         raise
+    finally:
+        _log.drain()
 
 
 def rotate_key(folder: str | os.PathLike[str], *, anyway: bool = False, secret: Secret = None,

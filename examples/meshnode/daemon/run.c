@@ -76,10 +76,11 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
         status = creation_open(ctx, options, &error);
     }
     opening_end(&opening);
-    if (status == MESHSYNC_E_STORE_LOCKED && ctx->guest != NULL) {
+    const bool has_owner = status == MESHSYNC_E_STORE_LOCKED && error.system_errno != EREMOTE;
+    if (has_owner && ctx->guest != NULL) {
         return GUEST_AGAIN;
     }
-    if (status == MESHSYNC_E_STORE_LOCKED) {
+    if (has_owner) {
         char owner[64];
         cli_find_owner(ctx);
         return cli_fail(ctx, status,

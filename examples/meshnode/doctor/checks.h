@@ -19,6 +19,9 @@ bool check_mailboxes(struct report *report, meshsync_node *node, struct finding_
 /* Checks what the cold tier has of spaces that the node no longer has. */
 void check_erased_spaces(struct report *report, meshsync_node *node, struct finding_origin origin);
 
+/* Checks that Git neither tracks the node's key nor is about to. */
+void check_git(struct report *report, struct finding_origin origin);
+
 /* Parts of check_space(). */
 void check_connections(struct probe *probe);
 void check_conflicts(struct probe *probe);

@@ -266,6 +266,8 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     doctor_check_journal(&doctor);
     if (space == NULL || !http_is_request(ctx)) { /* A token for one space must see no others. */
         doctor_check_expiries(&doctor);
+        check_git(&doctor.report,
+                  (struct finding_origin){.node = doctor.subject.id, .dir = doctor.subject.dir});
     }
     if (space != NULL) {
         doctor_add_space(&doctor, space);
@@ -300,6 +302,7 @@ static int doctor_without_node(struct cli_context *ctx, enum finding_kind kind, 
     report_init(&doctor.report);
     report_add(&doctor.report, &origin, kind, NULL, "%s", summary);
     report_evidence(&doctor.report, "%s", evidence);
+    check_git(&doctor.report, origin);
     const int code = doctor_print(&doctor);
     report_fini(&doctor.report);
     io_flush(&ctx->io);

@@ -15,8 +15,8 @@ enum kind_flag {
     KIND_LOCAL = 4  /* A node that answers surveys cannot have it. */
 };
 
-/* In `next`, M stands for meshnode with its -d option, D for the directory, S for the space and N
- * for the node's id. No command deletes data. */
+/* In `next`, M stands for meshnode with its -d option, D for the directory, F for a file in it,
+ * S for the space and N for the node's id. No command deletes data. */
 static const struct kind {
     const char *code;
     unsigned flags;
@@ -45,6 +45,8 @@ static const struct kind {
                                 "M access explain S N read"},
     [FINDING_SPACE_LEFT] = {"space-left", KIND_ERROR | KIND_SPACE, "not-admitted",
                             "meshnode help space join"},
+    [FINDING_KEY_IN_GIT] = {"key-in-git", KIND_ERROR | KIND_LOCAL, "key-in-git",
+                            "git -C D rm --cached -f -- F"},
     [FINDING_OLD_KEY_VALID] = {"old-key-valid", KIND_SPACE, "not-admitted", "M access S"},
     [FINDING_EXPIRED] = {"expired", KIND_ERROR | KIND_LOCAL, "expiring", "date -u"},
     [FINDING_EXPIRING] = {"expiring", KIND_LOCAL, "expiring", "date -u"},
@@ -165,6 +167,8 @@ static json_t *finding_next(const struct finding_origin *origin, const char *pat
         if (*pattern == 'M' || *pattern == 'D') {
             (void)fputs(*pattern == 'M' ? "meshnode -d " : "", out);
             finding_quote(out, origin->dir);
+        } else if (*pattern == 'F') {
+            finding_quote(out, origin->file);
         } else if (*pattern == 'S') {
             (void)fputs(origin->its_space[0] == '-' ? "-- " : "", out);
             finding_quote(out, origin->its_space);

@@ -134,6 +134,14 @@ static const char *unlock_variable(const char *name, const char *other)
     return value != NULL ? value : getenv(other);
 }
 
+/* A command prints no log, but only the log says that the key was open to other users. */
+static void unlock_log(void *user, int32_t level, const char *component, const char *message)
+{
+    if (level == MESHSYNC_LOG_WARN && strcmp(component, "identity") == 0) {
+        cli_warn(user, "%s", message);
+    }
+}
+
 void cli_node_options(struct cli_context *ctx, meshsync_options *options)
 {
     const char *cost = cli_text(&ctx->args, CLI_OPT_COST);
@@ -145,6 +153,8 @@ void cli_node_options(struct cli_context *ctx, meshsync_options *options)
     if (!cli_accepts(ctx->command, CLI_OPT_STORE_BYTES_MAX)) {
         unlock_fit_store(options);
     }
+    options->log = unlock_log;
+    options->log_user = ctx;
     options->secret = unlock_supply;
     options->secret_user = ctx;
     options->encrypt = unlock_creates(ctx) && cli_given(&ctx->args, CLI_OPT_ENCRYPT);

@@ -322,6 +322,10 @@ static void test_a_remote_file_system(void **state)
     api_folder(folder);
     place_magic = NFS_SUPER_MAGIC;
     place_refused(folder, "NFS");
+    api_remove(folder);
+    api_folder(folder);
+    place_magic = V9FS_MAGIC; /* Only under gVisor is this type local. */
+    place_refused(folder, "9p");
     place_magic = 0;
     api_remove(folder);
 }

@@ -29,7 +29,7 @@ labels:
 {{- end -}}
 
 {{/* The defaults are here, because 'helm upgrade --reuse-values' ignores a newer values.yaml.
-Another fsGroupChangePolicy opens the device key to the group, and the node refuses such a key. */}}
+Another fsGroupChangePolicy opens the device key to the group at each mount, until the node starts. */}}
 {{- define "meshnode.security.pod" -}}
 runAsNonRoot: true
 runAsUser: 65532

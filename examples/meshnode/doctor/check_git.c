@@ -1,0 +1,176 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Checks whether a Git repository above the node tracks its key. It reads the index itself, because
+ * git may be missing, refuses other users' repositories, and runs programs that they configure. */
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "doctor/checks.h"
+#include "doctor/git_index.h"
+#include "fs/fs.h"
+#include "fs/kernel.h"
+
+enum { GIT_READ_BYTES_MAX = 512 << 20 }; /* An index of about five million files. */
+
+struct git_file {
+    char *text; /* Owned, also after a failure. It ends with a zero. */
+    size_t len;
+};
+
+/* The functions that return an int return 0 or an errno value. */
+static int git_read(int dir_fd, const char *name, struct git_file *file)
+{
+    struct stat found;
+    int failure = 0;
+    const int fd = openat(dir_fd, name, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0 || fstat(fd, &found) != 0) {
+        failure = errno;
+    } else if (!S_ISREG(found.st_mode) || found.st_size > GIT_READ_BYTES_MAX) {
+        failure = S_ISREG(found.st_mode) ? EFBIG : EBADMSG;
+    } else {
+        file->text = calloc((size_t)found.st_size + 1, 1);
+        failure = file->text != NULL
+                      ? msy_fs_read(fd, file->text, (size_t)found.st_size, &file->len)
+                      : ENOMEM;
+    }
+    msy_fs_close(fd);
+    return failure;
+}
+
+/* In a linked worktree or a submodule, .git is a file that names the directory. */
+static int git_open(int top_fd, int *fd)
+{
+    static const char prefix[] = "gitdir: ";
+    struct git_file link = {0};
+    *fd = openat(top_fd, ".git", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (*fd >= 0 || errno != ENOTDIR) {
+        return *fd >= 0 ? 0 : errno;
+    }
+    int failure = git_read(top_fd, ".git", &link);
+    if (failure == 0 && (link.text == NULL || strncmp(link.text, prefix, strlen(prefix)) != 0)) {
+        failure = ENOENT;
+    } else if (failure == 0) {
+        link.text[strcspn(link.text, "\r\n")] = '\0';
+        *fd = openat(top_fd, link.text + strlen(prefix), O_PATH | O_DIRECTORY | O_CLOEXEC);
+        failure = *fd >= 0 ? 0 : errno;
+    }
+    free(link.text);
+    return failure;
+}
+
+static int git_search(int git_fd, const char *name, const char *path, struct git_file *file,
+                      struct git_lookup *found)
+{
+    const int failure = git_read(git_fd, name, file);
+    if (failure != 0) {
+        return failure;
+    }
+    const bool is_valid = git_index_find(msy_bytes(file->text, file->len), path, found);
+    return is_valid && !found->is_in_sparse ? 0 : EBADMSG;
+}
+
+static int git_tracks(int git_fd, const char *path, bool *tracks)
+{
+    struct git_file index = {0}, shared = {0};
+    struct git_lookup own = {0}, base = {0};
+    int failure = git_search(git_fd, "index", path, &index, &own);
+    if (failure == 0 && !own.is_listed && own.shared.len > 0) {
+        char name[96] = "sharedindex.";
+        msy_hex_encode(name + strlen(name), own.shared.data, own.shared.len);
+        failure = git_search(git_fd, name, path, &shared, &base);
+    } else if (failure == ENOENT) {
+        failure = 0; /* Nothing was added yet. */
+    }
+    *tracks = own.is_listed || (base.is_listed && !git_bitmap_has(own.deleted, base.position));
+    free(index.text);
+    free(shared.text);
+    return failure;
+}
+
+static void git_report(struct report *report, struct finding_origin origin, const char *top,
+                       const char *path)
+{
+    origin.dir = top;
+    origin.file = path;
+    report_add(report, &origin, FINDING_KEY_IN_GIT, NULL, "Git tracks the node's secret key in %s",
+               top);
+    report_evidence(report, "the index lists %s, and .gitignore does not apply to tracked files",
+                    path);
+    report_evidence(report,
+                    "untrack the key and the node's other files; earlier commits keep them");
+    report_evidence(report,
+                    "if such a commit has left this machine, its readers can act as this "
+                    "device: stop the node, run 'meshnode key rotate', and follow its steps");
+}
+
+/* Returns false if `top` is not the top of a repository. */
+static bool git_check_top(struct report *report, struct finding_origin origin, const char *top,
+                          const char *path)
+{
+    bool tracks = false;
+    int git_fd = -1;
+    const int top_fd = open(top, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    int failure = top_fd >= 0 ? git_open(top_fd, &git_fd) : errno;
+    msy_fs_close(top_fd);
+    if (failure == ENOENT) {
+        return false;
+    }
+    failure = failure == 0 ? git_tracks(git_fd, path, &tracks) : failure;
+    msy_fs_close(git_fd);
+    if (failure != 0) {
+        report_note(report, "cannot tell whether Git tracks %s in %s: %s; ask 'git ls-files'", path,
+                    top,
+                    failure == EBADMSG ? "the index is sparse, damaged or of an unknown version"
+                                       : strerror(failure));
+    } else if (tracks) {
+        git_report(report, origin, top, path);
+    }
+    return true;
+}
+
+/* The library does not fail if it cannot write the patterns. Git follows no link to them. */
+static void git_check_patterns(struct report *report, const char *dir)
+{
+    struct git_file file = {0};
+    struct stat found;
+    const int fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 && fstatat(fd, ".gitignore", &found, AT_SYMLINK_NOFOLLOW) == 0 &&
+        S_ISREG(found.st_mode)) {
+        (void)git_read(fd, ".gitignore", &file); /* A failure leads to the note. */
+    }
+    bool is_listed = false;
+    for (char *rest = file.text, *line; (line = strsep(&rest, "\r\n")) != NULL;) {
+        is_listed = is_listed || strcmp(line, "/identity.key") == 0 || strcmp(line, "*") == 0;
+    }
+    if (!is_listed) {
+        report_note(report,
+                    "'git add' may stage the node's secret key: make %s/.gitignore a writable "
+                    "regular file, and restart the node",
+                    dir);
+    }
+    free(file.text);
+    msy_fs_close(fd);
+}
+
+void check_git(struct report *report, struct finding_origin origin)
+{
+    char top[PATH_MAX], key[PATH_MAX + sizeof "/identity.key"];
+    bool is_in_repository = false;
+    if (msy_fs_realpath(origin.dir, top) == NULL) {
+        return; /* Other checks report a directory that is gone. */
+    }
+    (void)snprintf(key, sizeof key, "%s/identity.key", top[1] != '\0' ? top : "");
+    /* An outer repository may have added the key before an inner one was created. */
+    for (size_t len = strlen(key); len-- > 0;) {
+        if (key[len] == '/') {
+            top[len > 0 ? len : 1] = '\0';
+            is_in_repository |= git_check_top(report, origin, top, key + len + 1);
+        }
+    }
+    if (is_in_repository) {
+        git_check_patterns(report, origin.dir);
+    }
+}

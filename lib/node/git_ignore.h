@@ -1,0 +1,13 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Hides a node's files from Git, and no others: its folder may also hold the user's files. */
+#ifndef MSY_NODE_GIT_IGNORE_H
+#define MSY_NODE_GIT_IGNORE_H
+
+#define MSY_GIT_IGNORE_NAME ".gitignore"
+
+/* Appends any missing patterns to the .gitignore of a node's folder, and to that of its
+ * content_path. A failure changes nothing and is not reported, because a node must open on a full
+ * or read-only disk. */
+void msy_git_hide(const char *folder);
+
+#endif
