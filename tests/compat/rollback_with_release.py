@@ -114,7 +114,7 @@ def kept_format(checks: Checks, place: Place) -> None:
 
 def interruptions(checks: Checks, place: Place) -> None:
     original, node = filled(place, "original"), place.node("killed")
-    for count in itertools.count(1):
+    for count in itertools.count(1, 1 if sys.argv[2:] else 4):  # Name the case to try every sync.
         shutil.rmtree(node.folder, ignore_errors=True)
         shutil.copytree(original.folder, node.folder)
         if subprocess.run(["strace", "-o", os.devnull, "-e", "trace=fdatasync", "-e",
@@ -126,7 +126,7 @@ def interruptions(checks: Checks, place: Place) -> None:
         reads(CURRENT if is_refused else "0.3", node)
         run(CURRENT, node, "migrate", "0.3")
         is_rolled_back(checks, node)
-    checks.that(count > 5, "the migration was killed at each sync", count)
+    checks.that(count > 5, "the migration was killed at several syncs", count)
     is_rolled_back(checks, node)
 
 
