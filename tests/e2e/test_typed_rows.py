@@ -143,6 +143,9 @@ def clash(site, place):
     for one, kind, value in ((site, "i4", 1), (other, "str", "one")):
         one.run("collection", "s", "both", "--columns", f"x:{kind}", "--key", "id:i4")
         one.run("put", "s", "both", "7", json.dumps({"x": value}))
+        one.run("collection", "s", "split", "--columns", "i4:str,str:str", "--by-column")
+        for key, column in (("same", "str"), ("apart", kind)):
+            one.run("put", "s", "split", key, json.dumps({column: kind}), "--update")
     site.node.start()
     other.node.start(peers=[site.node.address()])
     site.checks.that(converged([site.node, other.node], "s"), "the sites converge")
@@ -152,6 +155,10 @@ def clash(site, place):
     site.checks.equal((found["key"], {s["value"]["x"] for s in found["siblings"]}),
                       ("7", {1, "one"}), "both values of the conflict")
     site.checks.that('{"x":"one"}' in site.run("conflicts", "s").out, "the conflict as text")
+    for key in ("same", "apart"):
+        site.checks.equal((site.lines("get", "get", "s", "split", key)[0]["conflict"],
+                           "concurrently" in site.run("get", "s", "split", key).err),
+                          (key == "same",) * 2, f"a conflict in the cells of {key}")
 
 
 def test(checks):

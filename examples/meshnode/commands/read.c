@@ -71,12 +71,37 @@ static int read_begin(struct reading *reading, struct cli_context *ctx, const ch
     return code == CLI_EXIT_DONE ? read_timeout(ctx, 0, &timeout_ms) : code;
 }
 
+/* A row that is stored by column has a conflict if one of its cells has. Reports that in `line`, or
+ * as a note if `line` is NULL. */
+static meshsync_status read_cell_conflicts(struct reading *reading, const char *collection,
+                                           const meshsync_path *row, json_t *line)
+{
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t conflicts = 0;
+    json_t *cells = reading_nested(reading, collection, row, &conflicts, &status);
+    if (cells == NULL) {
+        return status;
+    }
+    json_decref(cells);
+    if (conflicts > 0 && line == NULL) {
+        io_flush(&reading->ctx->io);
+        io_err(&reading->ctx->io, "meshnode: a cell of this row was written concurrently with "
+                                  "others; 'conflicts' shows all values\n");
+    }
+    return line == NULL || json_put(line, "conflict", json_boolean(conflicts > 0))
+               ? MESHSYNC_OK
+               : MESHSYNC_E_NO_MEMORY;
+}
+
 /* Prints an entry as JSON, or only its value if --json was not given. The JSON object `line`
  * already holds the entry's key and field path. This function releases it and `shown`. */
 static int read_show(struct reading *reading, const char *collection, json_t *line,
-                     const meshsync_entry *entry, struct shown_row *shown)
+                     const meshsync_path *path, const meshsync_entry *entry,
+                     struct shown_row *shown)
 {
     struct cli_context *ctx = reading->ctx;
+    const bool has_cells = entry->kind == ENTRY_CONTAINER;
+    meshsync_status status = MESHSYNC_OK;
     if (cli_given(&ctx->args, CLI_OPT_FILE) ||
         (entry->value.type == MESHSYNC_VALUE_CONTENT && !ctx->json)) {
         json_decref(shown->row);
@@ -87,8 +112,10 @@ static int read_show(struct reading *reading, const char *collection, json_t *li
         return cli_error(ctx, shown->error.status, &shown->error);
     }
     if (ctx->json) {
-        meshsync_status status = MESHSYNC_OK;
-        const bool read = reading_set_entry(reading, collection, line, entry, &status);
+        if (reading_set_entry(reading, collection, line, entry, &status) && has_cells) {
+            status = read_cell_conflicts(reading, collection, path, line);
+        }
+        const bool read = status == MESHSYNC_OK;
         if (!shown_set(line, shown) || !read) {
             json_decref(line);
             return read ? no_memory(ctx) : reading_fail(reading, status);
@@ -117,7 +144,8 @@ static int read_show(struct reading *reading, const char *collection, json_t *li
     }
     json_decref(shown->row);
     read_note_conflict(ctx, entry);
-    return CLI_EXIT_DONE;
+    status = has_cells ? read_cell_conflicts(reading, collection, path, NULL) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : reading_fail(reading, status);
 }
 
 static int read_missing(struct reading *reading, meshsync_status status, const char *what,
@@ -180,7 +208,7 @@ static int get_key(struct reading *reading, const char *collection, const char *
         json_decref(shown.row);
         return no_memory(ctx);
     }
-    return read_show(reading, collection, line, &entry, &shown);
+    return read_show(reading, collection, line, &path, &entry, &shown);
 }
 
 int cmd_get(struct cli_context *ctx, int argc, char **argv)
@@ -454,7 +482,7 @@ static int mget_path(struct reading *reading, const char *collection, struct fie
         json_decref(shown.row);
         return reading_fail(reading, status);
     }
-    return read_show(reading, collection, line, &entry, &shown);
+    return read_show(reading, collection, line, &path, &entry, &shown);
 }
 
 int cmd_mget(struct cli_context *ctx, int argc, char **argv)
