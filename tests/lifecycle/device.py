@@ -1,13 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """A device: one real node behind its three public interfaces, and the model's record of it."""
 
-import contextlib
 import http.client
 import importlib
+import json
 import shlex
 import signal
 import subprocess
+import time
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from model import Fact
@@ -15,6 +17,10 @@ from shell import Mismatch, Reply, Shell, expect
 
 SECRET = "msk_" + "lifecycle0" * 4 + "abc"  # The operator's API token, and the secret of stores.
 DISK_BYTES = 96 << 20
+LINK_IDLE_S = 3  # The node closes an idle connection much later than this.
+# A command that commits makes about this many of each system call.
+KILL_POINTS = [(call, count + 1) for call, calls in (("pwrite64", 20), ("fdatasync", 7),
+                                                     ("fsync", 4)) for count in range(calls)]
 
 
 class Device:
@@ -28,6 +34,8 @@ class Device:
         self.address, self.http_address = shell.reserve_address(), shell.reserve_address()
         self.process: subprocess.Popen[bytes] | None = None
         self._reader: Any = None
+        self._link = http.client.HTTPConnection(self.http_address, timeout=3 * shell.patience_s)
+        self._link_expiry = 0.0
         self.encrypted = False
 
         self.knows: set[Fact] = set()  # It certainly has these. After a sync, it has no others.
@@ -38,7 +46,7 @@ class Device:
         self.old_id = ""  # Set from a key rotation until the old key is revoked.
         self.backup: tuple[set[Fact], bool] | None = None  # `knows` and `encrypted` at that time.
 
-        shell.run("mkdir", "-p", self.disk)
+        shell.mkdir(self.disk)
         if shell.can_mount:
             shell.run("mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES},mode=700", name, self.disk)
             shell.callback(subprocess.run, ["umount", "--lazy", self.disk])
@@ -64,14 +72,20 @@ class Device:
     def cli(self, line: str, stdin: str = "", check: bool = True) -> Reply:
         return self.shell.run(*self._argv(line), stdin=stdin, check=check)
 
-    def python(self, statements: str) -> Any:
+    def cli_killed(self, line: str, random: Random, stdin: str = "") -> bool:
+        """Kills a command at a random write or sync. Returns True if it has succeeded before."""
+        call, count = random.choice(KILL_POINTS)
+        return self.shell.run("strace", "-f", "-o", "/dev/null", f"--trace={call}",
+                              f"--inject={call}:signal=KILL:when={count}", *self._argv(line),
+                              stdin=stdin, may_die=True).code == 0
+
+    def python(self, statements: str, **names: Any) -> Any:
         """Runs statements on `space` with the Python package, and returns their `result`."""
         options = "client=True" if self.process else "network=False"
         options += ', secret_file="secret"' if self.encrypted else ""
         program = (f'import meshsync\nwith meshsync.open("{self.home}", {options}) as node:\n'
                    f'    space = node.space("lab")\n    {statements}')
         self.shell.note(f"python3 -c {shlex.quote(program)}")
-        names: dict[str, Any] = {}
         exec(program, names)
         return names.get("result")
 
@@ -81,7 +95,8 @@ class Device:
             self.home, read_only=True, secret_file="secret" if self.encrypted else None)
         return self._reader
 
-    def _close_reader(self) -> None:
+    def _disconnect(self) -> None:
+        self._link.close()
         if self._reader:
             self._reader.close()
         self._reader = None
@@ -95,12 +110,13 @@ class Device:
             self.shell.note(shlex.join(["curl", "--oauth2-bearer", token, "-X", method,
                                         *(["--json", body] if body else []),
                                         self.http_address + path]))
-        link = http.client.HTTPConnection(self.http_address, timeout=3 * self.shell.patience_s)
-        with contextlib.closing(link):
-            link.request(method, path, body, {"Authorization": f"Bearer {token}",
-                                              "Content-Type": "application/json"})
-            response = link.getresponse()
-            reply = Reply(response.status, response.read())
+        if time.monotonic() > self._link_expiry:
+            self._link.close()
+        self._link_expiry = time.monotonic() + LINK_IDLE_S
+        self._link.request(method, path, body, {"Authorization": f"Bearer {token}",
+                                                "Content-Type": "application/json"})
+        response = self._link.getresponse()
+        reply = Reply(response.status, response.read())
         if check and reply.code != 200:
             raise Mismatch(f"{self}: {method} {path}: {reply.code} {reply.text}")
         return reply
@@ -108,6 +124,18 @@ class Device:
     def scan(self, collection: str, at: str = "") -> dict[str, Any]:
         reply = self.http(f"collections/{collection}/keys" + (f"?at={at}" if at else ""))
         return {row["key"]: row["value"] for row in reply.rows}
+
+    def members(self, collection: str, key: str) -> set[str]:
+        reply = self.http(f"collections/{collection}/keys/{key}", check=False)
+        return set() if reply.code == 404 else {row["element"] for row in reply.rows}
+
+    def commit(self, op: str, collection: str, key: str, value: str | None = None) -> str:
+        """Commits one operation, without a new process if the node runs. Returns the version."""
+        if not self.process:
+            return str(self.cli(f"{op} lab {collection} {key} {value or ''}")["version"])
+        line = {"op": op, "collection": collection, "key": key}
+        line |= {"value": value} if value else {}
+        return str(self.http("txn", "POST", json.dumps([line]))["version"])
 
     def start(self, options: str = "") -> None:
         argv = self._argv(f"run --config {self.config} --no-remember --exchange none {options}")
@@ -127,7 +155,7 @@ class Device:
             raise ChildProcessError(f"{self} has ended with status {self.process.returncode}")
 
     def stop(self, how: signal.Signals = signal.SIGTERM) -> None:
-        self._close_reader()
+        self._disconnect()
         if self.process:
             self.shell.note(f"kill -{how.name[3:]} ${self}; wait ${self}")
             self.process.send_signal(how)
@@ -136,7 +164,7 @@ class Device:
             expect(f"the exit status of {self}", status, 0 if how == signal.SIGTERM else -how)
 
     def _end(self) -> None:
-        self._close_reader()
+        self._disconnect()
         if self.process:
             self.process.kill()
             self.process.wait()

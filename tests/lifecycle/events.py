@@ -6,6 +6,7 @@ import signal
 from collections.abc import Callable
 
 from device import DISK_BYTES, Device
+from feature import Feature
 from model import Fact
 from routes import ROUTES, Relay
 from shell import Mismatch, expect
@@ -14,10 +15,11 @@ from world import World
 LARGE_VALUE_BYTES = 4_000_000
 
 
-def work(world: World, count: int, device: Device | None = None) -> None:
+def work(world: World, count: int, device: Device | None = None,
+         features: list[Feature] | None = None) -> None:
     """Uses random features, on one device or on any."""
-    weights = [feature.weight for feature in world.features]
-    for feature in world.random.choices(world.features, weights, k=count):
+    features = features or world.features
+    for feature in world.random.choices(features, [one.weight for one in features], k=count):
         able = [d for d in world.devices
                 if device in (None, d) and not d.inviter and feature.can_act(d)]
         if able:
@@ -43,34 +45,59 @@ def is_inviting(world: World, device: Device) -> bool:
     return any(other.inviter is device for other in world.devices)
 
 
+def interrupt(world: World, device: Device) -> None:
+    for feature in world.features if device.writes else ():
+        feature.interrupt(device)
+    device.stop(signal.SIGKILL)
+
+
+def can_lose(world: World, device: Device) -> bool:
+    """Whether the model can tell the outcome if the device loses its store now."""
+    topics = {"access", *(feature.name for feature in world.features if not feature.can_lose)}
+    elsewhere = world.published().union(device.backup[0] if device.backup else ())
+    return not any(fact.synced or fact in elsewhere or fact.topic in topics
+                   for fact in world.only_at(device))
+
+
 def prepare_loss(world: World, device: Device) -> Device:
-    """Makes sure that others have a device's changes. Returns a member that can invite it again."""
-    if device is world.route.hub or world.only_at(device):
+    """Leaves the device with unsent changes. Returns a member that can invite it again."""
+    if device is world.route.hub or not can_lose(world, device):
         world.sync(world.devices)
-    return world.pick(lambda other: other.manages and other is not device)
+    inviter = world.pick(lambda other: other.manages and other is not device)
+    if world.chance(0.8):
+        interrupt(world, device)
+        work(world, 4, device, [feature for feature in world.features if feature.can_lose])
+    return inviter
 
 
-def lose_store(device: Device, kept: set[Fact]) -> None:
-    device.lost, device.knows, device.recovering = device.knows, set(kept), True
+def lose_store(world: World, device: Device, kept: set[Fact]) -> None:
+    unsent = world.only_at(device)
+    kept = set(kept)
+    for feature in world.features:
+        kept |= feature.salvage(device, (unsent - kept) & set(world.model.about(feature.name)))
+    world.model.discard(unsent - kept)
+    if unsent - kept:
+        world.cover("lost changes")
+    device.lost, device.knows, device.recovering = device.knows - unsent, kept, True
 
 
 def kill(world: World) -> None:
+    """The node dies during a write, and so do the commands that follow it."""
     device = world.pick()
     world.start(device)
     work(world, 3, device)
     world.begin("kill", device)
-    device.stop(signal.SIGKILL)
+    for _ in range(2):
+        interrupt(world, device)
+    command = world.random.choice(("shrink", "space compact lab", "content clean lab"))
+    world.has_snapshots |= "compact" in command
+    device.cli_killed(command, world.random)
 
 
 def full_disk(world: World) -> None:
     """A full node refuses writes, still sends its changes, and resumes without a restart."""
     shell, hub = world.shell, world.route.hub
-    if not all(world.is_current(device, "access") for device in world.devices) or any(
-            device.recovering for device in world.devices):
-        world.sync(world.devices)  # A full node cannot store the records of unknown peers.
     device = world.pick(lambda device: device.writes)
-    if device in world.route.unaware:
-        world.sync([device])  # Nor can it store the record of a new mailbox.
     witness = world.pick(lambda other: other is not device and (hub in (None, device, other)))
     word = world.word()
     if stops := world.chance(0.5):
@@ -88,12 +115,19 @@ def full_disk(world: World) -> None:
     if witness.writes:
         witness.cli(f"put lab scratch incoming {word}")
     world.start(device)
-    # A bundle with files would first have to commit the edits in the synced folder.
-    shell.until(lambda: witness.http(f"collections/scratch/keys/{word}"),
-                lambda: world.route.send(device, witness, files=False))
+    if can_send_when_full(world, device, witness):
+        # A bundle with files would first have to commit the edits in the synced folder.
+        shell.until(lambda: witness.http(f"collections/scratch/keys/{word}"),
+                    lambda: world.route.send(device, witness, files=False))
     expect("a read on a full disk", device.cli(f"get lab scratch {word}")["value"], "sent")
     shell.remove(f"{device.disk}/ballast")
     shell.until(lambda: device.cli(f"del lab scratch {word}"))
+
+
+def can_send_when_full(world: World, device: Device, witness: Device) -> bool:
+    """The limit of the guarantee: a full node cannot store a new member, key or mailbox."""
+    return device not in world.route.unaware and all(
+        world.is_current(device, "access", key) for key in (witness.name, f"key of {witness}"))
 
 
 def fill_disk(device: Device) -> None:
@@ -113,7 +147,7 @@ def restore(world: World) -> None:
     if not device.backup:
         back_up(world, device)
         work(world, 4, device)
-    if world.only_at(device):
+    if not can_lose(world, device):
         world.sync([device])  # Members that are offline become stale.
     prepare_loss(world, device)
     world.begin("restore", device)
@@ -122,7 +156,7 @@ def restore(world: World) -> None:
     known, device.encrypted = device.backup
     world.shell.run("rm", "-r", device.home)
     device.cli(f"restore {device}/backup")
-    lose_store(device, known)
+    lose_store(world, device, known)
     notify(world, "restore", device)
     if not isinstance(world.route, Relay) and world.chance(0.4):
         world.say(f"{device} runs without reaching anybody")
@@ -138,7 +172,7 @@ def repair(world: World) -> None:
     device.stop()
     world.shell.run("truncate", "--size", "10000", f"{device.home}/data.mdb")
     device.cli("repair")
-    lose_store(device, set())
+    lose_store(world, device, set())
     world.join(device, inviter)
     notify(world, "repair", device)
 
@@ -224,7 +258,7 @@ def rejoin(world: World) -> None:
     step = "leave --erase" if world.chance(0.7) else "leave"
     device.cli(f"space {step} lab")
     device.stop()
-    lose_store(device, device.knows if step == "leave" else set())
+    lose_store(world, device, device.knows if step == "leave" else set())
     notify(world, step, device)
     world.join(device, inviter)
     notify(world, "rejoin", device)

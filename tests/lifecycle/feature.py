@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The base classes of features. Each file in features/ defines one subclass, which is found
+"""The base class of features. Each file in features/ defines one subclass, which is found
 automatically. It needs only act() and check()."""
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from device import Device
 from model import Fact
-from shell import Mismatch, Reply, expect
+from shell import Mismatch, Reply
 
 if TYPE_CHECKING:
     from world import World
@@ -23,6 +23,7 @@ class Feature:
     name: str  # The name of its file, and the topic of its facts.
     weight = 1  # How often it acts, relative to the others. With 0, it only checks.
     inapplicable: dict[str, str] = {}  # Events and routes that cannot concern it, with reasons.
+    can_lose = True  # Whether the model knows the outcome if its unsent changes are lost.
 
     def __init_subclass__(cls) -> None:
         cls.name = cls.__module__.rpartition(".")[2]
@@ -54,6 +55,19 @@ class Feature:
     def after(self, step: str, device: Device) -> None:
         """Follows "backup", "restore", "repair", "leave", "leave --erase", "rejoin", "newcomer"."""
 
+    def contend(self) -> None:
+        """Lets devices that cannot reach each other write the same key."""
+
+    def interrupt(self, device: Device) -> None:
+        """Kills the device's node, or a command on the stopped device, in the middle of a write."""
+
+    def salvage(self, device: Device, unsent: set[Fact]) -> set[Fact]:
+        """Returns those of the feature's unsent facts that outlive the device's store."""
+        return set()
+
+    def inspect(self, device: Device) -> None:
+        """Looks for erased values on a running device, once all erasures are complete."""
+
     def undo(self, device: Device) -> None:
         """Undoes one of the feature's commits."""
 
@@ -84,63 +98,9 @@ class Feature:
         return reply
 
     def record_erasure(self, device: Device, key: str) -> None:
-        earlier = self.model.about(self.name, key)
         erasure = self.record(device, key, None)
-        for fact in earlier:
-            fact.erased_by = fact.erased_by or erasure
-
-
-class Keyed(Feature):
-    """A feature that maps keys to words, in the collection with its name."""
-
-    weight = 2
-    keys = ("k1", "k2", "k3", "k4")
-
-    def write(self, device: Device, key: str, word: str | None) -> str:
-        """Writes or deletes a key. Returns the version of the commit, or "" if it is unknown."""
-        raise NotImplementedError
-
-    def read(self, device: Device, at: str = "") -> dict[str, str]:
-        """Reads all keys, now or at a tag."""
-        raise NotImplementedError
-
-    def free_keys(self, device: Device) -> list[str]:
-        return [key for key in self.keys if self.is_current(device, key)]
-
-    def can_act(self, device: Device) -> bool:
-        return device.writes and bool(self.free_keys(device))
-
-    def put(self, device: Device, key: str, word: str | None) -> None:
-        self.record(device, key, word, self.write(device, key, word))
-
-    def act(self, device: Device) -> None:
-        key = self.random.choice(self.free_keys(device))
-        deletes = key in self.view(device) and self.world.chance(0.35)
-        self.put(device, key, None if deletes else self.world.word())
-
-    def check(self, device: Device) -> None:
-        expect("the values", self.read(device), self.view(device))
-
-    def can_revert(self, key: str) -> bool:
-        history = self.model.about(self.name, key)
-        return bool(history and history[-1].version) and not any(f.concurrent for f in history)
-
-    def revert(self, device: Device, key: str) -> None:
-        *earlier, last = self.model.about(self.name, key)
-        word = earlier[-1].value if earlier else None
-        if not self.try_undo(device, last.version):
-            self.write(device, key, word)
-        self.record(device, key, word)
-
-    def undo(self, device: Device) -> None:
-        if keys := list(filter(self.can_revert, self.free_keys(device))):
-            self.revert(device, self.random.choice(keys))
-
-    def erase(self, device: Device) -> None:
-        if keys := [key for key in self.free_keys(device) if self.model.about(self.name, key)]:
-            key = self.random.choice(keys)
-            self.erase_key(device, self.name, key)
-            self.record_erasure(device, key)
+        for fact in erasure.replaces:
+            fact.erased_by.add(erasure)
 
 
 def discover() -> list[type[Feature]]:

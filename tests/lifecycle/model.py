@@ -1,21 +1,23 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The model: a list of facts, of which each device knows a subset. Of the facts about one key, the
-latest applies. The model never learns from the product which facts have arrived."""
+"""The model: a list of facts, of which each device knows a subset. The facts about one key that no
+known fact replaces are siblings, and the latest of them wins. The model never learns from the
+product which facts have arrived."""
 
 import dataclasses
 from typing import Any
 
 
-@dataclasses.dataclass(eq=False)
+@dataclasses.dataclass(eq=False, repr=False)
 class Fact:
     topic: str
     key: str
     value: Any  # None for a deletion or an erasure.
     author: str
+    replaces: set["Fact"]
+    may_replace: set["Fact"] = dataclasses.field(default_factory=set)  # They were on their way.
     version: str = ""  # The commit, if the test may undo it.
-    concurrent: bool = False  # Its author may have lacked an earlier fact about the key.
     synced: bool = False  # Its author has been through a sync since.
-    erased_by: "Fact | None" = None
+    erased_by: set["Fact"] = dataclasses.field(default_factory=set)
 
 
 class Model:
@@ -23,9 +25,14 @@ class Model:
         self.facts: list[Fact] = []
         self.excluded: list[Fact] = []  # Nodes keep these, in case their author is reinstated.
 
+    def discard(self, facts: set[Fact]) -> None:
+        self.facts = [fact for fact in self.facts if fact not in facts]
+        for fact in self.facts:
+            fact.erased_by -= facts
+
     def exclude(self, facts: list[Fact]) -> None:
         self.excluded += facts
-        self.facts = [fact for fact in self.facts if fact not in facts]
+        self.discard(set(facts))
 
     def destroyed(self) -> list[str]:
         """The erased values. A copy that had not reached the erasing node survives an erasure."""
@@ -36,9 +43,16 @@ class Model:
     def about(self, topic: str, key: str | None = None) -> list[Fact]:
         return [fact for fact in self.facts if fact.topic == topic and key in (None, fact.key)]
 
+    def siblings(self, topic: str, known: set[Fact],
+                 at: set[Fact] | None = None) -> dict[str, list[Fact]]:
+        """The live facts on a device that knows some, now or at the version that `at` forms."""
+        visible = [fact for fact in self.about(topic) if fact in (known if at is None else at)]
+        replaced = {old for fact in visible for old in fact.replaces}
+        live: dict[str, list[Fact]] = {}
+        for fact in visible:
+            if fact.value is not None and fact not in replaced and not fact.erased_by & known:
+                live.setdefault(fact.key, []).append(fact)
+        return dict(sorted(live.items()))
+
     def view(self, topic: str, known: set[Fact], at: set[Fact] | None = None) -> dict[str, Any]:
-        """The values on a device that knows some facts, now or at the version that `at` forms."""
-        visible = known if at is None else at
-        latest = {fact.key: fact for fact in self.about(topic) if fact in visible}
-        return {key: fact.value for key, fact in sorted(latest.items())
-                if fact.value is not None and fact.erased_by not in known}
+        return {key: facts[-1].value for key, facts in self.siblings(topic, known, at).items()}

@@ -7,6 +7,10 @@ from events import EVENTS, INAPPLICABLE
 from feature import discover
 from routes import ROUTES
 
+# The hard cases, which must occur on every route.
+CASES = [*(f"siblings in {name}" for name in ("tables", "columns", "files", "folders")),
+         "rename in files", "rename in folders", "lost changes", "erased history", "old reference"]
+
 
 def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
     """Prints the number of seeds for each pair. Returns whether no possible pair is missing."""
@@ -15,12 +19,12 @@ def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
                for feature in discover() for other, reason in feature.inapplicable.items()}
     reasons |= INAPPLICABLE
     applicable = []
-    for rows, columns in ((features, [*EVENTS]), ([*features, *EVENTS], [*ROUTES])):
-        print("\n" + " " * 12, *columns, sep="  ")
+    for rows, columns in ((features, [*EVENTS]), ([*features, *EVENTS, *CASES], [*ROUTES])):
+        print("\n" + " " * 19, *columns, sep="  ")
         for row in rows:
             cells = (f"{'-' if (row, column) in reasons else counts[row, column]:>{len(column)}}"
                      for column in columns)
-            print(row.ljust(12), *cells, sep="  ")
+            print(row.ljust(19), *cells, sep="  ")
             applicable += [(row, column) for column in columns if (row, column) not in reasons]
     print()
     for pair, reason in reasons.items():

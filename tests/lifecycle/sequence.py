@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Turns a seed into a sequence: rounds of work and events, each followed by a partial sync."""
 
+import itertools
+from collections.abc import Iterable
 from pathlib import Path
+from random import Random
 
 from device import Device
 from events import EVENTS, INAPPLICABLE, back_up, work
@@ -13,38 +16,57 @@ from world import World
 ROUNDS = 3
 
 
-def play(world: World) -> None:
+def play(world: World, events: list[str]) -> None:
     world.set_up()
     if world.chance(0.6):
         device = world.pick(lambda device: device.role == "member")
         role = world.random.choice(("admin --level 2", "signer"))
         world.founder.cli(f"access grant lab {device.id} {role}")
+    go_offline(world.pick(lambda device: device.writes and device is not world.route.hub))
+    for feature in world.features:
+        feature.contend()
     for feature in (feature for feature in world.features if feature.weight):
         device = world.pick(feature.can_act)
         world.say(f"{feature.name}: {device}")
         feature.act(device)
     world.sync(world.devices)
-    for number in range(1, ROUNDS + 1):
-        play_round(world, world.seed // len(ROUTES) * ROUNDS + number)
+    for number, names in enumerate(choose_events(world, events or [*EVENTS]), 1):
+        play_round(world, names)
         world.sync(world.devices if number == ROUNDS else [world.pick()])
     if world.revoked:
         return_of_the_revoked(world)
     inspect_stores(world)
 
 
-def play_round(world: World, turn: int) -> None:
-    """One event is taken in turn, so that a few consecutive seeds have each on each route."""
-    possible = [name for name in EVENTS if (name, world.route_name) not in INAPPLICABLE]
-    names = world.random.choices(possible, k=world.random.randint(0, 2))
-    names.insert(world.random.randint(0, len(names)), possible[turn % len(possible)])
+def go_offline(device: Device) -> None:
+    """Directly after a sync, the model knows exactly which facts the device has."""
+    device.stop()
+    device.exposed = False
+
+
+def choose_events(world: World, events: list[str]) -> list[list[str]]:
+    """Two events of each round are taken in turn, so that eight consecutive seeds have each event
+    on each route. The order of the turns changes after 32 seeds."""
+    possible = [name for name in events if (name, world.route_name) not in INAPPLICABLE]
+    Random(f"{world.route_name} {world.seed // 32}").shuffle(possible)
+    first = world.seed // len(ROUTES) * 2 * ROUNDS
+    names = [possible[(first + turn) % len(possible)] for turn in range(2 * ROUNDS)]
+    names += world.random.choices(possible, k=world.random.randint(0, 2))
+    world.random.shuffle(names)
+    return [names[number::ROUNDS] for number in range(ROUNDS)]
+
+
+def play_round(world: World, names: list[str]) -> None:
     world.say("some devices go offline")
     for device in world.devices:
         if world.chance(0.5):
-            device.stop()
-            device.exposed = False
+            go_offline(device)
     for device in world.devices:
         if not device.backup and world.chance(0.6):
             back_up(world, device)
+    for feature in world.features:
+        if world.chance(feature.weight / 6):
+            feature.contend()
     work(world, 5)
     for name in names:
         EVENTS[name](world)
@@ -92,14 +114,29 @@ def inspect_stores(world: World) -> None:
     erased = world.model.destroyed()
     if erased:
         world.eventually(lambda: finish_erasures(world))
+        for feature, device in itertools.product(world.features, world.devices):
+            feature.inspect(device)
     for device in world.devices:
         device.stop()
         device.cli("verify lab")
+        if erased:
+            search_log(device, erased)
+            search(Path(device.name, "folders").rglob("*"), erased)
         if hidden := ["value-"] if device.encrypted else erased:
             device.cli("shrink")
             for path in sorted(Path(device.home).glob("*.damaged-*")):
                 if f"{path.name} in the node's folder" in Path(device.name, "log").read_text():
                     world.shell.remove(str(path))  # The node leaves this to its operator.
-            for path in filter(Path.is_file, Path(device.home).rglob("*")):
-                content = path.read_bytes()
-                expect(f"values in {path}", [w for w in hidden if w.encode() in content], [])
+            search(Path(device.home).rglob("*"), hidden)
+
+
+def search_log(device: Device, words: list[str]) -> None:
+    """A bundle shows the log in plain bytes, even that of an encrypted node."""
+    device.cli(f"bundle create lab {device}/all {'--plaintext' if device.encrypted else ''}")
+    search([Path(device.name, "all")], words)
+
+
+def search(paths: Iterable[Path], words: list[str]) -> None:
+    for path in filter(Path.is_file, paths):
+        content = path.read_bytes()
+        expect(f"values in {path}", [word for word in words if word.encode() in content], [])

@@ -3,8 +3,10 @@
 
 import contextlib
 import dataclasses
+import functools
 import json
 import shlex
+import signal
 import socket
 import subprocess
 import time
@@ -38,6 +40,12 @@ def word_of(content: bytes) -> str:
     return f"{len(content)} damaged bytes"
 
 
+@functools.cache
+def word_of_size(size: int) -> str:
+    words = (f"value-{number}-x" for number in range(1000))
+    return next((word for word in words if len(file_of(word)) == size), f"{size} unknown bytes")
+
+
 @dataclasses.dataclass(frozen=True)
 class Reply:
     """The exit code of a command or the status of a request, with its output."""
@@ -64,19 +72,22 @@ class Shell(contextlib.ExitStack):
     def __init__(self, patience_s: float, can_mount: bool) -> None:
         super().__init__()
         self.patience_s = patience_s
+        self.is_patient = True  # Otherwise the first mismatch ends a wait.
         self.can_mount = can_mount
         self.transcript: list[str] = []
 
     def note(self, line: str) -> None:
         self.transcript.append(line)
 
-    def run(self, *argv: str, stdin: str = "", check: bool = True) -> Reply:
+    def run(self, *argv: str, stdin: str = "", check: bool = True, may_die: bool = False) -> Reply:
         line = (f"printf %s {shlex.quote(stdin)} | " if stdin else "") + shlex.join(argv)
         self.note(line)
         done = subprocess.run(argv, input=stdin.encode(), capture_output=True,
                               timeout=3 * self.patience_s)
         reply = Reply(done.returncode, done.stdout, done.stderr.decode(errors="replace"))
-        if reply.code < 0:
+        if may_die and reply.code == -signal.SIGKILL:
+            check = False
+        elif reply.code < 0:
             raise ChildProcessError(f"{line}: died of signal {-reply.code}: {reply.errors}")
         if reply.code != 0:
             self.transcript[-1] += f"  # exit {reply.code}"
@@ -91,12 +102,20 @@ class Shell(contextlib.ExitStack):
 
     def save(self, path: str, word: str) -> None:
         content = file_of(word)
-        self.note(f"yes {word} | head -c {len(content)} > {path}")
+        self.note(f"yes {word} | head -c {len(content)} > {shlex.quote(path)}")
         Path(path).write_bytes(content)
 
     def remove(self, path: str) -> None:
-        self.note(f"rm -f {path}")
+        self.note(f"rm -f {shlex.quote(path)}")
         Path(path).unlink(missing_ok=True)
+
+    def mkdir(self, path: str) -> None:
+        self.note(f"mkdir -p {path}")
+        Path(path).mkdir(parents=True, exist_ok=True)
+
+    def move(self, path: str, target: str) -> None:
+        self.note(shlex.join(["mv", path, target]))
+        Path(path).rename(target)
 
     def reserve_address(self) -> str:
         """The port stays bound, so that no other test gets it while its node is stopped."""
@@ -116,7 +135,7 @@ class Shell(contextlib.ExitStack):
                     between()
                 return attempt()
             except Mismatch:
-                if is_last:
+                if is_last or not self.is_patient:
                     raise
             failures += 1
             if failures > 3:

@@ -4,6 +4,7 @@
 seed drives real nodes through a random sequence, and compares them with a plain model."""
 
 import argparse
+import contextlib
 import dataclasses
 import logging
 import os
@@ -17,10 +18,14 @@ import traceback
 import warnings
 import zlib
 from collections import Counter
+from collections.abc import Iterator
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from pathlib import Path
 
+import faults
 import pairs
+from events import EVENTS
+from feature import discover
 from routes import ROUTES
 from sequence import play
 from shell import Mismatch, Shell
@@ -47,23 +52,38 @@ def describe(error: Exception) -> str:
     return "".join(f"\n# {line}" for line in lines)
 
 
-def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
+@contextlib.contextmanager
+def open_shell(args: argparse.Namespace) -> Iterator[Shell]:
     os.environ["PATH"] = f"{args.build}:{os.defpath}"
     sys.path.insert(0, str(args.build / "python"))
     logging.disable()
     warnings.simplefilter("ignore")
-    route, begin = [*ROUTES][seed % len(ROUTES)], time.monotonic()
     with Shell(args.patience, args.in_namespace) as shell:
         folder = shell.enter_context(tempfile.TemporaryDirectory(prefix="lifecycle-"))
         shell.callback(os.chdir, os.getcwd())
         os.chdir(folder)
-        world = World(shell, seed, route)
+        yield shell
+
+
+def run_fault(name: str, args: argparse.Namespace) -> bool:
+    with open_shell(args) as shell:
+        is_noticed = faults.is_noticed(shell, name)
+    print(f"{'ok' if is_noticed else 'FAILED to notice the'} fault: {name}", flush=True)
+    return is_noticed
+
+
+def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
+    route, begin = [*ROUTES][seed % len(ROUTES)], time.monotonic()
+    with open_shell(args) as shell:
+        world = World(shell, seed, route, args.features)
         try:
-            play(world)
+            play(world, args.events)
         except Exception as error:
             if args.keep:
-                subprocess.run(["cp", "-a", folder, args.keep / str(seed)])
-            replay = shlex.join(["python3", sys.argv[0], f"--build={args.build}", f"--seed={seed}"])
+                subprocess.run(["cp", "-a", ".", args.keep / str(seed)])
+            replay = shlex.join(["python3", sys.argv[0], f"--build={args.build}", f"--seed={seed}",
+                                 *(f"--feature={name}" for name in args.features),
+                                 *(f"--event={name}" for name in args.events)])
             return Outcome("\n".join([f"# The commands of seed {seed}:", *shell.transcript,
                                       describe(error), f"FAILED seed {seed} ({route}): {error}",
                                       f"replay: {replay}"]), None)
@@ -96,6 +116,11 @@ def parse_arguments() -> argparse.Namespace:
     add("--jobs", type=int, default=4, help="the number of seeds that run at once")
     add("--patience", type=float, default=120, help="the seconds after which a wait fails")
     add("--all-pairs", action="store_true", help="fail unless every applicable pair is covered")
+    add("--feature", dest="features", action="append", default=[],
+        choices=[kind.name for kind in discover()], help="use only this feature; may be repeated")
+    add("--event", dest="events", action="append", default=[], choices=EVENTS,
+        help="use only this event; may be repeated")
+    add("--faults", action="store_true", help="instead, show that the checks notice faults")
     add("--keep", type=absolute, help="copy the nodes of failing seeds into this folder")
     add("--verbose", action="store_true", help="print the commands of passing seeds too")
     add("--in-namespace", action="store_true", help=argparse.SUPPRESS)
@@ -111,6 +136,8 @@ def main() -> int:
     args = parse_arguments()
     if not args.in_namespace:
         enter_namespace()
+    if args.faults:
+        return int(False in [run_fault(name, args) for name in faults.FAULTS])
     if args.keep:
         args.keep.mkdir(parents=True, exist_ok=True)
     counts: Counter[tuple[str, str]] = Counter()

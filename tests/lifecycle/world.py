@@ -2,12 +2,12 @@
 """The devices of one sequence, and the sync after which they are compared with the model.
 
 Between two syncs, the model cannot know what the online devices have exchanged. Steps therefore
-choose only operations whose outcome is the same either way, and every device that was online takes
+choose operations whose possible outcomes it can list, and every device that was online takes
 part in the next sync. No random choice depends on an answer of the product."""
 
 import itertools
 import random
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any
 
 from device import SECRET, Device
@@ -18,13 +18,13 @@ from shell import Mismatch, Shell, T, expect
 
 
 class World:
-    def __init__(self, shell: Shell, seed: int, route: str) -> None:
+    def __init__(self, shell: Shell, seed: int, route: str, only: Collection[str] = ()) -> None:
         self.shell, self.seed, self.route_name = shell, seed, route
         self.random = random.Random(seed)
         self.numbers = itertools.count(1)
         self.model = Model()
         self.route = ROUTES[route](self)
-        self.features: list[Feature] = [kind(self) for kind in discover()]
+        self.features = [kind(self) for kind in discover() if not only or kind.name in only]
         self.founder = Device(shell, "office", "admin")
         self.devices = [self.founder]
         self.revoked: list[Device] = []
@@ -60,8 +60,8 @@ class World:
         return f"value-{next(self.numbers)}-x"
 
     def record(self, device: Device, topic: str, key: str, value: Any, version: str = "") -> Fact:
-        concurrent = not self.is_current(device, topic, key)
-        fact = Fact(topic, key, value, device.name, version, concurrent)
+        fact = Fact(topic, key, value, device.name, set(self.model.about(topic, key)),
+                    version=version)
         self.model.facts.append(fact)
         device.knows.add(fact)
         return fact
@@ -69,6 +69,20 @@ class World:
     def is_current(self, device: Device, topic: str, key: str | None = None) -> bool:
         """Whether the device certainly knows every fact about a topic, or about one key."""
         return device.knows.issuperset(self.model.about(topic, key))
+
+    def published(self) -> set[Fact]:
+        """The facts that an online device may have received."""
+        return self.route.stored.union(*(device.knows | device.lost for device
+                                         in self.devices + self.revoked if device.exposed))
+
+    def on_their_way(self, device: Device) -> set[Fact]:
+        """The facts of which the model cannot tell whether the device has them."""
+        if device.recovering:
+            return set(self.model.facts) - device.knows
+        return self.published() - device.knows if device.exposed else set()
+
+    def cover(self, case: str) -> None:
+        self.covered.add((case, self.route_name))
 
     def pick(self, suits: Callable[[Device], object] = lambda _: True) -> Device:
         """Chooses a device that is not recovering. If none suits, all devices sync first."""
@@ -201,7 +215,7 @@ class World:
             except Mismatch as mismatch:
                 raise Mismatch(f"{feature.name} on {device}: {mismatch}") from None
             if feature.has_state(device):
-                self.covered.add((feature.name, self.route_name))
+                self.cover(feature.name)
         for feature, event, place in self.unchecked:
             if place is device:
                 self.covered |= {(feature.name, event), (event, self.route_name)}

@@ -17,7 +17,7 @@ class Branches(Feature):
 
     def put(self, device: Device, collection: str, key: str) -> None:
         word = self.world.word()
-        device.cli(f"put lab {collection} {key} {word}")
+        device.commit("put", collection, key, word)
         self.record(device, f"{collection}/{key}", word)
 
     def names(self, device: Device) -> list[str]:
@@ -47,7 +47,7 @@ class Branches(Feature):
         key = f"k{self.random.randint(1, 4)}"
         rows = self.rows(device, collection)
         if key in rows and len(rows) > 2 and self.world.chance(0.3):
-            device.cli(f"del lab {collection} {key}")
+            device.commit("del", collection, key)
             self.record(device, f"{collection}/{key}", None)
         else:
             self.put(device, collection, key)

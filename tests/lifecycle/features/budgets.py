@@ -16,6 +16,7 @@ TASKS_MAX = 2  # Costs add up more slowly than epsilons.
 
 class Budgets(Feature):
     weight = 2
+    can_lose = False
 
     def set_up(self, founder: Device) -> None:
         self.totals: dict[Device, list[float]] = {}  # The spent epsilon after each task.

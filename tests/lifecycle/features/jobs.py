@@ -29,10 +29,13 @@ def compare(where: str, read: Callable[[str], bytes], step: int) -> None:
 
 
 class Jobs(Feature):
+    can_lose = False
+
     def set_up(self, founder: Device) -> None:
         self.top = Path(founder.name, "jobs")
         self.step = 0
         self.added: set[Device] = set()
+        self.stale: set[Device] = set()  # Their directories have outlived their stores.
         self.shell.run("mkdir", str(self.top))
         self.shell.append(f"{self.top}/.meshignore", ".env\n*.tmp\n")
         self.shell.append(f"{self.top}/.env", "TOKEN=private\n")
@@ -66,10 +69,12 @@ class Jobs(Feature):
     def after(self, step: str, device: Device) -> None:
         if step in ("restore", "leave --erase"):
             self.added.discard(device)
+        if step in ("restore", "repair", "leave --erase"):
+            self.stale.add(device)
 
     def settle(self, device: Device) -> None:
         if device not in self.added:
-            self.shell.run("mkdir", "-p", f"{device}/jobs")
+            self.shell.mkdir(f"{device}/jobs")
             option = "" if device is self.world.founder else "--receive-only"
             device.cli(f"folder add lab {device}/jobs {option}")
             self.added.add(device)
@@ -80,6 +85,7 @@ class Jobs(Feature):
             self.check_tag(device, tagged)
         if device is not self.world.founder:
             self.world.eventually(lambda: self.check_directory(device, step))
+        self.stale.discard(device)
 
     def check_tag(self, device: Device, step: int) -> None:
         tag = f"job-{step}"
@@ -90,11 +96,18 @@ class Jobs(Feature):
         compare(f"at {tag}", lambda key: device.http(f"collections/jobs/files/{key}?at={tag}").body,
                 step)
 
+    def held_files(self, step: int) -> set[str]:
+        """Deleted checkpoints may be held. Replaced files may only if their history is gone."""
+        deleted = {key for old in range(1, step) for key in (*files_at(old), f"step-{old}")}
+        replaced = {"events", "log.sqlite", "latest"}
+        return deleted | replaced if self.world.has_snapshots and step > 1 else deleted - replaced
+
     def check_directory(self, device: Device, step: int) -> None:
         top = Path(device.name, "jobs")
         [status] = (one for one in device.http("folders")["folders"] if one["collection"] == "jobs")
+        old = self.held_files(step) if device in self.stale else ()
         for item in status["items"]:  # The user deletes the stale files that the node reports.
-            if item["kind"] == "problem" and "delete" in item["detail"]:
+            if item["path"] in old and "delete" in item["detail"]:
                 self.shell.run("rm", "-rf", str(top / item["path"]))
         try:
             compare(f"in {top}, with {status}", lambda key: (top / key).read_bytes(), step)

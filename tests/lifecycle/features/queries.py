@@ -37,8 +37,9 @@ class Queries(Feature):
                    [found.key for found in now["tables"].nearest("point", POINT, 3, metric="l2")],
                    sorted(rows["tables"],
                           key=lambda key: math.dist(rows["tables"][key]["point"], POINT))[:3])
-        reply = device.cli("sql lab 'SELECT word FROM tables "
-                           "UNION ALL SELECT level FROM readings'")
+        query = "SELECT word FROM tables UNION ALL SELECT level FROM readings"
+        reply = (device.http("sql", "POST", query) if device.writes
+                 else device.cli(f"sql lab '{query}'"))
         expect("the result of SQL", [cell for cell, in reply["rows"]],
                [row[COLUMNS[name]] for name in ("tables", "readings")
                 for row in rows[name].values()])

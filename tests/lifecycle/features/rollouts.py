@@ -17,6 +17,8 @@ class Plan:
 
 
 class Rollouts(Feature):
+    can_lose = False  # A device also remembers its failures outside its store.
+
     def set_up(self, founder: Device) -> None:
         founder.cli("tag lab stable")
         founder.cli("tag lab prod --as stable")

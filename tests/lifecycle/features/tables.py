@@ -1,14 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Typed rows, written through all three interfaces. Of concurrent rows, the last one wins."""
+"""Typed rows, written through all three interfaces. Online devices also race for one row."""
 
 import json
-import time
+from typing import Any
 
 from device import Device
-from feature import Keyed
+from keyed import Registers
 
 
-class Tables(Keyed):
+class Tables(Registers):
     weight = 3
 
     def set_up(self, founder: Device) -> None:
@@ -18,7 +18,6 @@ class Tables(Keyed):
 
     def act(self, device: Device) -> None:
         if self.world.chance(0.3):
-            time.sleep(0.002)  # Timestamps count milliseconds, and this write must be the latest.
             self.put(device, self.random.choice(self.keys), self.world.word())
         else:
             super().act(device)
@@ -35,6 +34,9 @@ class Tables(Keyed):
         if interface == "http" and device.process:
             return str(device.http(f"collections/tables/keys/{key}", "PUT", row)["version"])
         return str(device.cli(f"put lab tables {key} '{row}'")["version"])
+
+    def word_in(self, value: Any) -> str:
+        return str(value["word"])
 
     def read(self, device: Device, at: str = "") -> dict[str, str]:
         if len(self.model.facts) % 2:  # SQL must agree with the model, as a scan must.

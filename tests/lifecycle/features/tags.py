@@ -4,7 +4,8 @@
 import dataclasses
 
 from device import Device
-from feature import Feature, Keyed
+from feature import Feature
+from keyed import Keyed
 from model import Fact
 from shell import expect
 
@@ -27,7 +28,7 @@ class Tags(Feature):
             self.record(device, name, None)
         name = f"v{next(self.world.numbers)}"
         device.cli(f"tag lab {name}")
-        unknown = set(self.model.facts) - device.knows if device.exposed else set()
+        unknown = self.world.on_their_way(device)
         self.record(device, name, Tag(set(device.knows), {(f.topic, f.key) for f in unknown}))
 
     def check(self, device: Device) -> None:
@@ -35,13 +36,13 @@ class Tags(Feature):
         expect("the tags", names, set(self.view(device)))
         for name, tag in self.view(device).items():
             for feature in self.world.features:
-                if isinstance(feature, Keyed) and feature.name in ("tables", "files"):
+                if isinstance(feature, Keyed) and feature.name in ("tables", "columns", "files"):
                     self.compare(device, feature, name, tag)
 
     def compare(self, device: Device, feature: Keyed, name: str, tag: Tag) -> None:
         # A node may still be fetching the tag. Its first answer must be right.
         found = self.world.eventually(lambda: feature.read(device, name))
         expected = self.model.view(feature.name, device.knows, tag.facts)
-        for key in feature.keys:
+        for key in sorted({*found, *expected}):
             if (feature.name, key) not in tag.uncertain:
                 expect(f"{key} of {feature.name} at {name}", found.get(key), expected.get(key))

@@ -4,13 +4,17 @@ one line of a single text, which is inserted, changed and removed. In a second t
 the same typos."""
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from device import Device
-from feature import Keyed
+from keyed import Keyed
 from shell import expect
 
-PROOF = "".join(f"Read teh page {number}\n" for number in range(40))
+PAGES = [str(number) for number in range(60)]
+
+
+def proof(corrected: Container[str]) -> str:
+    return "".join(f"Read {'the' if page in corrected else 'teh'} page {page}\n" for page in PAGES)
 
 
 class Text(Keyed):
@@ -25,7 +29,7 @@ class Text(Keyed):
 
     def set_up(self, founder: Device) -> None:
         founder.cli("text lab text page --file -", self.render({}))
-        founder.cli("text lab text proof --file -", PROOF)
+        founder.cli("text lab text proof --file -", proof(()))
 
     def edit(self, device: Device, name: str, change: Callable[[str], str]) -> str:
         def attempt() -> str:
@@ -41,14 +45,30 @@ class Text(Keyed):
         return self.edit(device, "page", lambda text: re.sub(
             f"(Do not say .* to {key}\n)?(Do not forget {key})", line + r"\2", text))
 
+    def is_certain(self, device: Device, key: str) -> bool:
+        return self.is_current(device, key)
+
     def act(self, device: Device) -> None:
         super().act(device)
-        self.edit(device, "proof", lambda text: text.replace("teh", "the", 1))
+        self.correct(device)
+
+    def contend(self) -> None:
+        for device in self.world.devices:
+            if device.writes and self.world.chance(0.7):
+                self.correct(device)
+
+    def correct(self, device: Device) -> None:
+        done = self.model.view("corrections", device.knows)
+        page = self.random.choice([page for page in PAGES if page not in done][:2])
+        self.edit(device, "proof",
+                  lambda text: text.replace(f"teh page {page}\n", f"the page {page}\n"))
+        self.world.record(device, "corrections", page, True)
 
     def read(self, device: Device, at: str = "") -> dict[str, str]:
-        proof = device.cli("text lab text proof")["text"]
-        expect("the corrected text", proof.replace("the", "teh"), PROOF)
-        return self.parse(device.cli("text lab text page")["text"])
+        texts = device.reader().space("lab").texts("text")
+        expect("the corrected text", texts["proof"],
+               proof(self.model.view("corrections", device.knows)))
+        return self.parse(texts["page"])
 
     def erase(self, device: Device) -> None:
         """Erases a second text. The final inspection looks for its word in the stores."""

@@ -1,0 +1,155 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that the checks can fail. Each function changes real nodes, without telling the model, as a
+faulty product would. It returns the check that must notice, and a part of that check's message."""
+
+import json
+import re
+from collections.abc import Callable
+from typing import Any
+
+from events import add_newcomer, lose_store, notify
+from features.transactions import Series, operations
+from sequence import go_offline, search_log
+from shell import Mismatch, Shell
+from world import World
+
+Proof = tuple[Callable[[], None], str]
+
+
+def on_founder(world: World, message: str) -> Proof:
+    return lambda: world.features[0].check(world.founder), message
+
+
+def lost_sibling(world: World, feature: Any) -> Proof:
+    office, laptop = world.devices[:2]
+    key = feature.keys[0]
+    go_offline(laptop)
+    for device in (laptop, office):
+        feature.put(device, key, world.word())
+    world.sync(world.devices)
+    winner = feature.read(office)[key]
+    feature.write(office, key, None)
+    feature.write(office, key, winner)
+    return on_founder(world, "the siblings|the directory")
+
+
+def removal_wins(world: World, feature: Any) -> Proof:
+    office, laptop = world.devices[:2]
+    go_offline(laptop)
+    feature.put(laptop, "e1", world.word())
+    feature.put(office, "e1", None)
+    world.sync(world.devices)
+    feature.write(office, "e1", None)
+    return on_founder(world, "the elements")
+
+
+def rename_copies(world: World, feature: Any) -> Proof:
+    feature.rename(world.founder, "k1", "moved")
+    world.sync(world.devices)
+    feature.write(world.founder, "k1", feature.view(world.founder)["moved"])
+    return on_founder(world, "the values")
+
+
+def lost_correction(world: World, feature: Any) -> Proof:
+    feature.correct(world.founder)
+    world.sync(world.devices)
+    feature.edit(world.founder, "proof", lambda text: text.replace("the", "teh"))
+    return on_founder(world, "the corrected text")
+
+
+def partial_transaction(world: World, feature: Any) -> Proof:
+    feature.record(world.founder, "series", Series(0, 1))
+    world.founder.cli("txn lab", json.dumps(json.loads(operations("series", 0))[1:]))
+    return on_founder(world, "the orders")
+
+
+def lost_transaction(world: World, feature: Any) -> Proof:
+    world.founder.cli("tag lab before")
+    feature.interrupt(world.founder)
+    world.start(world.founder)
+    world.founder.cli("undo lab --to before")
+    return on_founder(world, "^0 transactions")
+
+
+def late_transaction(world: World, feature: Any) -> Proof:
+    feature.record(world.founder, "series", Series(0, 1))
+    world.sync(world.devices)
+    world.founder.cli("txn lab", operations("series", 0))
+    return on_founder(world, "^1 transactions")
+
+
+def lost_unsent_file(world: World, feature: Any) -> Proof:
+    laptop = world.devices[1]
+    go_offline(laptop)
+    feature.put(laptop, "k4", world.word())
+    laptop.cli("space leave --erase lab")
+    lose_store(world, laptop, set())
+    notify(world, "leave --erase", laptop)
+    world.join(laptop, world.founder)
+    world.sync(world.devices)
+    feature.write(world.founder, "k4", None)
+    return on_founder(world, "the directory")
+
+
+def needless_hold(world: World, feature: Any) -> Proof:
+    """The node holds a replaced file, although the model believes that it has the history."""
+    office = world.founder
+    feature.put(office, "k1", world.word())
+    world.sync(world.devices)
+    office.cli("erase lab folders k1")
+    feature.write(office, "k1", None)
+    world.shell.save("upload", feature.view(office)["k1"])
+    office.cli("put lab folders k1 --file upload --content")
+    add_newcomer(world, "member", office)
+    world.group.append(newcomer := world.devices[-1])
+    world.shell.run("cp", "-aT", "old-copy", f"{newcomer}/folders")
+    feature.inherited[newcomer], newcomer.knows = feature.read(newcomer), office.knows
+    world.start(newcomer)
+    newcomer.cli("wait lab --agreed --peers 1")
+    feature.settle(newcomer)
+    newcomer.cli("folder sync lab")
+    return lambda: feature.check(newcomer), "held.*found ...k1., .value-1-x"
+
+
+def readable_history(world: World, feature: Any) -> Proof:
+    """The erasure only deletes."""
+    feature.erase_key = lambda device, name, key: device.cli(f"del lab {name} {key}")
+    feature.erase_keys(world.founder, feature.related(feature.keys[0]))
+    return on_founder(world, "the history of")
+
+
+def readable_reference(world: World, feature: Any) -> Proof:
+    readable_history(world, feature)
+    return lambda: feature.inspect(world.founder), "old reference"
+
+
+def value_in_encrypted_log(world: World, feature: Any) -> Proof:
+    readable_history(world, feature)
+    world.founder.stop()
+    world.founder.encrypted = True
+    world.founder.cli("encrypt --cost minimal")
+    return lambda: search_log(world.founder, world.model.destroyed()), "values in"
+
+
+FAULTS = {f"{fault.__name__.replace('_', ' ')} in {name}": (fault, name) for fault, names in (
+    (lost_sibling, "tables columns files folders"), (removal_wins, "sets"),
+    (rename_copies, "files"), (lost_correction, "text"), (partial_transaction, "transactions"),
+    (lost_transaction, "transactions"), (late_transaction, "transactions"),
+    (lost_unsent_file, "folders"), (needless_hold, "folders"),
+    (readable_history, "tables columns files"), (readable_reference, "files"),
+    (value_in_encrypted_log, "tables")) for name in names.split()}
+
+
+def is_noticed(shell: Shell, name: str) -> bool:
+    fault, feature = FAULTS[name]
+    world = World(shell, 0, "direct", only=[feature])
+    world.set_up()
+    check, message = fault(world, world.features[0])
+    shell.is_patient = False
+    try:
+        check()
+    except Mismatch as mismatch:
+        if not re.search(message, str(mismatch)):
+            raise
+        return True
+    return False
