@@ -24,7 +24,7 @@ sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq tcl python3-venv"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
     e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
-    iproute2 iptables tinyproxy-bin
+    iproute2 iptables tinyproxy-bin runsc
     zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # A toolchain from elsewhere, such as rustup, is used if it is complete and recent enough.
 toolchains=""

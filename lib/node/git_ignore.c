@@ -14,6 +14,7 @@
 
 /* Patterns beyond this much of a user's file would not be found again. */
 enum { GIT_FILE_BYTES_MAX = 1 << 20 };
+enum { GIT_DEPTH_MAX = 32 }; /* Of a content_path below the top of its repository. */
 
 #define GIT_HEADING "# The secret key and the data of a meshsync node.\n"
 #define GIT_HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
@@ -157,6 +158,19 @@ static void git_update(int node_fd, int dir_fd, const char *const *patterns)
     (void)close(fd);
 }
 
+static bool git_is_in_repository(int dir_fd)
+{
+    char path[3 * GIT_DEPTH_MAX + sizeof ".git"];
+    for (size_t depth = 0; depth < GIT_DEPTH_MAX; depth++) {
+        memcpy(path + 3 * depth, ".git", sizeof ".git");
+        if (git_type_of(dir_fd, path) != 0) {
+            return true;
+        }
+        memcpy(path + 3 * depth, "../", sizeof "../");
+    }
+    return false;
+}
+
 void msy_git_hide(const char *folder)
 {
     const int fd = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -167,10 +181,11 @@ void msy_git_hide(const char *folder)
     if (git_type_of(fd, "content") == S_IFLNK) {
         const int content_fd = openat(fd, "content", O_PATH | O_DIRECTORY | O_CLOEXEC);
         git_update(fd, fd, git_link_patterns);
-        if (content_fd >= 0) {
+        /* It holds no key, and programs of earlier releases expect only spaces in it. */
+        if (content_fd >= 0 && git_is_in_repository(content_fd)) {
             git_update(fd, content_fd, git_content_patterns);
-            (void)close(content_fd);
         }
+        msy_fs_close(content_fd);
     }
     (void)close(fd);
 }

@@ -5,9 +5,9 @@
 
 #define MSY_GIT_IGNORE_NAME ".gitignore"
 
-/* Appends any missing patterns to the .gitignore of a node's folder, and to that of its
- * content_path. A failure changes nothing and is not reported, because a node must open on a full
- * or read-only disk. */
+/* Appends any missing patterns to the .gitignore of a node's folder, and to that of a
+ * content_path in a repository. A failure changes nothing and is not reported, because a node must
+ * open on a full or read-only disk. */
 void msy_git_hide(const char *folder);
 
 #endif

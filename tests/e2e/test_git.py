@@ -9,6 +9,7 @@ import subprocess
 from pathlib import Path
 
 from support import MESHNODE, Checks, Node, Place, main, until
+from test_rotation import finds
 
 OWN = ["notes.txt", "content/post.md", "content/20240101.md", "private/diary", "folders/a",
        "frozen/peas", "mailboxes/inbox", "src/journal", "src/identity.key", "repaired/car"]
@@ -156,8 +157,11 @@ def test(checks: Checks) -> None:
         git(top, "-c", "protocol.file.allow=always", "submodule", "-q", "add", str(top), "module")
         tracked(checks, place, top.parent / "worktree")
         tracked(checks, place, top / "module")
+        git(top / "module", "add", "-Af")
         git(top / "module", "config", "core.fsmonitor", f"touch {top}/ran")
-        node_at(place, top / "module/it's a/node").run("doctor")
+        node = node_at(place, top / "module/it's a/node")
+        assert node.start()
+        checks.that(finds(node, "key-in-git"), "a running node reports its key")
         checks.that(not (top / "ran").exists(), "doctor runs no program of a repository")
 
 
