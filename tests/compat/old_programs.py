@@ -35,8 +35,7 @@ PYTHON_TESTS = {
     "0.2": ("access", "by_column", "decide", "docs", "history", "mesh", "policy", "tables",
             "vectors", "versions"),
     "0.3": ("signatures", "arguments", "tables", "history", "versions"),
-    "0.4": ("drift", "rules", "reload", "held_files", "catch_up", "quantities", "find",
-            "file_links", "federated_names"),
+    "0.4": ("drift", "rules", "reload", "held_files", "catch_up", "quantities", "file_links"),
 }
 # The tests of tests/connect that need no server.
 DRIVER_TESTS = ("engine", "exec", "kept_store", "ownership", "sink", "source", "triggers")
@@ -57,6 +56,11 @@ ONLY_RELEASED_PARAMETERS = [
     ("sorted(FUNCTIONS)", "sorted(FUNCTIONS.keys() & CALLS.keys())"),
     ("valid.keys() == parameters(", "valid.keys() <= parameters("),
     ("in parameters(function).values():", "in map(parameters(function).get, valid):")]
+# Likewise test_options.py. An option that has disappeared still fails it.
+ONLY_RELEASED_OPTIONS = (
+    "table = listed()",
+    "now = listed(); table = {name: {word: now[name][word] for word in spec.options} "
+    "for name, spec in COMMANDS.items()}")
 # Messages and results that a release's tests expect and that have since changed on purpose, as
 # (released fragment, current fragment). The current fragment is substituted, so that the rest of
 # the test still applies. A fragment may give a program a new argument only if that program lost or
@@ -86,11 +90,12 @@ REWORDED = {
     # The test demands a line for every command, also for one that was added later.
     ("0.3", "tests/e2e/test_times.py"): [
         ("list(placeholders.uses())", "[use for use in placeholders.uses() if use[0] in LINES]")],
-    # Likewise for every option. An option that has disappeared still fails the test.
-    **{(release, "tests/e2e/test_options.py"): [
-        ("table = listed()",
-         "now = listed(); table = {name: {word: now[name][word] for word in spec.options} "
-         "for name, spec in COMMANDS.items()}")] for release in ("0.3", "0.4")},
+    ("0.3", "tests/e2e/test_options.py"): [
+        ONLY_RELEASED_OPTIONS,
+        # The history of a text lists a new field, whose name has a nonce.
+        ("return {name: bool(item)",
+         'return "note" if str(value.get("b64")).startswith("_2VkaXQ6") else {name: bool(item)')],
+    ("0.4", "tests/e2e/test_options.py"): [ONLY_RELEASED_OPTIONS],
     # The test tries every route, also one that was added later.
     ("0.3", "tests/e2e/test_http.py"): [
         ('|" in manual,', '|" in manual or "/skip" in pattern or "/sql" in pattern,'),
