@@ -19,8 +19,7 @@ SECRET = "msk_" + "lifecycle0" * 4 + "abc"  # The operator's API token, and the 
 DISK_BYTES = 96 << 20
 LINK_IDLE_S = 3  # The node closes an idle connection much later than this.
 # A command that commits makes about this many of each system call.
-KILL_POINTS = [(call, count + 1) for call, calls in (("pwrite64", 20), ("fdatasync", 7),
-                                                     ("fsync", 4)) for count in range(calls)]
+KILL_POINTS = {"pwrite64": 20, "fdatasync": 7, "fsync": 6, "unlinkat": 5}
 
 
 class Device:
@@ -72,12 +71,13 @@ class Device:
     def cli(self, line: str, stdin: str = "", check: bool = True) -> Reply:
         return self.shell.run(*self._argv(line), stdin=stdin, check=check)
 
-    def cli_killed(self, line: str, random: Random, stdin: str = "") -> bool:
-        """Kills a command at a random write or sync. Returns True if it has succeeded before."""
-        call, count = random.choice(KILL_POINTS)
+    def cli_killed(self, line: str, random: Random, stdin: str = "", check: bool = True) -> bool:
+        """Kills a command at a random system call. Returns True if it has succeeded before."""
+        call = random.choice([*KILL_POINTS])
+        count = random.randint(1, KILL_POINTS[call])
         return self.shell.run("strace", "-f", "-o", "/dev/null", f"--trace={call}",
                               f"--inject={call}:signal=KILL:when={count}", *self._argv(line),
-                              stdin=stdin, may_die=True).code == 0
+                              stdin=stdin, check=check, may_die=True).code == 0
 
     def python(self, statements: str, **names: Any) -> Any:
         """Runs statements on `space` with the Python package, and returns their `result`."""

@@ -4,6 +4,7 @@ its outcome would otherwise be uncertain, so several events can overlap before t
 
 import signal
 from collections.abc import Callable
+from pathlib import Path
 
 from device import DISK_BYTES, Device
 from feature import Feature
@@ -81,6 +82,14 @@ def lose_store(world: World, device: Device, kept: set[Fact]) -> None:
     device.lost, device.knows, device.recovering = device.knows - unsent, kept, True
 
 
+def remove_with(world: World, device: Device, line: str) -> None:
+    """After a killed attempt, the command may find nothing left to remove."""
+    if not world.try_killed(device, line):
+        reply = device.cli(line, check=False)
+        if reply.code != 0 and "E_NOT_FOUND" not in reply.text:
+            raise Mismatch(f"{line} failed on {device}: {reply.text}")
+
+
 def kill(world: World) -> None:
     """The node dies during a write, and so do the commands that follow it."""
     device = world.pick()
@@ -155,7 +164,10 @@ def restore(world: World) -> None:
     assert device.backup
     known, device.encrypted = device.backup
     world.shell.run("rm", "-r", device.home)
-    device.cli(f"restore {device}/backup")
+    world.try_killed(device, f"restore {device}/backup")
+    if not Path(device.home, "identity.key").exists():  # A restore writes the key last.
+        world.shell.run("rm", "-rf", device.home)
+        device.cli(f"restore {device}/backup")
     lose_store(world, device, known)
     notify(world, "restore", device)
     if not isinstance(world.route, Relay) and world.chance(0.4):
@@ -171,7 +183,7 @@ def repair(world: World) -> None:
     world.begin("repair", device)
     device.stop()
     world.shell.run("truncate", "--size", "10000", f"{device.home}/data.mdb")
-    device.cli("repair")
+    remove_with(world, device, "repair")
     lose_store(world, device, set())
     world.join(device, inviter)
     notify(world, "repair", device)
@@ -237,7 +249,10 @@ def rotation(world: World) -> None:
     device = world.pick(lambda device: not device.old_id and not is_inviting(world, device))
     world.begin("rotation", device)
     device.stop()
-    device.old_id, device.id, device.backup = device.id, device.cli("key rotate")["id"], None
+    world.try_killed(device, "key rotate")
+    device.old_id, device.id, device.backup = device.id, device.cli("id")["id"], None
+    if device.id == device.old_id:
+        device.id = device.cli("key rotate")["id"]
     world.record(device, "access", f"key of {device}", "rotated")
 
 
@@ -248,7 +263,8 @@ def encryption(world: World) -> None:
     world.shell.run("sh", "-c", f"rm -rf {device.home}/*.damaged-*")
     cost = "" if device.encrypted else "--cost minimal"
     device.encrypted = True
-    device.cli(f"encrypt {cost}")
+    if not world.try_killed(device, f"encrypt {cost}"):
+        device.cli(f"encrypt {cost}")
 
 
 def rejoin(world: World) -> None:
@@ -256,7 +272,7 @@ def rejoin(world: World) -> None:
     inviter = prepare_loss(world, device)
     world.begin("rejoin", device)
     step = "leave --erase" if world.chance(0.7) else "leave"
-    device.cli(f"space {step} lab")
+    remove_with(world, device, f"space {step} lab")
     device.stop()
     lose_store(world, device, device.knows if step == "leave" else set())
     notify(world, step, device)

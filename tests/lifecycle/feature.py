@@ -85,6 +85,8 @@ class Feature:
 
     def try_undo(self, device: Device, selection: str) -> bool:
         """Returns False if the history is gone. The caller then reverts the data by writing."""
+        if "--to" not in selection:  # That would also select the first attempt.
+            self.world.try_killed(device, f"undo lab {selection}")
         reply = device.cli(f"undo lab {selection}", check=False)
         if reply.code != 0 and not (self.world.has_snapshots and "E_FORGOTTEN" in reply.text):
             raise Mismatch(f"the undo failed on {device}: {reply.text}")

@@ -161,7 +161,10 @@ class Registers(Keyed):
             self.erase_keys(device, self.related(self.random.choice(keys)))
 
     def erase_keys(self, device: Device, keys: list[str]) -> None:
-        self.erase_key(device, self.name, " ".join(sorted({key.partition(".")[0] for key in keys})))
+        rows = " ".join(sorted({key.partition(".")[0] for key in keys}))
+        if not device.process:
+            self.world.try_killed(device, f"erase lab {self.name} {rows}")
+        self.erase_key(device, self.name, rows)
         for key in keys:
             self.record_erasure(device, key)
 

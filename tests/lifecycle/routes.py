@@ -96,6 +96,8 @@ class Bundles(Route):
         receiver.cli("bundle request lab request")
         content = "--content" if files else ""
         sender.cli(f"bundle create lab bundle --since request {content} {plain}")
+        if not receiver.process:
+            self.world.try_killed(receiver, "bundle apply bundle --trust")
         receiver.cli("bundle apply bundle --trust")
 
 

@@ -21,6 +21,7 @@ class World:
     def __init__(self, shell: Shell, seed: int, route: str, only: Collection[str] = ()) -> None:
         self.shell, self.seed, self.route_name = shell, seed, route
         self.random = random.Random(seed)
+        self.kills = random.Random(seed)  # For commands that may depend on the product's answers.
         self.numbers = itertools.count(1)
         self.model = Model()
         self.route = ROUTES[route](self)
@@ -83,6 +84,11 @@ class World:
 
     def cover(self, case: str) -> None:
         self.covered.add((case, self.route_name))
+
+    def try_killed(self, device: Device, line: str) -> bool:
+        """Sometimes makes a first attempt at a command, and kills it. Returns True if that attempt
+        has succeeded. Otherwise the user repeats the command, which must then do all its work."""
+        return self.kills.random() < 0.5 and device.cli_killed(line, self.kills, check=False)
 
     def pick(self, suits: Callable[[Device], object] = lambda _: True) -> Device:
         """Chooses a device that is not recovering. If none suits, all devices sync first."""

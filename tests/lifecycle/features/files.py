@@ -10,7 +10,8 @@ class Files(FileRegisters):
     def set_up(self, founder: Device) -> None:
         super().set_up(founder)
         founder.cli("collection lab files --type register")
-        self.put(founder, self.keys[0], self.world.word())
+        for key in self.keys[:3]:
+            self.put(founder, key, self.world.word())
 
     def write(self, device: Device, key: str, word: str | None) -> str:
         if word is None:
