@@ -97,6 +97,7 @@ def hand_over(tier):
     tier.proxy.rule = lambda request: request.method == "DELETE" and error(403, "Locked") or None
     tier.fails(hub.run("space", "leave", "s", "--erase"), "keeps trying", "a refused deletion")
     tier.finds(hub, "cold-erased-space")
+    tier.fails(hub.run("space", "leave", "s", "--erase"), "of an erased space", "a second attempt")
     checks.that("of an erased space" in hub.run("backup", tier.place.path("backup")).err,
                 "a backup lacks the pending deletion, and says so")
     tier.fails(hub.run("init", "--cold-tier", "off"), "of an erased space", "the tier stays")

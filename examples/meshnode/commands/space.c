@@ -279,11 +279,21 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
     meshsync_space *space = NULL;
+    const bool erase = cli_given(&ctx->args, CLI_OPT_ERASE);
+    uint32_t erased = 0;
+    /* After an interrupted attempt, a missing space does not mean that its files are gone. */
+    if (erase && meshsync_space_find(ctx->node, argv[0], &space, NULL) == MESHSYNC_E_NOT_FOUND &&
+        meshsync_cold_count_erased_spaces(ctx->node, &erased, NULL) == MESHSYNC_OK && erased > 0) {
+        return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
+                        "there is no space '%s' on this node, but the cold tier still has objects "
+                        "of an erased space; run this node until 'meshnode doctor' no longer "
+                        "reports them",
+                        argv[0]);
+    }
     int code = find_space(ctx, argv[0], &space);
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    bool erase = cli_given(&ctx->args, CLI_OPT_ERASE);
     tokens_migrate(ctx->node);
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
