@@ -84,10 +84,14 @@ def lose_store(world: World, device: Device, kept: set[Fact]) -> None:
 
 def remove_with(world: World, device: Device, line: str) -> None:
     """After a killed attempt, the command may find nothing left to remove."""
-    if not world.try_killed(device, line):
+    if device.process or not world.try_killed(device, line):
         reply = device.cli(line, check=False)
         if reply.code != 0 and "E_NOT_FOUND" not in reply.text:
             raise Mismatch(f"{line} failed on {device}: {reply.text}")
+        if "run this node until" in reply.text:
+            device.start()
+            world.shell.until(lambda: expect("objects remain", "cold-erased-space"
+                                             in device.cli("doctor", check=False).text, False))
 
 
 def kill(world: World) -> None:

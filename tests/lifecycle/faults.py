@@ -108,7 +108,7 @@ def needless_hold(world: World, feature: Any) -> Proof:
     newcomer.cli("wait lab --agreed --peers 1")
     feature.settle(newcomer)
     newcomer.cli("folder sync lab")
-    return lambda: feature.check(newcomer), "held.*found ...k1., .value-1-x"
+    return lambda: feature.check(newcomer), "held.*found.*'k1', 'value-1-x'"
 
 
 def readable_history(world: World, feature: Any) -> Proof:

@@ -107,7 +107,7 @@ class Feature:
 
 def discover() -> list[type[Feature]]:
     modules = [importlib.import_module(f"features.{path.stem}")
-               for path in sorted(Path(__file__).with_name("features").glob("*.py"))]
+               for path in sorted(Path(__file__).with_name("features").glob("[!_]*.py"))]
     return [kind for module in modules for kind in vars(module).values()
             if isinstance(kind, type) and issubclass(kind, Feature)
             and kind.__module__ == module.__name__]

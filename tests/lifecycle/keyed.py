@@ -2,6 +2,7 @@
 """The base classes of the features whose keys devices write concurrently."""
 
 import time
+from collections.abc import Iterable
 from typing import Any
 
 from device import Device
@@ -15,6 +16,7 @@ class Keyed(Feature):
 
     weight = 2
     keys: tuple[str, ...] = ("k1", "k2", "k3", "k4")
+    has_contended = False
 
     def write(self, device: Device, key: str, word: str | None) -> str:
         """Writes or deletes a key. Returns the version of the commit, or "" if it is unknown."""
@@ -62,7 +64,11 @@ class Keyed(Feature):
         for device in self.random.sample(devices, len(devices)):
             if device.writes and self.is_certain(device, key):
                 self.world.say(f"{self.name}: {device} contends for {key}")
-                self.change(device, key)
+                if self.has_contended:
+                    self.change(device, key)
+                else:  # Every sequence begins with siblings.
+                    self.put(device, key, self.world.word())
+        self.has_contended = True
 
     def check(self, device: Device) -> None:
         expect("the values", self.read(device), self.view(device))
@@ -121,6 +127,7 @@ class Registers(Keyed):
         erased = [fact for fact in self.model.about(self.name)
                   if fact.value and fact.erased_by & device.knows]
         for fact in erased:
+            self.world.cover("erased history")
             row = fact.key.partition(".")[0]
             reply = device.http(f"collections/{self.name}/history/{row}", check=False)
             if reply.code == 404:  # Compaction has discarded the history.
@@ -131,7 +138,6 @@ class Registers(Keyed):
                 raise Mismatch(f"the history of {row} shows the erased {fact.value}")
             if fact.version and fact.value == self.read_past(device, fact.version).get(fact.key):
                 raise Mismatch(f"version {fact.version} shows the erased {fact.value}")
-            self.world.cover("erased history")
 
     def read_past(self, device: Device, version: str) -> dict[str, str]:
         try:
@@ -174,6 +180,8 @@ class FileRegisters(Registers):
 
     def set_up(self, founder: Device) -> None:
         self.references: dict[str, Any] = {}
+        for key in (*self.keys[:3], "draft"):
+            self.put(founder, key, self.world.word())
 
     def word_in(self, value: Any) -> str:
         return word_of_size(value["size"]) if isinstance(value, dict) else word_of(value.encode())
@@ -181,19 +189,34 @@ class FileRegisters(Registers):
     def rename(self, device: Device, key: str, target: str) -> None:
         raise NotImplementedError
 
+    def move(self, device: Device, key: str) -> None:
+        self.rename(device, key, f"moved-{next(self.world.numbers)}")
+        self.world.cover(f"rename in {self.name}")
+
+    def contend(self) -> None:
+        if not self.has_contended:  # Every sequence also begins with a rename.
+            self.move(self.world.founder, "draft")
+        super().contend()
+
     def change(self, device: Device, key: str) -> None:
         facts = self.siblings(device).get(key, [])
         if facts and not any(fact.erased_by for fact in facts) and self.world.chance(0.25):
-            self.rename(device, key, f"moved-{next(self.world.numbers)}")
-            self.world.cover(f"rename in {self.name}")
+            self.move(device, key)
         else:
             super().change(device, key)
 
     def erase_keys(self, device: Device, keys: list[str]) -> None:
         values = device.python(f'result = [op.value for key in {keys} for change in '
                                f'space.table("{self.name}").history(key) for op in change.ops]')
-        self.references |= {word_of_size(v.size): v for v in values if hasattr(v, "size")}
+        self.keep_references(values)
         super().erase_keys(device, keys)
+
+    def keep_references(self, values: Iterable[Any]) -> None:
+        self.references |= {word_of_size(v.size): v for v in values if hasattr(v, "size")}
+
+    def check_histories(self, device: Device) -> None:
+        super().check_histories(device)
+        self.keep_references(device.reader().space("lab").table(self.name).values())
 
     def inspect(self, device: Device) -> None:
         for word in self.references.keys() & self.model.destroyed():

@@ -8,10 +8,8 @@ from shell import word_of
 
 class Files(FileRegisters):
     def set_up(self, founder: Device) -> None:
-        super().set_up(founder)
         founder.cli("collection lab files --type register")
-        for key in self.keys[:3]:
-            self.put(founder, key, self.world.word())
+        super().set_up(founder)
 
     def write(self, device: Device, key: str, word: str | None) -> str:
         if word is None:

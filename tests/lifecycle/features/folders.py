@@ -23,14 +23,12 @@ class Folders(FileRegisters):
     weight = 4
 
     def set_up(self, founder: Device) -> None:
-        super().set_up(founder)
         self.added: set[Device] = set()
         self.inherited: dict[Device, dict[str, str]] = {}  # The files that a new store has found.
         self.unsent: set[Fact] = set()  # Only such a directory has these.
         self.exclusive: set[Fact] = set()  # No write may be concurrent with these.
         self.add(founder)
-        for key in self.keys[:3]:
-            self.put(founder, key, self.world.word())
+        super().set_up(founder)
         self.shell.run("sh", "-c", f"mkdir old-copy && cp -p {founder}/folders/* old-copy")
 
     def add(self, device: Device) -> None:
