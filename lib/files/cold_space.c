@@ -114,6 +114,16 @@ meshsync_status msy_cold_space_serve(struct msy_files_space *own,
     return status;
 }
 
+bool msy_cold_space_lists(struct msy_files_space *own, const struct msy_cstore_info *info)
+{
+    struct msy_cold_state state;
+    if (!info->is_cold || own->cold == NULL) {
+        return info->is_cold;
+    }
+    msy_cold_describe(own->cold, &state);
+    return state.is_scanned;
+}
+
 bool msy_cold_space_holds(struct msy_files_space *own, const struct msy_cstore_info *info)
 {
     struct msy_cold_state state;

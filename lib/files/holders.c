@@ -234,7 +234,7 @@ meshsync_status msy_holders_find_kept(struct msy_files_space *own,
         struct msy_cstore_info info;
         status = msy_cstore_info(own->store, &root, &info);
         kept->is_kept[i] = status == MESHSYNC_OK &&
-                           (info.is_stored || msy_cold_space_holds(own, &info)) &&
+                           (info.is_stored || msy_cold_space_lists(own, &info)) &&
                            (info.flags & MSY_CSTORE_KEEP) != 0;
         asks = asks && survey_ask(own, survey, &root) == MESHSYNC_OK; /* The caller asks again. */
     }

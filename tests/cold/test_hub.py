@@ -111,6 +111,19 @@ def hand_over(tier):
     checks.that(not os.path.exists(f"{hub.folder}/cold.url"), "an empty tier can be removed")
 
 
+def tags(tier):
+    """A file that is only in the bucket is no reason for a warning."""
+    hub = tier.hub
+    tier.start()
+    tier.put(hub, "file", 100_000)
+    tier.evict()
+    copy = hub.run("export", "s", "c").out.replace('"file"', '"copy"')
+    do(hub, "import", "s", "c", tier.place.write("copy.jsonl", copy.encode()))
+    tier.checks.equal(hub.run("tag", "s", "copied").err, "", "a tag directly after a copy")
+    hub.stop()
+    tier.checks.equal(hub.run("tag", "s", "stopped").err, "", "a tag on a stopped node")
+
+
 def slow_hand_over(tier):
     """The bucket answers later than the hub lets a peer wait."""
     hub = tier.hub
@@ -337,7 +350,7 @@ SCENARIOS = {
     "throttling": functools.partial(fault, error(503, "SlowDown"), "SlowDown"),
     "expiry": functools.partial(fault, error(400, "ExpiredToken"), "ExpiredToken"),
     **{run.__name__: run for run in (settings, hand_over, erasure, damage, lost_disk, old_backup,
-                                     folder, python, through_a_relay, slow_hand_over)}}
+                                     folder, python, through_a_relay, slow_hand_over, tags)}}
 
 
 def test(checks):
