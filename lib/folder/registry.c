@@ -606,6 +606,16 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     }
 }
 
+/* True if only the option `compat` would end receive-only, and so commit the local changes. */
+static bool registry_would_publish(const struct msy_folder *folder,
+                                   const meshsync_folder_options *options)
+{
+    const uint64_t resets = MESHSYNC_FOLDER_RESET_COMPAT_0_3 | MESHSYNC_FOLDER_RESET_RECEIVE_ONLY;
+    return folder->receive_only && options->receive_only == 0 &&
+           (options->reset & resets) == MESHSYNC_FOLDER_RESET_COMPAT_0_3 &&
+           folder->progress.totals.problems > 0;
+}
+
 static void registry_update(struct msy_folders *folders, struct msy_folder *folder,
                             const struct msy_folder_request *request)
 {
@@ -620,7 +630,11 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
             msy_error_clear(&folder->reason);
         }
     }
-    if (strcmp(directory, folder->directory) == 0) {
+    if (registry_would_publish(folder, &request->options)) {
+        (void)msy_fail(&folder->rows.error, MESHSYNC_E_REFUSED,
+                       "the receive-only folder has local changes: add it as receive-only again, "
+                       "or reset its options to publish them");
+    } else if (strcmp(directory, folder->directory) == 0) {
         registry_set_options(folder, folder, &request->options);
         msy_folder_restart(folder);
     } else if (msy_folder_ok(folder)) {

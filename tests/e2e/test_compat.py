@@ -75,6 +75,11 @@ def test(checks: Checks) -> None:
         commands(checks, node, "overridden", "0.4", False)
         assert node.run("folder", "sync", "s", mirror).code == 0
         checks.equal(node.run("get", "s", "mirror", "local").code, 1, "[folder] resets nothing")
+        again = node.run("folder", "add", "s", mirror)
+        checks.that(again.code != 0 and "local changes" in again.err, "they stay local", again)
+        assert node.run("folder", "add", "s", mirror, "--reset").code == 0
+        assert node.run("folder", "sync", "s", mirror).code == 0
+        checks.equal(node.run("get", "s", "mirror", "local").code, 0, "--reset publishes them")
 
         ticket = node.json("space", "invite", "s").one()["ticket"]
         node.stop()
