@@ -350,6 +350,9 @@ static int dispatch_to_node(struct cli_context *ctx, int in_fd)
             return dispatch_on_store(ctx);
         }
         bool late = monotonic_ms() - begin_ms >= CLI_BUSY_MS_MAX;
+        if (status == MESHSYNC_E_STORE_LOCKED && late && error.system_errno == EREMOTE) {
+            return dispatch_open_failed(ctx, status, &error);
+        }
         if (status == MESHSYNC_E_STORE_LOCKED && foreign && late) {
             return cli_fail(
                 ctx, MESHSYNC_E_PERMISSION,

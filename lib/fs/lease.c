@@ -66,6 +66,19 @@ bool msy_fs_lease_is_live(int dir_fd)
     return lease_observe(dir_fd) == LEASE_LIVE;
 }
 
+static bool lease_is_needed(int dir_fd)
+{
+    struct statfs system;
+    return fstatfs(dir_fd, &system) == 0 && msy_fs_is_gvisor_volume((uint32_t)system.f_type);
+}
+
+bool msy_fs_lease_is_missing(int dir_fd)
+{
+    struct stat found;
+    return lease_is_needed(dir_fd) &&
+           fstatat(dir_fd, MSY_FS_LEASE_NAME, &found, AT_SYMLINK_NOFOLLOW) != 0;
+}
+
 static void *lease_renew(void *user)
 {
     struct msy_fs_lease *lease = user;
@@ -103,7 +116,6 @@ static void lease_remove(const struct msy_fs_lease *lease)
 
 int msy_fs_lease_acquire(struct msy_fs_lease *lease, int dir_fd)
 {
-    struct statfs system;
     const enum lease_state state = lease_observe(dir_fd);
     if (state == LEASE_LIVE) {
         return EAGAIN;
@@ -111,7 +123,7 @@ int msy_fs_lease_acquire(struct msy_fs_lease *lease, int dir_fd)
     if (state == LEASE_EXPIRED && unlinkat(dir_fd, MSY_FS_LEASE_NAME, 0) != 0) {
         return errno == ENOENT ? EAGAIN : errno;
     }
-    if (fstatfs(dir_fd, &system) != 0 || !msy_fs_is_gvisor_volume((uint32_t)system.f_type)) {
+    if (!lease_is_needed(dir_fd)) {
         return 0;
     }
     const int flags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC;
@@ -136,12 +148,18 @@ bool msy_fs_lease_is_lost(const struct msy_fs_lease *lease)
     return lease->is_held != 0 && msy_fs_is_replaced(lease->dir_fd, MSY_FS_LEASE_NAME, lease->fd);
 }
 
-void msy_fs_lease_release(struct msy_fs_lease *lease)
+void msy_fs_lease_release(struct msy_fs_lease *lease, bool leaves_file)
 {
     if (lease->is_held != 0) {
         lease->is_held = 0;
         (void)syscall(SYS_futex, &lease->is_held, FUTEX_WAKE_PRIVATE, 1, NULL, NULL, 0);
         (void)pthread_join(lease->thread, NULL);
+        if (leaves_file) {
+            const struct timespec long_ago[2] = {{.tv_sec = 1}, {.tv_sec = 1}};
+            (void)futimens(lease->fd, long_ago); /* Otherwise it expires later. */
+            msy_fs_close(lease->fd);
+            lease->fd = -1;
+        }
         lease_remove(lease);
     }
 }

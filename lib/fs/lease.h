@@ -24,6 +24,9 @@ bool msy_fs_lease_is_live(int dir_fd);
 int msy_fs_lease_acquire(struct msy_fs_lease *lease, int dir_fd);
 /* True if another writer has taken over, for example while the sandbox was paused. */
 bool msy_fs_lease_is_lost(const struct msy_fs_lease *lease);
-void msy_fs_lease_release(struct msy_fs_lease *lease);
+/* True on a volume of gVisor that has no lease, not even an expired one. */
+bool msy_fs_lease_is_missing(int dir_fd);
+/* With `leaves_file`, an expired lease shows that the last writer was in a sandbox. */
+void msy_fs_lease_release(struct msy_fs_lease *lease, bool leaves_file);
 
 #endif

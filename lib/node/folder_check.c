@@ -16,7 +16,10 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "fs/fs.h"
 #include "fs/kernel.h"
+#include "fs/lease.h"
+#include "store/store.h"
 
 enum { FOLDER_LINE_BYTES_MAX = 4096 };
 
@@ -58,6 +61,28 @@ static const char *folder_remote(const char *folder)
         }
     }
     return NULL;
+}
+
+meshsync_status msy_folder_check_host(const char *folder, meshsync_error *error)
+{
+    struct statfs found;
+    if (statfs(folder, &found) != 0 || !msy_fs_is_gvisor_volume((uint32_t)found.f_type)) {
+        return MESHSYNC_OK;
+    }
+    const int fd = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    const bool may_run = fd >= 0 && msy_store_may_have_host_writer(fd);
+    msy_fs_close(fd);
+    if (!may_run) {
+        return MESHSYNC_OK;
+    }
+    (void)msy_fail(error, MESHSYNC_E_STORE_LOCKED,
+                   "the node in %.80s was opened outside this gVisor sandbox: stop it there; if "
+                   "it no longer runs, create the empty file " MSY_FS_LEASE_NAME " in its folder",
+                   folder);
+    if (error != NULL) {
+        error->system_errno = EREMOTE; /* Callers cannot look up this owner. */
+    }
+    return MESHSYNC_E_STORE_LOCKED;
 }
 
 void msy_folder_warn_remote(const char *folder, const struct msy_log *log)

@@ -25,6 +25,9 @@ meshsync_status msy_folder_check_new(struct msy_alloc *alloc, const char *folder
  * to detect that the store and key file were lost. */
 void msy_folder_mark(const char *folder);
 
+/* Returns E_STORE_LOCKED in a gVisor sandbox if the node may be running on the host. */
+meshsync_status msy_folder_check_host(const char *folder, meshsync_error *error);
+
 /* Logs a warning if an existing store is on a remote file system. */
 void msy_folder_warn_remote(const char *folder, const struct msy_log *log);
 

@@ -58,7 +58,7 @@ static meshsync_status node_check_folder(meshsync_node *node, meshsync_error *er
     }
     if (result == 0) {
         msy_folder_warn_remote(path, &node->log);
-        return MESHSYNC_OK;
+        return msy_folder_check_host(path, error);
     }
     if (node->options.create != 0 && !node->read_only) {
         return node->options.create == 1 ? msy_folder_check_new(&node->alloc, path, error)

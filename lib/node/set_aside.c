@@ -8,7 +8,9 @@
 
 #include "base/close_on_fork.h"
 #include "fs/fs.h"
+#include "fs/lease.h"
 #include "fs/range_lock.h"
+#include "node/folder_check.h"
 #include "node/git_ignore.h"
 #include "node/node.h"
 #include "node/private_files.h"
@@ -48,8 +50,12 @@ static meshsync_status aside_move(const char *folder, int folder_fd, int lock_fd
     if (lock_fd < 0) {
         return aside_fail(folder, "cannot open writer.lock", error);
     }
-    if (msy_fs_set_lock(lock_fd, &lock) != 0) {
-        return errno == EAGAIN || errno == EACCES
+    if (msy_folder_check_host(folder, error) != MESHSYNC_OK) {
+        return MESHSYNC_E_STORE_LOCKED;
+    }
+    const bool is_leased = msy_fs_lease_is_live(folder_fd);
+    if (is_leased || msy_fs_set_lock(lock_fd, &lock) != 0) {
+        return is_leased || errno == EAGAIN || errno == EACCES
                    ? msy_fail(error, MESHSYNC_E_STORE_LOCKED,
                               "%.120s is open for writing: close the node first", folder)
                    : aside_fail(folder, "cannot lock writer.lock", error);

@@ -55,6 +55,8 @@ meshsync_status msy_lmdb_check_copy(struct msy_alloc *alloc, int fd,
 /* True if the lock file has a clean-shutdown marker that still matches the data file. The last
  * writer leaves this marker when it closes the store cleanly. */
 bool msy_lmdb_mark_read(int lock_fd, const struct msy_lmdb_file *file);
+/* True if a writer has used the store in this folder, and has not closed it cleanly. */
+bool msy_lmdb_mark_is_absent(int dir_fd);
 /* Removes the clean-shutdown marker. Must be called before the first write. */
 meshsync_status msy_lmdb_mark_clear(int lock_fd);
 /* Writes the clean-shutdown marker. Call this after LMDB has closed the file. If the write fails,

@@ -220,6 +220,18 @@ bool msy_store_find_writer(int folder_fd, int32_t *pid)
     return locked;
 }
 
+bool msy_store_may_have_host_writer(int folder_fd)
+{
+    int64_t len = 0;
+    bool may = true;
+    /* A writer in the sandbox may open or close the store during the first look. */
+    for (int look = 0; look < 2 && may; look++) {
+        may = msy_fs_lease_is_missing(folder_fd) && msy_lmdb_mark_is_absent(folder_fd) &&
+              !open_find_lock(folder_fd, 0, &len);
+    }
+    return may;
+}
+
 /* Takes the writer lock, which is an open file description (OFD) lock. Unlike a process lock, it is
  * not lost when another descriptor of the file is closed. The kernel releases it when the process
  * exits, even after a crash. */

@@ -1,12 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The clean-shutdown marker, which is stored in the writer's lock file. Declared in
  * store/lmdb_check_file.h. */
+#include <fcntl.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/buf.h"
 #include "store/journal.h"
 #include "store/lmdb_check_file.h"
+#include "store/lmdb_store.h"
 
 /* Layout: "mclean" and a be16 version; the data file's inode, size, modification time (seconds and
  * nanoseconds) and last commit number, each as be64; a be32 CRC32C. */
@@ -31,6 +34,13 @@ bool msy_lmdb_mark_read(int lock_fd, const struct msy_lmdb_file *file)
     mark_make(file, mark);
     return pread(lock_fd, found, sizeof found, 0) == MARK_BYTES &&
            memcmp(found, mark, sizeof mark) == 0;
+}
+
+bool msy_lmdb_mark_is_absent(int dir_fd)
+{
+    struct stat found;
+    return fstatat(dir_fd, MSY_LMDB_LOCK_NAME, &found, AT_SYMLINK_NOFOLLOW) == 0 &&
+           found.st_size > 0 && found.st_size != MARK_BYTES;
 }
 
 meshsync_status msy_lmdb_mark_clear(int lock_fd)

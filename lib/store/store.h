@@ -123,6 +123,9 @@ meshsync_status msy_store_open_lmdb(const struct msy_store_options *options,
 /* Returns true if a writer has the store in this folder open. Sets *pid to its process id, or to 0
  * if the writer is of an earlier release. */
 bool msy_store_find_writer(int folder_fd, int32_t *pid);
+/* True in a gVisor sandbox if a writer outside it has the store open, or ended without closing it.
+ * The sandbox sees no locks of the host, so it cannot tell which. */
+bool msy_store_may_have_host_writer(int folder_fd);
 /* Shrinks a store's file by removing its free pages. Returns E_STORE_LOCKED if a writer or a reader
  * has the store open. `key` is as in the options. */
 meshsync_status msy_store_shrink(struct msy_alloc *alloc, const char *folder, const uint8_t *key,

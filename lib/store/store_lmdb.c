@@ -753,7 +753,8 @@ void msy_lmdb_close(struct msy_store *base)
     msy_fs_close_locked(store->barring_fd);
     msy_fs_close_locked(store->readers_fd);
     msy_fs_close_locked(store->shows ? store->data_fd : -1);
-    msy_fs_lease_release(&store->lease);
+    msy_fs_lease_release(&store->lease,
+                         store->lease.is_held != 0 && msy_lmdb_mark_is_absent(store->lease.dir_fd));
     msy_fs_close_locked(store->lock_fd); /* The writer lock is released last. */
     (void)pthread_mutex_destroy(&store->lock);
     msy_free(store->alloc, store, sizeof *store);

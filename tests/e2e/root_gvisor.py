@@ -123,6 +123,25 @@ def second_start(checks: Checks) -> None:
     sys.stdin.read()
 
 
+def beside_the_host(checks: Checks, place: Place, a: Node) -> None:
+    def inside(script: str) -> tuple[int, str]:
+        return run_inside(place, "/bin/sh", "-ec", script.replace("meshnode", MESHNODE))
+
+    assert a.start()
+    _, output = inside("meshnode -d a run || meshnode -d a get s rows k")
+    checks.that(output.count("outside this gVisor") == 2, "a node on the host is noticed", output)
+    a.kill()
+    Path(a.folder, "writer.lease").touch()  # The remedy, without its wait.
+    os.utime(Path(a.folder, "writer.lease"), (0, 0))
+    code, output = inside("meshnode -d a backup saved; meshnode -d c restore saved;"
+                          "meshnode -d c migrate 0.3; meshnode -d c put s rows k v")
+    checks.that(code == 0, "the remedy, and maintenance in a sandbox", output)
+    must(place.node("volume/d"), "restore", place.path("volume/saved"))
+    must(a, "shrink")
+    code, output = inside("meshnode -d d put s rows k v; meshnode -d a put s rows k v")
+    checks.that(code == 0, "nodes that the host has closed", output)
+
+
 def test(checks: Checks) -> None:
     with Place("gvisor") as place:
         os.mkdir(place.path("volume"))
@@ -149,6 +168,7 @@ def test(checks: Checks) -> None:
         checks.that(code == 0, "the lease of a killed node expires", output)
         checks.equal(must(a, "get", "s", "rows", "k"), "durable", "the host reads the store")
         must(a, "verify", "s")
+        beside_the_host(checks, place, a)
 
 
 if __name__ == "__main__":
