@@ -133,6 +133,11 @@ def own_directory(checks, a, b, _):
            cwd="here")
     checks.equal(b.tree("here"), {"file": b"f"}, "no node is shared")
     checks.that("identity" not in a.must("scan", "work", "work").out, "or committed")
+    for name, more in (("whole", "file"), ("chosen", ".meshignore")):
+        b.write(f"{name}/.git/HEAD", "x")
+        b.write(f"{name}/{more}", ".git")
+        sharer, _ = b.serve(name, "-d", f"{name}-node")
+        checks.equal("Git ignores" in b.text(sharer.log), name == "whole", f"{name} repository")
 
 
 def tables(checks, a, b, c):

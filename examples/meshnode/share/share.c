@@ -181,6 +181,11 @@ static int share_folder(struct sharing *sharing)
                                              .ignore =
                                                  sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
                                              .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE};
+    if (sharing->is_new && sharing_has(sharing->path, ".git") &&
+        !sharing_has(sharing->path, ".meshignore")) {
+        cli_warn(ctx, "this also shares the history in .git and the files that Git ignores; to "
+                      "omit them, list them in .meshignore, and share from a new node");
+    }
     int code =
         sharing_check(sharing, meshsync_folder_add(ctx->space, manifest->collection, sharing->path,
                                                    &options, &sharing->error));
