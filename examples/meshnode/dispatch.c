@@ -22,6 +22,7 @@
 #include "ml/rollout.h"
 #include "ml/rules.h"
 #include "ml/text.h"
+#include "node/git_ignore.h"
 #include "scratch_node.h"
 #include "secret/unlock.h"
 #include "streams.h"
@@ -392,6 +393,10 @@ int cli_dispatch(struct cli_context *ctx)
 {
     const struct io_process *process = ctx->io.self;
     struct files files;
+    /* Some commands open no store, and a daemon of an earlier release hides nothing. */
+    if (dispatch_has_file(ctx, "identity.key") && dispatch_has_file(ctx, "data.mdb")) {
+        msy_git_hide_own(ctx->dir);
+    }
     int code = files_open(ctx, &files);
     if (code == CLI_EXIT_DONE) {
         code = (ctx->command->flags & CLI_LOCAL) != 0  ? dispatch_local(ctx)

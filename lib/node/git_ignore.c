@@ -4,17 +4,20 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/kernel.h"
 #include "system/thread.h"
 
 /* Patterns beyond this much of a user's file would not be found again. */
 enum { GIT_FILE_BYTES_MAX = 1 << 20 };
-enum { GIT_DEPTH_MAX = 32 }; /* Of a content_path below the top of its repository. */
+enum { GIT_LINE_BYTES_MAX = 1024 };
 
 #define GIT_HEADING "# The secret key and the data of a meshsync node.\n"
 #define GIT_HEX4 "[0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
@@ -44,6 +47,14 @@ static const char *const git_content_patterns[] = {GIT_CONTENTS("/"), NULL};
 /* clang-format on */
 static const char *const git_link_patterns[] = {"/content", NULL};
 
+/* Patterns for the files of one directory, and where they go. */
+struct git_patterns {
+    const char *const *lines;
+    int node_fd, dir_fd;
+    const char *prefix; /* NULL for the directory's .gitignore, or its path in info/exclude. */
+    bool is_lasting;    /* Result: the .gitignore ignores itself, so Git will not revert it. */
+};
+
 /* Returns 0 if there is no such entry. */
 static mode_t git_type_of(int dir_fd, const char *name)
 {
@@ -67,18 +78,21 @@ static void git_add(struct msy_buf *out, const char *text)
     (void)msy_buf_append(out, text, strlen(text)); /* msy_buf_end() reports a failure. */
 }
 
-static void git_list_missing(int dir_fd, const char *text, const char *const *patterns,
+static void git_list_missing(struct git_patterns *patterns, const char *text, bool is_new,
                              struct msy_buf *out)
 {
     const bool is_empty = text[1] == '\0';
-    if (git_has_line(text, "*") && strstr(text, "\n!") == NULL) {
+    const char *prefix = patterns->prefix != NULL ? patterns->prefix : "";
+    char line[GIT_LINE_BYTES_MAX];
+    patterns->is_lasting = git_has_line(text, "*") && strstr(text, "\n!") == NULL;
+    if (patterns->is_lasting) {
         return;
     }
-    for (; *patterns != NULL; patterns++) {
-        const char *line = *patterns;
+    for (const char *const *at = patterns->lines; *at != NULL; at++) {
+        const int len = snprintf(line, sizeof line, "%s%s", prefix, *at);
         /* A directory with the name of one of the node's files is the user's. */
-        if (git_has_line(text, line) ||
-            (line[strlen(line) - 1] != '/' && git_type_of(dir_fd, line + 1) == S_IFDIR)) {
+        if (len <= 0 || len >= (int)sizeof line || git_has_line(text, line) ||
+            (line[len - 1] != '/' && git_type_of(patterns->dir_fd, *at + 1) == S_IFDIR)) {
             continue;
         }
         if (out->len == 0) {
@@ -87,14 +101,16 @@ static void git_list_missing(int dir_fd, const char *text, const char *const *pa
         git_add(out, line);
         git_add(out, "\n");
     }
+    patterns->is_lasting = git_has_line(text, "/" MSY_GIT_IGNORE_NAME);
     /* At the top of a repository, users add their own patterns and commit the file. */
-    if (is_empty && git_type_of(dir_fd, ".git") == 0) {
+    if (is_empty && patterns->prefix == NULL && git_type_of(patterns->dir_fd, ".git") == 0) {
         git_add(out, "/" MSY_GIT_IGNORE_NAME "\n");
+        patterns->is_lasting = is_new; /* An empty file may be a committed placeholder. */
     }
 }
 
 /* Returns false if the file could not be completed. */
-static bool git_complete(int dir_fd, int fd, size_t size, const char *const *patterns)
+static bool git_complete(struct git_patterns *patterns, int fd, size_t size, bool is_new)
 {
     struct msy_alloc alloc;
     struct msy_buf missing;
@@ -109,7 +125,7 @@ static bool git_complete(int dir_fd, int fd, size_t size, const char *const *pat
                 text[i] = '\n';
             }
         }
-        git_list_missing(dir_fd, text, patterns, &missing);
+        git_list_missing(patterns, text, is_new, &missing);
         good = msy_buf_end(&missing, 0) == MESHSYNC_OK;
     }
     if (good && missing.len > 0) {
@@ -126,21 +142,20 @@ static bool git_complete(int dir_fd, int fd, size_t size, const char *const *pat
     return good;
 }
 
-static void git_update(int node_fd, int dir_fd, const char *const *patterns)
+static void git_update(struct git_patterns *patterns, int dir_fd, const char *name)
 {
     const int flags = O_RDWR | O_APPEND | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
     struct stat node, folder, file;
-    if (fstat(node_fd, &node) != 0 || fstat(dir_fd, &folder) != 0) {
+    if (fstat(patterns->node_fd, &node) != 0 || fstat(dir_fd, &folder) != 0) {
         return;
     }
-    int fd = openat(dir_fd, MSY_GIT_IGNORE_NAME, flags);
+    int fd = openat(dir_fd, name, flags);
     const bool is_new = fd < 0 && errno == ENOENT;
     if (is_new) {
-        fd = openat(dir_fd, MSY_GIT_IGNORE_NAME, flags | O_CREAT | O_EXCL,
-                    0600 | (folder.st_mode & 066));
+        fd = openat(dir_fd, name, flags | O_CREAT | O_EXCL, 0600 | (folder.st_mode & 066));
     }
     if (is_new && folder.st_uid == node.st_uid) {
-        msy_fs_match_owner(dir_fd, MSY_GIT_IGNORE_NAME);
+        msy_fs_match_owner(dir_fd, name);
     }
     if (fd < 0) {
         return;
@@ -151,24 +166,95 @@ static void git_update(int node_fd, int dir_fd, const char *const *patterns)
     const bool is_usable = !is_busy && fstat(fd, &file) == 0 && S_ISREG(file.st_mode) &&
                            (file.st_nlink == 1 || file.st_uid == folder.st_uid) &&
                            file.st_size <= GIT_FILE_BYTES_MAX;
-    if (is_usable && !git_complete(dir_fd, fd, (size_t)file.st_size, patterns) && is_new) {
-        (void)unlinkat(dir_fd, MSY_GIT_IGNORE_NAME, 0);
+    if (is_usable && !git_complete(patterns, fd, (size_t)file.st_size, is_new) && is_new) {
+        (void)unlinkat(dir_fd, name, 0);
     }
     (void)flock(fd, LOCK_UN); /* A forked child may have the descriptor. */
     (void)close(fd);
 }
 
-static bool git_is_in_repository(int dir_fd)
+int msy_git_open(int top_fd)
 {
-    char path[3 * GIT_DEPTH_MAX + sizeof ".git"];
-    for (size_t depth = 0; depth < GIT_DEPTH_MAX; depth++) {
-        memcpy(path + 3 * depth, ".git", sizeof ".git");
-        if (git_type_of(dir_fd, path) != 0) {
-            return true;
-        }
-        memcpy(path + 3 * depth, "../", sizeof "../");
+    static const char prefix[] = "gitdir: ";
+    char link[GIT_LINE_BYTES_MAX] = "";
+    size_t len = 0;
+    int fd = openat(top_fd, ".git", O_PATH | O_DIRECTORY | O_CLOEXEC);
+    if (fd >= 0 || errno != ENOTDIR) {
+        return fd;
     }
-    return false;
+    /* In a linked worktree or a submodule, .git is a file that names the directory. */
+    fd = openat(top_fd, ".git", O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    const int failure = fd >= 0 ? msy_fs_read(fd, link, sizeof link - 1, &len) : errno;
+    msy_fs_close(fd);
+    if (failure != 0 || strncmp(link, prefix, strlen(prefix)) != 0) {
+        errno = failure != 0 ? failure : ENOENT;
+        return -1;
+    }
+    link[strcspn(link, "\r\n")] = '\0';
+    return openat(top_fd, link + strlen(prefix), O_PATH | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* Opens the Git directory of the repository around `path`, and sets *below to the rest of it. */
+static int git_find(char *path, char **below)
+{
+    int git_fd = -1;
+    for (size_t len = strlen(path) + 1; len-- > 0 && git_fd < 0;) {
+        const char cut = path[len];
+        if (cut == '/' || cut == '\0') {
+            path[len] = '\0';
+            const int top_fd = open(len > 0 ? path : "/", O_PATH | O_DIRECTORY | O_CLOEXEC);
+            path[len] = cut;
+            git_fd = top_fd >= 0 ? msy_git_open(top_fd) : -1;
+            msy_fs_close(top_fd);
+            *below = path + len;
+        }
+    }
+    return git_fd;
+}
+
+/* 'git stash' and 'git checkout' revert a tracked .gitignore, but never info/exclude. */
+static void git_exclude(struct git_patterns *patterns, int git_fd, char *below)
+{
+    struct stat node, info;
+    const char *name = git_type_of(git_fd, "commondir") != 0 ? "../../info" : "info";
+    const int fd = openat(git_fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    for (char *special = below; (special = strpbrk(special, "*[\\\r\n")) != NULL;) {
+        *special = '?';
+    }
+    if (fd >= 0 && fstat(patterns->node_fd, &node) == 0 && fstat(fd, &info) == 0 &&
+        info.st_uid == node.st_uid) {
+        patterns->prefix = below;
+        git_update(patterns, fd, "exclude");
+    }
+    msy_fs_close(fd);
+}
+
+/* Hides files in the node's folder, or in its subdirectory `name` if that is not "". */
+static void git_hide_in(struct git_patterns patterns, const char *folder, const char *name)
+{
+    struct msy_alloc alloc;
+    char *below = NULL;
+    if (name[0] == '\0') {
+        git_update(&patterns, patterns.dir_fd, MSY_GIT_IGNORE_NAME);
+    }
+    if (patterns.is_lasting) {
+        return;
+    }
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char(*paths)[PATH_MAX] = msy_new(&alloc, 2 * sizeof *paths);
+    const bool is_resolved = paths != NULL &&
+                             snprintf(paths[0], PATH_MAX, "%s/%s", folder, name) < PATH_MAX &&
+                             msy_fs_realpath(paths[0], paths[1]) != NULL;
+    const int git_fd = is_resolved ? git_find(paths[1], &below) : -1;
+    /* A content_path holds no key, and programs of earlier releases expect only spaces in it. */
+    if (git_fd >= 0 && name[0] != '\0') {
+        git_update(&patterns, patterns.dir_fd, MSY_GIT_IGNORE_NAME);
+    }
+    if (git_fd >= 0 && !patterns.is_lasting) {
+        git_exclude(&patterns, git_fd, below);
+    }
+    msy_fs_close(git_fd);
+    msy_free(&alloc, paths, 2 * sizeof *paths);
 }
 
 void msy_git_hide(const char *folder)
@@ -177,15 +263,25 @@ void msy_git_hide(const char *folder)
     if (fd < 0) {
         return;
     }
-    git_update(fd, fd, git_node_patterns);
+    struct git_patterns patterns = {.lines = git_node_patterns, .node_fd = fd, .dir_fd = fd};
+    git_hide_in(patterns, folder, "");
     if (git_type_of(fd, "content") == S_IFLNK) {
-        const int content_fd = openat(fd, "content", O_PATH | O_DIRECTORY | O_CLOEXEC);
-        git_update(fd, fd, git_link_patterns);
-        /* It holds no key, and programs of earlier releases expect only spaces in it. */
-        if (content_fd >= 0 && git_is_in_repository(content_fd)) {
-            git_update(fd, content_fd, git_content_patterns);
+        patterns.lines = git_link_patterns;
+        git_hide_in(patterns, folder, "");
+        patterns.lines = git_content_patterns;
+        patterns.dir_fd = openat(fd, "content", O_PATH | O_DIRECTORY | O_CLOEXEC);
+        if (patterns.dir_fd >= 0) {
+            git_hide_in(patterns, folder, "content");
         }
-        msy_fs_close(content_fd);
+        msy_fs_close(patterns.dir_fd);
     }
     (void)close(fd);
+}
+
+void msy_git_hide_own(const char *folder)
+{
+    struct stat found;
+    if (geteuid() == 0 || (stat(folder, &found) == 0 && found.st_uid == geteuid())) {
+        msy_git_hide(folder);
+    }
 }

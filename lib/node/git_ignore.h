@@ -9,5 +9,9 @@
  * content_path in a repository. A failure changes nothing and is not reported, because a node must
  * open on a full or read-only disk. */
 void msy_git_hide(const char *folder);
+/* The same, but only for root and the folder's owner: another user's reader must leave no files. */
+void msy_git_hide_own(const char *folder);
+/* Opens the Git directory of a work tree with O_PATH. Returns -1 and sets errno on failure. */
+int msy_git_open(int top_fd);
 
 #endif

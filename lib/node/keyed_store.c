@@ -303,13 +303,6 @@ static meshsync_status keyed_update(struct msy_keyed_store *at, meshsync_error *
     return (ring->head.flags & MSY_KEY_CONVERTING) != 0 ? keyed_settle(at, error) : MESHSYNC_OK;
 }
 
-/* A reader of another user must leave no files. */
-static bool keyed_owns_folder(const char *folder)
-{
-    struct stat found;
-    return geteuid() == 0 || (stat(folder, &found) == 0 && found.st_uid == geteuid());
-}
-
 static meshsync_status keyed_attempt(struct msy_keyed_store *at, bool *again, meshsync_error *error)
 {
     const bool writes = at->use != MSY_KEY_READ;
@@ -327,10 +320,11 @@ static meshsync_status keyed_attempt(struct msy_keyed_store *at, bool *again, me
     if (status == MESHSYNC_E_SECRET) {
         return msy_keyed_explain(at, error);
     }
-    if (status == MESHSYNC_OK && (writes || keyed_owns_folder(at->options->path))) {
-        msy_git_hide(at->options->path); /* This must precede the saving of a new key. */
+    if (status == MESHSYNC_OK && !writes) {
+        msy_git_hide_own(at->options->path);
     }
     if (status == MESHSYNC_OK && writes) {
+        msy_git_hide(at->options->path); /* This must precede the saving of a new key. */
         status = keyed_update(at, error);
         /* A new store gets its key now that the key is saved. */
         *again = status == MESHSYNC_OK && at->key != msy_keyring_store_key(at->ring);

@@ -70,7 +70,7 @@ def whole_life(checks: Checks, place: Place) -> None:
     (top / "copy/.gitignore").unlink()
     must(node_at(place, top / "copy"), "repair")
     checks.equal(visible(top), ["data/a"], "a rotation and a repair")
-    for words in (["space", "list"], ["space", "create", "t"],
+    for words in (["space", "list"], ["key", "status"], ["shrink"], ["space", "create", "t"],
                   ["encrypt", "--cost", "minimal", "--secret-file", secret]):
         (top / "node/.gitignore").unlink()
         must(node, *words)
@@ -96,6 +96,24 @@ def among_own_files(checks: Checks, place: Place) -> None:
         checks.equal(visible(top), sorted([".gitignore", "later.py", *OWN]), f"{name} patterns")
         checks.that(after.startswith(before) and patterns.read_bytes() == after,
                     "the user's lines stay, and the node's are added once")
+
+
+def reverted(checks: Checks, place: Place) -> None:
+    """Git removes the node's lines from a .gitignore that it tracks."""
+    for name, folder, text in (("top", ".", "*.o\n"), ("placeholder", "a [b]/node", ""),
+                               ("linked", "node", "*.o\n")):
+        top = repository(place, name)
+        (top / folder).mkdir(parents=True, exist_ok=True)
+        (top / folder / ".gitignore").write_text(text)
+        git(top, "add", "-A")
+        git(top, "commit", "-q", "-m", "Start")
+        if name == "linked":
+            git(top, "worktree", "add", "-q", "../link")
+            top = top.parent / "link"
+        must(node_at(place, top / folder), "space", "create", "s")
+        git(top, "checkout", "-q", ".")
+        write(top, ["mine"])
+        checks.equal(visible(top), ["mine"], f"{name}: after a checkout")
 
 
 def unwritable(checks: Checks, place: Place) -> None:
@@ -133,8 +151,12 @@ def tracked(checks: Checks, place: Place, top: Path, *convert: str) -> None:
     git(top, "update-index", *convert)
     found = findings()
     if checks.that(len(found) == 1 and "key rotate" in str(found), f"{top.name}: tracked", found):
+        git(top, "rm", "-qf", "--cached", "it's a/node/identity.key")
+        checks.that("node's store" in str(findings()), f"{top.name}: only the store is tracked")
+        git(top, "add", "-Af")
         subprocess.run(["sh", "-c", found[0]["next"]], check=True, capture_output=True)
         checks.equal(findings(), [], f"{top.name}: the printed command untracks the key")
+        checks.equal(git(top, "ls-files", "it's a"), "it's a/identity.key\n", "and only the node")
         must(node, "space", "create", "s")
 
 
@@ -145,6 +167,7 @@ def test(checks: Checks) -> None:
         os.environ.update(HOME=place.folder, GIT_CONFIG_NOSYSTEM="1")
         whole_life(checks, place)
         among_own_files(checks, place)
+        reverted(checks, place)
         unwritable(checks, place)
         tracked(checks, place, repository(place, "plain"))
         tracked(checks, place, repository(place, "v4"), "--index-version", "4")

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks whether a Git repository above the node tracks its key. It reads the index itself, because
+/* Checks whether Git tracks the node's key or store. It reads the index itself, because
  * git may be missing, refuses other users' repositories, and runs programs that they configure. */
 #include <errno.h>
 #include <fcntl.h>
@@ -12,6 +12,7 @@
 #include "doctor/git_index.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "node/git_ignore.h"
 
 enum { GIT_READ_BYTES_MAX = 512 << 20 }; /* An index of about five million files. */
 
@@ -37,27 +38,6 @@ static int git_read(int dir_fd, const char *name, struct git_file *file)
                       : ENOMEM;
     }
     msy_fs_close(fd);
-    return failure;
-}
-
-/* In a linked worktree or a submodule, .git is a file that names the directory. */
-static int git_open(int top_fd, int *fd)
-{
-    static const char prefix[] = "gitdir: ";
-    struct git_file link = {0};
-    *fd = openat(top_fd, ".git", O_PATH | O_DIRECTORY | O_CLOEXEC);
-    if (*fd >= 0 || errno != ENOTDIR) {
-        return *fd >= 0 ? 0 : errno;
-    }
-    int failure = git_read(top_fd, ".git", &link);
-    if (failure == 0 && (link.text == NULL || strncmp(link.text, prefix, strlen(prefix)) != 0)) {
-        failure = ENOENT;
-    } else if (failure == 0) {
-        link.text[strcspn(link.text, "\r\n")] = '\0';
-        *fd = openat(top_fd, link.text + strlen(prefix), O_PATH | O_DIRECTORY | O_CLOEXEC);
-        failure = *fd >= 0 ? 0 : errno;
-    }
-    free(link.text);
     return failure;
 }
 
@@ -91,12 +71,14 @@ static int git_tracks(int git_fd, const char *path, bool *tracks)
 }
 
 static void git_report(struct report *report, struct finding_origin origin, const char *top,
-                       const char *path)
+                       const char *path, int folder_len)
 {
+    char folder[PATH_MAX + sizeof "./"];
+    (void)snprintf(folder, sizeof folder, "./%.*s", folder_len, path);
     origin.dir = top;
-    origin.file = path;
-    report_add(report, &origin, FINDING_KEY_IN_GIT, NULL, "Git tracks the node's secret key in %s",
-               top);
+    origin.file = folder;
+    report_add(report, &origin, FINDING_KEY_IN_GIT, NULL, "Git tracks the node's %s in %s",
+               strcmp(path + folder_len, "data.mdb") == 0 ? "store" : "secret key", top);
     report_evidence(report, "the index lists %s, and .gitignore does not apply to tracked files",
                     path);
     report_evidence(report,
@@ -104,6 +86,8 @@ static void git_report(struct report *report, struct finding_origin origin, cons
     report_evidence(report,
                     "if such a commit has left this machine, its readers can act as this "
                     "device: stop the node, run 'meshnode key rotate', and follow its steps");
+    report_evidence(report,
+                    "a founder without a recovery key must instead share its data from a new node");
 }
 
 /* Returns false if `top` is not the top of a repository. */
@@ -111,14 +95,21 @@ static bool git_check_top(struct report *report, struct finding_origin origin, c
                           const char *path)
 {
     bool tracks = false;
-    int git_fd = -1;
+    char store[PATH_MAX + sizeof "data.mdb"];
+    const int folder_len = (int)(strlen(path) - strlen("identity.key"));
     const int top_fd = open(top, O_PATH | O_DIRECTORY | O_CLOEXEC);
-    int failure = top_fd >= 0 ? git_open(top_fd, &git_fd) : errno;
+    const int git_fd = top_fd >= 0 ? msy_git_open(top_fd) : -1;
+    int failure = git_fd >= 0 ? 0 : errno;
     msy_fs_close(top_fd);
     if (failure == ENOENT) {
         return false;
     }
     failure = failure == 0 ? git_tracks(git_fd, path, &tracks) : failure;
+    if (failure == 0 && !tracks) {
+        (void)snprintf(store, sizeof store, "%.*sdata.mdb", folder_len, path);
+        path = store;
+        failure = git_tracks(git_fd, path, &tracks);
+    }
     msy_fs_close(git_fd);
     if (failure != 0) {
         report_note(report, "cannot tell whether Git tracks %s in %s: %s; ask 'git ls-files'", path,
@@ -126,7 +117,7 @@ static bool git_check_top(struct report *report, struct finding_origin origin, c
                     failure == EBADMSG ? "the index is sparse, damaged or of an unknown version"
                                        : strerror(failure));
     } else if (tracks) {
-        git_report(report, origin, top, path);
+        git_report(report, origin, top, path, folder_len);
     }
     return true;
 }

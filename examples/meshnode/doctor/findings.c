@@ -46,7 +46,8 @@ static const struct kind {
     [FINDING_SPACE_LEFT] = {"space-left", KIND_ERROR | KIND_SPACE, "not-admitted",
                             "meshnode help space join"},
     [FINDING_KEY_IN_GIT] = {"key-in-git", KIND_ERROR | KIND_LOCAL, "key-in-git",
-                            "git -C D rm --cached -f -- F"},
+                            "git -C D --literal-pathspecs ls-files -ciz --exclude-standard F | "
+                            "git -C D update-index -z --force-remove --stdin"},
     [FINDING_OLD_KEY_VALID] = {"old-key-valid", KIND_SPACE, "not-admitted", "M access S"},
     [FINDING_EXPIRED] = {"expired", KIND_ERROR | KIND_LOCAL, "expiring", "date -u"},
     [FINDING_EXPIRING] = {"expiring", KIND_LOCAL, "expiring", "date -u"},
