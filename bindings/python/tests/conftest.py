@@ -20,9 +20,17 @@ import meshsync as ms  # noqa: E402
 collect_ignore_glob = ["test_oracle_*.py", "test_cluster_*.py", "test_spark.py"]
 
 
+def pytest_configure(config):
+    config.addinivalue_line("markers", "optional: also runs with the packages beyond NumPy")
+
+
 def pytest_sessionfinish(session):
-    """Fail the run if a test was skipped although all optional packages are installed."""
+    """Fail the run if a test was skipped that no other job runs."""
     reporter = session.config.pluginmanager.get_plugin("terminalreporter")
+    for report in reporter.stats.get("skipped", ()) if os.environ.get("MESHSYNC_MARKED") else ():
+        if "could not import" in str(report.longrepr) and "optional" not in report.keywords:
+            print(f"\n{report.nodeid} needs a package: add @pytest.mark.optional")
+            session.exitstatus = 1
     skipped = reporter.stats.get("skipped", ()) if os.environ.get("MESHSYNC_WITH_ALL") else ()
     for report in skipped:
         # No package provides a privilege or a network.

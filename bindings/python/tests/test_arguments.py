@@ -315,6 +315,7 @@ def test_frozen_tables(space):
 
 # Integrations.
 
+@pytest.mark.optional
 def test_options_of_the_file_system(tmp_path):
     file_system = pytest.importorskip("meshsync.fs").MeshFileSystem
     with warns("anon has no effect"):
@@ -337,6 +338,7 @@ def test_options_of_the_file_system(tmp_path):
             files.makedirs("lab/t")
 
 
+@pytest.mark.optional
 def test_lineage_names_the_space_of_each_table(node, space):
     emit = pytest.importorskip("meshsync.openlineage").emit
     events = []
@@ -347,6 +349,7 @@ def test_lineage_names_the_space_of_each_table(node, space):
         emit(space, "job", outputs=space.table("t"), client=object())
 
 
+@pytest.mark.optional
 def test_batches(space):
     batches = pytest.importorskip("meshsync.torch").Batches
     space.table("t", {"x": int, "y": int, "xy": int})["a"] = {"x": 1, "y": 2, "xy": 3}

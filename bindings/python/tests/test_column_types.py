@@ -154,6 +154,7 @@ def test_a_column_of_nan_has_floats_until_it_gets_values(space, by_column, later
         load(table, [{"id": "d", "x": date(2024, 1, 1)}])
 
 
+@pytest.mark.optional
 def test_a_schema_or_another_site_gives_a_column_of_nan_its_type(sites):
     frame = pytest.importorskip("pandas").read_csv(io.StringIO("id,x\na,\n"))
     for name in "tuv":

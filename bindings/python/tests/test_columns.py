@@ -136,6 +136,7 @@ def test_a_refused_load_leaves_no_schema(space):
     assert dict(table.columns_kinds) == {"u": "u8", "s": "str"} and table["2"]["u"] == 2**63
 
 
+@pytest.mark.optional
 def test_frames_of_polars(rows):
     pytest.importorskip("polars")
     frame = rows.to_polars()
@@ -147,6 +148,7 @@ def test_frames_of_polars(rows):
     assert again.to_polars().equals(frame)
 
 
+@pytest.mark.optional
 def test_frames_of_pandas(rows):
     pandas = pytest.importorskip("pandas")
     rows["x"] = {"delay": 1.0}
@@ -158,6 +160,7 @@ def test_frames_of_pandas(rows):
     assert again["00007"] == rows["00007"] and again["x"] == rows["x"]
 
 
+@pytest.mark.optional
 def test_tables_of_arrow(rows):
     pyarrow = pytest.importorskip("pyarrow")
     table = rows.to_arrow()
@@ -200,6 +203,7 @@ def batches(data, workers=0, context=None):
     return [batch.numpy().tobytes() for batch in loader]
 
 
+@pytest.mark.optional
 def test_batches_resume(space):
     pytest.importorskip("torch")
     from meshsync.torch import Batches
@@ -227,6 +231,7 @@ def test_batches_resume(space):
         Batches(space.snapshot().freeze("numbers"), batch=64).load_state(state)
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("workers", [0, 2, 3])
 def test_the_loader_of_torchdata_resumes(space, workers):
     """StatefulDataLoader resumes after the last batch that it returned: in the middle of an
@@ -272,6 +277,7 @@ def test_the_loader_of_torchdata_resumes(space, workers):
     assert rest(again) == every[7:]
 
 
+@pytest.mark.optional
 def test_a_killed_run_resumes(space):
     """A killed run resumes with the same batches, even with another number of workers."""
     pytest.importorskip("torch")

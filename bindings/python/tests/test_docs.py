@@ -80,6 +80,7 @@ def free_port():
         return probe.getsockname()[1]
 
 
+@pytest.mark.optional
 def test_tutorial(tmp_path):
     blocks = BLOCK.findall(read_page("tutorial/python.md"))
     assert len(blocks) == 12
@@ -156,6 +157,7 @@ def test_access_control_example(tmp_path):
     assert " removed " in removed
 
 
+@pytest.mark.optional
 def test_integrations(tmp_path):
     """Runs the examples of the page unchanged, as one program, on the node that they assume."""
     for name in ("fsspec", "mlflow", "openlineage", "numpy"):
@@ -178,6 +180,7 @@ def test_integrations(tmp_path):
     assert "[1.]" in done.stdout
 
 
+@pytest.mark.optional
 def test_training_guide(tmp_path):
     pytest.importorskip("torch")
     page = read_page("guides/training.md")

@@ -129,6 +129,7 @@ def test_workers_that_started_before_the_node(method):
             assert pool.apply_async(*task).get(120) == wanted
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("method", ("fork", "spawn"))
 def test_data_loader(method):
     torch = pytest.importorskip("torch")
@@ -161,6 +162,7 @@ def test_pickles_hold_no_key():
             assert table["k"] == b"marker"
 
 
+@pytest.mark.optional
 def test_fsspec():
     fsspec = pytest.importorskip("fsspec")
     with pytest.raises(ms.Invalid, match="secret_file"):
@@ -173,6 +175,7 @@ def test_fsspec():
     ms.open("vault", secret=SECRET).close()
 
 
+@pytest.mark.optional
 def test_mlflow():
     pytest.importorskip("mlflow")
     from meshsync._mlflow import MeshDatasetSource

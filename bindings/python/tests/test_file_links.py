@@ -63,6 +63,7 @@ def files(space, tmp_path):
     return sync(space, tmp_path / "t", FILES, LINKS)
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("reader", ["files", "fsspec", "meshnode"])
 def test_reading_agrees_with_the_kernel(space, files, tmp_path, reader):
     def read(path):
@@ -181,6 +182,7 @@ def fs_of(space):
     return MeshFileSystem(node=space.node.path, network=False)
 
 
+@pytest.mark.optional
 def test_fsspec_reads_through_links_and_changes_nothing_behind_them(space, files, tmp_path):
     fs = fs_of(space)
     assert fs.isdir("lab/t/best") and fs.size("lab/t/best/w.bin") == 700
@@ -196,6 +198,7 @@ def test_fsspec_reads_through_links_and_changes_nothing_behind_them(space, files
     assert set(FILES) < set(files) and "best" not in files and files.list("snap") == []
 
 
+@pytest.mark.optional
 def test_a_dataset_has_a_sample_for_each_name(files):
     pytest.importorskip("torch")
     from meshsync.torch import Files

@@ -103,6 +103,7 @@ def test_only_abandoned_contents_make_room(tmp_path):
             store.add(noise(MIB))
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("how", ["write", "open", "add", "conflict", "fsspec"])
 def test_a_failed_write_gives_up_its_room(tmp_path, how):
     data = noise(5 * MIB)

@@ -75,6 +75,7 @@ def run_example(program, needs, folder, **variables):
     subprocess.run([sys.executable, "-c", program], cwd=folder, env=env, timeout=300, check=True)
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("name", EXAMPLES)
 def test_example(name, tmp_path):
     needs, check = EXAMPLES[name]

@@ -40,6 +40,7 @@ def test_the_package(home, path):
     assert sorted(os.listdir(home)) == ["backup", "frozen", "node", "restored", "rows.csv"]
 
 
+@pytest.mark.optional
 def test_fsspec(home):
     files = pytest.importorskip("meshsync.fs").MeshFileSystem("~/node", network=False)
     (home / "a").write_text("text")
@@ -52,6 +53,7 @@ def test_fsspec(home):
     assert (home / "b").read_text() == (home / "c").read_text() == "text"
 
 
+@pytest.mark.optional
 def test_mlflow(home):
     source = pytest.importorskip("meshsync._mlflow").MeshDatasetSource
     with ms.open(home / "node", network=False) as node:

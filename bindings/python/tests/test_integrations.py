@@ -33,6 +33,7 @@ def files(node):
     return fsspec.filesystem("meshsync", node=node.path)
 
 
+@pytest.mark.optional
 def test_values_are_files(files, space):
     import fsspec
 
@@ -56,6 +57,7 @@ def test_values_are_files(files, space):
     assert files.ukey(url) != before and files.size(url) == 5
 
 
+@pytest.mark.optional
 def test_folders_are_parts_of_keys(files, space):
     table = space.table("t")
     table.update({"a": b"1", "a/b": b"22", "a/c/d": b"", "a-": b"", "z//z": b"", "/": b"", "n": 5})
@@ -77,6 +79,7 @@ def test_folders_are_parts_of_keys(files, space):
         files.rm("lab/t")
 
 
+@pytest.mark.optional
 def test_files_say_what_is_wrong(files, space):
     files.pipe_file("lab/t/full", b"x" * (4 << 20))
     assert files.size("lab/t/full") == 4 << 20
@@ -101,6 +104,7 @@ def test_files_say_what_is_wrong(files, space):
         type(files)()
 
 
+@pytest.mark.optional
 def test_files_of_a_transaction_come_together(files, space):
     before = space.version
     with files.transaction:
@@ -115,6 +119,7 @@ def test_files_of_a_transaction_come_together(files, space):
     assert list(space.table("new")) == ["a", "d"]
 
 
+@pytest.mark.optional
 def test_files_are_read_beside_the_writer(files, space):
     files.pipe_file("lab/t/a", b"shared")
     program = """
@@ -140,6 +145,7 @@ def frozen(space):
     return space.snapshot().freeze("rows")
 
 
+@pytest.mark.optional
 def test_a_run_of_mlflow_names_its_rows(frozen, tmp_path):
     mlflow = pytest.importorskip("mlflow")
     from mlflow.data.dataset_source_registry import get_registered_sources, register_dataset_source
@@ -165,6 +171,7 @@ def test_a_run_of_mlflow_names_its_rows(frozen, tmp_path):
         MeshDatasetSource.from_dict({"path": "", "table": "", "version": ""})
 
 
+@pytest.mark.optional
 def test_events_of_openlineage_have_digests(frozen, space, tmp_path):
     pytest.importorskip("openlineage.client")
     from openlineage.client import OpenLineageClient

@@ -10,6 +10,7 @@ import pytest
 TESTS = Path(__file__).parents[3] / "tests"
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize(("name", "needs"),
                          [("0.2", "numpy"), ("0.3", "numpy"), ("files-0.3", "fsspec"),
                           ("altered-0.3", "numpy"), ("bulk-0.4", "numpy")])

@@ -34,6 +34,7 @@ def inputs(space, *tables):
     return event["inputs"]
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("key", [None, {"id": "i8"}])
 def test_equal_rows_are_one_dataset_version(node, space, key):
     raw = node.space("raw")
@@ -55,6 +56,7 @@ def test_equal_rows_are_one_dataset_version(node, space, key):
     assert changed["facets"]["schema"]["fields"][-1]["name"] == "added"
 
 
+@pytest.mark.optional
 def test_plain_values_at_a_tag(space):
     space.table("scores")["a"] = 0.5
     space.tag("v1")
@@ -62,6 +64,7 @@ def test_plain_values_at_a_tag(space):
     assert live == tagged and list(live["facets"]) == ["version"]
 
 
+@pytest.mark.optional
 def test_mlflow_loads_the_version_that_it_recorded(space):
     pytest.importorskip("mlflow")
     from meshsync._mlflow import MeshDatasetSource

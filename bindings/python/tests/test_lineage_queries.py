@@ -147,6 +147,7 @@ def test_times_and_mistakes(space):
             query(name)
 
 
+@pytest.mark.optional
 def test_a_data_frame_is_not_a_list_of_inputs(space):
     frame = pytest.importorskip("pandas").DataFrame({"x": [1]})
     with pytest.raises(TypeError, match="not DataFrame"):

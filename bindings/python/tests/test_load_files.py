@@ -194,6 +194,7 @@ def test_keys_of_files(space):
     assert seen == [{"id": "007", "x": 1}, {"id": "7", "x": 2}]
 
 
+@pytest.mark.optional
 def test_workbooks(space, tmp_path):
     openpyxl = pytest.importorskip("openpyxl")
     book = openpyxl.Workbook()
@@ -218,6 +219,7 @@ def test_workbooks(space, tmp_path):
             table.load(path, key="id", sheet=sheet)
 
 
+@pytest.mark.optional
 def test_parquet(space, tmp_path):
     pyarrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     parquet.write_table(pyarrow.table({

@@ -46,6 +46,7 @@ def test_python_values_keep_their_types(space):
         "decimal(38,2)", "list[str]", "list[list[i8]]", "json"]
 
 
+@pytest.mark.optional
 def test_one_record_gets_one_key_and_one_row(space):
     rows = [{"n": 7, "day": date(2024, 1, 5), "s": "007", "v": [0.5, 1.5], "x": None},
             {"n": 8, "day": date(2024, 1, 6), "s": "a", "v": [2.5, 3.5], "x": 1.5}]
@@ -64,6 +65,7 @@ def test_one_record_gets_one_key_and_one_row(space):
         assert list(table) == [(14, date(2024, 1, 5)), (16, date(2024, 1, 6))]
 
 
+@pytest.mark.optional
 def test_booleans_fit_a_declared_number(space):
     for number, source in enumerate(sources([{"id": "a", "i": True, "f": False}])):
         table = space.table(f"t{number}", {"i": "i1", "f": "f4"})
@@ -84,6 +86,7 @@ def test_numpy_columns(space):
     assert table["1"]["t"] == AT
 
 
+@pytest.mark.optional
 def test_pandas_columns(space):
     pd = pytest.importorskip("pandas")
     name = uuid.UUID(int=5)
@@ -100,6 +103,7 @@ def test_pandas_columns(space):
     assert dict(table.columns_kinds)["v"] == "f4[2]"
 
 
+@pytest.mark.optional
 def test_nanoseconds_are_kept_only_if_there_are_any(space):
     columns = {"id": [1, 2], "us": np.array([1000, 0], "M8[ns]"), "ns": np.array([0, 1], "M8[ns]")}
     for module, make in (("pandas", "DataFrame"), ("pyarrow", "table"), ("polars", "DataFrame")):

@@ -105,6 +105,7 @@ def test_a_typed_key_may_hold_an_empty_string(space):
         table.load(io.StringIO("s,n,v\n,1,2\n"))
 
 
+@pytest.mark.optional
 def test_a_named_range_index_is_read_from_files(space, tmp_path):
     pandas, feather = pytest.importorskip("pandas"), pytest.importorskip("pyarrow.feather")
     frame = pandas.DataFrame({"v": [1, 2]}, index=pandas.RangeIndex(5, 9, 2, name="id"))
@@ -154,6 +155,7 @@ def test_replacing_a_plain_value_warns(space):
         assert table[str(key)] == {"b": 3}
 
 
+@pytest.mark.optional
 def test_decimals_and_embeddings_get_one_type_from_any_source(space, tmp_path):
     pandas, pyarrow = pytest.importorskip("pandas"), pytest.importorskip("pyarrow")
     numpy = pytest.importorskip("numpy")
@@ -270,6 +272,7 @@ def test_lists_and_durations_as_python_prints_them(space):
         space.table("u").load(io.StringIO(shortened), key="id")
 
 
+@pytest.mark.optional
 def test_a_folder_of_parquet_files(space, tmp_path):
     pyarrow, parquet = pytest.importorskip("pyarrow"), pytest.importorskip("pyarrow.parquet")
     parts = {"site": "007", "n": 5, "day": date(2024, 1, 31), "path": "a/b"}
@@ -291,6 +294,7 @@ def test_a_decimal_key_does_not_depend_on_other_rows(space):
     assert set(space.table("t")) == {"2", "1.50"}
 
 
+@pytest.mark.optional
 def test_an_index_may_repeat_a_column(space):
     frame = pytest.importorskip("pandas").DataFrame({"id": ["a"], "v": [1]})
     space.table("t").load(frame.set_index("id", drop=False), key="id")

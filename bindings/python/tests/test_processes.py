@@ -360,6 +360,7 @@ def app(environ, respond):
 """
 
 
+@pytest.mark.optional
 @pytest.mark.parametrize("flags", [[], ["--preload"]], ids=["plain", "preload"])
 def test_gunicorn_with_four_recycled_workers(tmp_path, flags):
     pytest.importorskip("gunicorn")

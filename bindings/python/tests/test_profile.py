@@ -197,6 +197,7 @@ def test_notebooks_draw_shares_on_one_scale():
     assert re.findall(r'height:(\d+)px"', page) == ["48", "32", "16", "32"]
 
 
+@pytest.mark.optional
 def test_frames():
     pandas, arrow, polars = map(pytest.importorskip, ("pandas", "pyarrow", "polars"))
     frame = pandas.DataFrame({"n": pandas.array([1, None], dtype="Int64"), "s": ["a", None],

@@ -35,6 +35,7 @@ def test_csv(lab, tmp_path, pack):
     assert {key: row["v"] for key, row in lab.table("t").items()} == rows
 
 
+@pytest.mark.optional
 def test_parquet(lab, tmp_path):
     path = tmp_path / "set/rows.parquet"
     path.parent.mkdir()

@@ -82,6 +82,7 @@ def test_a_load_record_of_release_0_4(tmp_path):
         assert space.table("t").load(ROWS).unchanged == 3
 
 
+@pytest.mark.optional
 def test_only_the_last_row_of_a_key_counts_across_groups(table):
     pa = pytest.importorskip("pyarrow")
     early = [{**row, "label": "dog", "tags": ["x", "", None]} for row in ROWS[:2]]
@@ -159,6 +160,7 @@ def test_json_is_compared_by_value(space, by_column):
         assert table.load(text, format="jsonl").unchanged == same, given
 
 
+@pytest.mark.optional
 def test_nan_differs_from_missing_except_in_pandas(space, by_column):
     table = space.table("t", {"x": float}, by_column=by_column)
     assert [table.load([{"key": "a", "x": x}]).unchanged

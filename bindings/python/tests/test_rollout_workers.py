@@ -140,6 +140,7 @@ def test_a_failure_that_arrives_after_its_plan_was_replaced_warns(space, exchang
         space.alias("prod", "v8")
 
 
+@pytest.mark.optional
 def test_gunicorn_workers_share_a_trial_and_leave_a_crash_loop(space, tmp_path):
     pytest.importorskip("gunicorn")
     publish(space).rollout("prod", "v8", percent=100)

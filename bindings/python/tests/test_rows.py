@@ -53,6 +53,7 @@ def test_every_type_reads_back(every):
     assert list(every.columns(names=["u8", "bool"])) == ["key", "u8", "bool"]
 
 
+@pytest.mark.optional
 def test_every_type_in_pandas(every):
     pandas = pytest.importorskip("pandas")
     frame = every.to_pandas()
@@ -68,6 +69,7 @@ def test_every_type_in_pandas(every):
     assert repr(every["again"]) == repr(VALUES) and every["nothing"] == every["none"]
 
 
+@pytest.mark.optional
 def test_every_type_in_arrow(every):
     pytest.importorskip("pyarrow")
     table = every.to_arrow()
@@ -77,6 +79,7 @@ def test_every_type_in_arrow(every):
     assert table["f4[3]"].to_pylist() == [[1, 2, 3], None]
 
 
+@pytest.mark.optional
 def test_every_type_in_polars(every):
     pytest.importorskip("polars")
     frame = every.to_polars()
@@ -222,6 +225,7 @@ def test_typed_keys_everywhere(space, make):
     assert not table
 
 
+@pytest.mark.optional
 def test_keys_of_several_columns(make):
     table = make("t", {"x": int}, key={"site": str, "day": date})
     keys = [(site, date(2026, month, 1)) for site in ("a", "ab", "b") for month in (2, 10)]

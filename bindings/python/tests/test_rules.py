@@ -132,6 +132,7 @@ def test_rules_do_not_change_the_rows_that_pass(space):
     assert repr(dict(rows.items())) == repr(dict(rows)) == before
 
 
+@pytest.mark.optional
 def test_exports_follow_the_rules(space, tmp_path):
     pytest.importorskip("pandas")
     pytest.importorskip("pyarrow")
@@ -329,6 +330,7 @@ def test_forbidding_nan(space, kind):
                     rows["bad"] = row
 
 
+@pytest.mark.optional
 def test_forbidding_the_nan_of_pandas(space):
     frame = pytest.importorskip("pandas").DataFrame({"key": ["a", "b"], "x": [0.5, float("nan")]})
     rows, finite = space.table("rows", {"x": float, "y": float}), {"x-finite": True}

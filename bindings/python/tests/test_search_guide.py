@@ -3,6 +3,7 @@
 
 import shutil
 
+import pytest
 from test_docs import read_page
 from test_files_guide import STEP, run_example
 
@@ -17,6 +18,7 @@ for key, distance in remaining:
 """
 
 
+@pytest.mark.optional
 def test_search_offline_and_erase(tmp_path):
     page = read_page("guides/semantic-search.md")
     steps = STEP.findall(page)

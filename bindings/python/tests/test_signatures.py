@@ -18,6 +18,8 @@ import pytest
 
 import meshsync as ms
 
+pytestmark = pytest.mark.optional  # The optional packages add functions.
+
 HOUR = timedelta(hours=1)
 OTHER = "ab" * 32
 RANGE = {"prefix": "", "start": "a", "stop": "z", "limit": 5}
