@@ -217,6 +217,7 @@ static void world_passes(struct api_world *world, const struct api_source *sourc
 uint64_t api_world_try(struct api_world *world, const struct api_source *source, uint64_t stride)
 {
     uint64_t total = 0;
+    const uint64_t end = source->n_max > 0 ? source->n_max + 1 : N_MAX;
     world->source = source;
     for (uint32_t i = 0; i < api_cases_count; i++) {
         uint64_t count = 0;
@@ -224,7 +225,7 @@ uint64_t api_world_try(struct api_world *world, const struct api_source *source,
         for (uint32_t stays = 0; stays < (source->once ? 1u : 2u); stays++) {
             uint64_t n = 1 + (tries_begin(stride) + i + stays) % stride;
             const uint64_t first = count;
-            while (n < N_MAX && (stride == 1 || count - first < CASE_FAILURES_MAX) &&
+            while (n < end && (stride == 1 || count - first < CASE_FAILURES_MAX) &&
                    world_hurt(world, source, &api_cases[i], n, stays != 0)) {
                 world_passes(world, source, &api_cases[i], n);
                 count += 1;

@@ -24,6 +24,7 @@ struct api_source {
     const char *(*words)(void);          /* NULL, or what failed last. */
     void (*pause)(bool paused);          /* NULL, or spares what this thread does meanwhile. */
     bool once;                           /* Not also from then on. */
+    uint64_t n_max;                      /* 0, or the last call of a case that is made to fail. */
 };
 
 struct api_world {

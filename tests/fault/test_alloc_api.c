@@ -186,11 +186,16 @@ static bool lmdb_fired(void)
     return lmdb.fired;
 }
 
+/* MESHSYNC_FIRST=n replaces the sweep with the first n allocations of each case. Those fail before
+ * the function has described its work, which once left a new tag's error without a message. */
 static void try_source(const struct api_source *source)
 {
     struct api_world world;
+    struct api_source limited = *source;
+    limited.n_max = number_of("MESHSYNC_FIRST", 0);
+    const uint64_t stride = limited.n_max > 0 ? 1 : number_of("MESHSYNC_STRIDE", STRIDE_DEFAULT);
     api_world_open(&world, &ours);
-    uint64_t count = api_world_try(&world, source, number_of("MESHSYNC_STRIDE", STRIDE_DEFAULT));
+    uint64_t count = api_world_try(&world, &limited, stride);
     uint64_t added = world.added;
     api_world_close(&world);
     assert_int_equal(ours.blocks, 0);
