@@ -142,8 +142,8 @@ $(O)/tests/unit/api/test_share: TEST_WRAPS = -Wl,--wrap=fstatat
 $(O)/tests/unit/api/test_encrypted_reads: TEST_WRAPS = -Wl,--wrap=msy_aead_open
 $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \
     -Wl,--wrap=msy_cs_file_read,--wrap=msy_cs_disk_sync
-$(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(ML_STATIC) \
-    $(SIM_STATIC) $(STATIC)
+TEST_LIBRARIES := $(if $(EMULATOR),$(O)/qemu/libmeshsync.a,$(ML_STATIC) $(SIM_STATIC) $(STATIC))
+$(TEST_PROGRAMS): $(O)/tests/%: $(O)/obj/tests/%.o $(O)/tests/libsupport.a $(TEST_LIBRARIES)
 	@mkdir -p $(@D)
 	$(call say,LD)$(LINK_TEST) $(TEST_WRAPS) $^ $(CMOCKA_LIBS) $(ML_LIBS) -o $(PUBLISH)
 

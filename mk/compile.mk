@@ -47,11 +47,13 @@ endif
 # A target appears by a rename, because a killed make cannot delete a half-written one.
 PUBLISH = $@.tmp && mv -f $@.tmp $@
 
-# Without the checkout's path in the objects, ccache can serve every clone.
+# Without the checkout's path in the objects, ccache can serve every clone. In its depend mode, a
+# miss needs no second run of the preprocessor. That mode notices system headers only with -MD.
+export CCACHE_DEPEND ?= 1
 define compile
 @mkdir -p $(@D)
 $(call say,CC)$(CCACHE) $(1) $(ERRORS) -Iinclude $(OWN_FLAGS) -Ilib $(DEP_CFLAGS) \
-    $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MMD -MP -MT $@ -MF $(@:.o=.d) -c $< \
+    $(JANSSON_CFLAGS) -fdebug-prefix-map="$$PWD"=. -MD -MP -MT $@ -MF $(@:.o=.d) -c $< \
     2>$(@:.o=.warnings) -o $@.tmp $(GROUP_HOT) && mv -f $@.tmp $@; \
     status=$$?; cat $(@:.o=.warnings) >&2; exit $$status
 endef
@@ -72,7 +74,7 @@ $(O)/obj/lib/%.o: private OWN_FLAGS = $(LIB_STACK)
 $(O)/obj/lib/ml/%.o $(O)/obj/lib/reader/%.o: private OWN_FLAGS = $(LIBPCRE2_8_CFLAGS)
 $(O)/obj/lib/base/callback_wrappers.o: private OWN_FLAGS = $(LIB_STACK) $(CALL_CFLAGS)
 $(O)/obj/examples/%.o: private OWN_FLAGS = -Iexamples -Iexamples/meshnode $(INIH_CFLAGS) \
-    $(LIBMICROHTTPD_CFLAGS) $(SQLITE3_CFLAGS)
+    $(LIBMICROHTTPD_CFLAGS) $(SQLITE3_CFLAGS) $(PROGRAM_LEVEL)
 $(O)/obj/bench/%.o: private OWN_FLAGS = -Ibench
 $(O)/obj/tests/%.o: private OWN_FLAGS = -Itests -Iexamples -Iexamples/meshnode $(CMOCKA_CFLAGS) \
     $(TEST_LEVEL)

@@ -9,9 +9,13 @@ $(O)/qemu/run: mk/qemu.mk
 	    'export QEMU_LD_PREFIX="$$(realpath "$${0%/*}/root")"' \
 	    'exec prlimit --as=8000000000 qemu-aarch64 "$$@"' >$@ && chmod +x $@
 
-# The meshnode of the tests. Only the core library is optimized, which saves a minute.
-QEMU_OBJECTS := $(patsubst %/unity.o,%/unity-O0.o,$(MESHNODE_OBJECTS) $(ML_OBJECTS))
-$(O)/qemu/meshnode.elf: $(QEMU_OBJECTS) $(STATIC) | $(O)/qemu/run
+# Under the emulator, only formats and cryptography are optimized, which saves minutes.
+QEMU_OPTIMIZED := $(patsubst %,$(O)/obj/lib/%/unity.o,clock content leaf secure table wire)
+QEMU_LIB_OBJECTS := $(QEMU_OPTIMIZED) $(patsubst %/unity.o,%/unity-O0.o, \
+    $(filter-out $(QEMU_OPTIMIZED),$(LIB_OBJECTS) $(ML_OBJECTS) $(SIM_OBJECTS)))
+$(O)/qemu/libmeshsync.a: $(QEMU_LIB_OBJECTS)
+QEMU_OBJECTS := $(patsubst %/unity.o,%/unity-O0.o,$(MESHNODE_OBJECTS))
+$(O)/qemu/meshnode.elf: $(QEMU_OBJECTS) $(O)/qemu/libmeshsync.a | $(O)/qemu/run
 	$(call say,LD)$(LINK) $^ $(MESHNODE_LIBS) -o $(PUBLISH)
 $(O)/qemu/meshnode: $(O)/qemu/meshnode.elf
 	@printf '%s\n' '#!/bin/sh' 'exec "$${0%/*}/run" "$$0.elf" "$$@"' >$@ && chmod +x $@
@@ -21,4 +25,4 @@ TEST_LEVEL := -O0 -w
 $(TEST_PROGRAMS): | $(EMULATOR)
 endif
 
--include $(patsubst %.o,%.d,$(filter %-O0.o,$(QEMU_OBJECTS)))
+-include $(patsubst %.o,%.d,$(filter %-O0.o,$(QEMU_OBJECTS) $(QEMU_LIB_OBJECTS)))

@@ -171,6 +171,8 @@ def check_fetched(scratch):
         with open(f"{folder}/CMakeCache.txt", encoding="utf-8") as file:
             compiler = re.search(r"^CMAKE_C_COMPILER:\w+=(.*)$", file.read(), re.MULTILINE).group(1)
         run(["make", f"O={out}", f"CC={compiler}", f"{out}/flags"])
+        for path in glob.glob("build/hot-sections"):
+            shutil.copy(path, out)
         shutil.copytree("build/obj/lib", f"{out}/obj/lib", copy_function=shutil.copyfile)
         for path in glob.glob(f"{out}/obj/**/*.o", recursive=True):
             os.utime(path)  # Newer than the generated sources beside them.

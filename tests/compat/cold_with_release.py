@@ -16,7 +16,7 @@ from support import MESHNODE, main  # noqa: E402
 
 def take_turns(tier, release):
     """Each release reads the objects and the index that the other has written."""
-    released = os.path.join(releases.built(release, "drivers"), "meshnode")
+    released = os.path.join(releases.built(release, "build/meshnode-s3"), "meshnode")
     for turn, program in enumerate((released, MESHNODE, released)):
         tier.hub.program = program
         tier.start()
