@@ -50,7 +50,7 @@ include mk/cross.mk
 PYTHON_GOALS := python-check python-campaign python-released python-tables-released
 BARE_GOALS := help deps% check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint \
     tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) \
-    $(O)/venv-% aarch64 aarch64-guest wheels images
+    $(O)/venv-% aarch64 aarch64-guest wheels images extended
 # The core library needs no Jansson, PCRE2, inih or SQLite, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 ML_GOALS := $(LIB_GOALS) ml install-ml
@@ -94,6 +94,7 @@ help:
 	@echo '  demo         replicate data among three nodes through partitions and crashes'
 	@echo '  check        build and run the tests; ARGS=--help lists the options'
 	@echo '  campaign     run the rest of CI: sanitizers, valgrind, compatibility and lint'
+	@echo '  extended     repeat tests in the configurations that CI omits'
 	@echo '  soak         run randomized tests and fuzzers until interrupted, or for HOURS=n'
 	@echo '  bench        run the benchmarks and update docs/reference/performance.md'
 	@echo '  bench-large  measure 50 million rows and 1,000 simulated nodes; bench-page runs both'

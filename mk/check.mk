@@ -15,7 +15,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-page bench-peers bench-features bench-ml abi-accept packaging
+    bench bench-large bench-page bench-peers bench-features bench-ml abi-accept packaging extended
 deps:
 	@sh mk/deps.sh campaign
 
@@ -26,7 +26,7 @@ demo:
 
 # Torch is installed before the run, because an interrupted run would kill dpkg.
 .PHONY: deps-python
-campaign python-campaign: deps-python
+campaign extended python-campaign: deps-python
 deps-python:
 	@sh mk/deps.sh python
 
@@ -48,7 +48,7 @@ soak:
 	@sh mk/deps.sh packaging
 	@exec $(PYTHON) tests/soak.py $(RUN_OPTIONS) --hours $(or $(HOURS),0)
 
-asan ubsan tsan valgrind fuzz coverage lint:
+extended asan ubsan tsan valgrind fuzz coverage lint:
 	@sh mk/deps.sh campaign
 	@$(RUN) $@
 

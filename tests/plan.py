@@ -3,16 +3,17 @@
 targets and the other jobs that it needs."""
 
 import dataclasses
+import fnmatch
 import functools
 import glob
 import os
-import re
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 from compat.releases import COMMITS as RELEASES
+from extended import EXTENDED
 from runner.command import Plan
 from runner.jobs import BUILD, Job, folder_of, targets
 from tidy.rules import CORE
@@ -130,18 +131,21 @@ CONNECT_ASAN = ("test_kills", "test_exec", "test_webhook")
 # These run thousands of commands, which start slowly under ASan, so only their drivers have it.
 CONNECT_ASAN_DRIVERS = ("test_kafka", "test_formats", "test_nats", "test_mqtt",
                         "test_broker_limits")
+KAFKA_SAMPLE = ("lost_position", "committed_transactions", "dead_letters", "cloudevents",
+                "a_bridge_reproduces", "tls_and_sasl", "refused_batch", "compacted_deletes")
 # The cases of test_kills that run under TSan, which cannot follow client libraries.
 CONNECT_TSAN = ("exec", "schedule")
 # The make targets that a script needs besides meshnode and its drivers.
 SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
+                  "e2e/root_gvisor": ("python",),
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
                   "operate/test_operating": ("lib", "ml"), "portability/test_systems": ("python",)}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
 PYTHON_WHEEL_ONLY = ("batches captured_tables feast* files_torch fsspec* load_slices load_sources "
                      "federated_models oracle_* round_trips cluster_* spark")
-PYTHON_OPTIONAL = "torch|polars|pandas|arrow|duckdb|skip"  # Words of tests that may use them.
-PYTHON_NEW = "columns fsspec* integrations lineage load_* round_trip* rows sites"
+PYTHON_NEW = "fsspec* load_frames load_sources"
+PYTHON_NEW_AGAIN = "columns integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
@@ -152,7 +156,11 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
         "python/test_find_random", "python/test_text_merges",
-        "e2e/test_late_rights",
+        "e2e/test_late_rights", "e2e/test_released_stores", "e2e/test_session_refusals",
+        "e2e/test_pinned_tags", "e2e/test_streams", "e2e/test_times", "fault/test_shrink",
+        "history/test_history", "unit/api/test_store_full", "unit/files/test_peers",
+        "unit/content_store/test_content_store", "e2e/test_port_mapping", "e2e/test_start",
+        "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
@@ -211,7 +219,7 @@ VALGRIND_EXCLUDED = ("conform/test_store_encrypted", "unit/api/test_encrypted_me
 
 def stale_names():
     """The entries of the lists above that match no test, for example after a test was renamed."""
-    known = [*programs(), *(path[:-3] for path in glob.glob("*/test_*.py", root_dir="tests")),
+    known = [*programs(), *(path[:-3] for path in glob.glob("*/*.py", root_dir="tests")),
              *("python/" + name for name in python_files("*"))]
     names = (*TRIES, *STRIDED, *DEEP, *TSAN_SAMPLE, *TSAN_LONG, *VALGRIND_SAMPLE, *SLOW,
              *SCRIPT_TARGETS, *ASAN_LONG, *SINGLE_THREADED, *TSAN_EXCLUDED, *VALGRIND_EXCLUDED,
@@ -398,9 +406,11 @@ def connectors_sample():
     mixed = Job("plain meshnode with ASan drivers", ["sh", "-c", copy],
                 targets=(*plain("meshnode"), *targets("asan", "drivers")))
     others = without(stems("tests/connect/test_*.py"), CONNECT_ASAN + CONNECT_ASAN_DRIVERS)
-    return [*(dataclasses.replace(job, targets=(), needs=[mixed])
-              for job in connectors(CONNECT_ASAN_DRIVERS, "asan",
-                                    MESHNODE=os.path.abspath(f"{folder}/meshnode"))),
+    meshnode = os.path.abspath(f"{folder}/meshnode")
+    drivers = [*connectors(CONNECT_ASAN_DRIVERS, "asan", MESHNODE=meshnode),
+               *connectors(["test_kafka"], "asan", label="asan sample", arguments=KAFKA_SAMPLE,
+                           MESHNODE=meshnode)]
+    return [*(dataclasses.replace(job, targets=(), needs=[mixed]) for job in drivers),
             *connectors(others), *connectors(CONNECT_ASAN, "asan"),
             *connectors(["test_kills"], "tsan", arguments=CONNECT_TSAN)]
 
@@ -416,7 +426,7 @@ def s3(server, label=None):
 
 
 def arm():
-    """Test programs and a node under qemu, with the optimized library."""
+    """Test programs and a node under qemu. mk/qemu.mk says which parts are optimized."""
     return [*tests("aarch64", programs(*ARM_PROGRAMS), wrapper=[f"{BUILD}/aarch64/qemu/run"],
                    **LESS),
             script("aarch64 platforms/test_arm_node", "tests/platforms/test_arm_node.py",
@@ -503,10 +513,14 @@ def compatibility(make):
                  with_release("program_interface", release, goals=["drivers", "python"]),
                  with_release("folders_with_release", release),
                  with_release("tokens_with_release", release),
+                 with_release("cold_with_release", release, goals=["drivers"]),
                  with_release("sharing_with_release", release, goals=["python"]),
                  with_release("stores_with_release", release, goals=["python"])]
     jobs += [with_release(f"{name}_with_release", "0.3") for name in ("dialects", "profiles")]
-    jobs.append(with_release("cold_with_release", "0.3", goals=["drivers"]))
+    jobs += [with_release("rollback_with_release", "0.3", *part, goals=["python"])
+             for part in ([], ["interruptions"])]
+    jobs += [compat("kept_features", "0.4", targets=plain("meshnode", "drivers")),
+             with_release("positions_with_release", "0.4")]
     jobs.append(with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800))
     return jobs
 
@@ -535,7 +549,8 @@ def python_tests(label="plain", **env):
     """The tests on the build folder, with NumPy as the only optional package."""
     build = os.path.abspath(BUILD)
     env.update(PATH=f"{build}:{os.environ['PATH']}", PYTHONPATH=f"{build}/python",
-               MESHSYNC_WITHOUT="torch polars pandas pyarrow")
+               MESHSYNC_WITHOUT="torch polars pandas pyarrow", MESHSYNC_MARKED=1,
+               PYTEST_DISABLE_PLUGIN_AUTOLOAD=1)
     return [pytest(f"{label} python/{name}", tested_python(), [name], env=env,
                    targets=plain("python", "meshnode", "drivers"))
             for name in without(python_files("*"), python_files(PYTHON_WHEEL_ONLY))]
@@ -576,19 +591,15 @@ def python_campaign(make):
     is_full_clone = os.path.exists(".git") and not os.path.exists(".git/shallow")
     from_git = make.argv("python-git") if is_full_clone else [
         "sh", "-c", "echo this is not a full git clone; exit 77"]
-    # The last four need a shell, a compiler or Git, and have their own jobs in the campaign.
-    elsewhere = python_files("feast* fsspec* oracle_* erased_copies journal local_program "
-                             "text_merges") + python_files("cluster_* spark")
-    elsewhere += python_files("misuse")  # It is long, and also has its own job.
-    # Files without optional packages have their own jobs, on the build folder.
-    elsewhere += [name for name in without(python_files("*"), python_files(PYTHON_WHEEL_ONLY))
-                  if name != "test_packaging" and not re.search(
-                      PYTHON_OPTIONAL, Path(f"bindings/python/tests/{name}.py").read_text())]
+    marked = [name for name in python_files("*")
+              if "mark.optional" in Path(f"bindings/python/tests/{name}.py").read_text()]
+    elsewhere = python_files("feast* fsspec* oracle_* cluster_* spark")
     # Importing the optional packages takes seconds, so a job has many files.
-    return [*(on_wheel("old", f"python/test_{letters}*",
-                       without(python_files(f"{letters}*"), elsewhere))
-              for letters in ("[a-e]", "[f-k]", "[l-o]", "[!a-o]")),
+    return [on_wheel("old", "python optional", marked, "-m", "optional"),
+            on_wheel("old", "python",
+                     without(python_files(f"{PYTHON_WHEEL_ONLY} packaging"), elsewhere)),
             on_wheel("new", "python", python_files(PYTHON_NEW), "-k", "not resume"),
+            on_wheel("new", "python again", python_files(PYTHON_NEW_AGAIN), "-k", "not resume"),
             on_wheel("new", "python/test_oracle_*", python_files("oracle_*")),
             on_wheel("new", "python/test_cluster_*", python_files("cluster_*"),
                      PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}"),
@@ -621,8 +632,12 @@ def bindings():
 
     own = [job(name, targets=plain("lib", "ml", "meshnode"))
            for name in without(stems("tests/bindings/test_*.py"), ["test_languages"])]
-    return [*own, job("test_languages", python=tested_python(), needs=own,
-                      targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
+    # These reuse the dependencies that the language's own job has compiled.
+    released = [compat("old_bindings", "0.4", one.name.removeprefix("bindings/test_"), needs=[one],
+                       timeout_s=1800) for one in own]
+    return [*own, *released,
+            job("test_languages", python=tested_python(), needs=own,
+                targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
 
 
 # Rules and contracts.
@@ -781,7 +796,8 @@ def check(make):
     return [*source_rules(make), *contracts(), *functional(slow=False)]
 
 
-def campaign(make):
+def beyond_check(make):
+    """The jobs of the plans "campaign" and "extended"."""
     slow = [job for job in functional(slow=True) if job.name != "plain fault/test_alloc_api"]
     return [*slow, *python_campaign(make), *compatibility(make), *consumers(make),
             # Real HTTP clients, Prometheus and a browser.
@@ -792,10 +808,10 @@ def campaign(make):
             *bindings(), *connectors_sample(), *s3("Minio"), *swarm(4, 900), *arm(),
             cold_hub("Minio"), cold_guide(make),
             # Only the fixed seeds are known to cover every pair.
-            lifecycle(24, *["--all-pairs"] if seed() == SEED else []),
-            # This seed fails the first allocation of a new tag.
-            *tests("plain", ["fault/test_alloc_api"], MESHSYNC_STRIDE=7,
-                   MESHSYNC_SEED=1798706207000),
+            lifecycle(8, *["--all-pairs"] if seed() == SEED else []),
+            script("lifecycle faults", "tests/lifecycle/test_lifecycle.py", "--faults",
+                   targets=plain("meshnode", "drivers", "python")),
+            *tests("plain", ["fault/test_alloc_api"], MESHSYNC_FIRST=2),  # ASan has the sweep.
             # Seeds that the check has not reached.
             *tests("plain", DEEP, label="more", effort=2, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
@@ -804,9 +820,22 @@ def campaign(make):
             *valgrind_tests(*VALGRIND_SAMPLE), *lint(), *bench_small()]
 
 
+def is_extended(job):
+    return any(fnmatch.fnmatchcase(job.name, pattern) for pattern in EXTENDED)
+
+
+def campaign(make):
+    return [job for job in beyond_check(make) if not is_extended(job)]
+
+
+def extended(make):
+    return [job for job in beyond_check(make) if is_extended(job)]
+
+
 PLANS = {
     "check": Plan(30, check),
     "campaign": Plan(85, campaign),
+    "extended": Plan(85, extended),
     "packaging": Plan(150, packaging),
     "clusters": Plan(30, clusters),
     "connectors": Plan(60, lambda _: connectors_sample()),

@@ -4,7 +4,8 @@
 injection, kills of the real binary, connectors, the Python model and the fuzzers. A soak of two
 hours or more first runs in full everything that a campaign only samples. It stops when the time is
 up or on a signal, and exits with 1 if anything failed. Add any seed that finds a bug to its test as
-a fixed case. The packaging and Spark tests run once, before the clock starts."""
+a fixed case. The jobs of tests/extended.py, and the packaging and Spark tests, run once before the
+clock starts."""
 
 import argparse
 import math
@@ -80,6 +81,7 @@ def soak(scheduler, make, args):
         scheduler.run(complete(chosen, make), deadline)
 
     report = scheduler.report
+    run(plan.extended(make))
     run(plan.packaging(make))
     run(plan.portability(make))
     run(plan.clusters(make))

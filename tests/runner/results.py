@@ -9,6 +9,7 @@ import json
 import os
 from collections.abc import Iterable
 from pathlib import Path
+from typing import NamedTuple
 
 # Other files at the top, such as the redirected output of a run, are not sources.
 SOURCES = (".ci", ".clang-*", "*.md", "*.py", "*.toml", "*.in", "LICENSE", "Makefile", "bench",
@@ -16,9 +17,9 @@ SOURCES = (".ci", ".clang-*", "*.md", "*.py", "*.toml", "*.in", "LICENSE", "Make
            "tests")
 GENERATED = ("__pycache__", ".egg-info", ".hypothesis", "node_modules", ".swp", "~")
 SETTINGS = ("CC", "CXX", "CFLAGS", "CPPFLAGS", "LDFLAGS", "HTTP")
-# The durations of the long jobs, which order the first run in a checkout.
+# The elapsed and CPU seconds of the long jobs, which schedule the first run in a checkout.
 DURATIONS = Path("tests/durations.json")
-LONG_S = 10
+LONG_S = 4
 
 
 class Status(enum.StrEnum):
@@ -39,6 +40,11 @@ class Result:
     cpu_seconds: float = 0
 
 
+class Duration(NamedTuple):
+    seconds: float = 1
+    cpu_seconds: float = 1
+
+
 def fingerprint(variables: Iterable[str]) -> str:
     """A hash of the sources and of the settings that change a job's result. It covers the
     modification times, because a job may have tested an edit that was then reverted."""
@@ -54,8 +60,9 @@ def fingerprint(variables: Iterable[str]) -> str:
     return digest.hexdigest()
 
 
-def saved_durations() -> dict[str, float]:
-    return dict(json.loads(DURATIONS.read_text())) if DURATIONS.exists() else {}
+def saved_durations() -> dict[str, Duration]:
+    saved = json.loads(DURATIONS.read_text()) if DURATIONS.exists() else {}
+    return {name: Duration(*times) for name, times in saved.items()}
 
 
 class History:
@@ -87,12 +94,13 @@ class History:
     def failed(self) -> set[str]:
         return {name for name, (_, result) in self.latest.items() if result.status in FAILURES}
 
-    def durations(self) -> dict[str, float]:
-        return saved_durations() | {name: result.seconds
+    def durations(self) -> dict[str, Duration]:
+        return saved_durations() | {name: Duration(result.seconds, result.cpu_seconds)
                                     for name, (_, result) in self.latest.items()
                                     if result.status == Status.PASSED}
 
     def save_durations(self, names: set[str]) -> None:
-        long = {name: round(seconds) for name, seconds in self.durations().items()
-                if seconds >= LONG_S and name in names}
-        DURATIONS.write_text(json.dumps(long, indent=0, sort_keys=True) + "\n")
+        lines = [f"{json.dumps(name)}: [{seconds:.0f}, {cpu_seconds:.1f}]"
+                 for name, (seconds, cpu_seconds) in sorted(self.durations().items())
+                 if seconds >= LONG_S and name in names]
+        DURATIONS.write_text("{\n" + ",\n".join(lines) + "\n}\n")

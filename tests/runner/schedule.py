@@ -10,23 +10,30 @@ from select import select
 from .jobs import Job
 from .process import Process
 from .report import Report
-from .results import History, Result, Status
+from .results import Duration, History, Result, Status
 
-# Many tests mostly wait for timers and disks.
-JOBS_PER_PROCESSOR = 2
+# Most tests also wait for timers and disks.
+SLOTS_PER_PROCESSOR = 2
+# A job that computes for less than this share of its time takes half a slot.
+IDLE_SHARE = 0.25
 POLL_S = 0.25
 
 
-def in_order(jobs: Sequence[Job], durations: Mapping[str, float]) -> list[Job]:
+def in_order(jobs: Sequence[Job], durations: Mapping[str, Duration]) -> list[Job]:
     """Cheap checks first, then prerequisites, then the longest jobs. Each of the given jobs must
     come after all that it needs."""
     after: dict[str, float] = {}  # The longest chain of jobs that waits for each prerequisite.
     chain: dict[str, float] = {}
     for job in reversed(jobs):
-        chain[job.name] = durations.get(job.name, 1) + after.get(job.name, 0)
+        chain[job.name] = durations.get(job.name, Duration()).seconds + after.get(job.name, 0)
         for need in job.needs:
             after[need.name] = max(after.get(need.name, 0), chain[job.name])
     return sorted(jobs, key=lambda job: (not job.first, job.name not in after, -chain[job.name]))
+
+
+def slots_of(job: Job, durations: Mapping[str, Duration]) -> float:
+    seconds, cpu_seconds = durations.get(job.name, Duration())
+    return 0.5 if cpu_seconds < IDLE_SHARE * seconds else 1
 
 
 class Scheduler:
@@ -34,7 +41,7 @@ class Scheduler:
                  fail_fast: bool = False) -> None:
         self.report = report
         self.history = history
-        self.slots = JOBS_PER_PROCESSOR * processors
+        self.slots = SLOTS_PER_PROCESSOR * processors
         self.fail_fast = fail_fast
         self.stopped = ""  # The reason to end early.
         self.done: dict[str, Result] = {}
@@ -69,19 +76,21 @@ class Scheduler:
         except OSError as error:
             self.record(job, Result(Status.FAILED, f"cannot be started: {error}"))
 
-    def start_ready(self) -> None:
+    def start_ready(self, durations: Mapping[str, Duration]) -> None:
         for job in list(self.waiting):
-            if self.stopped or len(self.running) >= self.slots:
+            taken = sum(slots_of(process.job, durations) for process in self.running)
+            if self.stopped or taken >= self.slots:
                 return
             if job.name not in self.done and all(need.name in self.done for need in job.needs):
                 self.start(job)
 
     def run(self, jobs: Sequence[Job], deadline: float = math.inf) -> int:
         """Runs the result of jobs.complete(). Returns the number of jobs left without a result."""
-        self.done, self.waiting = {}, in_order(jobs, self.history.durations())
+        durations = self.history.durations()
+        self.done, self.waiting = {}, in_order(jobs, durations)
         try:
             while (self.waiting or self.running) and not self.stopped:
-                self.start_ready()
+                self.start_ready(durations)
                 select(self.running, [], [], POLL_S if self.running else 0)
                 for process in [process for process in self.running if process.is_over()]:
                     self.running.remove(process)

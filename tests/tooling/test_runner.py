@@ -170,10 +170,20 @@ def test_time_limits_and_missing_programs_fail():
 
 def test_cheap_checks_and_prerequisites_precede_the_longest_jobs():
     from runner.jobs import Job
+    from runner.results import Duration
     from runner.schedule import in_order
     setup = Job("setup", [])
     jobs = [setup, Job("short", [], needs=[setup]), Job("long", []), Job("tidy", [], first=True)]
-    assert [job.name for job in in_order(jobs, {"long": 9})] == ["tidy", "setup", "long", "short"]
+    ordered = in_order(jobs, {"long": Duration(9)})
+    assert [job.name for job in ordered] == ["tidy", "setup", "long", "short"]
+
+
+def test_a_job_that_mostly_waits_takes_half_a_slot():
+    from runner.jobs import Job
+    from runner.results import Duration
+    from runner.schedule import slots_of
+    durations = {"waits": Duration(10, 1), "computes": Duration(10, 5)}
+    assert [slots_of(Job(name, []), durations) for name in (*durations, "new")] == [0.5, 1, 1]
 
 
 def test_a_plan_runs_every_test_file(monkeypatch):
@@ -184,10 +194,22 @@ def test_a_plan_runs_every_test_file(monkeypatch):
     make = Make("make", 1, [])
     jobs = [*plan.check(make), *plan.campaign(make)]
     assert len({job.name for job in jobs}) == len(jobs)
-    jobs += [*plan.packaging(make), *plan.clusters(make)]  # Only a soak runs these.
+    # Only a soak runs these.
+    jobs += [*plan.extended(make), *plan.packaging(make), *plan.clusters(make)]
     words = {word.removeprefix("build/").removesuffix(".py") for job in jobs for word in job.argv}
     files = {str(path.with_suffix("")) for root in ("tests", "bindings")
              for pattern in ("test_*", "root_*", "*_with_release.*")
              for path in Path(root).rglob(pattern)
              if path.suffix in (".c", ".cpp", ".py")}
     assert files and not files - words
+
+
+def test_every_pattern_of_the_extended_plan_matches_a_job(monkeypatch):
+    import fnmatch
+
+    import plan
+    from runner.jobs import Make
+    monkeypatch.chdir(ROOT)
+    monkeypatch.setenv("MESHSYNC_SEED", "1")
+    names = [job.name for job in plan.extended(Make("make", 1, []))]
+    assert [pattern for pattern in plan.EXTENDED if not fnmatch.filter(names, pattern)] == []
