@@ -6,6 +6,7 @@ import datetime
 import json
 import random
 import resource
+import signal
 import threading
 import time
 from pathlib import Path
@@ -359,6 +360,22 @@ def snapshots(checks, place):
                  ({"k0": 0, "k1": 1}, False), "a sweep of several commits")
 
 
+def pause_after_failure(node):
+    """Stops the node's process if a write has failed so recently that no retry has begun."""
+    def failures():
+        return Path(node.log).read_text().count("restarting the writer")
+
+    begun, before = time.monotonic(), failures()
+    time.sleep(0.02)
+    if before < 3 or failures() == before:  # The first retries follow too quickly.
+        return False
+    node.process.send_signal(signal.SIGSTOP)
+    if time.monotonic() - begun < 0.06:
+        return True
+    node.process.send_signal(signal.SIGCONT)
+    return False
+
+
 def full_store(checks, place):
     source = Source(place, "full")
     node = source.node
@@ -374,9 +391,9 @@ def full_store(checks, place):
     checks.that(max(acks, default=0) <= (source.get("n", "n") or 0) < 120, "no early ack", acks)
     # Lift the limit between two retries. The node diagnoses a short write by the limit that it
     # finds afterwards, so a change at that moment would look like a faulty disk.
-    failures = Path(node.log).read_text().count("restarting the writer")
-    wait(lambda: Path(node.log).read_text().count("restarting the writer") > failures, pause=0.002)
+    assert wait(lambda: pause_after_failure(node), pause=0)
     resource.prlimit(node.process.pid, resource.RLIMIT_FSIZE, limits)
+    node.process.send_signal(signal.SIGCONT)
     sender.join(WAIT_SECONDS)
     source.commit()
     checks.equal((source.get("n", "n"), node.wait_state("in", "running")["pid"]),
