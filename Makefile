@@ -93,7 +93,7 @@ help:
 	@echo '  drivers      build the connector drivers whose client libraries are installed'
 	@echo '  demo         replicate data among three nodes through partitions and crashes'
 	@echo '  check        build and run the tests; ARGS=--help lists the options'
-	@echo '  campaign     run the rest of CI: sanitizers, valgrind, compatibility and lint'
+	@echo '  campaign     run the rest of CI: sanitizers, compatibility and lint'
 	@echo '  extended     repeat tests in the configurations that CI omits'
 	@echo '  soak         run randomized tests and fuzzers until interrupted, or for HOURS=n'
 	@echo '  bench        run the benchmarks and update docs/reference/performance.md'

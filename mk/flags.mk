@@ -38,11 +38,14 @@ endif
 
 # The default CFLAGS. Backtraces and profiles need only line numbers, hence -g1.
 ifeq ($(origin CFLAGS),undefined)
-CFLAGS := $(if $(filter plain,$(FLAVOUR)),-O2,$(if $(filter coverage,$(FLAVOUR)),-O0,-O1)) -g1
+LEVEL_plain := -O2
+LEVEL_coverage := -O0
+LEVEL_asan := -Og
+CFLAGS := $(or $(LEVEL_$(FLAVOUR)),-O1) -g1
 # Tests spend their time in the library: optimizing a test program takes longer than running it.
 TEST_LEVEL = $(if $(filter test_%,$(notdir $<)),-O0, \
     $(if $(filter plain fuzz,$(FLAVOUR)),-O1,-Og))
-# Instrumenting meshnode and its drivers at -O1 also takes longer than their tests.
+# The same holds for meshnode and its drivers under a sanitizer.
 PROGRAM_LEVEL := $(if $(filter asan tsan,$(FLAVOUR)),-O0)
 TEST_STRIP_plain := -Wl,--strip-debug
 endif

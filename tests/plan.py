@@ -83,7 +83,7 @@ PROOFS = {"MESHSYNC_SCHEDULES": 100000, "MESHSYNC_SEEDS": 1000, "MESHSYNC_STEPS"
 SOAK_ROUND = {**PROOFS, "MESHSYNC_MESH_FAILS_STRIDE": 8, "MESHSYNC_STRIDE": 7,
               "MESHSYNC_POWER_STATES": 300, "MESHSYNC_KILL_STRIDE": 20}
 
-# A campaign runs a fixed sample under the slowest tools; a long soak runs everything.
+# The extended plan runs a fixed sample under the slowest tools; a long soak runs everything.
 TSAN_SAMPLE = ("fault/test_pipeline",
                "conform/test_store_threads", "unit/files/", "unit/folder/test_folder_lifecycle",
                "unit/api/", "unit/node/", "unit/relay/", "unit/content_store/")
@@ -160,6 +160,10 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_pinned_tags", "e2e/test_streams", "e2e/test_times", "fault/test_shrink",
         "history/test_history", "unit/api/test_store_full", "unit/files/test_peers",
         "unit/content_store/test_content_store", "e2e/test_port_mapping", "e2e/test_start",
+        "python/test_federated", "python/test_ctrl_c", "python/test_fleet_guide",
+        "python/test_idle", "e2e/test_relayed_spaces", "e2e/test_untrusted_relay",
+        "e2e/test_blob_secrets", "e2e/test_bundle_snapshots", "e2e/test_import_formats",
+        "unit/folder/test_folder_lifecycle",
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
@@ -633,8 +637,9 @@ def bindings():
     own = [job(name, targets=plain("lib", "ml", "meshnode"))
            for name in without(stems("tests/bindings/test_*.py"), ["test_languages"])]
     # These reuse the dependencies that the language's own job has compiled.
-    released = [compat("old_bindings", "0.4", one.name.removeprefix("bindings/test_"), needs=[one],
-                       timeout_s=1800) for one in own]
+    released = [compat("old_bindings", "0.4", one.name.removeprefix("bindings/test_"), binding,
+                       needs=[one], timeout_s=1800)
+                for one in own for binding in ("current", "released")]
     return [*own, *released,
             job("test_languages", python=tested_python(), needs=own,
                 targets=(*plain("python"), *targets("aarch64", ARM_NODE)))]
@@ -661,10 +666,13 @@ def contracts():
                    f"{BUILD}/libmeshsync.so", targets=plain("lib", "ml")),
             compat("interface"), compat("missing_history"),
             script("independent reader of the change format", "tests/docs/second_reader.py"),
-            script("independent content ids", "tests/docs/content_ids.py"),
-            *(script(f"tooling/{name}", "-m", "pytest", "-q", "-p", "no:cacheprovider",
-                     f"tests/tooling/{name}.py", python=tested_python())
-              for name in stems("tests/tooling/test_*.py"))]
+            script("independent content ids", "tests/docs/content_ids.py")]
+
+
+def tooling():
+    return [script(f"tooling/{name}", "-m", "pytest", "-q", "-p", "no:cacheprovider",
+                   f"tests/tooling/{name}.py", python=tested_python())
+            for name in stems("tests/tooling/test_*.py")]
 
 
 def consumers(make):
@@ -799,7 +807,7 @@ def check(make):
 def beyond_check(make):
     """The jobs of the plans "campaign" and "extended"."""
     slow = [job for job in functional(slow=True) if job.name != "plain fault/test_alloc_api"]
-    return [*slow, *python_campaign(make), *compatibility(make), *consumers(make),
+    return [*slow, *python_campaign(make), *compatibility(make), *consumers(make), *tooling(),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")),
             *scripts("portability", ["test_systems"]),

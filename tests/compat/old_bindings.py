@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs a release's Go or Rust tests and its guide's program, unchanged, on the current shared
-library: with the current binding, and with the release's own. The flags and build folders are those
+library: with the current binding, or with the release's own. The flags and build folders are those
 of tests/bindings, so that no dependency is compiled again.
-usage: old_bindings.py RELEASE go|rust"""
+usage: old_bindings.py RELEASE go|rust current|released"""
 
 import json
 import shutil
@@ -61,18 +61,18 @@ def build_rust(released: Path, binding: Path, folder: Path) -> tuple[list[str], 
     return [programs["api"], "--test-threads=1"], programs[name]
 
 
-def main(release: str, language: str) -> None:
+def main(release: str, language: str, name: str) -> None:
     build, wanted = {"go": (build_go, test_go.GUIDE_OUTPUT),
                      "rust": (build_rust, test_rust.GUIDE_OUTPUT)}[language]
     released = Path(releases.source_tree(release), "bindings", language).resolve()
-    for name, binding in (("current", ROOT / "bindings" / language), ("released", released)):
-        folder = OUT / f"{language}-{release}-on-{name}"
-        folder.mkdir(parents=True, exist_ok=True)
-        tests, guide = build(released, binding, folder)
-        print(f"the {name} binding:", run(*tests, cwd=released).strip().splitlines()[-1])
-        with tempfile.TemporaryDirectory(prefix="meshsync-guide-") as temporary:
-            output = run(guide, cwd=Path(temporary))
-        assert output == wanted, output
+    binding = {"current": ROOT / "bindings" / language, "released": released}[name]
+    folder = OUT / f"{language}-{release}-on-{name}"
+    folder.mkdir(parents=True, exist_ok=True)
+    tests, guide = build(released, binding, folder)
+    print(f"the {name} binding:", run(*tests, cwd=released).strip().splitlines()[-1])
+    with tempfile.TemporaryDirectory(prefix="meshsync-guide-") as temporary:
+        output = run(guide, cwd=Path(temporary))
+    assert output == wanted, output
 
 
 if __name__ == "__main__":
