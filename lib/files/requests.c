@@ -227,7 +227,9 @@ static meshsync_status call_wait(struct call *call)
     while (status == MESHSYNC_OK) {
         status = msy_wait_scope_advance(own, &call->request->scope, &state->resume);
         is_missing = status == MESHSYNC_E_BUSY;
+        /* A damaged file that only a tag needs is queued once the worker has seen the damage. */
         state->is_done = call->must_sync = status == MESHSYNC_E_END && msy_follower_is_idle(own) &&
+                                           !atomic_load(&own->has_damage) &&
                                            !msy_tag_scan_is_waiting(own) &&
                                            msy_collect_is_idle(own);
         if (state->is_done || (!is_missing && status != MESHSYNC_E_END)) {
