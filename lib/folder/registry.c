@@ -474,17 +474,24 @@ static bool registry_has_moved(struct msy_folder *folder, const char *directory)
     return !is_at[0] && is_at[1];
 }
 
+/* Release 0.3 replaced all options, unless a restored folder was given none. */
+static bool registry_replaces_options(const struct msy_folder *known,
+                                      const meshsync_folder_options *options)
+{
+    const bool gives_any =
+        (options->ignore != NULL && options->ignore[0] != 0) ||
+        (options->all_links | options->all_modes | options->receive_only | options->no_guard) != 0;
+    return (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 &&
+           (!known->is_restored || gives_any);
+}
+
 /* `known` has the options that stay unless they are given or reset. It may be the folder itself. */
 static void registry_set_options(struct msy_folder *folder, const struct msy_folder *known,
                                  const meshsync_folder_options *options)
 {
     const char *ignore = options->ignore != NULL ? options->ignore : "";
-    const bool gives_any = (ignore[0] | options->all_links | options->all_modes |
-                            options->receive_only | options->no_guard) != 0;
-    /* Release 0.3 replaced all options, unless a restored folder was given none. That does not
-     * count as a reset of the patterns, which would publish the files that they ignored. */
-    const bool replaces =
-        (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 && (known == folder || gives_any);
+    /* Replacing does not reset the patterns, which would publish the files that they ignored. */
+    const bool replaces = registry_replaces_options(known, options);
     const bool drops_patterns = replaces && known == folder;
     const uint64_t kept = ~options->reset & (replaces ? MESHSYNC_FOLDER_RESET_IGNORE
                                                       : MESHSYNC_FOLDER_RESET_EVERYTHING);
@@ -606,14 +613,34 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     }
 }
 
-/* True if only the option `compat` would end receive-only, and so commit the local changes. */
-static bool registry_would_publish(const struct msy_folder *folder,
-                                   const meshsync_folder_options *options)
+/* Scans a receive-only folder. Returns false if it has local changes, or if that stays unknown. */
+static bool registry_is_unchanged(struct msy_folders *folders, struct msy_folder *folder)
 {
-    const uint64_t resets = MESHSYNC_FOLDER_RESET_COMPAT_0_3 | MESHSYNC_FOLDER_RESET_RECEIVE_ONLY;
-    return folder->receive_only && options->receive_only == 0 &&
-           (options->reset & resets) == MESHSYNC_FOLDER_RESET_COMPAT_0_3 &&
-           folder->progress.totals.problems > 0;
+    const struct msy_folder_totals *totals = &folder->progress.totals;
+    folder->is_hurried = true;
+    folder->hurried_ms = msy_clock_unix_ms();
+    folder->later_ms = 0;
+    folder->scan_ms = 0;
+    do {
+        (void)msy_folder_step(folder, &folders->entry);
+        folder->is_hurried = false;
+    } while (folder->has_queued && totals->problems == 0);
+    return folder->state == MESHSYNC_FOLDER_IDLE && totals->problems == 0;
+}
+
+/* The option `compat` alone must not end receive-only if that would commit local changes. */
+static void registry_check_publishing(struct msy_folders *folders, struct msy_folder *folder,
+                                      struct msy_folder *known,
+                                      const meshsync_folder_options *options)
+{
+    if (msy_folder_ok(folder) && known->receive_only && options->receive_only == 0 &&
+        (options->reset & MESHSYNC_FOLDER_RESET_RECEIVE_ONLY) == 0 &&
+        registry_replaces_options(known, options) && !registry_is_unchanged(folders, known)) {
+        (void)msy_fail(&folder->rows.error, MESHSYNC_E_REFUSED,
+                       "the receive-only folder %s local changes: add it as receive-only again, "
+                       "or reset its options to publish them",
+                       known->progress.totals.problems > 0 ? "has" : "is not synced, and may have");
+    }
 }
 
 static void registry_update(struct msy_folders *folders, struct msy_folder *folder,
@@ -630,11 +657,7 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
             msy_error_clear(&folder->reason);
         }
     }
-    if (registry_would_publish(folder, &request->options)) {
-        (void)msy_fail(&folder->rows.error, MESHSYNC_E_REFUSED,
-                       "the receive-only folder has local changes: add it as receive-only again, "
-                       "or reset its options to publish them");
-    } else if (strcmp(directory, folder->directory) == 0) {
+    if (msy_folder_ok(folder) && strcmp(directory, folder->directory) == 0) {
         registry_set_options(folder, folder, &request->options);
         msy_folder_restart(folder);
     } else if (msy_folder_ok(folder)) {
@@ -658,6 +681,10 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
         return error->status;
     }
     struct msy_folder *folder = slot->folder;
+    if (!is_new || restored != NULL) {
+        registry_check_publishing(folders, folder, is_new ? restored->folder : folder,
+                                  &request->options);
+    }
     if (is_new) {
         registry_create(folders, folder, restored != NULL ? restored->folder : NULL, request);
     } else {

@@ -52,6 +52,28 @@ def lists(checks: Checks, api: Api, old: bool) -> None:
         checks.equal(plain.body, (api.get(path) if old else paged).body, f"Accept at {path}")
 
 
+def unscanned_changes(checks, place, node):
+    """No daemon runs, so only `folder add` itself can notice the change."""
+    changes = {"new": lambda root: (root / "local").write_text("x"),
+               "edited": lambda root: (root / "shared").write_text("private"),
+               "deleted": lambda root: (root / "shared").unlink(),
+               "unchanged": lambda root: None}
+    for name, change in changes.items():
+        root = Path(place.path(name))
+        root.mkdir()
+        (root / "shared").write_text("x")
+        for options in ((), ("--receive-only",)):
+            assert node.run("folder", "add", "s", root, *options).code == 0
+            assert node.run("folder", "sync", "s", root).code == 0
+        before = node.run("scan", "s", name).out
+        assert "shared" in before
+        change(root)
+        again = node.run("folder", "add", "s", root, env={**os.environ, "MESHSYNC_COMPAT": "0.3"})
+        checks.equal(again.code != 0, name in ("new", "edited"), f"{name}: refused")
+        assert node.run("folder", "sync", "s", root).code == 0
+        checks.equal(node.run("scan", "s", name).out, before, f"{name}: nothing is published")
+
+
 def test(checks: Checks) -> None:
     with Place("compat") as place:
         api = Api(checks, place)
@@ -64,6 +86,7 @@ def test(checks: Checks) -> None:
         node.stop()
         commands(checks, node, "stopped", "0.3", True)
         commands(checks, node, "default", "", False)
+        unscanned_changes(checks, place, node)
 
         mirror = Path(place.path("mirror"))
         node.run("collection", "s", "mirror", "--type", "register")
