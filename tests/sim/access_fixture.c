@@ -21,6 +21,7 @@ meshsync_sim *club;
 uint64_t club_seed;
 bool club_compactable;
 static uint32_t appointed; /* Nodes that were made administrators, as bits. */
+uint32_t club_revoked;
 
 void club_run(uint64_t ms)
 {
@@ -87,6 +88,7 @@ void club_prepare(int32_t version)
     options.seed = club_seed != 0 ? club_seed : options.seed;
     assert_int_equal(meshsync_sim_new(&options, &club, &error), MESHSYNC_OK);
     appointed = 0;
+    club_revoked = 0;
     club->space_version = version;
     club->space_terms =
         (struct msy_terms){.has_recovery = true, .totals = true, .compactable = club_compactable};
@@ -222,6 +224,7 @@ meshsync_status club_decide_from(uint32_t by, uint32_t about, int actions, uint3
     assert_int_equal(msy_decision_tips(tips, count, &items, &decision.from), MESHSYNC_OK);
     assert_int_equal(msy_decision_write(&decision, &array), MESHSYNC_OK);
     meshsync_status status = club_commit_record(by, "access", club_key_of(about), &array);
+    club_revoked |= status == MESHSYNC_OK && decision.revokes ? 1u << about : 0;
     msy_buf_fini(&array);
     msy_buf_fini(&items);
     return status;

@@ -24,6 +24,7 @@ enum {
 extern const meshsync_sim_collection club_collection;
 extern meshsync_sim *club;
 extern uint64_t club_seed;    /* 0: that of the stories. */
+extern uint32_t club_revoked; /* The nodes that a decision has ever revoked, as bits. */
 extern bool club_compactable; /* The next space is to be compacted. */
 
 void club_run(uint64_t ms);
