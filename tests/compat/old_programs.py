@@ -95,6 +95,11 @@ REWORDED = {
         # The history of a text lists a new field, whose name has a nonce.
         ("return {name: bool(item)",
          'return "note" if str(value.get("b64")).startswith("_2VkaXQ6") else {name: bool(item)')],
+    # A NaN, which table v2 holds, failed every query that used its column.
+    ("0.4", "tests/e2e/test_sql.py"): [
+        ("""sql.fails(query.format(table), '"v:text"')""",
+         """sql.warns(query.format(table), None) if table == "v2" else """
+         """sql.fails(query.format(table), '"v:text"')""")],
     ("0.4", "tests/e2e/test_options.py"): [ONLY_RELEASED_OPTIONS],
     # The test tries every route, also one that was added later.
     ("0.3", "tests/e2e/test_http.py"): [

@@ -101,7 +101,7 @@ def types(sql):
         sql.table(f"v{number}", f"--key id:i8 --columns v:{kind}",
                   [{"id": -i, "v": value} for i, value in enumerate(stored)])
         sql.gives(f"SELECT v FROM v{number} ORDER BY 1", *([value] for value in shown or stored))
-    for table in ("v1", "v2", "v3"):
+    for table in ("v1", "v3"):
         for query in ("SELECT avg(v) FROM {}", "SELECT v FROM {} WHERE v > 0",
                       "SELECT v AS w FROM {} WHERE w > 0",
                       "SELECT v + 1, v FROM (SELECT v FROM {})",
@@ -163,6 +163,59 @@ def mistaken_types(sql):
                   "SELECT lag(gap) OVER (PARTITION BY n ORDER BY at), ntile(2) OVER () FROM raw",
                   'SELECT 1 FROM v3 WHERE "v:text" < 10 ORDER BY "v:text"'):
         sql.warns(query, None)
+
+
+def partial_values(sql):
+    row = {"id": 1, "day": "2026-07-01", "at": "2026-07-01T10:00:00Z", "clock": "09:30:00",
+           "v": [1, 2], "j": {"n": 1, "s": "3kg"}, "s": "12abc", "comma": "1,5", "b": "MTI",
+           "end": " 12 ", "took": "PT90S"}
+    sql.table("parts", "--key id:i8 --columns day:date,at:time,clock:time_of_day,v:f4[2],j:json,"
+              "s:str,comma:str,b:bytes,end:str,took:duration", [row])
+    values = {"day": "julianday", "at": "unixepoch", "date(at)": "date(x", "clock": "time(x",
+              "v": "->>", "(j ->> 's')": "substr", "s": "substr", "comma": "replace", "b": "hex",
+              "end": None, "took": None, "(j ->> 'n')": None, "strftime('%Y', at)": None,
+              "julianday(day)": None, "nullif(s, '12abc')": None, "iif(id, 2, day)": None}
+    for form in ("@ + 1", "2 * @", "-@", "~@", "abs(@)", "round(@, 1)", "sqrt(@)", "avg(@)",
+                 "median(@)", "stddev(@) OVER ()", "CAST(@ AS DATE)", "CAST(@ AS INT)",
+                 "max(@) - min(@)", "first_value(@) OVER () / 2", "coalesce(NULL, @, 0) - 1",
+                 "CASE WHEN id THEN @ ELSE 0 END + 1", "printf('%d', @)", "substr('a', @)",
+                 "(WITH log(x) AS (SELECT @ UNION SELECT 1) SELECT sum(x + 1) FROM log)"):
+        for value, words in values.items():
+            sql.warns(f"SELECT {form.replace('@', value)} FROM parts", words)
+    for value, words in (
+            ("0.7 * 2 % 3", "mod("), ("2 * 1.5 % 2", None), ("CAST('1e3' AS INT)", "AS REAL"),
+            ("CAST(day AS VARCHAR(9))", None), ("NOT s", "condition"), ("NOT id", None),
+            ("count(*) OVER (ORDER BY day RANGE 7 PRECEDING)", "julianday"),
+            ("count(*) OVER (ORDER BY unixepoch(day) RANGE 7 * 86400 PRECEDING)", None),
+            ("count(*) OVER (ORDER BY id RANGE BETWEEN 1 PRECEDING AND 1 FOLLOWING)", None),
+            ("CAST('NaN' AS INT)", "isnan"), ("printf('%f', 'NaN')", "isnan"),
+            ("date('NaN' / 1000, 'unixepoch')", "isnan"), ("date()", None),
+            ("'NaN'" + " + id" * 300, None), ("id IN (1, 2) * day", "cannot check"),
+            ('(SELECT "id + 1" FROM (SELECT id + 1))', "cannot check")):
+        sql.warns(f"SELECT {value} FROM parts", words)
+    sql.warns("SELECT day AS d FROM parts WHERE d - ? > 0", "julianday", 1)
+    sql.gives("SELECT v - v FROM v2 ORDER BY v", ["NaN"], [0], ["NaN"], ["NaN"])
+    sql.gives("SELECT stddev(v) OVER (ORDER BY id ROWS 0 PRECEDING), var_pop(v) OVER (ORDER BY id "
+              "ROWS 0 PRECEDING) FROM v2", *([None, v] for v in ("NaN", "NaN", 0, "NaN")))
+    sql.fails("""SELECT ":apply"('1')""", "no such function")
+    sql.fails("SELECT quantile_cont(id, 95) FROM parts", "0 to 1")
+    sql.fails("SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY id) FROM parts", "(x, 0.5)")
+
+
+def catalog(sql):
+    sql.table("tables", "--key id:i8 --columns day:date", [{"id": 1}])
+    names = [[json.loads(line)["name"]] for line in sql.do("collection list s --json").splitlines()]
+    for query in ("SHOW TABLES;", ".tables", "\\dt", "SELECT DISTINCT table_name FROM "
+                  "information_schema.tables JOIN information_schema.columns USING (table_name)"):
+        sql.gives(query, *names)
+    for query in ("DESCRIBE Tables", 'show columns from "tables"', "\\d tables", ".schema tables"):
+        sql.gives(query, ["id", "INTEGER", "NO", "PRI", "i8"], ["day", "TEXT", "YES", None, "date"])
+    sql.gives("PRAGMA table_info(c)", [0, "key", "TEXT", 1, None, 1],
+              [1, "value", "ANY", 0, None, 0])
+    sql.gives("SELECT name FROM pragma_table_info('docs')", ["key"], ["n"], ["rare"])
+    sql.fails("SELECT * FROM information_schema.tables i, tables t", "ambiguous")
+    sql.fails("DESCRIBE absent", "no such table", 404)
+    sql.fails("DELETE FROM information_schema.tables", "read-only")
 
 
 def sums(sql):
@@ -358,8 +411,8 @@ def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
         sql = Sql(checks, place)
-        for step in (collections, types, literals, mistaken_types, sums, formats, read_only, limits,
-                     tokens, hidden_rows, large):
+        for step in (collections, types, literals, mistaken_types, partial_values, catalog, sums,
+                     formats, read_only, limits, tokens, hidden_rows, large):
             step(sql)
         abandoned(sql)
 

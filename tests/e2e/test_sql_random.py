@@ -118,6 +118,20 @@ class World:
             *[lambda: (f"({self.condition(scope, depth - 1)} {self.pick(['AND', 'OR'])} "
                        f"{self.condition(scope, depth - 1)})")] * 3 * depth])()
 
+    def expression(self, depth=3):
+        if depth == 0 or self.random.random() < 0.15:
+            return self.pick(["end", "t.by", '"a""b"', "[offset]", "2", ".5e+1", "0x1e", "'1''x'",
+                              "NULL", "x'31'"])
+        form = self.pick([
+            *(f"@ {op} @" for op in "+ - * / % & | >> || < AND IS LIKE".split()), "- @", "+@", "~@",
+            "(@)", "(NOT @)", "@/* ( */*@", "round(@,@)", "coalesce(@, @)", "CAST(@ AS INT)",
+            "+CAST(@ AS DECIMAL(9, 2))", "CAST(@ AS TEXT)", "CASE @ WHEN @ THEN @ ELSE @ END",
+            "(@ NOT IN (@, @))", "(@ NOT NULL)", "@ COLLATE NOCASE", "EXISTS (SELECT @)",
+            "(SELECT DISTINCT @ x FROM t WHERE @ ORDER BY -by LIMIT 1 OFFSET 1 - 1)",
+            "(SELECT max(@) FILTER (WHERE @) OVER (PARTITION BY -end) * 2 FROM t)"])
+        first, *rest = form.split("@")
+        return first + "".join(self.expression(depth - 1) + part for part in rest)
+
     def query(self):
         """Returns a query, and whether it determines the order of its rows."""
         self.params = {}
@@ -146,6 +160,19 @@ class World:
 
 def in_order(rows):
     return sorted(rows, key=lambda row: [(v is None, isinstance(v, str), v) for v in row])
+
+
+def arithmetic(checks, api, world):
+    """The checks of operands change no result and no name, in either of their two forms."""
+    for _ in range(QUERIES // 4):
+        text = ("""WITH t(end, by, "a""b", offset) AS (VALUES (7, 2.5, '3', -1)) SELECT """
+                f"1 + abs({world.pick(['1', '+(SELECT 9e999)'])}) > 0, {world.expression()} FROM t")
+        wanted = world.copy.execute(text)
+        reply = api.ask("POST", S + "/sql", text.encode())
+        rows = [[{"b64": "MQ"} if value == b"1" else value for value in row] for row in wanted]
+        checks.equal(reply.json(), {"columns": [c[0] for c in wanted.description], "rows": rows},
+                     text)
+        checks.that("cannot check" not in reply.headers.get("Meshsync-Warning", ""), text)
 
 
 def test(checks):
@@ -177,6 +204,7 @@ def test(checks):
                 reply = api.ask("POST", S + "/sql", bytes(damaged))
                 checks.that(reply.status in (200, 400, 404, 413), repr(damaged), reply)
         checks.that(filled > QUERIES / 2, "most queries find rows", filled)
+        arithmetic(checks, api, world)
         checks.equal(api.node.stop(), 0, "the node stops")
 
 

@@ -253,6 +253,9 @@ static void limits_format(sqlite3_context *context, int count, sqlite3_value **v
                 bytes += (double)strtoull(at, NULL, 10);
             }
         }
+        if (next < count && strspn(at, "diuxXofeEgGr") > 0) {
+            sql_expect_number(limits_query, values[next]);
+        }
         next += *at != '%' && *at != 'n';
     }
     limits_call(context, count, values, bytes * SQL_CALL_STEPS_MAX / SQL_VALUE_BYTES_MAX);

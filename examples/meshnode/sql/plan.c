@@ -43,29 +43,13 @@ static int plan_find(const struct sql_table *table, const struct sql_plan *plan,
     return -1;
 }
 
-/* Skips white space and comments. */
-static const char *plan_skip(const char *text)
-{
-    for (;;) {
-        text += strspn(text, " \t\n\f\r");
-        const char *close = strncmp(text, "--", 2) == 0   ? "\n"
-                            : strncmp(text, "/*", 2) == 0 ? "*/"
-                                                          : NULL;
-        const char *end = close != NULL ? strstr(text + 2, close) : NULL;
-        if (end == NULL) {
-            return text;
-        }
-        text = end + strlen(close);
-    }
-}
-
 bool sql_may_have_row_in(const char *text)
 {
     while ((text = strchr(text, ')')) != NULL) {
-        const char *word = plan_skip(++text);
+        const char *word = sql_token(++text).start;
         if (sqlite3_strnicmp(word, "in", 2) == 0 && !isalpha((uint8_t)word[2])) {
-            const char *list = plan_skip(word + 2);
-            if (list[0] != '(' || strspn(plan_skip(list + 1), "'?:0123456789") == 0) {
+            const char *list = sql_token(word + 2).start;
+            if (list[0] != '(' || strspn(sql_token(list + 1).start, "'?:0123456789") == 0) {
                 return true;
             }
         }

@@ -16,7 +16,8 @@ enum {
     FORM_UNEVEN = 16, /* Digits that sort differently as text and as numbers. */
     FORM_TIME_T = 32, /* A time with a T after the date. */
     FORM_TIME_SPACE = 64,
-    FORM_DECIMAL = 128
+    FORM_DECIMAL = 128,
+    FORM_NAN = 256
 };
 enum { AFFINITY_BLOB = 'A', AFFINITY_TEXT = 'B', AFFINITY_MASK = 0x47 /* Higher ones: numbers. */ };
 
@@ -27,6 +28,7 @@ struct review_value {
     const struct sql_table *table;
     const struct sql_column *column;
     int first, count; /* A record's values in review.fields. */
+    int original;     /* The distance from a duplicate cursor to the one whose table it shares. */
 };
 
 struct review {
@@ -35,6 +37,7 @@ struct review {
     struct review_value sorted; /* The first key of the sort that is being read. */
     struct review_value kept;   /* The first argument of the coalesce() that is being computed. */
     int kept_in, kept_until;
+    bool after_empty; /* The previous instruction loaded ''. */
     const char *op, *p4;
     int p1, p2, p3, p5;
 };
@@ -47,7 +50,7 @@ static unsigned review_text(const char *text)
         return FORM_WORDS | (text[10] == 'T' ? FORM_TIME_T : text[10] == ' ' ? FORM_TIME_SPACE : 0);
     }
     if (text[len] != '\0') {
-        return FORM_WORDS;
+        return strcmp(text, SQL_NAN) == 0 ? FORM_NAN : FORM_WORDS;
     }
     (void)strtod(text, &end);
     return end != text && end[strspn(end, " ")] == '\0' ? FORM_DIGITS : FORM_WORDS;
@@ -94,9 +97,15 @@ static void review_set(struct sql_buffer *list, int at, struct review_value valu
     }
 }
 
+static int review_cursor(const struct review *review, int cursor)
+{
+    return cursor + review_get(&review->cursors, cursor).original;
+}
+
 static struct review_value review_field(const struct review *review, int place)
 {
-    const struct review_value cursor = review_get(&review->cursors, review->p1);
+    const struct review_value cursor =
+        review_get(&review->cursors, review_cursor(review, review->p1));
     if (cursor.table != NULL && place >= 0 && place < cursor.table->count) {
         const struct sql_column *column = &cursor.table->columns[place];
         return (struct review_value){
@@ -188,6 +197,12 @@ static struct review_value review_call(struct review *review)
 {
     const char *name = review->p4;
     const struct review_value first = review_get(&review->registers, review->p2);
+    if (review_is(name, ":operand :whole")) {
+        review_decimal(review, first);
+    }
+    if (review_is(name, ":operand :whole :argument")) {
+        return first;
+    }
     if (review_is(name, "min max")) {
         review_order(review, first);
         return first;
@@ -200,7 +215,8 @@ static struct review_value review_call(struct review *review)
         return first;
     }
     return (struct review_value){
-        .forms = review_is(name, "count sum total avg abs round length instr julianday unixepoch")
+        .forms = review_is(name, "count sum total avg abs round length instr julianday unixepoch "
+                                 ":apply median stddev variance quantile_cont")
                      ? FORM_NUMBER
                  : review_is(name, "datetime")  ? FORM_WORDS | FORM_TIME_SPACE
                  : review_is(name, "date time") ? FORM_WORDS
@@ -237,9 +253,10 @@ static void review_tables(struct review *review)
         review_set(registers, review->p3,
                    (struct review_value){.first = first, .count = review->p2});
     } else if (review_is(op, "Insert IdxInsert SorterInsert")) {
-        review_set(cursors, review->p1, review_get(registers, review->p2));
+        review_set(cursors, review_cursor(review, review->p1), review_get(registers, review->p2));
     } else if (review_is(op, "OpenDup")) {
-        review_set(cursors, review->p1, review_get(cursors, review->p2));
+        const int original = review_cursor(review, review->p2) - review->p1;
+        review_set(cursors, review->p1, (struct review_value){.original = original});
     } else if (review_is(op, "SorterData")) {
         review_set(cursors, review->p3, review_get(cursors, review->p1));
     } else if (review_is(op, "Sort SorterSort")) {
@@ -280,6 +297,15 @@ static void review_coalesce(struct review *review, int at)
     }
 }
 
+static void review_condition(struct review *review, struct review_value value)
+{
+    if (value.column != NULL && (value.forms & (FORM_WORDS | FORM_NAN)) != 0) {
+        review_warn(review, value,
+                    "uses text or NaN as a condition, which tests only its leading "
+                    "digits; compare it, or use IS NOT NULL");
+    }
+}
+
 static void review_step(struct review *review, sqlite3_stmt *statement)
 {
     struct sql_buffer *registers = &review->registers;
@@ -288,12 +314,27 @@ static void review_step(struct review *review, sqlite3_stmt *statement)
     unsigned forms = 0;
     int target = -1;
     if (!review_is(op, "SorterData Column")) {
-        if (!review_is(op, "Compare")) { /* GROUP BY also sorts, but in any order. */
+        /* GROUP BY and PARTITION BY also sort, but in any order. */
+        if (!review_is(op, "Compare") &&
+            !(review_is(op, "Yield") && strcasestr(review->query->text, "partition") != NULL)) {
             review_order(review, review->sorted);
         }
         review->sorted.forms = 0;
     }
-    if (review_is(op, "Eq Ne Lt Le Gt Ge")) {
+    if (review_is(op, "If IfNot Not IsTrue And Or")) {
+        review_condition(review, first);
+    }
+    if (review_is(op, "And Or")) {
+        review_condition(review, review_get(registers, review->p2));
+    }
+    if (review->after_empty && review_is(op, "Ge")) { /* A RANGE frame tests for text this way. */
+        const struct review_value key = review_get(registers, review->p3);
+        if ((key.forms & FORM_TEXT) != 0) {
+            review_warn(
+                review, key,
+                "measures a RANGE in text; order by julianday(x), unixepoch(x) or CAST(x AS REAL)");
+        }
+    } else if (review_is(op, "Eq Ne Lt Le Gt Ge")) {
         review_compare(review, review_get(registers, review->p3), first,
                        review->p5 & AFFINITY_MASK);
     } else if (review_is(op, "Integer Int64 Real Not BitNot IsTrue Rowid NewRowid Sequence")) {
@@ -334,11 +375,11 @@ static void review_step(struct review *review, sqlite3_stmt *statement)
     review_set(registers, target, (struct review_value){.forms = forms});
 }
 
-void sql_review(struct sql_query *query)
+void sql_review(struct sql_query *query, sqlite3_stmt *statement)
 {
     struct review review = {.query = query};
     sqlite3_stmt *listing = NULL;
-    char *text = sqlite3_mprintf("EXPLAIN %s", query->text);
+    char *text = sqlite3_mprintf("EXPLAIN %s", sqlite3_sql(statement));
     int constants = 0;  /* The program starts with a jump to its end, where it sets these. */
     if (text != NULL) { /* This fails if the query is an EXPLAIN itself. */
         (void)sqlite3_prepare_v2(query->db, text, -1, &listing, NULL);
@@ -356,6 +397,7 @@ void sql_review(struct sql_query *query)
             if (review.op != NULL && (at >= constants) == (pass == 0)) {
                 review_coalesce(&review, at);
                 review_step(&review, listing);
+                review.after_empty = review_is(review.op, "String8") && review.p4[0] == '\0';
             }
         }
         (void)sqlite3_reset(listing);

@@ -131,8 +131,8 @@ static bool schema_sample(struct sql_table *table, bool descending)
 
 static bool schema_missing(struct sql_query *query, const char *name)
 {
-    return sql_fail(query, MESHSYNC_E_NOT_FOUND,
-                    "no such table: %s; 'meshnode collection list' shows the tables", name);
+    return sql_fail(query, MESHSYNC_E_NOT_FOUND, "no such table: %s; SHOW TABLES lists the tables",
+                    name);
 }
 
 /* Gets the kind of the first entry with content, or -1. The snapshot may predate a drop, so the
@@ -275,6 +275,28 @@ static bool schema_find(struct sql_table *table, const char *name)
            (table->name[0] != '\0' || schema_missing(query, name));
 }
 
+struct sql_table *sql_table_new(struct sql_query *query, const char *name, bool exact)
+{
+    struct sql_table *table = sqlite3_malloc(sizeof *table);
+    if (table == NULL) {
+        return NULL;
+    }
+    memset(table, 0, sizeof *table);
+    table->query = query;
+    table->places = json_object();
+    (void)snprintf(table->name, sizeof table->name, "%s", exact ? name : "");
+    table->declared = (exact || schema_find(table, name)) && schema_open(table) &&
+                      schema_sample(table, false) && schema_sample(table, true) &&
+                      schema_complete(table);
+    return table;
+}
+
+bool sql_is_hidden(const struct sql_table *table, int column)
+{
+    return table->columns[column].source != column ||
+           (column == table->value_column && !table->has_values);
+}
+
 bool sql_table_add(struct sql_query *query, const char *name)
 {
     meshsync_collection_info info = {.size = sizeof info};
@@ -282,17 +304,11 @@ bool sql_table_add(struct sql_query *query, const char *name)
         return sql_fail(query, MESHSYNC_E_LIMIT, "the query names more than %d tables; split it",
                         SQL_TABLES_MAX);
     }
-    struct sql_table *table = sqlite3_malloc(sizeof *table);
+    struct sql_table *table = sql_table_new(query, name, false);
     if (table == NULL) {
         return false;
     }
-    memset(table, 0, sizeof *table);
-    table->query = query;
-    table->places = json_object();
     query->tables[query->tables_count++] = table;
-    table->declared = schema_find(table, name) && schema_open(table) &&
-                      schema_sample(table, false) && schema_sample(table, true) &&
-                      schema_complete(table);
     table->rows = meshsync_snapshot_collection(query->reading.snapshot, table->name, &info, NULL) ==
                           MESHSYNC_OK
                       ? (double)info.entries
@@ -319,7 +335,7 @@ int sql_table_declare(struct sql_table *table)
     sqlite3_str_appendall(text, "CREATE TABLE t(");
     for (int i = 0; i < table->count; i++) {
         const struct sql_column *column = &table->columns[i];
-        const bool hidden = column->source != i || (i == table->value_column && !table->has_values);
+        const bool hidden = sql_is_hidden(table, i);
         const bool numerals =
             table->query->numerals && column->class != SQL_ANY && sql_may_misfit(&column->type);
         const char *collation = sql_classes[numerals ? SQL_DIGITS : column->class].collation;

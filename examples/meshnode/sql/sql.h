@@ -29,6 +29,10 @@ struct sql_buffer {
 /* A number that SQLite cannot hold, as text. It extends SQLITE_INTEGER to SQLITE_NULL. */
 enum { SQL_NUMERAL = 6 };
 
+/* SQLite turns NaN into NULL, so this text stands for it. Like NaN in PostgreSQL and DuckDB, the
+ * text equals itself and is greater than every number. */
+#define SQL_NAN "NaN"
+
 struct sql_value {
     int type;
     int64_t integer;
@@ -115,15 +119,17 @@ struct sql_query {
     uint64_t timeout_ms, deadline_ms, polled_ms, steps;
     uint64_t bytes, bytes_max;
     meshsync_status status;
-    char message[640], warning[384];
+    char message[640], warning[512];
+    char described[MESHSYNC_NAME_BYTES_MAX + 1]; /* The table of a DESCRIBE, or empty. */
 
     /* An attempt assumes that the data is regular. Where it is not, one of the next flags is
      * set, and the query starts again. */
     bool again;
-    bool thorough; /* Find the columns in all rows, not only in the first and the last. */
-    bool cautious; /* Text is compared with numbers, so '7' and '07' both match 7. */
-    bool numerals; /* Columns that are only shown pass their numerals to SQLite, as text. */
-    bool lengthy;  /* A value is so long that LIKE and GLOB need a limit. */
+    bool thorough;  /* Find the columns in all rows, not only in the first and the last. */
+    bool cautious;  /* Text is compared with numbers, so '7' and '07' both match 7. */
+    bool numerals;  /* Columns that are only shown pass their numerals to SQLite, as text. */
+    bool lengthy;   /* A value is so long that LIKE and GLOB need a limit. */
+    bool nonfinite; /* An operand is NaN or infinite, so an operation may give NaN. */
 
     bool decimals; /* A decimal or a duration was read, so sums try to be exact. */
     bool rounded;  /* A sum was not exact. */
@@ -134,6 +140,7 @@ struct sql_query {
     struct sql_table *tables[SQL_TABLES_MAX];
     int tables_count, selects;
     bool row_in;    /* The text may have the form (a, b) IN (...). */
+    bool checking;  /* SQLite is compiling the query with the checks of operands.c. */
     bool declaring; /* SQLite is compiling the definition of a table, not the query. */
     struct sql_buffer plans;
     struct sql_row row;
@@ -182,6 +189,9 @@ int sql_add_collations(struct sql_query *query);
 uint64_t sql_hash(struct sql_query *query, struct sql_value value, enum sql_class collation);
 
 /* ---- schema.c ---- */
+/* Finds a collection's columns. It has failed if the result is NULL or not `declared`. */
+struct sql_table *sql_table_new(struct sql_query *query, const char *name, bool exact);
+bool sql_is_hidden(const struct sql_table *table, int column);
 /* Adds a collection to query->tables. */
 bool sql_table_add(struct sql_query *query, const char *name);
 void sql_table_free(struct sql_table *table);
@@ -216,13 +226,52 @@ void sql_plans_free(struct sql_query *query);
 /* ---- cursor.c ---- */
 extern const sqlite3_module sql_module;
 
+/* ---- catalog.c ---- */
+/* Replaces query->text if it is a command such as SHOW TABLES. */
+void sql_catalog_translate(struct sql_query *query);
+bool sql_is_catalog(const char *name);
+bool sql_catalog_add(struct sql_query *query, const char *name);
+
+/* ---- tokens.c ---- */
+enum sql_token_kind {
+    SQL_TOKEN_END,
+    SQL_TOKEN_WORD,
+    SQL_TOKEN_NUMBER,
+    SQL_TOKEN_QUOTED,
+    SQL_TOKEN_VALUE, /* A parameter or a blob. */
+    SQL_TOKEN_SYMBOL
+};
+struct sql_token {
+    enum sql_token_kind kind;
+    const char *start, *end;
+};
+/* Returns the first token after white space and comments. */
+struct sql_token sql_token(const char *text);
+/* Spaces separate the words. Case is ignored. */
+bool sql_token_is(struct sql_token token, const char *words);
+
+/* ---- operands.c ---- */
+/* Appends the query with its checks. Returns false if it cannot. */
+bool sql_check_operands(const char *text, bool nonfinite, struct sql_buffer *out);
+
+/* ---- numbers.c ---- */
+/* Converts a value, and warns unless all of it is a number or NaN. */
+double sql_number(struct sql_query *query, sqlite3_value *value);
+/* Also warns of NaN. */
+void sql_expect_number(struct sql_query *query, sqlite3_value *value);
+void sql_return_real(sqlite3_context *context, double real);
+int sql_add_checks(struct sql_query *query);
+
+/* ---- statistics.c ---- */
+int sql_add_statistics(struct sql_query *query);
+
 /* ---- sums.c ---- */
 int sql_add_sums(struct sql_query *query);
 
 /* ---- review.c ---- */
 /* Records a value that the query read. Text must be zero-terminated. */
 void sql_review_note(struct sql_column *column, const struct sql_value *value);
-void sql_review(struct sql_query *query);
+void sql_review(struct sql_query *query, sqlite3_stmt *statement);
 
 /* ---- literals.c ---- */
 /* Replaces query->text with a copy in `out`, in which SQLite reads every number correctly. */

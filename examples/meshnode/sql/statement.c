@@ -6,11 +6,13 @@
 
 #include "sql/sql.h"
 
-enum { STATEMENT_ATTEMPTS_MAX = 5 /* The first, and one for each flag that asks for another. */ };
+enum { STATEMENT_ATTEMPTS_MAX = 6 /* The first, and one for each flag that asks for another. */ };
 
 static bool statement_refuse(struct sql_query *query)
 {
-    return sql_fail(query, MESHSYNC_E_INVALID, "SQL is read-only here; give one SELECT statement");
+    return sql_fail(
+        query, MESHSYNC_E_INVALID,
+        "SQL is read-only here; give one SELECT statement, SHOW TABLES or DESCRIBE name");
 }
 
 static struct sql_column *statement_column(const struct sql_query *query, const char *name,
@@ -44,11 +46,13 @@ static int statement_authorize(void *user, int action, const char *table, const 
             column->uses++;
         } else if (catalog && strcmp(name, "ROWID") != 0) {
             allowed = sql_fail(query, MESHSYNC_E_INVALID,
-                               "%s lists no collections; use 'meshnode collection list'", table);
+                               "%s lists no collections; use SHOW TABLES, "
+                               "information_schema.tables or 'meshnode collection list'",
+                               table);
         }
     } else if (action == SQLITE_FUNCTION) {
-        allowed = (strcmp(name, "load_extension") != 0 && sqlite3_strglob("fts*", name) != 0 &&
-                   sqlite3_strglob("rtree*", name) != 0) ||
+        allowed = ((name[0] != ':' || query->checking) && strcmp(name, "load_extension") != 0 &&
+                   sqlite3_strglob("fts*", name) != 0 && sqlite3_strglob("rtree*", name) != 0) ||
                   sql_fail(query, MESHSYNC_E_INVALID, "no such function: %s", name);
     } else if (action == SQLITE_SELECT || action == SQLITE_RECURSIVE) {
         query->selects++;
@@ -67,6 +71,8 @@ static bool statement_open(struct sql_query *query)
     code = code == SQLITE_OK ? sql_confine(query) : code;
     code = code == SQLITE_OK ? sql_add_collations(query) : code;
     code = code == SQLITE_OK ? sql_add_sums(query) : code;
+    code = code == SQLITE_OK ? sql_add_checks(query) : code;
+    code = code == SQLITE_OK ? sql_add_statistics(query) : code;
     code = code == SQLITE_OK ? sqlite3_set_authorizer(query->db, statement_authorize, query) : code;
     if (code == SQLITE_OK) {
         code = sqlite3_prepare_v2(query->plain, "SELECT ? + 0", -1, &query->to_number, NULL);
@@ -131,6 +137,9 @@ static bool statement_fail(struct sql_query *query)
     return sql_fail(query, MESHSYNC_E_INVALID, "%.400s%s", message,
                     statement_error_after(query, "no such column") != NULL
                         ? "; SELECT * shows the columns, and text takes single quotes"
+                    : strstr(message, "syntax error") != NULL &&
+                            strcasestr(query->text, "within group") != NULL
+                        ? "; instead of WITHIN GROUP, write percentile_cont(x, 0.5)"
                         : "");
 }
 
@@ -151,18 +160,24 @@ static const char *statement_unqualified(const struct sql_query *query, const ch
     return quoted ? name : name + 5;
 }
 
+static bool statement_compile(struct sql_query *query, const char *text, sqlite3_stmt **statement,
+                              const char **rest)
+{
+    query->selects = 0;
+    for (int i = 0; i < query->tables_count; i++) {
+        for (int k = 0; k < query->tables[i]->count; k++) {
+            query->tables[i]->columns[k].uses = 0;
+        }
+    }
+    return sqlite3_prepare_v2(query->db, text, -1, statement, rest) == SQLITE_OK;
+}
+
 /* Adds each table when SQLite misses it, since the tables of an earlier version have no list. */
 static bool statement_prepare(struct sql_query *query, sqlite3_stmt **statement)
 {
     const char *rest = NULL;
     for (;;) {
-        query->selects = 0;
-        for (int i = 0; i < query->tables_count; i++) {
-            for (int k = 0; k < query->tables[i]->count; k++) {
-                query->tables[i]->columns[k].uses = 0;
-            }
-        }
-        if (sqlite3_prepare_v2(query->db, query->text, -1, statement, &rest) == SQLITE_OK) {
+        if (statement_compile(query, query->text, statement, &rest)) {
             break;
         }
         const char *name = statement_error_after(query, "no such table: ");
@@ -180,7 +195,7 @@ static bool statement_prepare(struct sql_query *query, sqlite3_stmt **statement)
                                       "a name with a dot needs quotes; write \"%s\"", name);
             }
         }
-        if (!sql_table_add(query, name)) {
+        if (!(sql_is_catalog(name) ? sql_catalog_add : sql_table_add)(query, name)) {
             return false;
         }
     }
@@ -190,6 +205,40 @@ static bool statement_prepare(struct sql_query *query, sqlite3_stmt **statement)
             sqlite3_prepare_v2(query->db, rest, -1, &second, NULL) == SQLITE_OK &&
             second == NULL) ||
            statement_refuse(query);
+}
+
+/* The result has the names of the query as it was written. */
+static bool statement_name_columns(struct sql_query *query, sqlite3_stmt *statement)
+{
+    bool good = true;
+    query->width = sqlite3_column_count(statement);
+    for (int i = 0; i < query->width && good; i++) {
+        const char *name = sqlite3_column_name(statement, i);
+        good = name != NULL &&
+               sql_result_add(query, &(struct sql_value){.type = SQLITE_TEXT,
+                                                         .bytes = meshsync_bytes_of(name)});
+    }
+    return good;
+}
+
+/* Replaces the statement with one that checks its operands. */
+static bool statement_add_checks(struct sql_query *query, sqlite3_stmt **statement)
+{
+    struct sql_buffer text = {.data = NULL};
+    bool checked = sql_check_operands(query->text, query->nonfinite, &text);
+    query->checking = true;
+    if (checked && strcmp(text.data, query->text) != 0) {
+        (void)sqlite3_finalize(*statement);
+        checked = statement_compile(query, text.data, statement, NULL);
+    }
+    sqlite3_free(text.data);
+    if (!checked) {
+        sql_warn(query,
+                 "cannot check that the query computes only with numbers; name computed "
+                 "columns with AS, put conditions in parentheses, and split large expressions");
+    }
+    return *statement != NULL || statement_compile(query, query->text, statement, NULL) ||
+           statement_fail(query);
 }
 
 static int statement_bind_one(sqlite3_stmt *statement, int place, const json_t *json)
@@ -284,14 +333,7 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
     bool numeric[SQL_COLUMNS_MAX] = {false};
     bool good = true;
     int code = SQLITE_OK;
-    query->width = sqlite3_column_count(statement);
     statement_find_shown(query, statement, numeric);
-    for (int i = 0; i < query->width && good; i++) {
-        const char *name = sqlite3_column_name(statement, i);
-        good = name != NULL &&
-               sql_result_add(query, &(struct sql_value){.type = SQLITE_TEXT,
-                                                         .bytes = meshsync_bytes_of(name)});
-    }
     sql_limit_matches(query);
     while (good && (code = sqlite3_step(statement)) == SQLITE_ROW) {
         for (int i = 0; i < query->width && good; i++) {
@@ -305,7 +347,7 @@ static bool statement_collect(struct sql_query *query, sqlite3_stmt *statement)
         return statement_fail(query);
     }
     (void)sqlite3_limit(query->db, SQLITE_LIMIT_LENGTH, SQL_VALUE_BYTES_MAX);
-    sql_review(query);
+    sql_review(query, statement);
     return true;
 }
 
@@ -314,16 +356,18 @@ bool sql_run(struct sql_query *query)
     const char *given = query->text;
     struct sql_buffer widened = {.data = NULL};
     bool done = false;
+    sql_catalog_translate(query);
     query->row_in = sql_may_have_row_in(query->text);
     query->again = true;
     for (int i = 0; i < STATEMENT_ATTEMPTS_MAX && query->again && query->status == MESHSYNC_OK;
          i++) {
         sqlite3_stmt *statement = NULL;
-        query->again = false;
+        query->again = query->checking = false;
         query->result.len = 0;
         query->rows = 0;
         done = statement_open(query) && (i > 0 || sql_widen_literals(query, &widened)) &&
-               statement_prepare(query, &statement) && statement_bind(query, statement) &&
+               statement_prepare(query, &statement) && statement_name_columns(query, statement) &&
+               statement_add_checks(query, &statement) && statement_bind(query, statement) &&
                statement_collect(query, statement) && sql_alive(query);
         (void)sqlite3_finalize(statement);
         statement_close(query);

@@ -2,7 +2,6 @@
 /* Replaces sum(), total() and avg(). SQLite's own round decimals, and count 'NA' as 0 silently. */
 #include <math.h>
 
-#include "reader/cells.h"
 #include "sql/sql.h"
 
 #define SUM_UNITS_MAX 1e15 /* A double keeps every number of 15 digits. */
@@ -13,7 +12,7 @@ struct sum {
     int64_t units; /* The sum is exactly units / scale, unless `inexact` is set. */
     double scale;
     double real, lost; /* Neumaier's compensated sum of the finite values. */
-    int64_t infinities[2];
+    int64_t infinities[2], nans;
     bool inexact, has_reals;
 };
 
@@ -41,16 +40,15 @@ static void sum_add(sqlite3_context *context, sqlite3_value *given, int sign)
     if (sum == NULL || type == SQLITE_NULL) {
         return;
     }
-    const double value = sign * sqlite3_value_double(given);
-    if (type > SQLITE_FLOAT && query->warning[0] == '\0') {
-        const meshsync_bytes text = sql_of_sqlite(given).bytes;
-        char shown[CELL_SHOWN_BYTES];
-        sql_warn(query, "a sum or an average counts '%s' as %g; exclude it with nullif() or WHERE",
-                 cell_show((const char *)text.data, text.len, shown), value);
-    }
+    const double value =
+        sign * (type <= SQLITE_FLOAT ? sqlite3_value_double(given) : sql_number(query, given));
     sum->scale = fmax(sum->scale, 1);
     sum->count += sign;
     sum->has_reals |= type != SQLITE_INTEGER;
+    if (isnan(value)) {
+        sum->nans += sign;
+        return;
+    }
     if (!sum->has_reals) {
         const int64_t integer = sqlite3_value_int64(given);
         sum->inexact |= sign > 0 ? __builtin_add_overflow(sum->units, integer, &sum->units)
@@ -82,6 +80,9 @@ static void sum_inverse(sqlite3_context *context, int count, sqlite3_value **val
 
 static double sum_divided(const struct sum *sum, double divisor)
 {
+    if (sum->nans > 0) {
+        return (double)NAN;
+    }
     if (sum->infinities[0] > 0 || sum->infinities[1] > 0) {
         return sum->infinities[0] == 0   ? HUGE_VAL
                : sum->infinities[1] == 0 ? -HUGE_VAL
@@ -103,7 +104,7 @@ static void sum_total(sqlite3_context *context)
     struct sql_query *query = sqlite3_user_data(context);
     const struct sum *sum = sum_of(context);
     query->rounded |= sum != NULL && (sum->inexact || fabs((double)sum->units) >= SUM_UNITS_MAX);
-    sqlite3_result_double(context, sum != NULL ? sum_divided(sum, 1) : 0);
+    sql_return_real(context, sum != NULL ? sum_divided(sum, 1) : 0);
 }
 
 static void sum_sum(sqlite3_context *context)
@@ -124,7 +125,7 @@ static void sum_average(sqlite3_context *context)
 {
     const struct sum *sum = sum_of(context);
     if (sum != NULL) {
-        sqlite3_result_double(context, sum_divided(sum, (double)sum->count));
+        sql_return_real(context, sum_divided(sum, (double)sum->count));
     }
 }
 

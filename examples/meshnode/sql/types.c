@@ -91,8 +91,11 @@ bool sql_of_cell(struct sql_query *query, const meshsync_cell *cell, struct sql_
         return types_copy(kind == MESHSYNC_KIND_STR ? SQLITE_TEXT : SQLITE_BLOB, cell->bytes, room,
                           out);
     }
-    if (kind < MESHSYNC_KIND_F2 || kind > MESHSYNC_KIND_F8 || isnan(cell->real)) {
+    if (kind < MESHSYNC_KIND_F2 || kind > MESHSYNC_KIND_F8) {
         return types_formatted(query, cell, room, out);
+    }
+    if (isnan(cell->real)) {
+        return types_copy(SQLITE_TEXT, meshsync_bytes_of(SQL_NAN), room, out);
     }
     /* A narrow float takes its shortest digits, so that a stored 0.1 equals the literal 0.1. */
     const bool shorten = kind != MESHSYNC_KIND_F8 && cell->real != floor(cell->real);
@@ -245,7 +248,7 @@ void sql_narrow(struct sql_value *value, enum sql_class class)
     value->real = strtod(text, NULL);
     if (class != SQL_REAL && parse_i64(text, &value->integer)) {
         value->type = SQLITE_INTEGER;
-    } else if (class != SQL_INT && !isnan(value->real) &&
+    } else if (class != SQL_INT &&
                (value->bytes.len <= DBL_DIG ||
                 (rank_of(SQL_DIGITS, value->bytes, &exact) &&
                  rank_of(SQL_DIGITS, meshsync_bytes_of(real_text(value->real, shortest)),
