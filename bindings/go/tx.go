@@ -76,11 +76,13 @@ func (h *txHandles) writer(c *raw.Call) raw.Txn {
 	return h.txn
 }
 
-func (s *Space) begin(ctx context.Context, writable bool, unlock func()) (*Tx, error) {
+func (s *Space) begin(ctx context.Context, writable bool, attempt uint64, unlock func()) (*Tx, error) {
 	h := &txHandles{releases: s.node.encrypted}
 	tx := &Tx{s.node.guard(h.freeAll, unlock), h, ctx, s, false}
 	err := cmp.Or(ctx.Err(), tx.do(func(c *raw.Call) {
-		if writable {
+		if unlock != nil { // Only UpdateUnlocked writes without the lock and the check.
+			c.TxnBeginChecked(s.handle, attempt, &h.txn)
+		} else if writable {
 			c.TxnBegin(s.handle, &h.txn)
 		} else {
 			h.hold(c, func(out *raw.Snapshot) bool { return c.SnapshotOpen(s.handle, out) })
@@ -94,15 +96,20 @@ func (s *Space) begin(ctx context.Context, writable bool, unlock func()) (*Tx, e
 }
 
 // Begin starts a transaction, which must end with [Tx.Commit] or [Tx.Rollback]. A writable one
-// waits for the previous one of this Space to end. It does not hold back peers or other processes;
-// to detect their writes, use a [Condition].
+// waits for the previous one of this Space to end. It does not hold back other processes: its commit
+// fails with [ErrConflict] if another commit on this node has changed a key that it read and wrote.
+// [Space.Transact] retries in that case.
 func (s *Space) Begin(ctx context.Context, writable bool) (*Tx, error) {
 	if !writable {
-		return s.begin(ctx, false, nil)
+		return s.begin(ctx, false, 0, nil)
 	}
+	return s.beginLocked(ctx, 0)
+}
+
+func (s *Space) beginLocked(ctx context.Context, attempt uint64) (*Tx, error) {
 	select {
 	case s.writer <- struct{}{}:
-		return s.begin(ctx, true, func() { <-s.writer })
+		return s.begin(ctx, true, attempt, func() { <-s.writer })
 	case <-ctx.Done():
 		if len(s.writer) == 0 {
 			return nil, ctx.Err()
@@ -146,10 +153,30 @@ func (s *Space) Update(ctx context.Context, fn func(*Tx) error) (Version, error)
 	return tx.run(fn)
 }
 
+// Transact is like [Space.Update], but runs fn again if another commit on this node got in between,
+// so fn should change nothing outside the transaction. A failed [Condition] is not retried.
+func (s *Space) Transact(ctx context.Context, fn func(*Tx) error) (Version, error) {
+	for attempt := uint64(1); ; {
+		tx, err := s.beginLocked(ctx, attempt)
+		if err != nil {
+			return "", err
+		}
+		var own error
+		version, err := tx.run(func(tx *Tx) error { own = fn(tx); return own })
+		if own != nil || !errors.Is(err, ErrConflict) {
+			return version, err
+		}
+		next := func(c *raw.Call) { attempt = uint64(c.TxnRetry(attempt, c.CString(err.Error()))) }
+		if unlocked(next) != nil || attempt == 0 {
+			return "", err
+		}
+	}
+}
+
 // UpdateUnlocked is like [Space.Update], but overlaps with other transactions, whose commits then
-// share disk syncs. If any of them depends on a read of a key that fn writes, use a [Condition].
+// share disk syncs. Its reads are not checked, so to read and then write, use [Space.Transact].
 func (s *Space) UpdateUnlocked(ctx context.Context, fn func(*Tx) error) (Version, error) {
-	tx, err := s.begin(ctx, true, nil)
+	tx, err := s.begin(ctx, true, 0, nil)
 	if err != nil {
 		return "", err
 	}

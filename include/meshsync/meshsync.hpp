@@ -113,10 +113,43 @@ class space
         return found ? reference::from(found->value()) : found.error();
     }
 
+    /** Begins a transaction. To write a value that depends on a read, use transact(). */
     result<transaction> begin()
     {
         return detail::give<transaction, meshsync_txn *>(
             [&](auto *out, auto *error) { return meshsync_txn_begin(raw_, out, error); });
+    }
+    /** Begins a transaction that loses no local update; see meshsync_txn_begin_checked(). */
+    result<transaction> begin_checked(std::uint64_t attempt = 0)
+    {
+        return detail::give<transaction, meshsync_txn *>([&](auto *out, auto *error) {
+            return meshsync_txn_begin_checked(raw_, attempt, out, error);
+        });
+    }
+    /**
+     * Calls `work(transaction &)` and commits, repeating both as meshsync_transact() does. @p work
+     * returns nothing or a result. A failed result or an exception discards the writes.
+     */
+    template <class Work>
+    result<meshsync_token> transact(Work &&work, std::int32_t ack = MESHSYNC_ACK_DURABLE,
+                                    milliseconds timeout = milliseconds(30000))
+    {
+        for (std::uint64_t attempt = 1;;) {
+            result<transaction> txn = begin_checked(attempt);
+            if (!txn) {
+                return txn.error();
+            }
+            if constexpr (std::is_void_v<decltype(work(*txn))>) {
+                work(*txn);
+            } else if (const auto worked = work(*txn); !worked) {
+                return worked.error();
+            }
+            result<meshsync_token> done = txn->commit(ack, timeout);
+            if (done.status() != MESHSYNC_E_CONFLICT ||
+                (attempt = meshsync_txn_retry(attempt, done.error().message)) == 0) {
+                return done;
+            }
+        }
     }
     /* Sets one value in its own transaction. The next four functions also commit one write each. */
     result<meshsync_token> put(std::string_view collection, const path &where,

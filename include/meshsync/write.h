@@ -83,7 +83,8 @@ typedef struct meshsync_lineage {
 } meshsync_lineage;
 
 /**
- * Begin a transaction on the current state of a space.
+ * Begin a transaction on the current state of a space. Its commit overwrites whatever was written
+ * meanwhile, so use meshsync_transact() or meshsync_txn_begin_checked() to read and then write.
  *
  * @param[out] txn  Receives the transaction. End it with meshsync_txn_commit(),
  *                  meshsync_txn_commit_async(), meshsync_txn_commit_queued() or
@@ -97,6 +98,64 @@ typedef struct meshsync_lineage {
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_begin(meshsync_space *space,
                                                                    meshsync_txn **txn,
                                                                    meshsync_error *error);
+
+/**
+ * Begin a checked transaction, which loses no update of another thread or process of this node. It
+ * takes no lock. Its commit fails with MESHSYNC_E_CONFLICT if another local commit has changed a
+ * key that the transaction both read, through meshsync_txn_snapshot(), and wrote. Changes from
+ * peers do not fail it. See docs/guides/transactions.md.
+ *
+ * A commit that needs the check fails with MESHSYNC_E_UNSUPPORTED if the node is a client of a
+ * process that runs release 0.4 or earlier.
+ *
+ * @param[in]  attempt  0, unless the caller retries with meshsync_txn_retry().
+ * @param[out] txn      Receives the transaction, as from meshsync_txn_begin().
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_READ_ONLY  The node is read-only.
+ * @threads Any. Does not block.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_begin_checked(meshsync_space *space,
+                                                                           uint64_t attempt,
+                                                                           meshsync_txn **txn,
+                                                                           meshsync_error *error);
+
+/** Reads and writes in @p txn, without ending it. Any status but MESHSYNC_OK aborts it. */
+typedef meshsync_status (*meshsync_transact_fn)(void *user, meshsync_txn *txn,
+                                                meshsync_error *error);
+
+/**
+ * Call a function in a checked transaction and commit it. If another local commit got in between,
+ * call it again in a new transaction. A call that keeps losing gets precedence over other calls.
+ *
+ * @param[in]  options   As for meshsync_txn_commit(). May be NULL.
+ * @param[in]  callback  May run many times, so it should change nothing outside the transaction.
+ * @param[out] token     As for meshsync_txn_commit(). May be NULL.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_CONFLICT  A write condition failed, or 1,000 attempts lost to other commits.
+ *     Any other failure of the callback or the commit is returned as it is.
+ * @threads As for meshsync_txn_commit(). The callback runs on the calling thread.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_transact(
+    meshsync_space *space, const meshsync_commit_options *options, meshsync_transact_fn callback,
+    void *user, meshsync_token *token, meshsync_error *error);
+
+/**
+ * Decide whether to repeat a checked transaction, and back off if so. This is the step between the
+ * attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first
+ * transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0
+ * if the failure is final.
+ *
+ * @param[in] attempt  The attempt whose commit returned MESHSYNC_E_CONFLICT.
+ * @param[in] message  The error message of that commit.
+ *
+ * @threads Any. Blocks for up to 16 ms.
+ * @since 0.5
+ */
+MESHSYNC_API uint64_t meshsync_txn_retry(uint64_t attempt, const char *message);
 
 /**
  * Set a register or a map field.
@@ -254,7 +313,8 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_txn_snapshot(meshsync_t
  *     nothing to write. May be NULL.
  *
  * @retval MESHSYNC_OK
- * @retval MESHSYNC_E_CONFLICT     A write condition failed. Nothing was written.
+ * @retval MESHSYNC_E_CONFLICT     A write condition failed, or a checked transaction would have
+ *     lost an update. Nothing was written.
  * @retval MESHSYNC_E_TYPE         The time to live applied only to counters or sets. Nothing was
  *     written.
  * @retval MESHSYNC_E_TIMEOUT      The commit is durable on this node, but too few peers

@@ -3,6 +3,7 @@
 #include <meshsync/basis.h>
 
 #include "api/read.h"
+#include "state/read_set.h"
 #include "state/version_name.h"
 
 /* Copies the first or last path at or below `path` that the overlay holds, if there is one. */
@@ -96,6 +97,7 @@ static meshsync_status basis_get(meshsync_snapshot *snapshot, const char *collec
         return status;
     }
     msy_scanner_close(&scanner);
+    msy_reads_add(&snapshot->view, path); /* The caller may take the data from its cache. */
     if (snapshot->view.schema.type != MESHSYNC_MAP) {
         return msy_fail(error, MESHSYNC_E_TYPE,
                         "\"%s\" is not a collection of maps: use another collection", collection);

@@ -551,6 +551,7 @@ meshsync_status meshsync_txn_commit(meshsync_txn *txn, const meshsync_commit_opt
         token->len = 0;
     }
     status = txn_options(txn, options, &full, error);
+    status = status == MESHSYNC_OK ? msy_txn_end_reads(txn, error) : status;
     status = status == MESHSYNC_OK ? txn_check_references(txn, error) : status;
     if (status == MESHSYNC_OK) {
         status = msy_node_may_block(node, full.ack >= 1, error);
@@ -587,6 +588,7 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
     if (status == MESHSYNC_OK) {
         status = txn_options(txn, options, &full, error);
     }
+    status = status == MESHSYNC_OK ? msy_txn_end_reads(txn, error) : status;
     status = status == MESHSYNC_OK ? txn_check_references(txn, error) : status;
     if (status != MESHSYNC_OK) {
         msy_txn_end(txn);

@@ -31,6 +31,7 @@ void msy_request_reset(struct msy_request *request)
     request->dry_run = false;
     request->removals = (meshsync_bytes){NULL, 0};
     request->meta = (meshsync_bytes){NULL, 0};
+    request->checks = (meshsync_bytes){NULL, 0};
 }
 
 meshsync_status msy_request_add(struct msy_request *request, const struct msy_intent *intent)

@@ -70,6 +70,7 @@ struct msy_request {
                                 recording them. */
     meshsync_bytes removals; /* Array of struct msy_removal for the guard; owned by the caller. */
     meshsync_bytes meta;     /* Raw msgpack map or empty; owned by the caller. */
+    meshsync_bytes checks;   /* See leaf/read_checks.h. May be empty; owned by the caller. */
 };
 
 void msy_request_init(struct msy_request *request, struct msy_alloc *alloc);

@@ -304,10 +304,10 @@ meshsync_status msy_client_wait(meshsync_node *node, struct msy_share_message re
     }
 }
 
-meshsync_status msy_client_forward(meshsync_node *node, const struct msy_replica_event *events,
-                                   uint32_t count,
-                                   void (*done)(void *user, const struct msy_replica_effect *),
-                                   void *user, meshsync_error *error)
+static meshsync_status client_forward(meshsync_node *node, const struct msy_replica_event *events,
+                                      uint32_t count,
+                                      void (*done)(void *user, const struct msy_replica_effect *),
+                                      void *user, meshsync_error *error)
 {
     struct msy_share_message reply = {.code = MESHSYNC_OK};
     struct msy_cursor in;
@@ -335,6 +335,43 @@ meshsync_status msy_client_forward(meshsync_node *node, const struct msy_replica
                               "the owner's reply is malformed, so the write may or may not have "
                               "been made: read the data before you repeat it");
         }
+    }
+    return status;
+}
+
+static bool client_has_checks(const struct msy_replica_event *event)
+{
+    return event->type == MSY_REPLICA_COMMIT && event->request->checks.len > 0;
+}
+
+meshsync_status msy_client_forward(meshsync_node *node, const struct msy_replica_event *events,
+                                   uint32_t count,
+                                   void (*done)(void *user, const struct msy_replica_effect *),
+                                   void *user, meshsync_error *error)
+{
+    bool checks = false;
+    for (uint32_t i = 0; i < count; i++) {
+        checks = checks || client_has_checks(&events[i]);
+    }
+    meshsync_status status = client_forward(node, events, count, done, user, error);
+    if (status != MESHSYNC_E_PROTOCOL || !checks) {
+        return status;
+    }
+    /* An owner that knows no checks has refused the whole batch. Only those commits must fail. */
+    msy_share_link_close(&node->client->commits.link);
+    status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        if (!client_has_checks(&events[i])) {
+            status = client_forward(node, &events[i], 1, done, user, error);
+            continue;
+        }
+        struct msy_replica_effect effect = {.type = MSY_REPLICA_DONE, .id = events[i].id};
+        effect.status =
+            msy_fail(&effect.error, MESHSYNC_E_UNSUPPORTED,
+                     "nothing was written: the process that owns %.100s cannot check a transaction "
+                     "for lost updates; upgrade it to meshsync 0.5 or later",
+                     node->options.path);
+        done(user, &effect);
     }
     return status;
 }

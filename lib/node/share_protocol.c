@@ -21,7 +21,7 @@ enum {
     SHARE_FIRST_BYTES = 4096
 };
 
-enum { SHARE_EXPLICIT = 1, SHARE_MASS = 2, SHARE_DRY_RUN = 4, SHARE_FLAGS = 7 };
+enum { SHARE_EXPLICIT = 1, SHARE_MASS = 2, SHARE_DRY_RUN = 4, SHARE_CHECKS = 8, SHARE_FLAGS = 15 };
 
 meshsync_status msy_share_store_id(meshsync_node *node, int folder_fd,
                                    uint8_t id[MSY_SHARE_STORE_BYTES], meshsync_error *error)
@@ -257,11 +257,15 @@ meshsync_status msy_share_put_event(struct msy_buf *out, const struct msy_replic
     }
     (void)msy_buf_append_u8(out, (uint8_t)((request->explicit_txn ? SHARE_EXPLICIT : 0) |
                                            (request->mass ? SHARE_MASS : 0) |
+                                           (request->checks.len > 0 ? SHARE_CHECKS : 0) |
                                            (request->dry_run ? SHARE_DRY_RUN : 0)));
     (void)msy_buf_append_varint(out, event->lsn);
     share_put_bytes(out, request->meta);
     share_put_bytes(out, request->removals);
     share_put_bytes(out, msy_buf_bytes(&request->bytes));
+    if (request->checks.len > 0) {
+        share_put_bytes(out, request->checks);
+    }
     return msy_buf_end(out, start);
 }
 
@@ -269,10 +273,12 @@ static meshsync_status share_get_commit(struct msy_cursor *in, struct msy_work *
 {
     struct msy_request *request = &work->request;
     meshsync_bytes meta, removals, intents;
+    meshsync_bytes checks = {NULL, 0};
     uint8_t flags = 0;
     if (!msy_cursor_u8(in, &flags) || flags > SHARE_FLAGS ||
         !msy_cursor_varint(in, &work->event.lsn) || !share_get_bytes(in, &meta) ||
         !share_get_bytes(in, &removals) || !share_get_bytes(in, &intents) ||
+        ((flags & SHARE_CHECKS) != 0 && !share_get_bytes(in, &checks)) ||
         intents.len > MESHSYNC_TXN_BYTES_MAX) {
         return MESHSYNC_E_PROTOCOL;
     }
@@ -280,6 +286,7 @@ static meshsync_status share_get_commit(struct msy_cursor *in, struct msy_work *
     const size_t start = msy_buf_begin(&work->bytes);
     (void)msy_buf_append(&work->bytes, meta.data, meta.len);
     (void)msy_buf_append(&work->bytes, removals.data, removals.len);
+    (void)msy_buf_append(&work->bytes, checks.data, checks.len);
     const meshsync_status status = msy_buf_end(&work->bytes, start);
     if (status != MESHSYNC_OK) {
         return status;
@@ -287,6 +294,7 @@ static meshsync_status share_get_commit(struct msy_cursor *in, struct msy_work *
     if (work->bytes.len > 0) {
         request->meta = msy_bytes(work->bytes.data, meta.len);
         request->removals = msy_bytes(work->bytes.data + meta.len, removals.len);
+        request->checks = msy_bytes(request->removals.data + removals.len, checks.len);
     }
     request->explicit_txn = (flags & SHARE_EXPLICIT) != 0;
     request->mass = (flags & SHARE_MASS) != 0;

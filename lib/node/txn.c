@@ -6,6 +6,7 @@
 #include <stddef.h>
 
 #include "node/files_hooks.h"
+#include "state/read_set.h"
 #include "state/rules_filter.h"
 #include "wire/change_lineage.h"
 #include "wire/msgpack_canonicalize.h"
@@ -49,6 +50,8 @@ static void txn_drop_overlay(meshsync_txn *txn)
     }
     msy_store_close(txn->over_store);
     txn->over_store = NULL;
+    msy_reads_free(txn->reads);
+    txn->reads = NULL;
 }
 
 static void txn_free(struct msy_owned *owned)
@@ -64,6 +67,7 @@ static void txn_free(struct msy_owned *owned)
     msy_buf_fini(&txn->work.bytes);
     msy_buf_fini(&txn->value);
     msy_buf_fini(&txn->meta);
+    msy_buf_fini(&txn->checks);
     msy_free(alloc, txn, sizeof *txn);
 }
 
@@ -100,6 +104,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
         msy_buf_init(&txn->value, &node->alloc, MESHSYNC_VALUE_BYTES_MAX + 16);
         /* One byte more than the limit, so that oversized metadata is detected. */
         msy_buf_init(&txn->meta, &node->alloc, MSY_CHANGE_META_BYTES_MAX + 1);
+        msy_buf_init(&txn->checks, &node->alloc, SIZE_MAX / 2); /* Reads and writes bound it. */
         txn->owned.release = txn_free;
         msy_node_own(node, &txn->owned);
     }
@@ -118,6 +123,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->ttl_applied = false;
     txn->ttl_missed = false;
     txn->unchecked = false;
+    txn->checks_reads = false;
     msy_exclusive_release(&txn->exclusive);
     *out = txn;
     return MESHSYNC_OK;
@@ -143,6 +149,10 @@ static void txn_reset(meshsync_txn *txn)
         msy_buf_init(&txn->value, alloc, MESHSYNC_VALUE_BYTES_MAX + 16);
     }
     msy_buf_reset(&txn->meta);
+    if (txn->checks.cap > 0) {
+        msy_buf_fini(&txn->checks);
+        msy_buf_init(&txn->checks, alloc, SIZE_MAX / 2);
+    }
     work->next = NULL;
     work->answer = NULL;
     work->callback = NULL;
@@ -342,10 +352,38 @@ meshsync_status msy_txn_pin(meshsync_txn *txn, meshsync_error *error)
         atomic_store(&txn->owned.pinned_ms, txn->snapshot.opened_ms);
         status = txn_replay(txn, error);
     }
+    if (status == MESHSYNC_OK && txn->checks_reads) {
+        txn->snapshot.view.reads = txn->reads = msy_reads_new(&txn->work.node->alloc);
+        status = txn->reads != NULL ? msy_history_last_lsn(txn->snapshot.txn, &txn->reads->lsn)
+                                    : MESHSYNC_E_NO_MEMORY;
+    }
     if (status != MESHSYNC_OK) {
         txn_drop_overlay(txn);
     }
     return status;
+}
+
+meshsync_status msy_txn_end_reads(meshsync_txn *txn, meshsync_error *error)
+{
+    struct msy_buf *checks = &txn->checks;
+    if (txn->reads == NULL) {
+        return MESHSYNC_OK;
+    }
+    msy_snapshot_unpin(&txn->snapshot); /* Open scans record how far they got. */
+    const size_t start = msy_buf_begin(checks);
+    (void)msy_buf_append_be64(checks, txn->reads->lsn);
+    (void)msy_buf_append_be64(checks, txn->attempt);
+    (void)msy_buf_append_be64(checks, msy_node_mono_ms(txn->work.node) - txn->begun_ms);
+    meshsync_status status = msy_buf_end(checks, start);
+    const size_t head_len = checks->len;
+    if (status == MESHSYNC_OK) {
+        status = msy_reads_select(txn->reads, &txn->work.request, checks);
+    }
+    if (checks->len == head_len) {
+        msy_buf_reset(checks);
+    }
+    txn_drop_overlay(txn);
+    return status == MESHSYNC_OK ? status : msy_fail(error, status, "out of memory");
 }
 
 void msy_txn_prepare(meshsync_txn *txn)
@@ -361,4 +399,5 @@ void msy_txn_prepare(meshsync_txn *txn)
     work->event.request = &work->request;
     work->request.explicit_txn = work->request.intents_count > 1;
     work->request.meta = msy_buf_bytes(&txn->meta);
+    work->request.checks = msy_buf_bytes(&txn->checks);
 }

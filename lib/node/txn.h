@@ -65,6 +65,11 @@ struct meshsync_txn {
     bool has_rules;              /* From the cache entry that msy_txn_type() used last. */
     bool unchecked;              /* Set by meshsync_txn_use_rules(). */
     struct msy_view *rules_view; /* Owned, or NULL. Holds the rules that writes are checked with. */
+    bool checks_reads;           /* True for a checked transaction. */
+    uint64_t attempt;            /* From meshsync_txn_begin_checked(). */
+    uint64_t begun_ms;           /* Set only for a checked transaction. */
+    struct msy_read_set *reads;  /* Owned. NULL unless a checked transaction has a snapshot. */
+    struct msy_buf checks;       /* Filled by msy_txn_end_reads(). */
 };
 
 meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **txn, meshsync_error *error);
@@ -91,6 +96,8 @@ meshsync_status msy_txn_explain(meshsync_txn *txn, const meshsync_lineage *linea
                                 meshsync_error *error);
 /* Appends the canonical form of a msgpack value to out. Fails with E_INVALID if it is malformed. */
 meshsync_status msy_txn_pack(meshsync_bytes msgpack, struct msy_buf *out, meshsync_error *error);
+/* Closes the snapshot of a checked transaction, and turns its reads into checks for the commit. */
+meshsync_status msy_txn_end_reads(meshsync_txn *txn, meshsync_error *error);
 /* Prepares the transaction for commit: invalidates its handle and fills in the event for the writer
  * thread. If the transaction has more than one write, the change is flagged as an explicit
  * transaction. */

@@ -6,7 +6,7 @@
 
 static size_t writer_weight(const struct msy_work *work)
 {
-    return sizeof *work + work->request.bytes.len + work->bytes.len;
+    return sizeof *work + work->request.bytes.len + work->request.checks.len + work->bytes.len;
 }
 
 static bool writer_full(const struct msy_writer *writer, const struct msy_work *work)

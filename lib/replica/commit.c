@@ -15,6 +15,7 @@
 #include "replica/delete_guard.h"
 #include "replica/intent.h"
 #include "replica/intent_exact.h"
+#include "replica/stale_reads.h"
 #include "replica/supersede.h"
 #include "store/prefetch.h"
 #include "wire/change_ahead.h"
@@ -569,6 +570,9 @@ static meshsync_status commit_one(struct msy_commit *at, const struct msy_replic
     msy_error_clear(&error);
     *taken = false;
     meshsync_status status = event->lsn != 0 ? commit_check_basis(at, event, &error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && event->request->checks.len > 0) {
+        status = msy_commit_check_reads(at, event->request->checks, &error);
+    }
     if (status == MESHSYNC_OK) {
         status = commit_check(at, event->request, &error);
     }

@@ -33,8 +33,8 @@ static meshsync_status range_collect(struct msy_replica *replica, meshsync_bytes
     return row.status;
 }
 
-static meshsync_status range_visit(struct msy_replica *replica, meshsync_bytes key,
-                                   msy_range_fn visit, void *user)
+meshsync_status msy_range_visit(struct msy_replica *replica, meshsync_bytes key, msy_range_fn visit,
+                                void *user)
 {
     struct msy_ws_leaf *cached = msy_writeset_cached(&replica->set, key);
     bool changed = false;
@@ -107,8 +107,8 @@ meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefi
                 portion->end = true;
                 break;
             }
-            status =
-                range_visit(replica, msy_bytes(portion->keys[i], portion->lens[i]), visit, user);
+            status = msy_range_visit(replica, msy_bytes(portion->keys[i], portion->lens[i]), visit,
+                                     user);
         }
         if (status == MESHSYNC_OK && portion->count > 0) {
             uint32_t last = portion->count - 1;

@@ -338,6 +338,11 @@ struct msy_replica {
     struct msy_clock_trust *ticking; /* Comes from the options, or points to own_ticking. */
     struct msy_clock_trust own_ticking;
     struct msy_replica_stats stats;
+    /* The keys on which a starved transaction has precedence, by hash (replica/stale_reads.h). */
+    struct msy_key_claim {
+        uint64_t ticket, until_ms;
+        uint32_t hash;
+    } key_claims[128];
     struct msy_vector scratch_vector;
     struct msy_leaf scratch_leaf;
     struct msy_change_header scratch_header;

@@ -38,6 +38,17 @@ struct ttl_run {
     struct msy_change change;
 };
 
+bool msy_ttl_is_sweep(struct msy_replica *replica, const struct msy_record *record)
+{
+    struct msy_change_header *header = &replica->scratch_header;
+    const uint8_t *signature = NULL;
+    meshsync_bytes head, body;
+    return (record->flags & MSY_RECORD_EXACT) != 0 &&
+           msy_change_parse_header(record->change, header, &head, &signature, &body) ==
+               MESHSYNC_OK &&
+           msy_bytes_equal(header->meta, msy_bytes(ttl_meta, sizeof ttl_meta));
+}
+
 /* ---- Time ---- */
 
 /* Returns the latest expiry time that may be acted on now, or 0 if the clock is not trusted. */

@@ -9,5 +9,7 @@
 
 /* Deletes expired values. Call on each tick. */
 meshsync_status msy_ttl_tick(struct msy_replica *replica);
+/* True if a local change is one by which the node deleted expired values. */
+bool msy_ttl_is_sweep(struct msy_replica *replica, const struct msy_record *record);
 
 #endif

@@ -10,6 +10,7 @@
 #include "state/history_available.h"
 #include "state/merge_rules.h"
 #include "state/read_error.h"
+#include "state/read_set.h"
 #include "state/rewind.h"
 #include "state/rules_filter.h"
 #include "wire/value.h"
@@ -391,6 +392,11 @@ __attribute__((flatten)) meshsync_status msy_view_get(struct msy_view *view,
         return msy_fail(error, MESHSYNC_E_INVALID, "the path is malformed or too long");
     }
     status = view_at(view, path, entry, error);
+    /* A value that the transaction has put itself says nothing about the stored one. */
+    if (view->reads != NULL && !(status == MESHSYNC_OK && view_is_plain(view) &&
+                                 view->leaf.entries[0].lsn == UINT64_MAX)) {
+        msy_reads_add(view, path);
+    }
     if (status == MESHSYNC_E_NOT_FOUND &&
         (view->schema.type == MESHSYNC_SET || view->schema.type == MESHSYNC_MAP ||
          msy_schema_is_mixed(&view->schema))) {
@@ -437,6 +443,7 @@ meshsync_status msy_view_contains(struct msy_view *view, meshsync_bytes collecti
     if (!msy_path_valid(path)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the path is malformed or too long");
     }
+    msy_reads_add(view, path);
     status =
         view_load(view, msy_key_state(bytes, view->space, view->schema.collection, path), error);
     if (status != MESHSYNC_OK) {

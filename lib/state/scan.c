@@ -11,6 +11,7 @@
 #include "leaf/control.h"
 #include "state/merge_rules.h"
 #include "state/read_error.h"
+#include "state/read_set.h"
 #include "state/rules_filter.h"
 
 /* One step may pass over any number of keys, such as all that were written after a tag. It polls
@@ -224,6 +225,7 @@ meshsync_status msy_scanner_open(struct msy_scanner *walk, struct msy_view *view
         msy_scanner_close(walk);
         return msy_fail(error, status, "the scan cannot be opened");
     }
+    msy_reads_open_scan(walk);
     return MESHSYNC_OK;
 }
 
@@ -249,6 +251,7 @@ meshsync_status msy_scanner_conflicts(struct msy_scanner *walk, struct msy_view 
 
 void msy_scanner_close(struct msy_scanner *walk)
 {
+    msy_reads_close_scan(walk);
     msy_store_iter_close(walk->iter);
     msy_store_iter_close(walk->over_iter);
     msy_scanner_free_batch(walk);
@@ -611,6 +614,9 @@ scan_search(struct msy_scanner *walk, meshsync_entry *entry, meshsync_error *err
         if (status == MESHSYNC_OK ? !scan_hides(walk, walk->base_len)
                                   : status != MESHSYNC_E_NOT_FOUND) {
             walk->left -= status == MESHSYNC_OK ? 1 : 0;
+            if (status == MESHSYNC_OK && walk->conflicts) {
+                msy_reads_add(walk->view, entry->key);
+            }
             return status;
         }
     }

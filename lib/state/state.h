@@ -70,6 +70,7 @@ struct msy_merge_port {
 
 struct msy_rules_port; /* See state/rules_filter.h. */
 struct msy_checker;
+struct msy_read_set; /* See state/read_set.h. */
 
 struct msy_view {
     struct msy_store_txn *txn;  /* Read transaction. */
@@ -88,6 +89,7 @@ struct msy_view {
     uint8_t store_id[16];
     struct msy_alloc *alloc;
     struct msy_merge_port merge;
+    struct msy_read_set *reads;      /* Borrowed. Records the reads, unless it is NULL. */
     struct msy_rules_port *rules;    /* Borrowed. NULL if reads ignore the collections' rules. */
     struct msy_checker *checker;     /* Owned, or NULL. The rules that were applied last. */
     bool filters;                    /* False if the collection of `schema` has no rules. */
@@ -134,6 +136,7 @@ meshsync_status msy_view_contains(struct msy_view *view, meshsync_bytes collecti
 struct msy_scanner {
     struct msy_view *view;
     uint32_t collection;
+    uint32_t read; /* 1 plus the index of its range in view->reads, or 0. */
     uint8_t low[MSY_KEY_BYTES_MAX], high[MSY_KEY_BYTES_MAX]; /* Keys in [low, high). */
     size_t low_len, high_len;
     size_t base_len; /* Length of the key prefix that all scanned paths share. */

@@ -10,6 +10,7 @@
 #include "base/dynamic_array.h"
 #include "base/internal_collections.h"
 #include "base/path_encoding.h"
+#include "state/read_set.h"
 #include "table/cell_convert.h"
 #include "table/cell_text.h"
 #include "table/checker.h"
@@ -296,7 +297,9 @@ static meshsync_status load_guard(struct msy_load *load, struct msy_load_place a
         meshsync_snapshot *own = msy_handle_object(load->snapshot, MSY_HANDLE_SNAPSHOT);
         const bool unfiltered = own->view.unfiltered;
         own->view.unfiltered = true;
+        struct msy_read_set *reads = msy_reads_pause(&own->view);
         status = meshsync_table_get(load->table, load->snapshot, key, &row, &load->error);
+        own->view.reads = reads;
         own->view.unfiltered = unfiltered;
     }
     for (size_t i = 0; status == MESHSYNC_OK && i < row.cells_count; i++) {

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Implements meshsync_table_put(): checks the cells against the table's columns, and repeats the
  * writes of a transaction if a row changed before the commit. */
+#include "state/read_set.h"
 #include "table/cell_convert.h"
 #include "table/records_write.h"
 #include "table/row_write.h"
@@ -79,7 +80,8 @@ static meshsync_status put_commit_again(meshsync_space *space, const struct msy_
     txn->unchecked = unchecked;
     status = put_rebuild(txn, failed, error);
     if (status == MESHSYNC_OK &&
-        msy_buf_append(&txn->meta, failed->meta.data, failed->meta.len) != MESHSYNC_OK) {
+        (msy_buf_append(&txn->meta, failed->meta.data, failed->meta.len) != MESHSYNC_OK ||
+         msy_buf_append(&txn->checks, failed->checks.data, failed->checks.len) != MESHSYNC_OK)) {
         status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     if (status != MESHSYNC_OK) {
@@ -100,13 +102,18 @@ static meshsync_status put_commit(meshsync_txn *txn, const meshsync_commit_optio
     if (msy_progress_enter(&space->node->progress) != MESHSYNC_OK) {
         return put_commit_once(txn, options, token, error);
     }
-    /* A commit consumes its transaction, so keep the request and then its metadata. */
+    /* A commit consumes its transaction, so keep the request, its metadata and its checks. */
     msy_buf_init(&copy.bytes, &space->node->alloc, SIZE_MAX / 2);
-    meshsync_status status = msy_buf_reserve(&copy.bytes, len + txn->meta.len + 1);
+    meshsync_status status = msy_txn_end_reads(txn, NULL);
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_reserve(&copy.bytes, len + txn->meta.len + txn->checks.len + 1);
+    }
     if (status == MESHSYNC_OK) {
         (void)msy_buf_append(&copy.bytes, txn->work.request.bytes.data, len);
         (void)msy_buf_append(&copy.bytes, txn->meta.data, txn->meta.len);
         copy.meta = msy_bytes(copy.bytes.data + len, txn->meta.len);
+        (void)msy_buf_append(&copy.bytes, txn->checks.data, txn->checks.len);
+        copy.checks = msy_bytes(copy.meta.data + copy.meta.len, txn->checks.len);
         copy.bytes.len = len;
         status = put_commit_once(txn, options, token, &inner);
     } else {
@@ -423,7 +430,10 @@ static meshsync_status put_fields(struct msy_row_write *write, const meshsync_ta
     meshsync_status status = msy_txn_pin(txn, msy_check_inner(&inner));
     status = msy_check_forward(status, &inner, "reading own writes", error);
     status = status == MESHSYNC_OK ? msy_snapshot_check(&txn->snapshot, error) : status;
-    return status == MESHSYNC_OK ? msy_row_write_fields(write, error) : status;
+    struct msy_read_set *reads = msy_reads_pause(&txn->snapshot.view);
+    status = status == MESHSYNC_OK ? msy_row_write_fields(write, error) : status;
+    txn->snapshot.view.reads = reads;
+    return status;
 }
 
 /* Records the types of the untyped and tentative columns for which the row has values. */

@@ -24,6 +24,15 @@ with ms.open(sys.argv[1], client=True) as node:
     space.files("models").write("large", b"12" * (3 << 20))
     assert space.contents.status()
     space.compact()
+    if hasattr(space, "transact"):  # A blind write needs no check from the owner.
+        notes = space.table("notes")
+        space.transact(lambda: notes.put("copy", notes["key"]))
+        try:
+            space.transact(lambda: notes.put("copy", notes["copy"] + "!"))
+            assert sys.argv[2] not in ("0.3", "0.4"), "the owner ignored the check"
+        except ms.Unsupported as error:
+            assert "upgrade it" in str(error) and notes["copy"] == "value"
+        del notes["copy"]
 """
 
 
@@ -87,7 +96,7 @@ def test(checks: Checks) -> None:
             owner.program = program
             owner.run("init")
             checks.that(owner.start(), f"the {name} owner runs")
-            done = subprocess.run([sys.executable, "-c", CLIENT, owner.folder], text=True,
+            done = subprocess.run([sys.executable, "-c", CLIENT, owner.folder, release], text=True,
                                   env={**os.environ, "PYTHONPATH": package}, capture_output=True,
                                   timeout=300, check=False)
             checks.equal(done.returncode, 0, f"the client of the {name} owner: {done.stderr}")

@@ -876,6 +876,7 @@ const struct api_case api_cases[] = {
     {"meshsync_collection_set_policy meshsync_collection_get_policy", api_case_policy},
     {"meshsync_txn_set_ttl meshsync_txn_set_due meshsync_entry_due meshsync_snapshot_ended",
      api_case_expiry},
+    {"meshsync_transact meshsync_txn_begin_checked meshsync_txn_retry", api_case_transact},
     {"meshsync_diff_open meshsync_diff_next meshsync_diff_close", api_case_diff},
     {"meshsync_tag_create meshsync_tag_alias meshsync_tag_warn meshsync_tag_next "
      "meshsync_tag_check meshsync_tag_delete meshsync_tag_create_checked",

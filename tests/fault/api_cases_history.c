@@ -95,6 +95,26 @@ meshsync_status api_case_policy(struct api_world *world)
     return status;
 }
 
+static meshsync_status read_then_write(void *user, meshsync_txn *txn, meshsync_error *error)
+{
+    const meshsync_bytes key = meshsync_bytes_of("checked");
+    const meshsync_path path = {&key, 1};
+    const meshsync_value value = meshsync_value_int(1);
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    (void)user;
+    meshsync_status status = meshsync_txn_snapshot(txn, &snapshot, error);
+    status = status == MESHSYNC_OK ? meshsync_get(snapshot, "r", &path, &entry, error) : status;
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? meshsync_txn_put(txn, "r", &path, &value, NULL, error)
+               : status;
+}
+
+meshsync_status api_case_transact(struct api_world *world)
+{
+    return meshsync_transact(world->spaces[0], NULL, read_then_write, NULL, NULL, &world->error);
+}
+
 /* Values that end long after the test, so that no node writes by itself meanwhile. */
 meshsync_status api_case_expiry(struct api_world *world)
 {

@@ -84,6 +84,7 @@ uint64_t api_world_try(struct api_world *world, const struct api_source *source,
 meshsync_status api_case_history(struct api_world *world);
 meshsync_status api_case_diff(struct api_world *world);
 meshsync_status api_case_policy(struct api_world *world);
+meshsync_status api_case_transact(struct api_world *world);
 meshsync_status api_case_expiry(struct api_world *world);
 meshsync_status api_case_tags(struct api_world *world);
 meshsync_status api_case_undo(struct api_world *world);

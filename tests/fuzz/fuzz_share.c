@@ -75,6 +75,7 @@ static void send_commit(struct msy_share_link *link, struct kit_input *input)
         intent.path = take_part(input);
         intent.payload = take_part(input);
         intent.context = take_part(input);
+        request.checks = (choice & 0x80) != 0 ? intent.context : request.checks;
         kit_must(msy_request_add(&request, &intent) == MESHSYNC_OK);
     }
     const struct msy_replica_event event = {

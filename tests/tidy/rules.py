@@ -7,7 +7,7 @@ CORE = ("base", "fs", "clock", "wire", "secure", "store", "log", "leaf", "access
 TOOLS = ("base", "clock", "wire", "secure")
 # Outside a module, only its module header may be included. TOOLS are open to all.
 DATA = (*TOOLS, "store/store.h", "log/log.h")
-STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h")
+STATE = (*DATA, "state/state.h", "state/rules_filter.h", "state/cache_facts.h", "state/read_set.h")
 # Code outside the core library uses the public API, and its own copy of these utilities.
 OUTSIDE = ("ml", "reader")
 UTILITIES = ("base/buf.h", "base/error.h", "base/glob.h", "base/sized.h", "base/calendar.h",
@@ -57,7 +57,7 @@ MAY_INCLUDE = {
             "node/protection.h", "node/salvage.h", "net/net.h", "node/node.h", "node/files_hooks.h",
             "node/keep_lineage.h", "net/proxy.h",
             "node/courier_hooks.h", "node/portable_version.h", "state/version_name.h",
-            "state/feed_resume.h", "state/cache_facts.h"),
+            "state/feed_resume.h", "state/cache_facts.h", "state/read_set.h"),
     # Tables are built on the public API. Only their catalog reads the state directly.
     "table": (*STATE, "leaf", "state", "system", "node", "api"),
     "content": TOOLS,

@@ -146,13 +146,16 @@ PyObject *core_write(struct core_space *space, const struct core_write *write)
     return write_warn(space) != 0 ? NULL : version_text(&token);
 }
 
-/* Txn(space) */
+/* Txn(space, checked=False, attempt=0) */
 static PyObject *txn_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
 {
     struct core_space *space = NULL;
     meshsync_error error = {.status = 0};
+    int checked = 0;
+    unsigned long long attempt = 0;
     (void)keywords;
-    if (!PyArg_ParseTuple(args, "O!", core.space, &space) || core_check(space->node) != 0) {
+    if (!PyArg_ParseTuple(args, "O!|pK", core.space, &space, &checked, &attempt) ||
+        core_check(space->node) != 0) {
         return NULL;
     }
     allocfunc allocate = (allocfunc)PyType_GetSlot(type, Py_tp_alloc);
@@ -162,7 +165,9 @@ static PyObject *txn_new(PyTypeObject *type, PyObject *args, PyObject *keywords)
     }
     Py_INCREF((PyObject *)space);
     self->space = space;
-    const meshsync_status status = meshsync_txn_begin(space->handle, &self->handle, &error);
+    const meshsync_status status =
+        checked ? meshsync_txn_begin_checked(space->handle, attempt, &self->handle, &error)
+                : meshsync_txn_begin(space->handle, &self->handle, &error);
     if (status != MESHSYNC_OK) {
         Py_DECREF((PyObject *)self);
         return core_raise(status, &error);
@@ -230,6 +235,21 @@ static PyObject *txn_abort(struct core_txn *self, PyObject *args)
     Py_RETURN_NONE;
 }
 
+/* _retry(attempt, message): see meshsync_txn_retry(). */
+static PyObject *txn_retry(PyObject *unused, PyObject *args)
+{
+    unsigned long long attempt = 0;
+    const char *message = NULL;
+    (void)unused;
+    if (!PyArg_ParseTuple(args, "Ks", &attempt, &message)) {
+        return NULL;
+    }
+    PyThreadState *state = PyEval_SaveThread();
+    attempt = meshsync_txn_retry(attempt, message);
+    PyEval_RestoreThread(state);
+    return PyLong_FromUnsignedLongLong(attempt);
+}
+
 static PyObject *txn_writes(PyObject *self, void *unused)
 {
     (void)unused;
@@ -251,6 +271,7 @@ static PyObject *txn_has_read(PyObject *self, void *unused)
 static PyMethodDef txn_methods[] = {
     {"_commit", (PyCFunction)txn_commit, METH_VARARGS, NULL},
     {"_ttl", (PyCFunction)txn_ttl, METH_VARARGS, NULL},
+    {"_retry", txn_retry, METH_VARARGS | METH_STATIC, NULL},
     {"_abort", (PyCFunction)txn_abort, METH_NOARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

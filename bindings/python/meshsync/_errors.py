@@ -55,7 +55,7 @@ class WrongState(Error, RuntimeError):
 
 
 class Conflict(Error):
-    """The condition of a write does not hold. Read the value again before retrying."""
+    """A write condition or a checked transaction failed. Read the value again before retrying."""
 
 
 class Unsupported(Error, NotImplementedError):

@@ -5,17 +5,18 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Generator, Iterable, Iterator, Mapping, Sequence
 from threading import Event
-from typing import Any, NamedTuple, Protocol, TypedDict, cast
+from typing import Any, NamedTuple, Protocol, TypedDict, TypeVar, cast
 
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
-from ._errors import Error, Limit, Refused, WrongState
+from ._errors import Conflict, Error, Limit, Refused, WrongState
 from ._messages import counted
 from ._values import Content
 from ._wait import WaitMixin
 
+_T = TypeVar("_T")
 _TXN_TIMEOUT_S = 30
 _OUTLIVED = ("a transaction ended while a task that it started was writing in a nested one. Await "
              "the task inside the block, or start it outside")
@@ -105,8 +106,9 @@ class _Outermost(_core.Txn):
     separately, so the whole transaction must then be aborted.
     """
 
-    def __init__(self, space: WaitMixin) -> None:
-        del space  # Already consumed by _core.Txn.__new__().
+    def __init__(self, space: WaitMixin, checked: bool, attempt: int) -> None:
+        del space, attempt  # Already consumed by _core.Txn.__new__().
+        self.checked = checked
         self.nested: list[Txn] = []
         """The nested blocks that are open, oldest first."""
         self.added: list[Content] = []
@@ -139,6 +141,8 @@ class Txn:
         self._ttl_ms: int | None = None
         self._outer_ttl_ms: int | None = None
         self._mass = False
+        self._checked = False
+        self._attempt = 0
         self.version: str | None = None
         """The version of the commit. None before the commit, and for a nested transaction."""
 
@@ -158,6 +162,9 @@ class Txn:
             if self._mass:
                 raise WrongState("a nested transaction does not commit by itself: pass mass=True "
                                  "to the outer one")
+            if self._checked and not outer.checked:
+                raise WrongState("a nested transaction does not commit by itself: pass "
+                                 "checked=True to the outer one, or run it with transact()")
             if self._peers > outer.peers:
                 raise WrongState("a nested transaction does not commit by itself: pass "
                                  f"peers={self._peers} to the outer one")
@@ -168,7 +175,7 @@ class Txn:
         return self
 
     def _begin(self, outer: _Outermost | None) -> None:
-        core = _Outermost(self._space) if outer is None else outer
+        core = _Outermost(self._space, self._checked, self._attempt) if outer is None else outer
         before_ms = None if self._ttl_ms is None else core._ttl(self._ttl_ms)
         if outer is None:
             core.peers = self._peers
@@ -275,17 +282,17 @@ class Txn:
 
 
 class TxnMixin(WaitMixin):
-    """Adds txn() to Space."""
+    """Adds txn() and transact() to Space."""
 
     def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
             job: str | None = None, run: str | None = None,
             inputs: Sequence[str | os.PathLike[str] | Input] = (),
             notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
-            mass: bool = False) -> Txn:
+            mass: bool = False, checked: bool = False) -> Txn:
         """Return a transaction. All writes in `with space.txn():` appear atomically on every node.
 
         `why`, `job`, `run`, `inputs` and `notes` are stored with the commit, and Table.history()
-        returns them.
+        returns them. To write a value that depends on a read, use transact() or `checked`.
 
         Args:
             peers: After committing, wait until this many peers have the commit on disk.
@@ -299,6 +306,8 @@ class TxnMixin(WaitMixin):
             notes: Further metadata, as a mapping of strings.
             ttl: How long until the written values expire, as a timedelta or seconds.
             mass: Allow deleting more keys than a table's delete guard permits. See set_policy().
+            checked: Raise Conflict instead of committing if another thread or process of this node
+                has changed a key that the block read and wrote. Otherwise, that change is lost.
         """
         peers = integer("peers", peers, 0, U32_MAX)
         if peers:
@@ -308,10 +317,45 @@ class TxnMixin(WaitMixin):
         txn = Txn(self, peers, timeout)
         txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)
         txn._mass = flag("mass", mass)
+        txn._checked = flag("checked", checked)
         for pair in (notes or {}).items():
             _arguments.texts("notes", pair)
         txn._lineage = Lineage(why, job, run, _input_names(inputs), notes or None)
         return txn
+
+    def transact(self, function: Callable[[], _T], *, peers: int = 0,
+                 timeout: float = _TXN_TIMEOUT_S, why: str | None = None, job: str | None = None,
+                 run: str | None = None, inputs: Sequence[str | os.PathLike[str] | Input] = (),
+                 notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
+                 mass: bool = False) -> _T:
+        """Call `function()` in a checked transaction, commit, and return the function's result.
+
+        If another thread or process of this node changed a key that the function read and wrote,
+        the function is called again, so it should change nothing outside the transaction. The
+        other arguments are those of txn().
+
+        Raises:
+            Conflict: The condition of a write failed, or 1,000 attempts lost to other commits.
+        """
+        if not callable(function):
+            raise TypeError(f"function must be callable, not {type(function).__name__}")
+        inputs, attempt = _input_names(inputs), 1
+        while True:
+            txn = self.txn(peers=peers, timeout=timeout, why=why, job=job, run=run, inputs=inputs,
+                           notes=notes, ttl=ttl, mass=mass, checked=True)
+            txn._attempt, returned = attempt, False
+            try:
+                with txn:
+                    result = function()
+                    if isinstance(result, (Coroutine, Generator)):
+                        result.close()
+                        raise TypeError("a coroutine or generator would run after the commit: pass "
+                                        "a plain function, or use space.txn(checked=True)")
+                    returned = True
+                return result
+            except Conflict as error:
+                if not returned or not (attempt := _core.Txn._retry(attempt, str(error))):
+                    raise
 
     def _bulk(self, write: Callable[[Any], object], items: Iterable[Any]) -> None:
         """Call `write` for each item, using as few transactions as the size limits allow."""

@@ -89,12 +89,46 @@ impl Space {
         ReadTransaction::hold(self, false, open)
     }
 
-    /// Begins a transaction. It takes no lock, so use a [`crate::Condition`] for a write that
-    /// depends on a read.
+    /// Begins a transaction. It takes no lock: its commit fails with [`ErrorKind::Conflict`] if
+    /// another commit on this node has changed a key that it read and wrote. [`Space::transact`]
+    /// retries in that case.
     pub fn begin_write(&self) -> Result<WriteTransaction> {
+        self.begin_attempt(0)
+    }
+
+    fn begin_attempt(&self, attempt: u64) -> Result<WriteTransaction> {
         // SAFETY: the node is open.
-        let raw = unsafe { handle!(meshsync_txn_begin(self.as_raw())) }?;
+        let raw = unsafe { handle!(meshsync_txn_begin_checked(self.as_raw(), attempt)) }?;
         Ok(WriteTransaction { space: self.clone(), raw, has_read: false.into(), mass: false })
+    }
+
+    /// Calls `work` in a write transaction, commits, and returns its result. If another commit on
+    /// this node got in between, calls it again, so it should change nothing else. An error from
+    /// `work` discards the writes. A failed [`crate::Condition`] is not retried.
+    pub fn transact<T>(&self, work: impl FnMut(&mut WriteTransaction) -> Result<T>) -> Result<T> {
+        self.try_transact(work)
+    }
+
+    /// Like [`Space::transact`], for a closure with the application's own error type.
+    pub fn try_transact<T, E: From<Error>>(
+        &self,
+        mut work: impl FnMut(&mut WriteTransaction) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let mut attempt = 1;
+        loop {
+            let mut txn = self.begin_attempt(attempt)?;
+            let result = work(&mut txn)?;
+            let Err(error) = txn.commit() else { return Ok(result) };
+            if error.kind() != ErrorKind::Conflict {
+                return Err(error.into());
+            }
+            let message = c_string(error.to_string())?;
+            // SAFETY: the text outlives the call.
+            attempt = unsafe { sys::meshsync_txn_retry(attempt, message.as_ptr()) };
+            if attempt == 0 {
+                return Err(error.into());
+            }
+        }
     }
 }
 

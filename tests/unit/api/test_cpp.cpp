@@ -55,6 +55,52 @@ static void test_values()
     CHECK(value_view("1").as<int>().value_or(4) == 4);
 }
 
+static meshsync::result<void> add_one(meshsync::transaction &txn)
+{
+    auto seen = txn.pin();
+    auto found = seen->get("notes", "sum");
+    if (!found) {
+        return found.error();
+    }
+    txn.put("notes", "sum", *found->value().as<int>() + 1);
+    return {};
+}
+
+static void test_transact(meshsync::space &home)
+{
+    CHECK(home.transact(add_one).missing() && home.put("notes", "sum", 0));
+    auto late = home.begin_checked();
+    CHECK(add_one(*late));
+    const auto from_c = [](void *, meshsync_txn *txn, meshsync_error *error) {
+        const meshsync::path where("sum");
+        const meshsync_path path = where.raw();
+        meshsync_snapshot *seen = nullptr;
+        meshsync_entry entry{};
+        meshsync_status status = meshsync_txn_snapshot(txn, &seen, error);
+        status = status == MESHSYNC_OK ? meshsync_get(seen, "notes", &path, &entry, error) : status;
+        const meshsync_value next = meshsync_value_int(entry.value.integer + 1);
+        return status == MESHSYNC_OK ? meshsync_txn_put(txn, "notes", &path, &next, nullptr, error)
+                                     : status;
+    };
+    std::atomic<int> commits{0};
+    std::thread threads[4];
+    for (std::thread &thread : threads) {
+        thread = std::thread([&] {
+            for (int i = 0; i < 10; i++) {
+                commits += home.transact(add_one).status() == MESHSYNC_OK;
+                commits += meshsync_transact(home.raw(), nullptr, from_c, nullptr, nullptr,
+                                             nullptr) == MESHSYNC_OK;
+            }
+        });
+    }
+    for (std::thread &thread : threads) {
+        thread.join();
+    }
+    CHECK(late->commit().status() == MESHSYNC_E_CONFLICT);
+    CHECK(commits == 80 && *home.get<int>("notes", "sum") == 80);
+    CHECK(home.transact([](meshsync::transaction &txn) { txn.erase("notes", "sum"); }));
+}
+
 static void test_arguments(meshsync::node &node, meshsync::space &home, const std::string &folder)
 {
     const std::string tail("\0x", 2);
@@ -465,6 +511,7 @@ int main()
         test_merge(*node, *home);
         test_events(*node, *home);
         test_pair(*node, *home, folder + "/second");
+        test_transact(*home);
         test_ends_in_callbacks(folder + "/third");
 #ifdef __cpp_exceptions
         test_exceptions(*home);

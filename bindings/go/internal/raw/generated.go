@@ -27,6 +27,10 @@ static meshsync_status go_meshsync_collection_at(uintptr_t space_, uint32_t inde
 { return meshsync_collection_at((meshsync_space *)space_, index_, (meshsync_collection_info *)info_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_txn_begin(uintptr_t space_, char * txn_, char * error_)
 { return meshsync_txn_begin((meshsync_space *)space_, (meshsync_txn **)txn_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_txn_begin_checked(uintptr_t space_, uint64_t attempt_, char * txn_, char * error_)
+{ return meshsync_txn_begin_checked((meshsync_space *)space_, attempt_, (meshsync_txn **)txn_, (meshsync_error *)error_); }
+static uint64_t go_meshsync_txn_retry(uint64_t attempt_, char * message_)
+{ return meshsync_txn_retry(attempt_, (const char *)message_); }
 static meshsync_status go_meshsync_txn_put(uintptr_t txn_, char * collection_, void * path_, void * value_, void * condition_, char * error_)
 { return meshsync_txn_put((meshsync_txn *)txn_, (const char *)collection_, (const meshsync_path *)path_, (const meshsync_value *)value_, (const meshsync_condition *)condition_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_txn_delete(uintptr_t txn_, char * collection_, void * path_, void * condition_, char * error_)
@@ -1004,6 +1008,14 @@ func (c *Call) CollectionAt(space_ Space, index_ uint32, info_ *CollectionInfo) 
 
 func (c *Call) TxnBegin(space_ Space, txn_ *Txn) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_txn_begin(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(txn_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TxnBeginChecked(space_ Space, attempt_ uint64, txn_ *Txn) bool {
+	return c.OK() && c.check(int32(C.go_meshsync_txn_begin_checked(C.uintptr_t(space_), C.uint64_t(attempt_), (*C.char)(unsafe.Pointer(txn_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TxnRetry(attempt_ uint64, message_ *byte) int {
+	return int(C.go_meshsync_txn_retry(C.uint64_t(attempt_), (*C.char)(unsafe.Pointer(message_))))
 }
 
 func (c *Call) TxnPut(txn_ Txn, collection_ *byte, path_ *Path, value_ *Value, condition_ *Condition) bool {

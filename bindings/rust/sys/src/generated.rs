@@ -550,6 +550,8 @@ handle!(meshsync_txn);
 handle!(meshsync_watch);
 /// Receives the progress of a long call, in thousandths, whenever that number changes.
 pub type meshsync_progress_fn = Option<unsafe extern "C" fn(*mut c_void, u32) -> i32>;
+/// Reads and writes in without ending it. Any status but MESHSYNC_OK aborts it.
+pub type meshsync_transact_fn = Option<unsafe extern "C" fn(*mut c_void, *mut meshsync_txn, *mut meshsync_error) -> meshsync_status>;
 /// Receives the result of an asynchronous commit. token and error are valid only during the call. The function runs on the node's writer thread or network thread, and must not block.
 pub type meshsync_commit_fn = Option<unsafe extern "C" fn(*mut c_void, meshsync_status, *const meshsync_token, *const meshsync_error)>;
 /// Receives the progress of a call on the calling thread, about ten times a second and once more on success. It returns 0 to continue, or any other value to cancel the call.
@@ -3583,8 +3585,14 @@ unsafe extern "C" {
     pub fn meshsync_space_verify(space: *mut meshsync_space, report: *mut meshsync_verify_report, error: *mut meshsync_error) -> meshsync_status;
     /// Like meshsync_space_verify(), but with a progress callback.
     pub fn meshsync_space_verify_watched(space: *mut meshsync_space, progress: meshsync_progress_fn, user: *mut c_void, report: *mut meshsync_verify_report, error: *mut meshsync_error) -> meshsync_status;
-    /// Begin a transaction on the current state of a space.
+    /// Begin a transaction on the current state of a space. Its commit overwrites whatever was written meanwhile, so use meshsync_transact() or meshsync_txn_begin_checked() to read and then write.
     pub fn meshsync_txn_begin(space: *mut meshsync_space, txn: *mut *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
+    /// Begin a checked transaction, which loses no update of another thread or process of this node. It takes no lock. Its commit fails with MESHSYNC_E_CONFLICT if another local commit has changed a key that the transaction both read, through meshsync_txn_snapshot(), and wrote. Changes from peers do not fail it. See docs/guides/transactions.md.
+    pub fn meshsync_txn_begin_checked(space: *mut meshsync_space, attempt: u64, txn: *mut *mut meshsync_txn, error: *mut meshsync_error) -> meshsync_status;
+    /// Call a function in a checked transaction and commit it. If another local commit got in between, call it again in a new transaction. A call that keeps losing gets precedence over other calls.
+    pub fn meshsync_transact(space: *mut meshsync_space, options: *const meshsync_commit_options, callback: meshsync_transact_fn, user: *mut c_void, token: *mut meshsync_token, error: *mut meshsync_error) -> meshsync_status;
+    /// Decide whether to repeat a checked transaction, and back off if so. This is the step between the attempts of meshsync_transact(), for bindings that cannot use a callback. Begin the first transaction with the attempt 1. The result is the opaque attempt for the next transaction, or 0 if the failure is final.
+    pub fn meshsync_txn_retry(attempt: u64, message: *const c_char) -> u64;
     /// Set a register or a map field.
     pub fn meshsync_txn_put(txn: *mut meshsync_txn, collection: *const c_char, path: *const meshsync_path, value: *const meshsync_value, condition: *const meshsync_condition, error: *mut meshsync_error) -> meshsync_status;
     /// Delete the data at a path: a register, a counter, a whole set, a whole map, or a map field with all its descendants. Concurrent writes survive the delete. A deleted counter keeps only concurrent increments. Deleting a path that holds no data is not an error.

@@ -7,6 +7,7 @@ mod collections;
 mod lifetimes;
 mod mesh;
 mod tables;
+mod transactions;
 mod vectors;
 
 use std::path::PathBuf;
