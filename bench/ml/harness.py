@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILD = Path(os.environ.get("MESHSYNC_BUILD", ROOT / "build"))
 RESULTS = ROOT / "bench" / "results"
 SUBJECTS = ("rules", "profile", "branch", "rollout", "lineage", "text", "federated", "outlook",
-            "drift", "queries", "sql", "publish", "cold", "disk", "row")
+            "drift", "faults", "queries", "sql", "publish", "cold", "disk", "row")
 
 
 def cpu_seconds(*functions, rounds=3):

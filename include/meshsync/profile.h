@@ -37,8 +37,10 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_PROFILE_TEXT_BYTES_MAX 80
 /** Maximum number of elements in an embedding that a profile compares. */
 #define MESHSYNC_PROFILE_EMBEDDING_LENGTH_MAX 16384
-/** The usual threshold for meshsync_profile_drift(). */
+/** The distance that MESHSYNC_DRIFT_AUTO tolerates. */
 #define MESHSYNC_DRIFT_THRESHOLD 0.1
+/** In place of a threshold, selects the default rules of meshsync_profile_drift(). Since 0.5. */
+#define MESHSYNC_DRIFT_AUTO 65535
 
 /** The statistics of a set of rows. */
 typedef struct meshsync_profile meshsync_profile;
@@ -250,7 +252,9 @@ typedef struct meshsync_drift {
     double psi;            /**< The population stability index over the bins, or NaN. */
     size_t bins_count;     /**< Number of bins. */
     meshsync_profile_bin bins[MESHSYNC_PROFILE_BINS_MAX]; /**< Both distributions, for display. */
-    uint64_t judged; /**< 1 if the column has drifted or is stable. Since 0.4. */
+    uint64_t judged;    /**< 1 if the column has drifted or is stable. Since 0.4. */
+    const char *reason; /**< Why the column has its verdict, with the figures. Never empty. UTF-8,
+                             which may contain users' text. Since 0.5. */
 } meshsync_drift;
 
 /** Receives a column, which is valid during the call. Any result but 0 cancels the report. */
@@ -259,11 +263,14 @@ typedef int32_t (*meshsync_drift_fn)(void *user, const meshsync_drift *column);
 /**
  * Compare two profiles, and report every column of either. A difference is drift if it exceeds both
  * its margin and the threshold. For independent rows from one distribution, under 1% of the reports
- * show any drift. A class whose share has clearly more than doubled or halved is drift too.
+ * show any drift. A class whose share has clearly multiplied, or the reverse, is drift too.
+ *
+ * MESHSYNC_DRIFT_AUTO also finds nulls, outliers, placeholders and unseen strings in a few percent
+ * of the rows. An explicit threshold tolerates them up to that share.
  *
  * A gate should pass only if no column has `drifted` and at least one was `judged`.
  *
- * @param[in] threshold  From 0 to 1, usually MESHSYNC_DRIFT_THRESHOLD.
+ * @param[in] threshold  Usually MESHSYNC_DRIFT_AUTO, or else from 0 to 1.
  * @param[in] user       Passed to @p report. May be NULL.
  *
  * @retval MESHSYNC_OK

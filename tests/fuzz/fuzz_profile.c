@@ -29,6 +29,7 @@ static void check_bins(const meshsync_profile_bin *bins, size_t count, size_t si
 static int32_t check_drift(void *same, const meshsync_drift *column)
 {
     must(!(column->distance < 0 || column->distance > 1));
+    must(column->reason[0] != '\0' && msy_utf8_valid(msy_key_name(column->reason)));
     must(same == NULL || !(column->drifted != 0 || column->distance > 0));
     check_bins(column->bins, column->bins_count, 0, column->counts[0]);
     check_bins(column->bins, column->bins_count, 1, column->counts[1]);

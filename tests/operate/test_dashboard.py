@@ -508,6 +508,7 @@ def drift(scene):
     choose("Baseline", "Version", "v1")
     choose("Compared", "Version", "v2")
     scene.shows("Drift in 2 of 3 columns", "4,000 and 4,000 rows")
+    scene.shows("The distance 0.250 exceeds the threshold 0.1", "is within the threshold 0.1")
     scene.lists(".distributions .badge", ["Drift", "Drift", "Stable"])
     scene.lists(kinds + "td", ["van", "75.0%", "50.0%", HTML, "25.0%", "50.0%"])
     scene.inspect("drift")

@@ -234,24 +234,25 @@ static PyObject *profile_quantile(PyObject *module, PyObject *args)
 static int32_t profile_collect(void *user, const meshsync_drift *column)
 {
     PyObject **list = user;
-    profile_append(list,
-                   Py_BuildValue("sOssddd(zz)(kk)(dd)N", column->name,
-                                 column->drifted != 0 ? Py_True : Py_False, column->verdict,
-                                 column->note, column->distance, column->margin, column->psi,
-                                 column->types[0], column->types[1], column->counts[0],
-                                 column->counts[1], column->null_shares[0], column->null_shares[1],
-                                 profile_bins(column->bins, column->bins_count, "skk")));
+    profile_append(
+        list, Py_BuildValue("sOssddd(zz)(kk)(dd)Ns", column->name,
+                            column->drifted != 0 ? Py_True : Py_False, column->verdict,
+                            column->note, column->distance, column->margin, column->psi,
+                            column->types[0], column->types[1], column->counts[0],
+                            column->counts[1], column->null_shares[0], column->null_shares[1],
+                            profile_bins(column->bins, column->bins_count, "skk"), column->reason));
     return *list == NULL;
 }
 
-/* profile_drift(before, after, threshold): returns the fields of each ColumnDrift. */
+/* profile_drift(before, after[, threshold]): returns each ColumnDrift's fields and reason. */
 static PyObject *profile_drift(PyObject *module, PyObject *args)
 {
     meshsync_profile *before = NULL, *after = NULL;
     meshsync_error error = {.status = 0};
-    double threshold = 0;
+    double threshold = MESHSYNC_DRIFT_AUTO;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O&O&d", profile_from, &before, profile_from, &after, &threshold)) {
+    if (!PyArg_ParseTuple(args, "O&O&|d", profile_from, &before, profile_from, &after,
+                          &threshold)) {
         return NULL;
     }
     PyObject *list = PyList_New(0);

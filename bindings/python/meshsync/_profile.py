@@ -315,9 +315,7 @@ def _cells(rows: Any) -> Iterator[Iterable[tuple[str, Any]]]:
             yield row.items()
 
 
-class ColumnDrift(NamedTuple):
-    """How a column differs between two profiles. Each pair is (before, after)."""
-
+class _DriftFields(NamedTuple):
     name: str
     drifted: bool
     verdict: str
@@ -341,6 +339,32 @@ class ColumnDrift(NamedTuple):
     """Both distributions for display, as (label, before, after)."""
 
 
+class ColumnDrift(_DriftFields):
+    """How a column differs between two profiles. Each pair is (before, after).
+
+    It unpacks into the eleven fields from `name` to `bins`.
+    """
+
+    reason: str = ""
+    """Why the column has its verdict, with the figures."""
+
+    @classmethod
+    def _of(cls, fields: tuple[Any, ...]) -> ColumnDrift:
+        column = cls._make(fields[:-1])
+        column.reason = fields[-1]
+        return column
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]}, reason={self.reason!r})"
+
+
+class _Default(float):
+    """Tells a default from the same number given explicitly."""
+
+
+_THRESHOLD = _Default(0.1)
+
+
 class DriftReport(Mapping[str, ColumnDrift]):
     """The result of drift(), by column name. It is true unless it has `passed`.
 
@@ -355,6 +379,7 @@ class DriftReport(Mapping[str, ColumnDrift]):
     """Whether no column has drifted and at least one is known to be stable."""
     rows: tuple[int, int]
     _compat_0_3 = False
+    _explicit = False
 
     def __init__(self, columns: Iterable[ColumnDrift], rows: tuple[int, int]) -> None:
         self._columns = {column.name: column for column in columns}
@@ -389,32 +414,41 @@ class DriftReport(Mapping[str, ColumnDrift]):
              one.note) for one in columns)]
 
     def __repr__(self) -> str:
-        return _charts.text_table(self._table(self.values()),
-                                  f"{self.rows[0]:,} and {self.rows[1]:,} rows{self._warning()}")
+        # The table already shows a distance above the caller's own threshold.
+        reasons = [(f"{one.name}:", one.reason) for one in self.values()
+                   if one.drifted and not (self._explicit and one.note == "DRIFT")]
+        table = _charts.text_table(self._table(self.values()),
+                                   f"{self.rows[0]:,} and {self.rows[1]:,} rows{self._warning()}")
+        return f"{table}\n{_charts.text_table(reasons, '').rstrip()}" if reasons else table
 
     def _repr_html_(self) -> str:
         columns = sorted(self.values(), key=lambda one: not one.drifted)
         legend = _charts.legend(f"before ({self.rows[0]:,} rows)", f"after ({self.rows[1]:,} rows)")
         charts = [_charts.bars(one.bins, one.counts) for one in columns]
-        return _charts.html_table(self._table(columns), [legend + self._warning(), *charts])
+        reasons = ["reason", *(one.reason for one in columns)]
+        rows = [(*row, reason) for row, reason in zip(self._table(columns), reasons, strict=True)]
+        return _charts.html_table(rows, [legend + self._warning(), *charts])
 
 
-def drift(before: Profile, after: Profile, *, threshold: float = 0.1,
+def drift(before: Profile, after: Profile, *, threshold: float = _THRESHOLD,
           columns: str | Iterable[str] | None = None) -> DriftReport:
     """Compare two profiles. For independent rows, under 1% of the reports are false alarms.
 
     Args:
         before: The reference, such as the profile of the training data.
         after: The profile to compare with it.
-        threshold: The distance, from 0 to 1, up to which a difference is tolerated.
+        threshold: The distance, from 0 to 1, up to which a difference is tolerated. If it is
+            omitted, nulls, outliers and placeholders in a few percent of the rows are drift too.
         columns: The only columns to compare.
     """
     before, after = _checked("before", before), _checked("after", after)
     if names := _selection(columns):
         _require(names, before, after)
         before, after = Profile._merged([before], names), Profile._merged([after], names)
-    found = _core.profile_drift(before._handle, after._handle, _share("threshold", threshold))
-    report = DriftReport(map(ColumnDrift._make, found), (before.rows, after.rows))
+    given = () if threshold is _THRESHOLD else (_share("threshold", threshold),)
+    found = _core.profile_drift(before._handle, after._handle, *given)
+    report = DriftReport(map(ColumnDrift._of, found), (before.rows, after.rows))
+    report._explicit = bool(given)
     of_nodes = [one._compat_0_3 for one in (before, after) if one._compat_0_3 is not None]
     report._compat_0_3 = all(of_nodes) if of_nodes else _core.compat_0_3()
     if report.passed and report.unjudged:

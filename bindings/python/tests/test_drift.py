@@ -2,6 +2,7 @@
 """A drift report calls a column stable only if it knows, and passes only if it judged a column."""
 
 import json
+import pickle
 import random
 import shutil
 import subprocess
@@ -271,3 +272,57 @@ def test_the_exit_status(pair):
     assert gate("a", "--embeddings", "v", "--strict") == (0, True, False, 0)
     assert gate("b", "--embeddings", "v", "--columns=n") == (1, False, True, 0)
     assert gate("b", "--embeddings", "typo")[0] == gate("b", "--embeddings", "n")[0] == 2
+
+
+@pytest.mark.skipif(not shutil.which("meshnode"), reason="meshnode is not on PATH")
+def test_the_command_gives_reasons(pair):
+    space = pair[0]
+
+    def gate(*options):
+        return subprocess.run(["meshnode", "-d", space.node.path, "drift", f"{space.name}/p/a",
+                               f"{space.name}/p/b", *options],
+                              capture_output=True, text=True, timeout=60).stdout
+
+    a, b = of([1] * 1000), of([1] * 950 + [None] * 50)
+    space.table("p").update({"a": bytes(a), "b": bytes(b)})
+    reason = "the share of nulls went from 0.00% to 5.00%"
+    found = json.loads(gate("--json"))
+    assert (found["threshold"], found["columns"][0]["reason"]) == (0.1, reason)
+    assert reason in gate() == f"{ms.drift(a, b)}\n" and reason in ms.drift(a, b)._repr_html_()
+    assert json.loads(gate("--json", "--threshold=0.1"))["passed"]
+
+
+@pytest.mark.parametrize("kind", [int, float, str])
+def test_a_quantity_has_no_rare_classes(kind):
+    before, after = ([kind(5 * i + (i < moved)) for i in range(200)] * 150 for moved in (0, 6))
+    assert compare(before, after).verdict == "stable"
+
+
+def test_one_of_many_consecutive_labels_vanishes():
+    x = compare([*range(200)] * 100, [i for i in range(200) if i != 7] * 100)
+    assert x.reason == "the share of the value 7 went from 0.50% to 0.00%"
+    assert len(x) == 11 and pickle.loads(pickle.dumps(x)).reason == x.reason
+
+
+@pytest.mark.parametrize(("fault", "note"), [
+    (str.upper, "unseen strings"), (len, "type changed"),
+    (lambda _: "\x1b<b>", "share of a class")])
+def test_faults_in_strings(fault, note):
+    names = [f"c{i % 200}" for i in range(5000)]
+    report = ms.drift(stored(of(names)), of([*map(fault, names[:250]), *names[250:]]))
+    assert report["x"].note == f"DRIFT: {note}" and "0.00% to 5.00%" in repr(report)
+    assert "\x1b" not in repr(report) and "<b>" not in report._repr_html_()
+
+
+def test_an_explicit_threshold_tolerates_a_spike_within_its_distance():
+    sides = range(3000), [i if i % 7 else 1500 for i in range(3000)]
+    assert compare(*sides).drifted and compare(*sides, threshold=0.1).verdict == "stable"
+
+
+@pytest.mark.parametrize("release", ["0.3", "0.4"])
+def test_kept_profiles_show_faults(release):
+    kept = ms.Profile((VECTORS / f"profile-prices-{release}.bin").read_bytes())
+    values = [10 + i / 7 for i in range(2000)]  # The release profiled these.
+    assert ms.drift(kept, of(values)).passed
+    for fault in (lambda x: x * 100, lambda x: -9999, lambda x: None):
+        assert ms.drift(kept, of(x if i % 20 else fault(x) for i, x in enumerate(values))).drifted

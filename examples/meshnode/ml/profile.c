@@ -22,6 +22,8 @@ const char profile_details[] =
                    "A profile is not anonymous: it contains extremes and some of the values.\n";
 const char drift_details[] = SOURCE_DETAILS
     "The exit code is 1 if a column has drifted, or if no column could be judged.\n"
+    "Nulls, outliers or placeholders in a few percent of the rows are drift, unless\n"
+    "you give a --threshold above their share.\n"
     "\"too few rows\" means that only a distance above the margin can be detected: use\n"
     "more rows, or raise --threshold. If a profile is too coarse, compare the rows.\n";
 
@@ -358,7 +360,7 @@ int cmd_drift(struct cli_context *ctx, int argc, char **argv)
     struct profiling run;
     const char *text = cli_text(&ctx->args, CLI_OPT_THRESHOLD);
     char *end = NULL;
-    const double threshold = text == NULL ? MESHSYNC_DRIFT_THRESHOLD : strtod(text, &end);
+    const double threshold = text == NULL ? MESHSYNC_DRIFT_AUTO : strtod(text, &end);
     if (text != NULL && (end == text || *end != '\0' || !(threshold >= 0 && threshold <= 1))) {
         return cli_usage(ctx, "--threshold takes a number from 0 to 1, not \"%s\"", text);
     }

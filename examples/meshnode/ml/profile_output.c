@@ -138,6 +138,7 @@ int print_profile(struct cli_context *ctx, const meshsync_profile *profile)
 
 struct report {
     json_t *rows;
+    json_t *reasons; /* Of the drifted columns, for the text form. */
     bool json;
     bool drifted;
     bool judged;
@@ -146,9 +147,9 @@ struct report {
 
 static json_t *drift_json(const meshsync_drift *column)
 {
-    return json_pack("{ss s[s?s?] sb ss ss so so so s[oo] so so}", "name", column->name, "types",
+    return json_pack("{ss s[s?s?] sb ss ss ss so so so s[oo] so so}", "name", column->name, "types",
                      column->types[0], column->types[1], "drifted", (int)column->drifted, "verdict",
-                     column->verdict, "note", column->note, "distance",
+                     column->verdict, "note", column->note, "reason", column->reason, "distance",
                      output_number(column->distance), "margin", output_number(column->margin),
                      "psi", output_number(column->psi), "null_shares",
                      output_number(column->null_shares[0]), output_number(column->null_shares[1]),
@@ -177,6 +178,11 @@ static int32_t drift_collect(void *user, const meshsync_drift *column)
     report->drifted = report->drifted || column->drifted != 0;
     report->judged = report->judged || column->judged != 0;
     report->unjudged += column->judged == 0 && strcmp(column->verdict, "key") != 0;
+    if (!report->json && column->drifted != 0 &&
+        json_array_append_new(report->reasons,
+                              json_pack("[s+s]", column->name, ":", column->reason)) != 0) {
+        return -1;
+    }
     return json_array_append_new(report->rows, (report->json ? drift_json : drift_row)(column));
 }
 
@@ -184,7 +190,7 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
                 const meshsync_profile *after, double threshold)
 {
     const uint64_t rows[2] = {meshsync_profile_rows(before), meshsync_profile_rows(after)};
-    struct report report = {.json = ctx->json};
+    struct report report = {.json = ctx->json, .reasons = ctx->json ? NULL : json_array()};
     char digits[2][32];
     report.rows =
         ctx->json ? json_array() : json_pack("[[ssss]]", "column", "distance", "margin", "nulls");
@@ -193,6 +199,7 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
         meshsync_profile_drift(before, after, threshold, drift_collect, &report, &error);
     if (status != MESHSYNC_OK) {
         json_decref(report.rows);
+        json_decref(report.reasons);
         return status == MESHSYNC_E_CANCELLED ? no_memory(ctx) : cli_error(ctx, status, &error);
     }
     const bool incomplete = cli_given(&ctx->args, CLI_OPT_JUDGE_ALL) && report.unjudged > 0;
@@ -210,9 +217,11 @@ int print_drift(struct cli_context *ctx, const meshsync_profile *before,
                   !report.judged        ? "; no column could be judged"
                   : report.unjudged > 0 ? "; not every column could be judged"
                                         : "");
+        output_table(ctx, report.reasons);
     } else if (!json_line(ctx, json_pack("{sb sb so sf so so}", "drifted", (int)report.drifted,
                                          "passed", (int)passed, "unjudged",
-                                         json_of_u64(report.unjudged), "threshold", threshold,
+                                         json_of_u64(report.unjudged), "threshold",
+                                         threshold > 1 ? MESHSYNC_DRIFT_THRESHOLD : threshold,
                                          "rows", output_counts(rows), "columns", report.rows))) {
         return no_memory(ctx);
     }

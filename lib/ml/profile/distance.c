@@ -6,36 +6,10 @@
 #include <float.h>
 #include <stdlib.h>
 
+#include "ml/profile/shares.h"
+
 /* Up to this count, a category's expected deviation is computed and not only bounded. */
 enum { DISTANCE_SMALL_COUNT = 64 };
-
-/* Steps through two sorted arrays of buckets, in which keys may repeat. */
-struct distance_walk {
-    const struct msy_bucket *items[2];
-    size_t lengths[2];
-    uint64_t sizes[2];
-    size_t at[2];
-    uint64_t counts[2]; /* Of the current key. */
-    uint64_t below[2];  /* Of all earlier keys. */
-};
-
-static bool distance_next(struct distance_walk *walk)
-{
-    uint64_t key = UINT64_MAX;
-    for (size_t i = 0; i < 2; i++) {
-        if (walk->at[i] < walk->lengths[i] && walk->items[i][walk->at[i]].key < key) {
-            key = walk->items[i][walk->at[i]].key;
-        }
-    }
-    for (size_t i = 0; i < 2; i++) {
-        walk->below[i] += walk->counts[i];
-        walk->counts[i] = 0;
-        while (walk->at[i] < walk->lengths[i] && walk->items[i][walk->at[i]].key == key) {
-            walk->counts[i] += walk->items[i][walk->at[i]++].count;
-        }
-    }
-    return walk->counts[0] + walk->counts[1] > 0;
-}
 
 static double distance_weight(const uint64_t sizes[2])
 {
@@ -73,13 +47,13 @@ static double distance_deviation(uint64_t count, const uint64_t sizes[2])
     return fmin(bound, deviation);
 }
 
-static void distance_variation(struct distance_walk walk, const struct msy_tolerance *tolerance,
+static void distance_variation(struct msy_walk walk, const struct msy_tolerance *tolerance,
                                struct msy_distance *distance)
 {
     const double weight = distance_weight(walk.sizes);
     double categories = 0;
     double expected = 0;
-    while (distance_next(&walk)) {
+    while (msy_walk_next(&walk)) {
         distance->low = fmin(1, distance->low + msy_distance_gap(walk.counts, walk.sizes) / 2);
         expected += weight * distance_deviation(walk.counts[0] + walk.counts[1], walk.sizes) / 2;
         categories++;
@@ -102,33 +76,6 @@ static double distance_overlap(const struct msy_summary *a, const struct msy_sum
     return overlap;
 }
 
-/* A class of 1% can vanish or grow fivefold within the threshold. This tests the ratio of each
- * class's shares with the Chernoff bound. Equal shares lie so far inside the tolerated ratio that
- * the test needs no part of the false alarm rate. */
-static bool distance_class_changed(struct distance_walk walk, const struct msy_tolerance *tolerance)
-{
-    const double threshold = tolerance->threshold;
-    const double ratio = fmin(0.5, (1 - threshold) / (1 + 8 * threshold));
-    const double needed = log((double)(walk.lengths[0] + walk.lengths[1]) / tolerance->rate);
-    while (distance_next(&walk)) {
-        for (size_t side = 0; side < 2; side++) {
-            const double size = (double)walk.sizes[side];
-            const double more = (double)walk.counts[side];
-            const double fewer = (double)walk.counts[1 - side];
-            const double odds = ratio * (double)walk.sizes[1 - side] / size;
-            const double expected = (more + fewer) / (1 + odds);
-            if (more <= expected || more / size < threshold / 100) {
-                continue;
-            }
-            const double rest = fewer > 0 ? fewer * log(fewer / (expected * odds)) : 0;
-            if (more * log(more / expected) + rest > needed) {
-                return true;
-            }
-        }
-    }
-    return false;
-}
-
 /* ---- Ordered values ---- */
 
 /* Returns true if one double may stand for several values, as with integers beyond 2^53. The
@@ -146,7 +93,7 @@ static bool distance_rounded(const struct msy_summary *a, const struct msy_summa
 }
 
 /* Returns true if the current bucket, which both histograms have, holds a single number. */
-static bool distance_is_point(const struct msy_sides *sides, const struct distance_walk *walk)
+static bool distance_is_point(const struct msy_sides *sides, const struct msy_walk *walk)
 {
     const meshsync_quantile a =
         msy_summary_bounds(sides->summaries[0], &sides->buckets[0], (uint32_t)walk->at[0] - 1);
@@ -158,13 +105,13 @@ static bool distance_is_point(const struct msy_sides *sides, const struct distan
 }
 
 /* Within a bucket, all values of either side may precede those of the other. */
-static void distance_kolmogorov(const struct msy_sides *sides, struct distance_walk walk,
-                                bool coarse, struct msy_distance *distance)
+static void distance_kolmogorov(const struct msy_sides *sides, struct msy_walk walk, bool coarse,
+                                struct msy_distance *distance)
 {
     const struct msy_summary *a = sides->summaries[0];
     const struct msy_summary *b = sides->summaries[1];
     const bool rounded = distance_rounded(a, b);
-    while (distance_next(&walk)) {
+    while (msy_walk_next(&walk)) {
         const uint64_t both[2] = {walk.below[0] + walk.counts[0], walk.below[1] + walk.counts[1]};
         const uint64_t first[2] = {both[0], walk.below[1]};
         const uint64_t second[2] = {walk.below[0], both[1]};
@@ -181,44 +128,8 @@ static void distance_kolmogorov(const struct msy_sides *sides, struct distance_w
     distance->high = fmax(distance->high, distance->low);
 }
 
-/* Returns true if the values may be labels, and drops those from the walk that are not. In many
- * strings, single ones come and go all the time. */
-static bool distance_keep_classes(const struct msy_summary *summary, struct distance_walk *walk)
-{
-    const size_t most = walk->lengths[walk->lengths[1] > walk->lengths[0]];
-    uint64_t least[2], greatest[2];
-    if (most > MESHSYNC_PROFILE_BUCKETS_MAX || summary->type > MESHSYNC_PROFILE_BOOL) {
-        return most <= MESHSYNC_PROFILE_BUCKETS_MAX && !msy_summary_is_ordered(summary);
-    }
-    if (most <= MESHSYNC_PROFILE_BINS_MAX || walk->lengths[0] == 0 || walk->lengths[1] == 0) {
-        return true;
-    }
-    for (size_t side = 0; side < 2; side++) {
-        for (size_t i = 0; i < walk->lengths[side]; i++) {
-            const double number = msy_histogram_number(walk->items[side][i].key);
-            if (floor(number) < number) {
-                return false;
-            }
-        }
-        least[side] = walk->items[side][0].key;
-        greatest[side] = walk->items[side][walk->lengths[side] - 1].key;
-    }
-    /* A quantity that shifts a little loses values at one end, and gains some at the other. */
-    const size_t low = least[1] < least[0], high = 1 - low;
-    if (least[low] < least[high] && least[high] <= greatest[low] &&
-        greatest[low] < greatest[high]) {
-        while (walk->items[low][walk->at[low]].key < least[high]) {
-            walk->at[low]++;
-        }
-        while (walk->items[high][walk->lengths[high] - 1].key > greatest[low]) {
-            walk->lengths[high]--;
-        }
-    }
-    return true;
-}
-
 /* `coarse` says that the walk is over the histograms, and that they have merged values. */
-static struct msy_distance distance_of(const struct msy_sides *sides, struct distance_walk walk,
+static struct msy_distance distance_of(const struct msy_sides *sides, struct msy_walk walk,
                                        bool coarse, const struct msy_tolerance *tolerance)
 {
     struct msy_distance distance = {.margin = msy_distance_margin(tolerance, walk.sizes)};
@@ -231,8 +142,8 @@ static struct msy_distance distance_of(const struct msy_sides *sides, struct dis
     if (!ordered && coarse) {
         distance.high = 1 - distance_overlap(sides->summaries[0], sides->summaries[1]);
     }
-    distance.class_changed = !coarse && distance_keep_classes(sides->summaries[0], &walk) &&
-                             distance_class_changed(walk, tolerance);
+    distance.finding =
+        msy_shares_find(sides, walk, coarse ? sides->buckets[0].shift : 0, tolerance);
     return distance;
 }
 
@@ -268,7 +179,7 @@ static bool distance_of_values(const struct msy_sides *sides, const struct msy_t
         return false;
     }
     struct msy_bucket *items[2] = {memory, memory + first};
-    struct distance_walk walk = {.items = {items[0], items[1]}};
+    struct msy_walk walk = {.items = {items[0], items[1]}};
     bool floats = false; /* A side is an f4 column, whose 0.1 must match that of an f8 column. */
     for (size_t side = 0; side < 2; side++) {
         bool all = sides->summaries[side]->type == MESHSYNC_PROFILE_NUMBER;
@@ -295,10 +206,9 @@ bool msy_distance_measure(const struct msy_sides *sides, const struct msy_tolera
 {
     const struct msy_summary *a = sides->summaries[0];
     const struct msy_summary *b = sides->summaries[1];
-    const struct distance_walk walk = {
-        .items = {sides->buckets[0].items, sides->buckets[1].items},
-        .lengths = {sides->buckets[0].count, sides->buckets[1].count},
-        .sizes = {a->count, b->count}};
+    const struct msy_walk walk = {.items = {sides->buckets[0].items, sides->buckets[1].items},
+                                  .lengths = {sides->buckets[0].count, sides->buckets[1].count},
+                                  .sizes = {a->count, b->count}};
     const bool coarse = sides->buckets[0].shift > 0;
     *distance = distance_of(sides, walk, coarse, tolerance);
     /* A verdict from all rows is better than one from a sample. */

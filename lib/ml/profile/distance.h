@@ -7,14 +7,25 @@
 
 struct msy_tolerance {
     double threshold;
-    double rate; /* The false alarm rate of one test. */
+    double rate;  /* The false alarm rate of one test. */
+    double share; /* The tolerated difference of any share: an explicit threshold, or 0. */
+};
+
+/* Fits the longest sentence with a label. */
+enum { MSY_REASON_BYTES = 192 };
+#define MSY_SHARE_REASON "the share of %s went from %.2f%% to %.2f%%"
+
+/* A change that the distance does not show. */
+struct msy_finding {
+    const char *note; /* NULL if there is none. */
+    char reason[MSY_REASON_BYTES];
 };
 
 struct msy_distance {
     double low; /* The distance is from `low` to `high`. */
     double high;
     double margin;
-    bool class_changed; /* The share of some class has multiplied, or the reverse. */
+    struct msy_finding finding;
 };
 
 static inline bool msy_distance_exceeds(const struct msy_distance *distance,

@@ -4,9 +4,12 @@
 #include "ml/profile/profile.h"
 
 #include <ctype.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <strings.h>
 
 #include "ml/profile/numeral.h"
+#include "ml/profile/shares.h"
 
 #define DRIFT_FALSE_ALARM_RATE 0.01
 /* Four standard errors of the estimated number of distinct values. */
@@ -27,6 +30,7 @@ struct drift_pair {
     bool ragged;       /* The embeddings differ in length. */
     uint64_t unfit[2]; /* Values of `type` that count as nulls, such as "NA" among numerals. */
     struct msy_distance distance;
+    char reason[MSY_REASON_BYTES];
 };
 
 /* `index` counts the first profile's columns and then the second's. Returns false for a repeat. */
@@ -153,8 +157,9 @@ static bool drift_share_changed(const struct drift *drift, const uint64_t counts
                                 const uint64_t sizes[2])
 {
     return sizes[0] > 0 && sizes[1] > 0 &&
-           msy_distance_gap(counts, sizes) >
-               fmax(drift->tolerance.threshold, msy_distance_margin(&drift->tolerance, sizes));
+           (msy_shares_differ(counts, sizes, &drift->tolerance) ||
+            msy_distance_gap(counts, sizes) >
+                fmax(drift->tolerance.threshold, msy_distance_margin(&drift->tolerance, sizes)));
 }
 
 /* An empty bin counts as half a value of the larger side, which keeps the logarithm finite. */
@@ -208,6 +213,7 @@ static bool drift_measure_type(const struct drift *drift, const struct drift_pai
             return false;
         }
         if (wordy || msy_distance_exceeds(&codes, tolerance)) {
+            codes.finding = codes.finding.note != NULL ? codes.finding : distance->finding;
             *distance = codes;
         } else {
             msy_sides_init(&sides, parsed[0], parsed[1]);
@@ -313,57 +319,103 @@ static bool drift_lacks_numerals(const struct drift_pair *pair)
 }
 
 static void drift_conclude(meshsync_drift *result, bool drifted, const char *verdict,
-                           const char *note)
+                           const char *note, const char *reason)
 {
     result->drifted = drifted;
     result->judged = drifted || strcmp(verdict, "stable") == 0;
     result->verdict = verdict;
     result->note = note;
+    result->reason = reason;
 }
 
-static void drift_decide(const struct drift *drift, const struct drift_pair *pair,
-                         meshsync_drift *result)
+__attribute__((format(printf, 2, 3))) static const char *drift_reason(struct drift_pair *pair,
+                                                                      const char *format, ...)
+{
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(pair->reason, sizeof pair->reason, format, arguments);
+    va_end(arguments);
+    return pair->reason;
+}
+
+/* Gives the verdict on a column in which no test found drift. */
+static void drift_decide_unchanged(const struct drift *drift, struct drift_pair *pair,
+                                   meshsync_drift *result)
+{
+    const double threshold = drift->tolerance.threshold;
+    if (fmax(result->margin, pair->distance.high) > threshold && drift_lacks_numerals(pair) &&
+        msy_distance_margin(&drift->tolerance, result->counts) <= threshold) {
+        drift_conclude(result, false, "undecided", "numbers in text: compare the rows",
+                       "a stored profile lacks the numbers that its strings spell");
+    } else if (drift->profiles[0]->rows == 0 || drift->profiles[1]->rows == 0) {
+        drift_conclude(result, false, "too_few_rows", "too few rows", "a side has no rows");
+    } else if ((threshold > 0 && result->margin > threshold) || result->margin >= 1) {
+        drift_conclude(result, false, "too_few_rows", "too few rows",
+                       drift_reason(pair,
+                                    "sampling can explain a distance of %.3f; the threshold is %g",
+                                    result->margin, threshold));
+    } else if (isnan(result->distance)) {
+        drift_conclude(result, false, "not_compared", "only nulls compared",
+                       "the sides have no values that can be compared");
+    } else if (pair->distance.high > fmax(threshold, result->margin)) {
+        drift_conclude(result, false, "undecided", "profile too coarse to tell",
+                       drift_reason(pair, "the profiles allow any distance from %.3f to %.3f",
+                                    result->distance, pair->distance.high));
+    } else {
+        drift_conclude(result, false, "stable", "",
+                       drift_reason(pair, "the distance %.3f is within the %s %.3g",
+                                    result->distance, threshold > 0 ? "threshold" : "margin",
+                                    fmax(threshold, result->margin)));
+    }
+}
+
+static void drift_decide(const struct drift *drift, struct drift_pair *pair, meshsync_drift *result)
 {
     const uint64_t rows[2] = {drift->profiles[0]->rows, drift->profiles[1]->rows};
-    const uint64_t fit[2] = {pair->values[0] - pair->unfit[0], pair->values[1] - pair->unfit[1]};
-    const uint64_t typed[2] = {result->counts[0] + pair->unfit[0],
-                               result->counts[1] + pair->unfit[1]};
-    const double threshold = drift->tolerance.threshold;
-    const bool nulls = drift_share_changed(drift, fit, rows);
+    const struct msy_finding *finding = &pair->distance.finding;
+    uint64_t empty[2], mistyped[2];
+    for (size_t side = 0; side < 2; side++) {
+        empty[side] = rows[side] - pair->values[side] + pair->unfit[side];
+        mistyped[side] = pair->values[side] - result->counts[side] - pair->unfit[side];
+    }
+    const bool nulls = drift_share_changed(drift, empty, rows);
     /* A field that only some rows have can be absent from a sample by chance. */
     for (size_t side = 0; side < 2; side++) {
         const struct msy_profile_column *column = pair->columns[side];
         if (column != NULL && pair->columns[1 - side] == NULL && rows[1 - side] > 0 &&
             (nulls || column->cells == rows[side])) {
             drift_conclude(result, true, side == 0 ? "missing" : "added",
-                           side == 0 ? "DRIFT: column is missing" : "DRIFT: column is new");
+                           side == 0 ? "DRIFT: column is missing" : "DRIFT: column is new",
+                           drift_reason(pair, "only the %s side has the column",
+                                        side == 0 ? "first" : "second"));
             return;
         }
     }
-    if ((pair->values[0] > 0 && pair->values[1] > 0 && pair->type == MESHSYNC_PROFILE_NULL) ||
-        drift_share_changed(drift, typed, pair->values)) {
-        drift_conclude(result, true, "type", "DRIFT: type changed");
+    if (pair->values[0] > 0 && pair->values[1] > 0 && pair->type == MESHSYNC_PROFILE_NULL) {
+        drift_conclude(
+            result, true, "type", "DRIFT: type changed",
+            drift_reason(pair, "the type went from %s to %s", result->types[0], result->types[1]));
+    } else if (drift_share_changed(drift, mistyped, pair->values)) {
+        drift_conclude(result, true, "type", "DRIFT: type changed",
+                       drift_reason(pair, MSY_SHARE_REASON, "values of another type",
+                                    100 * (double)mistyped[0] / (double)pair->values[0],
+                                    100 * (double)mistyped[1] / (double)pair->values[1]));
     } else if (pair->ragged) {
-        drift_conclude(result, true, "type", "DRIFT: vectors differ in length");
+        drift_conclude(result, true, "type", "DRIFT: vectors differ in length",
+                       "the vectors differ in length");
     } else if (msy_distance_exceeds(&pair->distance, &drift->tolerance)) {
-        drift_conclude(result, true, "drift", "DRIFT");
+        drift_conclude(
+            result, true, "drift", "DRIFT",
+            drift_reason(pair, "the distance %.3f exceeds the threshold %g and the margin %.3f",
+                         result->distance, drift->tolerance.threshold, result->margin));
     } else if (nulls) {
-        drift_conclude(result, true, "nulls", "DRIFT: null share");
-    } else if (pair->distance.class_changed) {
-        drift_conclude(result, true, "drift", "DRIFT: share of a class");
-    } else if (fmax(result->margin, pair->distance.high) > threshold &&
-               drift_lacks_numerals(pair) &&
-               msy_distance_margin(&drift->tolerance, result->counts) <= threshold) {
-        drift_conclude(result, false, "undecided", "numbers in text: compare the rows");
-    } else if (rows[0] == 0 || rows[1] == 0 || (threshold > 0 && result->margin > threshold) ||
-               result->margin >= 1) {
-        drift_conclude(result, false, "too_few_rows", "too few rows");
-    } else if (isnan(result->distance)) {
-        drift_conclude(result, false, "not_compared", "only nulls compared");
-    } else if (pair->distance.high > fmax(threshold, result->margin)) {
-        drift_conclude(result, false, "undecided", "profile too coarse to tell");
+        drift_conclude(result, true, "nulls", "DRIFT: null share",
+                       drift_reason(pair, MSY_SHARE_REASON, "nulls", 100 * result->null_shares[0],
+                                    100 * result->null_shares[1]));
+    } else if (finding->note != NULL) {
+        drift_conclude(result, true, "drift", finding->note, finding->reason);
     } else {
-        drift_conclude(result, false, "stable", "");
+        drift_decide_unchanged(drift, pair, result);
     }
 }
 
@@ -401,7 +453,8 @@ static meshsync_status drift_column(const struct drift *drift, struct drift_pair
     result->margin = pair->distance.margin;
     if (is_key) {
         drift_conclude(result, false, "key",
-                       identifies ? "identifier, not compared" : "key, not compared");
+                       identifies ? "identifier, not compared" : "key, not compared",
+                       "the column identifies the rows; select it to compare it");
     } else {
         drift_decide(drift, pair, result);
     }
@@ -423,7 +476,11 @@ meshsync_status meshsync_profile_drift(const meshsync_profile *before,
                                        const meshsync_profile *after, double threshold,
                                        meshsync_drift_fn report, void *user, meshsync_error *error)
 {
-    struct drift drift = {{before, after}, {threshold, 0}, NULL};
+    const bool automatic = fabs(threshold - MESHSYNC_DRIFT_AUTO) <= 0;
+    threshold = automatic ? MESHSYNC_DRIFT_THRESHOLD : threshold;
+    struct drift drift = {
+        .profiles = {before, after},
+        .tolerance = {.threshold = threshold, .share = automatic ? 0 : threshold}};
     double tests = 0;
     struct drift_pair pair;
     meshsync_drift result;

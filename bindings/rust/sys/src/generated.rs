@@ -16,6 +16,7 @@ pub const MESHSYNC_CONTENT_PATTERN_BYTES_MAX: usize = 254;
 pub const MESHSYNC_CONTENT_RULES_MAX: usize = 64;
 pub const MESHSYNC_CURSOR_BYTES_MAX: usize = 32;
 pub const MESHSYNC_DIGEST_BYTES: usize = 32;
+pub const MESHSYNC_DRIFT_AUTO: usize = 65535;
 pub const MESHSYNC_DRIFT_THRESHOLD: usize = 0;
 pub const MESHSYNC_ERROR_MESSAGE_BYTES_MAX: usize = 248;
 pub const MESHSYNC_FIELDS_MAX: usize = 4096;
@@ -3224,9 +3225,11 @@ pub struct meshsync_drift {
     pub bins: [meshsync_profile_bin; 24],
     /// 1 if the column has drifted or is stable. Since 0.4.
     pub judged: u64,
+    /// Why the column has its verdict, with the figures. Never empty. UTF-8, which may contain users' text. Since 0.5.
+    pub reason: *const c_char,
 }
 default!(meshsync_drift);
-layout!(meshsync_drift 2424: name 0, verdict 8, note 16, types 24, drifted 40, counts 48, null_shares 64, distance 80, margin 88, psi 96, bins_count 104, bins 112, judged 2416);
+layout!(meshsync_drift 2432: name 0, verdict 8, note 16, types 24, drifted 40, counts 48, null_shares 64, distance 80, margin 88, psi 96, bins_count 104, bins 112, judged 2416, reason 2424);
 /// Options for meshsync_query_open().
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -4269,7 +4272,7 @@ unsafe extern "C" {
     pub fn meshsync_profile_column(profile: *const meshsync_profile, column: *const c_char, stats: *mut meshsync_profile_stats, error: *mut meshsync_error) -> meshsync_status;
     /// Get the least value that at least of a column's values do not exceed.
     pub fn meshsync_profile_quantile(profile: *const meshsync_profile, column: *const c_char, share: f64, quantile: *mut meshsync_quantile, error: *mut meshsync_error) -> meshsync_status;
-    /// Compare two profiles, and report every column of either. A difference is drift if it exceeds both its margin and the threshold. For independent rows from one distribution, under 1% of the reports show any drift. A class whose share has clearly more than doubled or halved is drift too.
+    /// Compare two profiles, and report every column of either. A difference is drift if it exceeds both its margin and the threshold. For independent rows from one distribution, under 1% of the reports show any drift. A class whose share has clearly multiplied, or the reverse, is drift too.
     pub fn meshsync_profile_drift(before: *const meshsync_profile, after: *const meshsync_profile, threshold: f64, report: meshsync_drift_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Open an empty view of a table. Returns the same errors as meshsync_table_open().
     pub fn meshsync_query_open(space: *mut meshsync_space, table: *const c_char, options: *const meshsync_query_options, view: *mut *mut meshsync_query_view, error: *mut meshsync_error) -> meshsync_status;

@@ -87,7 +87,7 @@ function histogram({ name, bins, counts }) {
 
 /** @param {DriftColumn} column */
 function columnCard(column) {
-  const { name, drifted, note, types, distance, margin, null_shares: nulls } = column;
+  const { name, drifted, note, reason, types, distance, margin, null_shares: nulls } = column;
   const summary = [
     [...new Set(types.map((type) => type ?? "absent"))].join(" and "),
     distance !== null && `distance ${Number(distance).toFixed(3)}`,
@@ -96,6 +96,7 @@ function columnCard(column) {
       && `null in ${nulls.map((share) => (share === null ? "–" : percent(share))).join(" and ")}`];
   const verdict = (note || "stable").toLowerCase().replace(/^./, (first) => first.toUpperCase());
   return card(label(name), badge(drifted ? "bad" : note ? "plain" : "good", verdict),
+    h("p.legend", {}, label(`${reason[0].toUpperCase()}${reason.slice(1)}.`)),
     column.bins.length > 0 && histogram(column),
     h("p.legend", {}, summary.filter(Boolean).join(" · ")));
 }
@@ -110,7 +111,8 @@ function report({ columns, rows, threshold, passed, unjudged }) {
         : `Drift in ${drifted.length} of ${count(columns.length, "column")}.`,
       [unsure > 0 && `${count(unsure, "column")} could not be judged. `,
         `The sides have ${number(rows[0])} and ${number(rows[1])} rows. A column drifts if its `,
-        `distance exceeds both its margin and ${Number(threshold)}.`]),
+        `distance exceeds both its margin and ${Number(threshold)}, or if the share of its `,
+        "nulls, its outliers or a single value changes markedly."]),
     h("div.pairs.distributions", {},
       [...drifted, ...columns.filter((column) => !column.drifted)].map(columnCard))];
 }
