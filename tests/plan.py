@@ -528,6 +528,7 @@ def compatibility(make):
     jobs += [compat("kept_features", "0.4", targets=plain("meshnode", "drivers")),
              with_release("positions_with_release", "0.4")]
     jobs.append(with_release("postgres_with_release", "0.3", goals=["drivers"], timeout_s=1800))
+    jobs.append(with_release("postgres_with_release", "0.4", "recreated", goals=["drivers"]))
     return jobs
 
 

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "api/undo_captured.h"
 #include "base/callback_wrappers.h"
 #include "base/internal_collections.h"
 #include "node/files_hooks.h"
@@ -37,6 +38,7 @@ struct undo_run {
                                 committed. */
     bool cancelled;          /* True if the progress callback cancelled the call. */
     struct msy_buf removals; /* The deletions that the undo would make, as found by a dry run. */
+    struct msy_buf changed;  /* The collections that the undo writes. */
 };
 
 /* Reports progress. Returns true if the application cancels the undo. */
@@ -292,6 +294,10 @@ static meshsync_status undo_step(struct undo_run *run, bool *more, meshsync_erro
     if (status == MESHSYNC_OK && txn->work.request.intents_count > 0 && undo_cancelled(run)) {
         status = MESHSYNC_E_CANCELLED;
     }
+    if (status == MESHSYNC_OK &&
+        msy_captured_note(&run->changed, &txn->work.request) != MESHSYNC_OK) {
+        status = msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
     *more = txn->work.request.intents_count > 0;
     const uint64_t missing =
         status == MESHSYNC_OK ? undo_count_missing(run, &txn->work.request) : 0;
@@ -389,8 +395,11 @@ static meshsync_status undo_all(struct undo_run *run, meshsync_error *error)
         undo_note_selection(run);
         status = undo_passes(run, error);
     }
+    const struct msy_undone undone = {run->space, &run->selection, undo_includes, &run->undo};
+    if (status == MESHSYNC_OK) {
+        status = msy_captured_warn(&undone, &run->undo, &run->changed, &run->report, error);
+    }
     if (status == MESHSYNC_OK && !run->cancelled && run->selection.dry_run == 0) {
-        const struct msy_undone undone = {run->space, &run->selection, undo_includes, &run->undo};
         status = run->finish(&undone, error);
     }
     if (run->cancelled) {
@@ -418,10 +427,16 @@ static meshsync_status undo_run(struct undo_run *run, meshsync_undo_report *repo
     msy_undo_init(&run->undo, &node->alloc, run->space->number);
     msy_cut_init(&run->cut, &node->alloc);
     msy_buf_init(&run->removals, &node->alloc, run->undo.removals.max);
+    msy_buf_init(&run->changed, &node->alloc, 2 * run->undo.removals.max);
     run->undo.now_ms = msy_node_unix_ms(node);
     run->undo.cancelled = undo_cancelled;
     run->undo.user = run;
     status = undo_all(run, error);
+    if (run->report.warning[0] != '\0' &&
+        (report == NULL || report->size <= offsetof(meshsync_undo_report, warning))) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "api", "%s", run->report.warning);
+    }
+    msy_buf_fini(&run->changed);
     msy_buf_fini(&run->removals);
     msy_cut_fini(&run->cut);
     msy_undo_fini(&run->undo);

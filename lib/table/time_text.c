@@ -136,6 +136,7 @@ static void time_parse_instant(struct msy_cursor *text, struct time_value *value
     }
     value->seconds = msy_calendar_days(year, month, day) * DAY_SECONDS;
     if (!time_skip(text, 'T') && !time_skip(text, ' ')) {
+        (void)time_skip(text, 'Z'); /* As XML Schema and Java write a date in UTC. */
         return;
     }
     time_parse_clock(text, value);
@@ -194,6 +195,7 @@ const char *msy_time_parse(meshsync_bytes text, meshsync_cell *cell)
     } else if (cell->type.kind == MESHSYNC_KIND_TIME_OF_DAY) {
         expected = "expected a form such as 12:30:00";
         time_parse_clock(&cursor, &value);
+        (void)time_skip(&cursor, 'Z');
     } else {
         time_parse_instant(&cursor, &value);
     }

@@ -17,6 +17,8 @@ from servers import Postgres
 from test_postgres_capture import ALL, mark, names, settled, tables
 from test_postgres_sink import has, resynced, says
 
+RELEASE = sys.argv.pop(1)
+
 
 def released_node(place, name, program):
     node = Node(place, name)
@@ -59,6 +61,28 @@ def pipeline(checks, server, program):
     equal("both keep what they wrote", "t", "empty", "marked")
     settled(checks, db)
     checks.equal((db.slot(), names(db)), (slot, {"t", "marked", "empty"}), "slot and exclusion")
+
+
+def recreated_tables(checks, server, program):
+    """Tables leave the publication while the release runs, which does not report that."""
+    db = Database(server, "recreated", tables("t", "made", "given", "marked")
+                  + "create publication p for table t, made, given, marked")
+    db.node = node = released_node(server.place, db.name, program)
+    for name in ("given", "unrelated"):
+        node.must("collection", "s", name, "--key", "id:i4", "--columns", "v:str")
+    db.capture(owns=None if RELEASE == "0.3" else "*")
+    settled(checks, db)
+    db.sql("drop table made, given; alter table t add n int;" + tables("made", "given"))
+    settled(checks, db)
+    mark(db, "marked")
+    db.halt()
+    node.program = MESHNODE
+    node.start()
+    db.warns(checks, 'stale: "given", "made"\'')
+    db.sql("update made set v = 'b'; alter publication p add table made, given")
+    db.mirrors(checks, "the remedy", "made")
+    db.warns(checks, "stale", False)
+    checks.equal(node.values("marked"), {"1": {"v": "mark"}}, "no other table is read again")
 
 
 def moved(checks, server, program, name, streamed):
@@ -119,10 +143,10 @@ def moved_beside_stale_peer(checks, server, program):
 
 
 def test(checks):
-    program = str(Path(releases.built(sys.argv.pop(1), "build/meshnode-postgres"), "meshnode"))
+    program = str(Path(releases.built(RELEASE, "build/meshnode-postgres"), "meshnode"))
     with Place("postgres-upgrade") as place:
         concurrently(checks, [pipeline, moved_after_reset, moved_after_change,
-                              moved_beside_stale_peer],
+                              moved_beside_stale_peer, recreated_tables],
                      Postgres(place, autovacuum="off").start(), program)
 
 

@@ -54,14 +54,33 @@ delete from t where id = 3;
 insert into t values ('end', 0);"""
 
 
-def capture(place):
+# The settings that the guide recommends for JSON without schemas.
+TEXT_RECORDING = RECORDING.with_name("debezium-text.json.gz")
+TEXT_SETTINGS = ("decimal.handling.mode=string", "time.precision.mode=isostring")
+TEXT_TABLE = """
+create table t (region text, day date, clock time, price numeric(30,4), due date, at timestamp,
+    zoned timestamptz, opens time(3), days date[], clocks time[], ats timestamp[], photo bytea,
+    doc jsonb, note text, primary key (region, day, clock));
+alter table t alter note set storage external;
+insert into t values ('eu', '2023-11-14', '10:15:30.123', -12345678901234567890123456.7891,
+    '0001-01-01', '1969-12-31 23:59:59.999999', '2024-02-29 12:00+05:30', '00:00', '{2024-02-29}',
+    '{23:59:59.000001}', '{2024-02-29 12:00}', '\\xfbfffe01', '{"a": [1]}', '2023-11-14Z');"""
+TEXT_CHANGES = """
+insert into t select name, day, clock, price, due, at, zoned, opens, days, clocks, ats, photo, doc,
+    repeat(note, 300) from t, unnest('{same,moved,deleted}'::text[]) name;
+update t set day = '9999-12-31', due = '1969-12-31', opens = '09:30' where region = 'moved';
+delete from t where region = 'deleted';
+insert into t values ('end', '2000-01-01', '00:00');"""
+
+
+def capture(place, table=TABLE, changes=CHANGES, settings=()):
     """The events as [key, value] with schemas, and the table's final rows as JSON text."""
     libraries = jars("debezium", "<dependencies>" + "".join(
         f"<dependency><groupId>io.debezium</groupId><artifactId>debezium-{name}</artifactId>"
         "<version>3.7.1.Final</version></dependency>"
         for name in ("api", "embedded", "connector-postgres")) + "</dependencies>")
     database = Postgres(place).start()
-    database.sql(TABLE)
+    database.sql(table)
     events, log = Path(place.path("events")), Path(place.path("debezium.log"))
     with events.open("w") as out, log.open("w") as errors:
         engine = place.adopt(subprocess.Popen([
@@ -71,7 +90,7 @@ def capture(place):
             connector.class=io.debezium.connector.postgresql.PostgresConnector
             offset.storage=org.apache.kafka.connect.storage.MemoryOffsetBackingStore
             database.hostname=127.0.0.1 database.port={database.port} database.user=postgres
-            database.dbname=postgres""".split()], stdout=out, stderr=errors))
+            database.dbname=postgres""".split(), *settings], stdout=out, stderr=errors))
 
     def reach(word):
         def arrived():
@@ -80,7 +99,7 @@ def capture(place):
             raise RuntimeError(f"Debezium sent no {word}:\n{tail(log)}")
 
     reach(b'"eu"')
-    database.sql(CHANGES)
+    database.sql(changes)
     reach(b'"end"')
     engine.kill()
     return {"events": [[None if part == "null" else part for part in line.split("\t")]
@@ -89,5 +108,6 @@ def capture(place):
 
 
 if __name__ == "__main__":
-    with Place("debezium") as folder:
-        RECORDING.write_bytes(gzip.compress(json.dumps(capture(folder)).encode(), mtime=0))
+    for path, *script in ((RECORDING,), (TEXT_RECORDING, TEXT_TABLE, TEXT_CHANGES, TEXT_SETTINGS)):
+        with Place("debezium") as folder:
+            path.write_bytes(gzip.compress(json.dumps(capture(folder, *script)).encode(), mtime=0))

@@ -2,13 +2,14 @@
 """Broker sources read key fields, Debezium's events and Schema Registry framing exactly, and wait
 for a registry that does not answer."""
 
+import datetime
 import gzip
 import json
 
 from broker_servers import Nats
-from debezium_capture import RECORDING
-from format_cases import (CASES, Registry, check_copy, decode, record, run_decoder, serializer,
-                          settle)
+from debezium_capture import RECORDING, TEXT_RECORDING
+from format_cases import (CASES, Registry, b64, check_copy, decode, exact, record, run_decoder,
+                          serializer, settle)
 from harness import Place, concurrently, free_port, main, section, wait
 
 
@@ -109,10 +110,38 @@ def through_a_broker(checks, place, _, capture):
     check_copy(checks, node, "cdc", capture)
 
 
+def debezium_as_text(checks, place, *_):
+    """The recommended modes fill a table with the rows that PostgreSQL has."""
+    capture = json.loads(gzip.decompress(TEXT_RECORDING.read_bytes()))
+    server, node = Nats(place).start(), place.node("text")
+    streams = {"schemas": str, "bare": lambda body: json.dumps(json.loads(body)["payload"])}
+    for name, convert in streams.items():
+        server.create(name)
+        server.publish(name, [("t", body and convert(body).encode(), {})
+                              for _, body in capture["events"]])
+        node.must("collection", "s", name, "--key", "region:str,day:date,clock:time_of_day",
+                  "--columns", "price:decimal(30,4),due:date,at:time,zoned:time,opens:time_of_day,"
+                  "days:list[date],clocks:list[time_of_day],ats:list[time],photo:bytes,doc:json,"
+                  "note:str")
+    node.configure(*(section("source", name, server.source(name), collection=name,
+                             envelope="debezium", key_field="region, day, clock")
+                     for name in streams)).start()
+    shown = {"price": str, "at": "{}Z".format, "ats": lambda times: [f"{at}Z" for at in times],
+             "photo": lambda text: b64(bytes.fromhex(text[2:])),
+             "zoned": lambda text: datetime.datetime.fromisoformat(text).astimezone(
+                 datetime.UTC).strftime("%FT%TZ")}
+    rows = {"/".join(map(row.pop, ("region", "day", "clock"))):
+            {**row, **{name: row[name] and show(row[name]) for name, show in shown.items()}}
+            for row in exact(capture["rows"])}
+    for name in streams:
+        checks.equal(settle(node, name, "end/2000-01-01/00:00:00"), rows, name)
+        checks.equal(node.dead_letters(name), [], "no row is refused")
+
+
 def test(checks):
     with Place("formats") as place:
         concurrently(checks, [*CASES, key_fields, envelopes, registry_logins_and_outages,
-                              through_a_broker], place, Registry().url,
+                              through_a_broker, debezium_as_text], place, Registry().url,
                      json.loads(gzip.decompress(RECORDING.read_bytes())))
 
 

@@ -58,6 +58,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct span rest = {(const char *)data, size};
     const struct span schema = next_part(&rest);
+    driver.tables = span_of("{\"c\":{\"a\":\"list[bytes]\",\"b\":\"bytes\",\"n\":\"json\"}}");
     schema_add_json(&schemas[0], schema);
     schema_add_avro(&schemas[1], schema);
     for (int mode = 0; mode < 2; mode++) {

@@ -14,7 +14,7 @@ static int32_t undo_check_signals(void *user, uint32_t permille)
 }
 
 /* undo(space, (commit, to, device, since, until, table, prefix, why, dry_run), mass, load)
- * -> ((changes, changed, restored, left, lost, added, commits, version), files_missing) */
+ * -> ((changes, changed, restored, left, lost, added, commits, version), files_missing, warning) */
 static PyObject *undo_run(PyObject *module, PyObject *args)
 {
     struct core_space *space = NULL;
@@ -58,12 +58,12 @@ static PyObject *undo_run(PyObject *module, PyObject *args)
     meshsync_token_format(&report.version, version);
     return status != MESHSYNC_OK
                ? core_raise(status, &error)
-               : Py_BuildValue("(KKKKKKKs)K", (unsigned long long)report.changes,
+               : Py_BuildValue("(KKKKKKKs)Ks", (unsigned long long)report.changes,
                                (unsigned long long)report.changed,
                                (unsigned long long)report.restored, (unsigned long long)report.left,
                                (unsigned long long)report.lost, (unsigned long long)report.added,
                                (unsigned long long)report.commits, version,
-                               (unsigned long long)report.files_missing);
+                               (unsigned long long)report.files_missing, report.warning);
 }
 
 static PyMethodDef undo_methods[] = {

@@ -56,6 +56,7 @@ class UndoMixin(_core.Space):
 
         Select the changes with `commit`, with `load`, with `to`, or with any of `device`, `since`
         and `until`. If Ctrl-C interrupts the call, repeat it to complete the undo.
+        Reverting the writes of a connector's source issues a warning, also in a dry run.
 
         Args:
             commit: Undo the commit with this version.
@@ -87,9 +88,11 @@ class UndoMixin(_core.Space):
         if table and not (isinstance(prefix, str) and not prefix):
             prefix = stored_prefix(converter(self, table), prefix)
         warn_unless_caught_up(self)
-        result, missing = _core.undo(
+        result, missing, warning = _core.undo(
             self, (commit, to, author, since, until, table, prefix, why, dry_run), mass, load)
         if missing:
             warn(f"{counted(missing, 'file')} of this undo can be read only if a peer still has "
                  "the bytes; this node does not")
+        if warning:
+            warn(warning)
         return Undone(*result)

@@ -57,6 +57,13 @@ def test_export_has_the_key_and_all_columns(captured):
     assert (frame["id"].sum(), frame["weight"].sum()) == (5050, 300)
 
 
+def test_undo_of_captured_rows_warns(captured):
+    space = captured[0]
+    commit = next(iter(space.table("orders").history(100))).version
+    with pytest.warns(ms.ArgumentWarning, match='"orders".*connector resync source/orders'):
+        assert space.undo(commit, dry_run=True).changed == 50
+
+
 def test_model_trains_on_a_frozen_tag(captured):
     torch = pytest.importorskip("torch")
     from meshsync.torch import Batches

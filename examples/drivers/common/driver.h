@@ -35,6 +35,7 @@ struct driver {
     struct span position; /* Zero-terminated JSON, or absent for null. Not to be trusted. */
     struct span kept;     /* Likewise, a source's last "keep". */
     struct span tables;   /* Likewise, the column types of the space's tables. */
+    struct span owned;    /* Likewise, the collections that the source has claimed or was given. */
     struct span instance; /* Likewise, the node's id, if each node runs this source by itself. */
     struct driver_setting *settings;
     size_t settings_count;

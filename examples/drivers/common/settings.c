@@ -54,6 +54,7 @@ void driver_start(struct driver *driver)
         driver->check && !driver->inspect ? "" : settings_copy(scan_member(line, "space"));
     driver->position = settings_copy_json(scan_member(line, "position"));
     driver->kept = settings_copy_json(scan_member(line, "kept"));
+    driver->owned = settings_copy_json(scan_member(line, "owned"));
     driver->instance = settings_copy_json(scan_member(line, "instance"));
     driver->archive_times = span_is(scan_member(line, "archive_times"), "true");
     driver->compat_0_3 = span_is(scan_member(line, "compat"), "\"0.3\"");

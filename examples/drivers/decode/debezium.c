@@ -80,6 +80,54 @@ static bool placeholder_is(struct decoder *decoder, struct span value)
     return false;
 }
 
+/* Without a schema, bytes come in standard base64 and JSON comes as a string. Only the type of the
+ * table's column tells them from text. */
+static enum logical debezium_coding(struct span type)
+{
+    if (span_is(type, "\"bytes\"") || span_is(type, "\"list[bytes]\"")) {
+        return LOGICAL_BYTES;
+    }
+    return span_is(type, "\"json\"") || span_is(type, "\"list[json]\"") ? LOGICAL_JSON
+                                                                        : LOGICAL_NONE;
+}
+
+/* Returns the types of the table's columns that have a coding, as a JSON object. */
+static struct span debezium_coded_columns(struct decoder *decoder)
+{
+    struct text *list = &decoder->coded_columns;
+    if (list->len == 0) {
+        struct span columns = scan_member(decoder->driver->tables, decoder->collection);
+        text_add_str(list, "{");
+        for (struct span name, type; scan_next(&columns, &name, &type);) {
+            if (debezium_coding(type) != LOGICAL_NONE) {
+                text_printf(list, "%s%.*s:%.*s", list->len > 1 ? "," : "", (int)name.len, name.data,
+                            (int)type.len, type.data);
+            }
+        }
+        text_add_str(list, "}");
+    }
+    return text_span(list);
+}
+
+static void debezium_add_value(struct decoder *decoder, struct span column, struct span value)
+{
+    struct text *row = &decoder->row;
+    const size_t start = row->len;
+    struct span columns = debezium_coded_columns(decoder);
+    for (struct span name, type; decoder->body.bare && scan_next(&columns, &name, &type);) {
+        if (span_equals(name, column)) {
+            struct shape item = {.logical = debezium_coding(type)};
+            struct shape_part part = {.shape = &item};
+            const struct shape list = {.type = AVRO_ARRAY, .parts = &part, .count = 1};
+            if (logical_decode(type.data[1] == 'l' ? &list : &item, value, row) == NULL) {
+                return;
+            }
+            row->len = start; /* The table refuses the value, and names its column. */
+        }
+    }
+    text_add(row, value.data, value.len);
+}
+
 /* Copies the columns that have values to decoder->row. Returns true if those are all. */
 static bool debezium_row(struct decoder *decoder, struct span after)
 {
@@ -94,7 +142,7 @@ static bool debezium_row(struct decoder *decoder, struct span after)
         text_add_str(row, row->len > 1 ? "," : "");
         text_add(row, name.data, name.len);
         text_add_str(row, ":");
-        text_add(row, value.data, value.len);
+        debezium_add_value(decoder, name, value);
     }
     text_add_str(row, "}");
     return whole;

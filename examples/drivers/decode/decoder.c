@@ -34,8 +34,10 @@ static const char *part_json(const struct decoder *decoder, struct decoder_part 
         scan_members(json, names, 2, members);
     }
     if (members[1].data == NULL || !(span_starts(members[0], '{') || span_is(members[0], "null"))) {
+        part->bare = shape == NULL;
         return logical_decode(shape, json, &part->json);
     }
+    part->bare = span_is(members[0], "null");
     if (!span_equals(members[0], text_span(&part->schema_text))) {
         part->schema_text.len = 0;
         text_add(&part->schema_text, members[0].data, members[0].len);
@@ -54,6 +56,7 @@ static const char *part_decode(struct decoder *decoder, struct decoder_part *par
     const char *problem = "the schema's id is invalid";
     uint32_t id = 0;
     part->json.len = 0;
+    part->bare = false;
     for (size_t i = 1; framed && i < FRAME_BYTES; i++) {
         id = id << 8 | (unsigned char)part->raw.data[i];
     }

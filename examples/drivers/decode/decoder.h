@@ -11,6 +11,7 @@ enum key_format { KEY_FORMAT_AUTO, KEY_FORMAT_BYTES, KEY_FORMAT_JSON };
 
 /* The key or the body of a message. */
 struct decoder_part {
+    bool bare; /* No schema has described it. */
     struct span raw;
     struct text bytes, json;
     struct text schema_text; /* Connect repeats the same schema in every message. */
@@ -19,6 +20,7 @@ struct decoder_part {
 
 /* Set the first group, and give it static storage. */
 struct decoder {
+    struct text coded_columns; /* See debezium_coded_columns(). */
     struct driver *driver;
     const char *collection, *key_field, *placeholder;
     enum envelope envelope;

@@ -36,6 +36,8 @@ enum field {
     F_OMITTED,
     F_CHANGED_BY,
     F_PARTS,
+    F_LISTED,
+    F_ROUTE,
     F_ESTIMATE
 };
 
@@ -56,6 +58,12 @@ static const char tables_sql[] =
     "   WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND (attgenerated <> '' AND"
     "   current_setting('server_version_num')::int < 180000"
     "   OR NOT to_jsonb(t)->'attnames' ? attname)) AS omitted,"
+    "  EXISTS (SELECT FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = c.oid) AS listed,"
+    "  md5(ARRAY(SELECT concat((SELECT min(xmin::text) FROM pg_inherits WHERE inhrelid = id AND"
+    "   c.relispartition), ' ', (SELECT min(xmin::text) FROM pg_depend WHERE objid = id AND"
+    "   classid = 'pg_class'::regclass AND refclassid = 'pg_namespace'::regclass))"
+    "   FROM unnest(c.oid || ARRAY(SELECT pg_partition_ancestors(c.oid)::oid)) id"
+    "   WHERE NOT p.puballtables ORDER BY id)::text) AS route,"
     "  to_jsonb(t) AS published, i.indnkeyatts, NOT i.indimmediate AS deferred,"
     "  (i.indkey::int2[])[0:i.indnkeyatts - 1] AS key, leaves.*, md5(concat(p.oid, ' ', p.xmin,"
     "   ARRAY(SELECT r.oid FROM pg_publication_rel r WHERE r.prpubid = p.oid AND r.prrelid ="
@@ -92,7 +100,7 @@ static const char columns_sql[] =
     " (SELECT y.typname FROM pg_proc WHERE oid = y.typoutput AND probin ~ '(^|/)vector$'),"
     " internal, attributes, omitted, changed_by,"
     " CASE WHEN row_number() OVER (PARTITION BY t.oid ORDER BY attnum) = 1 THEN parts END,"
-    " estimate "
+    " listed, CASE WHEN NOT listed THEN route END, estimate "
     "FROM tables t LEFT JOIN pg_attribute a ON attrelid = t.oid AND attnum > 0 AND NOT attisdropped"
     " AND (attgenerated = '' OR current_setting('server_version_num')::int >= 180000)"
     " AND coalesce(published->'attnames' ? attname, true) "
@@ -136,7 +144,7 @@ static const struct {
              {"date", "date", PG_DATE},           {"time", "time_of_day", PG_TEXT},
              {"timestamp", "time", PG_TIMESTAMP}, {"timestamptz", "time", PG_TIMESTAMP}};
 
-static bool matches(const char *list, const char *name)
+bool pg_list_matches(const char *list, const char *name)
 {
     struct text pattern = {0};
     bool found = false;
@@ -212,7 +220,7 @@ static bool is_listed(const struct pg_source *source, int row, const char *list)
     char name[1024];
     (void)snprintf(name, sizeof name, "%s.%s", field(source, row, F_NAME),
                    field(source, row, F_COLUMN));
-    return matches(list, name);
+    return pg_list_matches(list, name);
 }
 
 /* This is no failure, because dropping a column must not stop the source. */
@@ -414,8 +422,6 @@ static void name_column(const struct pg_table *table, struct pg_column *column)
 static void name_collection(const struct pg_source *source, struct pg_capture *capture)
 {
     struct text *name = &capture->collection;
-    text_printf(name, "%s%s", source->prefix, field(source, capture->row, F_NAME));
-    pg_fit_name(name, COLLECTION_BYTES_MAX);
     text_add_quoted(&capture->table.collection, text_span(name));
     if (msy_collection_is_reserved(name->data) || strcmp(name->data, "_local") == 0) {
         text_printf(&capture->trouble,
@@ -524,6 +530,8 @@ static int load_table(struct pg_source *source, int first)
         .plain_name = field(source, first, F_NAME),
         .filter = *filter != '\0' ? filter : "true",
         .attributes = field(source, first, F_ATTRIBUTES),
+        .route = field(source, first, F_ROUTE),
+        .listed = pg_is_true(source->catalog, first, F_LISTED),
         .omitted = field(source, first, F_OMITTED),
         .partitioned = pg_is_true(source->catalog, first, F_PARTITIONED),
         .changed_by = (uint32_t)number(source, first, F_CHANGED_BY),
@@ -533,8 +541,21 @@ static int load_table(struct pg_source *source, int first)
     for (; row < PQntuples(source->catalog) && number(source, row, F_OID) == oid; row++) {
         load_column(source, capture, row);
     }
+    text_printf(&capture->collection, "%s%s", source->prefix, capture->plain_name);
+    pg_fit_name(&capture->collection, COLLECTION_BYTES_MAX);
     capture->status = table_admit(source, capture);
     return row;
+}
+
+/* Returns the end of a message about a failure that stops all tables. */
+static const char *stale_collections(struct pg_source *source)
+{
+    static struct text text;
+    pg_orphans_list(source, NULL, &source->orphans);
+    if (source->orphans.len > 0) {
+        text_printf(&text, "; stale until then: %s", text_str(&source->orphans));
+    }
+    return text_str(&text);
 }
 
 static void check_publication(struct pg_source *source)
@@ -544,15 +565,17 @@ static void check_publication(struct pg_source *source)
                                 "FROM pg_publication WHERE pubname = $1",
                                 source->publication, NULL);
     if (PQntuples(result) == 0) {
-        driver_fail(DRIVER_RETRY,
-                    "publication \"%s\" does not exist; run CREATE PUBLICATION in database \"%s\"",
-                    source->publication, PQdb(source->sql));
+        driver_fail(
+            DRIVER_RETRY,
+            "publication \"%s\" does not exist; run CREATE PUBLICATION in database \"%s\"%s",
+            source->publication, PQdb(source->sql), stale_collections(source));
     }
     if (!pg_is_true(result, 0, 0)) {
         driver_fail(DRIVER_FATAL,
                     "publication \"%s\" omits operations, so its changes would disagree with a "
-                    "snapshot; set publish = 'insert, update, delete, truncate'",
-                    source->publication);
+                    "snapshot; set publish = 'insert, update, delete, truncate', and restart the "
+                    "connector%s",
+                    source->publication, stale_collections(source));
     }
     PQclear(result);
 }
@@ -608,6 +631,7 @@ static void catalog_load(struct pg_source *source, PGresult *catalog)
         row = load_table(source, row);
     }
     catalog_compare(source);
+    pg_orphans_find(source);
     for (size_t i = 0; i < old_count; i++) {
         struct pg_capture *old = &old_tables[i];
         struct pg_capture *now = pg_catalog_find(source, old->table.oid);

@@ -138,6 +138,10 @@ void pg_inspect_tables(struct pg_source *source)
         driver_finding(driver, DRIVER_PROBLEM, "exclude_tables", PG_UNMATCHED_REMEDY, PG_UNMATCHED,
                        text_str(&source->unmatched));
     }
+    if (source->orphans.len > 0) {
+        driver_finding(driver, DRIVER_WARNING, "publication", PG_ORPHANS_REMEDY, PG_ORPHANS,
+                       text_str(&source->orphans));
+    }
     for (struct pg_capture *at = source->tables; at < source->tables + source->count; at++) {
         const char *name = at->table.name;
         if (at->status == PG_EXCLUDED) {

@@ -54,7 +54,7 @@ uint64_t pg_json_hash(const json_t *value)
     return hash;
 }
 
-static json_t *known_parse(struct span text)
+json_t *pg_json_parse(struct span text)
 {
     json_t *value = text.data != NULL ? json_loadb(text.data, text.len, 0, NULL) : NULL;
     if (json_is_object(value)) {
@@ -66,13 +66,14 @@ static json_t *known_parse(struct span text)
 
 void pg_known_load(struct pg_source *source)
 {
-    source->known = known_parse(scan_member(source->driver->kept, "tables"));
-    source->followed = known_parse(scan_member(source->driver->kept, "excluded"));
-    source->losses = known_parse(scan_member(source->driver->kept, "losses"));
-    source->types = known_parse(source->driver->tables);
+    source->known = pg_json_parse(scan_member(source->driver->kept, "tables"));
+    source->followed = pg_json_parse(scan_member(source->driver->kept, "excluded"));
+    source->losses = pg_json_parse(scan_member(source->driver->kept, "losses"));
+    source->types = pg_json_parse(source->driver->tables);
     source->excluded = pg_json(json_object());
     source->doubted = pg_json(json_object());
     source->settled = pg_json(json_object());
+    pg_orphans_load(source);
 }
 
 /* ---- Tables ---- */
@@ -87,6 +88,8 @@ void pg_known_accept(struct pg_source *source, struct pg_capture *capture)
     json_t *entry = pg_json_set(source->known, capture->id, json_object());
     json_t *parts = pg_json_child(entry, "parts");
     (void)pg_json_set(entry, "shape", json_sprintf("%" PRIx64, capture->shape));
+    (void)pg_json_set(source->filled, text_str(&capture->collection), json_true());
+    (void)pg_json_set(entry, "route", json_string(capture->route));
     (void)pg_json_set(entry, "attributes", json_string(capture->attributes));
     for (void *at = json_object_iter(capture->parts); at != NULL;
          at = json_object_iter_next(capture->parts, at)) {
@@ -150,15 +153,19 @@ static enum pg_status known_compare_parts(struct pg_source *source, struct pg_ca
 void pg_known_compare(struct pg_source *source, struct pg_capture *capture)
 {
     json_t *entry = pg_json_child(source->known, capture->id);
+    const json_t *route = json_object_get(entry, "route"); /* Release 0.4 kept none. */
     char shape[17];
     (void)snprintf(shape, sizeof shape, "%" PRIx64, capture->shape);
-    capture->status = known_is(json_object_get(entry, "shape"), shape)
+    capture->status = known_is(json_object_get(entry, "shape"), shape) &&
+                              (route == NULL || known_is(route, capture->route))
                           ? known_compare_parts(source, capture, pg_json_child(entry, "parts"))
                           : PG_STALE;
-    if (capture->status == PG_CURRENT) {
+    const bool only_file = capture->status == PG_REWRITTEN &&
+                           known_is(json_object_get(entry, "attributes"), capture->attributes);
+    /* VACUUM FULL looks like a time as an unlogged table, which a listed table cannot have had. */
+    if (capture->status == PG_CURRENT || (only_file && capture->listed)) {
         pg_known_accept(source, capture);
-    } else if (capture->status == PG_REWRITTEN &&
-               known_is(json_object_get(entry, "attributes"), capture->attributes)) {
+    } else if (only_file) {
         source->loaded_lsn = pg_source_wal_end(source);
     } else if (capture->status != PG_EXTENDED) {
         pg_known_discard(source, capture);
@@ -207,6 +214,10 @@ static void known_keep(struct pg_source *source)
     known_dump(out, source->known);
     text_add_str(out, ",\"losses\":");
     known_dump(out, source->losses);
+    text_add_str(out, ",\"filled\":");
+    known_dump(out, source->filled);
+    text_add_str(out, ",\"instance\":");
+    text_add_str(out, pg_orphans_instance(source));
     out->len = out->len - start > KEPT_BYTES_MAX ? essential : out->len;
     text_add_str(out, "}");
     const uint64_t hash = pg_hash((struct span){out->data + start, out->len - start});
@@ -309,11 +320,20 @@ void pg_source_warn(struct pg_source *source)
         const char *trouble =
             at->status == PG_UNFIT ? text_str(&at->trouble) : at->progress.failure;
         if (at->status != PG_EXCLUDED && *trouble != '\0') {
-            text_printf(&text, "%s%s", text.len > 0 ? ". Also, " : "", trouble);
+            text_add_str(&text, text.len > 0 ? ". Also, " : "");
+            if (!at->misnamed &&
+                json_object_get(source->filled, text_str(&at->collection)) != NULL) {
+                text_printf(&text, "collection \"%s\" is stale: ", text_str(&at->collection));
+            }
+            text_add_str(&text, trouble);
         }
     }
     known_warn(source, &source->warned[2], "tables",
                "remove the cause, and the source reads these tables by itself", &text);
+    if (source->orphans.len > 0) {
+        text_printf(&text, PG_ORPHANS, text_str(&source->orphans));
+    }
+    known_warn(source, &source->warned[3], "stale", PG_ORPHANS_REMEDY, &text);
     if (source->exposed.len > 0) { /* Only an operator can settle this. */
         driver_warn(source->driver, "exposed",
                     "erase the copied rows if members must not read them, and discard this warning",

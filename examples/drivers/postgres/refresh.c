@@ -318,6 +318,8 @@ static void refresh_send(struct pg_source *source, enum pg_phase phase, struct p
         }
         text_add_str(&sql, ") TO STDOUT");
         pg_known_discard(source, capture);
+        (void)pg_json_set(source->filled, text_str(&capture->collection), json_true());
+        source->changed = true;
     }
     if (PQsendQuery(refresh->connection, text_str(&sql)) != 1) {
         pg_fail(refresh->connection, NULL);

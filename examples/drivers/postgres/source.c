@@ -362,7 +362,8 @@ static void source_refuse_pooler(const struct pg_source *source)
 
 static uint64_t source_kept_hash(const struct pg_source *source)
 {
-    return pg_json_hash(source->known) + pg_json_hash(source->followed);
+    return pg_json_hash(source->known) + pg_json_hash(source->followed) +
+           pg_json_hash(source->filled);
 }
 
 /* A commit that changes nothing is left out, because the node would count it as progress. */
@@ -390,6 +391,7 @@ void pg_source_run(struct driver *driver)
     source.exclude_tables = driver_get(driver, "exclude_tables", "");
     source.exclude_if_present = driver_get(driver, "exclude_if_present", "");
     source.allow_tables = driver_get(driver, "allow_tables", "");
+    source.retired = driver_get(driver, "retired_collections", "");
     source.json_columns = driver_get(driver, "json_columns", "");
     source.text_columns = driver_get(driver, "text_columns", "");
     source.float_columns = driver_get(driver, "float_columns", "");

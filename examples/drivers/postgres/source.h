@@ -20,6 +20,13 @@
 #define PG_UNMATCHED "no table matches %s in exclude_tables"
 #define PG_UNMATCHED_REMEDY "correct the pattern, or move it to exclude_if_present"
 
+#define PG_ORPHANS "no published table updates these collections, so they are stale: %s"
+#define PG_ORPHANS_REMEDY                                                                          \
+    "each table was dropped, renamed, detached, made unlogged or left out of the publication: "    \
+    "publish a logged table of that name (ALTER PUBLICATION ... ADD TABLE), and the source reads " \
+    "it by itself; or list the collection in retired_collections and reload; or drop the "         \
+    "collection and restart the connector"
+
 enum { PG_FLUSH_BYTES = 64 << 10 /* The capacity of a pipe. */ };
 
 struct pg_position {
@@ -56,6 +63,9 @@ struct pg_capture {
     const char *id, *filter, *attributes, *omitted; /* `id` is its oid. */
     const char *plain_name;                         /* As the settings have it. */
     struct text collection, select_list, trouble;
+    /* Changes when the table leaves the schema or the parent through which it is published. */
+    const char *route;
+    bool listed; /* The publication names the table itself. */
     bool partitioned, misnamed;
     uint32_t changed_by; /* The transaction that last wrote its row of pg_class. */
     int64_t estimate;    /* Of its rows. */
@@ -89,7 +99,7 @@ struct pg_refresh {
 struct pg_source {
     struct driver *driver;
     const char *conninfo, *publication, *prefix, *exclude_tables, *exclude_if_present;
-    const char *allow_tables, *text_columns, *float_columns, *json_columns;
+    const char *allow_tables, *text_columns, *float_columns, *json_columns, *retired;
     int64_t check_ms;
     PGconn *sql, *stream;
     char slot[64], system[24];
@@ -107,14 +117,15 @@ struct pg_source {
     json_t *types;         /* By collection and column: the captured types. */
     json_t *losses;        /* By TABLE.COLUMN: the lossy conversions that were reported. */
     json_t *settled;       /* The array columns that are known to have fitting values. */
-    struct text unmatched, renamed;
+    json_t *filled;        /* By name: the collections that the source has filled. */
+    struct text unmatched, renamed, orphans;
     struct text exposed; /* Captured tables that are now excluded, until they are reported. */
     bool changed;        /* Since the last commit. */
     bool unreported;     /* Changed since the last warnings. */
     bool partial;        /* Tables remain to be read. */
     bool lost_table;     /* A known table has ceased to be so since the start. */
     bool torn;           /* The next commit ends a part of a transaction. */
-    uint64_t schema, known_hash, kept_hash, sent_lsn, warned[3];
+    uint64_t schema, known_hash, kept_hash, sent_lsn, warned[4];
     struct pg_snapshot snapshot; /* Of the last check of the catalog. */
     struct pg_position position;
     struct pg_refresh refresh;
@@ -129,6 +140,8 @@ struct pg_source {
 bool pg_catalog_check(struct pg_source *source);
 /* Returns NULL if the table is not published. */
 struct pg_capture *pg_catalog_find(const struct pg_source *source, uint32_t oid);
+/* Returns whether a name fits one of the patterns between commas. */
+bool pg_list_matches(const char *list, const char *name);
 uint64_t pg_layout_add(uint64_t layout, struct span name, uint32_t type);
 /* Returns the type that a column has in its collection, or NULL. */
 const char *pg_captured_type(const struct pg_source *source, const struct pg_capture *capture,
@@ -155,6 +168,8 @@ json_t *pg_json(json_t *value);
 json_t *pg_json_set(json_t *object, const char *key, json_t *value);
 /* Returns a member that is an object, which it adds if necessary. */
 json_t *pg_json_child(json_t *object, const char *key);
+/* Returns an empty object unless the text is an object. */
+json_t *pg_json_parse(struct span text);
 uint64_t pg_json_hash(const json_t *value);
 void pg_known_load(struct pg_source *source);
 /* Sets the status of a table that can be captured. */
@@ -170,6 +185,17 @@ void pg_source_warn_losses(struct pg_source *source);
 /* Appends the commit line for source->position. */
 void pg_source_commit(struct pg_source *source);
 void pg_source_warn(struct pg_source *source);
+
+/* ---- orphans.c ---- */
+
+/* Sets `filled` from the kept state. */
+void pg_orphans_load(struct pg_source *source);
+/* Returns the JSON that tells which node has kept `filled`. */
+const char *pg_orphans_instance(const struct pg_source *source);
+/* Names the filled collections that are neither retired nor in `fed`, which may be NULL. */
+void pg_orphans_list(const struct pg_source *source, const json_t *fed, struct text *names);
+/* Sets `orphans` from the loaded tables. */
+void pg_orphans_find(struct pg_source *source);
 
 /* ---- source.c ---- */
 

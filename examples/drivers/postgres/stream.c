@@ -93,6 +93,9 @@ static void check_catalog(struct stream *stream)
             check_soon(stream, stream->recheck_ms);
         }
     }
+    if (source->orphans.len > 0) {
+        check_soon(stream, stream->recheck_ms);
+    }
     for (uint32_t xid = 0; stream->unseen.len > 0; stream->unseen.len -= sizeof xid) {
         memcpy(&xid, stream->unseen.data + stream->unseen.len - sizeof xid, sizeof xid);
         if (!pg_snapshot_sees(&source->snapshot, xid)) {
@@ -264,6 +267,23 @@ static void change_capture(struct stream *stream, struct pg_capture *capture, st
     stream->has_captured = true;
 }
 
+/* A change that was sent under a root is missing from the table that has its partition now. */
+static void discard_former_partition(struct stream *stream, uint32_t root)
+{
+    struct pg_source *source = stream->source;
+    char oid[16];
+    (void)snprintf(oid, sizeof oid, "%" PRIu32, stream->described);
+    for (struct pg_capture *at = source->tables; at < source->tables + source->count; at++) {
+        if (at->table.oid != root && at->status >= PG_STALE &&
+            json_object_get(at->parts, oid) != NULL) {
+            pg_known_discard(source, at);
+            if (at->progress.reading) {
+                pg_refresh_cancel(source);
+            }
+        }
+    }
+}
+
 static void on_change(struct stream *stream, const struct pg_message *message, struct span bytes)
 {
     struct pg_source *source = stream->source;
@@ -274,6 +294,10 @@ static void on_change(struct stream *stream, const struct pg_message *message, s
         }
         stream->described = 0;
         return;
+    }
+    if (message->kind != PG_TRUNCATE && stream->described != 0 &&
+        stream->described != message->relation) {
+        discard_former_partition(stream, message->relation);
     }
     if (capture == NULL) {
         check_soon(stream, RECHECK_MS); /* The table is gone again, or is not visible yet. */
@@ -303,7 +327,15 @@ static bool next_message(struct stream *stream)
         return false;
     }
     if (len < 0) {
-        pg_fail(source->stream, len == -1 ? PQgetResult(source->stream) : NULL);
+        PGresult *result = len == -1 ? PQgetResult(source->stream) : NULL;
+        /* The server decodes a change with the catalog of its time, so no retry could pass it. */
+        if (pg_state_is(result, "42704")) {
+            PQclear(result);
+            pg_source_resync(
+                source,
+                "the publication was missing when rows changed, as in the restore of a dump");
+        }
+        pg_fail(source->stream, result);
     }
     if (!pg_parse_message((struct span){bytes, (size_t)len}, message)) {
         driver_fail(

@@ -25,6 +25,9 @@ static json_t *undo_json(const meshsync_undo_report *report)
     if (good && report->files_missing > 0) {
         good = json_put(line, "files_missing", json_of_u64(report->files_missing));
     }
+    if (good && report->warning[0] != '\0') {
+        good = json_put(line, "warning", json_of_text(report->warning));
+    }
     if (good && report->version.len > 0) {
         good = json_put(line, "version", json_of_token(&report->version));
     }
@@ -113,6 +116,9 @@ int cmd_undo(struct cli_context *ctx, int argc, char **argv)
     }
     archive_warn(ctx, report.files_missing,
                  "of this undo can be read only if a peer still has the bytes; this node does not");
+    if (report.warning[0] != '\0') {
+        cli_warn(ctx, "%s", report.warning);
+    }
     if (!ctx->json) {
         undo_print(ctx, &report, selection.dry_run != 0);
         return CLI_EXIT_DONE;

@@ -120,6 +120,7 @@ static bool claims_made(const struct claims *claims, const meshsync_history_chan
 
 /* The kinds of other writers, as bits. This source is 0. */
 enum { CLAIMS_BY_SOURCE = 1, CLAIMS_BY_OTHER = 2 };
+enum { CLAIMS_FIRST_KEY = 4 }; /* Makes claims_search() stop after one key. */
 #define CLAIMS_LAST_CHANGE 0
 #define CLAIMS_ALL_CHANGES UINT64_MAX
 
@@ -223,7 +224,7 @@ static bool claims_search(struct claims *claims, const char *name, unsigned writ
             struct claims_key at = {.name = name, .key = entry.key};
             status = claims_find_writers(claims, snapshot, &at, &error);
             found->own = found->own || at.writers == 0;
-            found->others |= at.writers;
+            found->others |= at.writers | (writers & CLAIMS_FIRST_KEY);
         }
     }
     meshsync_snapshot_close(snapshot);
@@ -544,6 +545,26 @@ bool claims_admit(struct claims *claims, const char *name, enum claims_use use)
     return good &&
            claims_have(claims, json_put(claims->admitted, name,
                                         json_integer(lasts ? claims_definition(&info) : 0)));
+}
+
+bool claims_list_owned(struct claims *claims, const meshsync_collection_info *info, json_t *owned)
+{
+    const json_t *kept = json_object_get(json_object_get(claims->record, "kept"), info->name);
+    json_t *claim = NULL, *replaced = NULL;
+    struct claims_writers found = {false, 0};
+    bool good = claims_get_mark(claims, "collection", info, &claim) &&
+                claims_get_mark(claims, claims_replaced, info, &replaced);
+    const bool inherited = claim_applies(kept, info);
+    const bool own = claim_is_own(claims, claim) || claim_is_own(claims, replaced) ||
+                     (inherited && json_is_false(json_object_get(kept, "shared")));
+    const bool listed = own || inherited || claims_is_given(claims, info->name, CLAIMS_REPLACE);
+    json_decref(claim);
+    json_decref(replaced);
+    /* Release 0.4 left no mark on an existing collection that the source was given. */
+    good = good && (own || !listed || claims_search(claims, info->name, CLAIMS_FIRST_KEY, &found));
+    return good &&
+           (!listed || msy_collection_is_reserved(info->name) ||
+            claims_have(claims, json_put(owned, info->name, json_boolean(own || found.own))));
 }
 
 /* ---- Single keys ---- */

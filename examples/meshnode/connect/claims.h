@@ -58,6 +58,9 @@ void claims_fini(struct claims *claims);
 /* Fails with MESHSYNC_E_REFUSED if the collection is someone else's, and the source cannot be its
  * guest. Claims one that does not exist. */
 bool claims_admit(struct claims *claims, const char *name, enum claims_use use);
+/* Adds a collection to `owned`: as true if the source has claimed or filled it, and as false if
+ * it was only given or shares it. */
+bool claims_list_owned(struct claims *claims, const meshsync_collection_info *info, json_t *owned);
 /* Call this in each transaction, because a guest may arrive at any time. */
 bool claims_get_limits(struct claims *claims, const char *name, struct claims_limits *limits);
 bool claims_admit_key(struct claims *claims, const char *name, meshsync_bytes key,

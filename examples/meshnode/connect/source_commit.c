@@ -161,6 +161,24 @@ static enum outcome build_refused(struct source *source, const struct batch *bat
                : build_error(source);
 }
 
+/* Whether the last change to the key that a patch starts from is an undo. */
+static bool build_base_was_undone(const struct source_writer *writer)
+{
+    const meshsync_path path = {&writer->from.bytes, 1};
+    meshsync_history *history = NULL;
+    meshsync_history_change change = {.size = sizeof change};
+    bool undone = false;
+    if (meshsync_history_open(writer->space, writer->target->name, &path, &history, NULL) ==
+            MESHSYNC_OK &&
+        meshsync_history_next(history, &change, NULL) == MESHSYNC_OK && change.lineage != NULL) {
+        for (size_t i = 0; i < change.lineage->notes_count; i++) {
+            undone = undone || strcmp(change.lineage->notes[i].name, "undo") == 0;
+        }
+    }
+    meshsync_history_close(history);
+    return undone;
+}
+
 /* Handles an operation that could not be written. */
 static enum outcome build_failed(struct source *source, struct batch *batch,
                                  struct source_item *item)
@@ -169,7 +187,11 @@ static enum outcome build_failed(struct source *source, struct batch *batch,
     if (writer->no_base && !connector_flush_letters(source->connector)) {
         return BUILD_ENDED;
     }
-    if (writer->no_base && source_base_was_refused(source)) { /* A resync would refuse it again. */
+    if (writer->no_base && build_base_was_undone(writer)) { /* A resync would revert the undo. */
+        (void)source_error(writer, MESHSYNC_E_INVALID,
+                           "an undo has removed the value to patch: resync to read it again");
+    } else if (writer->no_base && source_base_was_refused(source)) {
+        /* A resync would refuse it again. */
         (void)source_error(writer, MESHSYNC_E_INVALID,
                            "the value to patch is a dead letter: correct it upstream, and resync");
     } else if (writer->no_base) {

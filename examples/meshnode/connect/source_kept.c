@@ -72,25 +72,29 @@ bool source_greeting(struct claims *claims, json_t *line)
     char key[RECORD_KEY_BYTES];
     json_t *kept = NULL;
     const size_t shared_len = kept_key(connector, key);
-    const bool good = connector->settings->nodes.count > 0 || claims_get(claims, key, &kept);
+    bool good = connector->settings->nodes.count > 0 || claims_get(claims, key, &kept);
     key[shared_len] = '\0';
     if (!good || (kept == NULL && !claims_get(claims, key, &kept))) {
         return false;
     }
     json_t *tables = json_object();
-    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+    json_t *owned = json_object();
+    for (uint32_t i = 0; good && status == MESHSYNC_OK; i++) {
         status = meshsync_collection_at(connector->space, i, &info, &error);
         status = status == MESHSYNC_OK ? kept_add_table(connector->space, info.name, tables, &error)
                                        : status;
+        good = status != MESHSYNC_OK || claims_list_owned(claims, &info, owned);
     }
     if ((kept != NULL && !json_put(line, "kept", kept)) ||
         !json_put(line, "archive_times", json_true()) ||
         (compat_node_is_0_3(connector->node) && !json_put(line, "compat", json_string("0.3"))) ||
         (connector->settings->nodes.count == 0 &&
          !json_put(line, "instance", json_string(key + shared_len + 1))) ||
+        (json_object_size(owned) > 0 && json_object_set(line, "owned", owned) != 0) ||
         (json_object_size(tables) > 0 && json_object_set(line, "tables", tables) != 0)) {
         status = daemon_fail(&error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     json_decref(tables);
-    return status == MESHSYNC_E_END || row_check(claims->error, status, &error);
+    json_decref(owned);
+    return good && (status == MESHSYNC_E_END || row_check(claims->error, status, &error));
 }

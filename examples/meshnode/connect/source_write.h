@@ -89,7 +89,7 @@ void source_writer_fini(struct source_writer *writer);
 bool source_clear(struct source_writer *writer, meshsync_txn *txn, bool *done);
 
 /* ---- source_kept.c ---- */
-/* Adds "kept" and "tables" to the driver's first line. */
+/* Adds "kept", "owned" and "tables" to the driver's first line. */
 bool source_greeting(struct claims *claims, json_t *line);
 /* Stores the member "keep" of a commit line. */
 bool source_keep(struct claims *claims, meshsync_txn *txn, const struct source_line *line);

@@ -2547,9 +2547,11 @@ pub struct meshsync_undo_report {
     pub version: meshsync_token,
     /// Number of restored files whose bytes are not on this node. They can be read only if a peer still has them.
     pub files_missing: u64,
+    /// Empty, unless the undo reverts writes of a connector's source. It then names the collections and the remedy. Without a report that has this member, the warning goes to the node's log.
+    pub warning: [c_char; 512],
 }
 default!(meshsync_undo_report, size);
-layout!(meshsync_undo_report 328: size 0, changes 8, changed 16, restored 24, left 32, lost 40, added 48, commits 56, version 64, files_missing 320);
+layout!(meshsync_undo_report 840: size 0, changes 8, changed 16, restored 24, left 32, lost 40, added 48, commits 56, version 64, files_missing 320, warning 328);
 /// The result of meshsync_tag_create_checked().
 #[repr(C)]
 #[derive(Clone, Copy)]
