@@ -319,6 +319,9 @@ static bool add_row(struct pg_rows *rows, const char *op, const struct pg_table 
     struct text *out = rows->out;
     const size_t start = out->len;
     begin_op(out, op, table, &rows->key);
+    if (rows->updating && strcmp(op, "patch") == 0) {
+        text_add_str(out, ",\"existed\":true");
+    }
     if (from != NULL) {
         text_add_str(out, ",\"from\":");
         text_add_bytes(out, text_span(from));

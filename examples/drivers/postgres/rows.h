@@ -57,7 +57,8 @@ struct pg_rows {
     struct text held, held_index;   /* Changes to tables with a deferrable key. */
     const struct pg_column *misfit; /* The last array that had other dimensions. */
     const char *loss;               /* That of the current value. */
-    bool has_losses;                /* A column's `loss` has been set. */
+    bool updating;   /* The change is an UPDATE. A row enters a row filter as an INSERT. */
+    bool has_losses; /* A column's `loss` has been set. */
 };
 
 /* Appends the lines for one change. Either tuple may be empty, and `after` is completed from

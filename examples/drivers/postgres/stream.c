@@ -188,6 +188,7 @@ bool pg_stream_apply(struct pg_source *source, struct pg_capture *capture)
     struct text *out = &source->driver->out;
     const size_t start = out->len;
     source->rows.misfit = NULL;
+    source->rows.updating = message->kind == PG_UPDATE;
     const char *problem =
         pg_rows_change(&source->rows, &capture->table, &message->before, &message->after);
     if (source->rows.misfit != NULL &&

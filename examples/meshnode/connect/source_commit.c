@@ -161,13 +161,18 @@ static enum outcome build_refused(struct source *source, const struct batch *bat
                : build_error(source);
 }
 
-/* Whether the last change to the key that a patch starts from is an undo. */
-static bool build_base_was_undone(const struct source_writer *writer)
+/* Whether the last change to the key that a patch starts from is an undo. Once compaction may have
+ * discarded that change, any table row that the driver has sent before counts as undone. */
+static bool build_base_was_undone(const struct source_writer *writer,
+                                  const struct source_line *line)
 {
     const meshsync_path path = {&writer->from.bytes, 1};
     meshsync_history *history = NULL;
     meshsync_history_change change = {.size = sizeof change};
-    bool undone = false;
+    meshsync_space_info info = {.size = sizeof info};
+    bool undone = source_member_is_true(line, MEMBER_EXISTED) && writer->target->table->typed &&
+                  meshsync_space_get_info(writer->space, &info, NULL) == MESHSYNC_OK &&
+                  info.readable_ms != 0;
     if (meshsync_history_open(writer->space, writer->target->name, &path, &history, NULL) ==
             MESHSYNC_OK &&
         meshsync_history_next(history, &change, NULL) == MESHSYNC_OK && change.lineage != NULL) {
@@ -187,9 +192,11 @@ static enum outcome build_failed(struct source *source, struct batch *batch,
     if (writer->no_base && !connector_flush_letters(source->connector)) {
         return BUILD_ENDED;
     }
-    if (writer->no_base && build_base_was_undone(writer)) { /* A resync would revert the undo. */
-        (void)source_error(writer, MESHSYNC_E_INVALID,
-                           "an undo has removed the value to patch: resync to read it again");
+    if (writer->no_base && build_base_was_undone(writer, &item->line)) {
+        /* A resync would revert the undo. */
+        (void)source_error(
+            writer, MESHSYNC_E_INVALID,
+            "an undo or a delete has removed the value to patch: resync to read it again");
     } else if (writer->no_base && source_base_was_refused(source)) {
         /* A resync would refuse it again. */
         (void)source_error(writer, MESHSYNC_E_INVALID,

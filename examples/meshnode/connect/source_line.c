@@ -13,9 +13,9 @@
 #define STRINGS (BIT(COLLECTION) | BIT(TYPE) | BIT(ID) | BIT(REASON))
 
 static const char *const member_names[SOURCE_MEMBERS] = {
-    "op",         "collection", "key",   "value", "type",       "id",      "if_refused",
-    "if_missing", "from",       "field", "delta", "due_ms",     "update",  "reason",
-    "raw",        "columns",    "keep",  "more",  "repeatable", "partial", "archive"};
+    "op",   "collection", "key",        "value",   "type",    "id",     "if_refused", "if_missing",
+    "from", "field",      "delta",      "due_ms",  "update",  "reason", "raw",        "columns",
+    "keep", "more",       "repeatable", "partial", "archive", "existed"};
 
 static const struct {
     const char *name;
@@ -23,7 +23,7 @@ static const struct {
 } kinds[SOURCE_KINDS] = {
     {"put", TARGET | BIT(VALUE), STORING | BIT(FIELD) | BIT(UPDATE) | BIT(ARCHIVE)},
     {"del", TARGET, BIT(ID) | BIT(IF_REFUSED) | BIT(FIELD)},
-    {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM) | BIT(IF_MISSING)},
+    {"patch", TARGET | BIT(VALUE), STORING | BIT(FROM) | BIT(IF_MISSING) | BIT(EXISTED)},
     {"incr", TARGET, BIT(ID) | BIT(FIELD) | BIT(DELTA)},
     {"add", TARGET | BIT(VALUE), BIT(ID)},
     {"remove", TARGET | BIT(VALUE), BIT(ID)},
@@ -119,7 +119,8 @@ static bool line_add(struct source_line *line, struct msy_json_span name,
     if ((STRINGS >> member & 1) != 0 && value.at[0] != '"') {
         return line_fail(problem, member_names[member], "must be a string");
     }
-    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_MORE) &&
+    if ((member == MEMBER_REPEATABLE || member == MEMBER_PARTIAL || member == MEMBER_EXISTED ||
+         member == MEMBER_MORE) &&
         value.at[0] != 't' && value.at[0] != 'f') {
         return line_fail(problem, member_names[member], "must be true or false");
     }

@@ -51,6 +51,7 @@ enum source_member {
     MEMBER_REPEATABLE,
     MEMBER_PARTIAL,
     MEMBER_ARCHIVE,
+    MEMBER_EXISTED,
     SOURCE_MEMBERS
 };
 
