@@ -19,16 +19,18 @@ import (
 // columnType names the column type that holds a Go type.
 func columnType(t reflect.Type, lists int) string {
 	v := reflect.Zero(t)
-	switch {
-	case t.Kind() == reflect.Pointer:
-		return columnType(t.Elem(), lists)
-	case t == reflect.TypeFor[time.Time]():
+	switch is := traitsOf(t); {
+	case t.Kind() == reflect.Pointer, is.value != nil:
+		return columnType(unwrapped(t), lists)
+	case is.time:
 		return "time_ns"
 	case t == reflect.TypeFor[time.Duration]():
 		return "duration_ns"
 	case t == reflect.TypeFor[json.RawMessage](), t == reflect.TypeFor[json.Number]():
 	case isText(t), t.Kind() == reflect.String:
 		return "str"
+	case is.private && is.sql, is.opaque && !is.json:
+		return columnType(ownType(t), lists)
 	case t.Kind() == reflect.Bool:
 		return "bool"
 	case v.CanInt(), v.CanUint(), v.CanFloat():
@@ -46,16 +48,25 @@ func columnType(t reflect.Type, lists int) string {
 	return "json"
 }
 
+const timeRange = "time_ns holds the years 1678 to 2261; use a column tagged `meshsync:\",time\"`"
+
 // rawCell may run the user's marshalers.
 func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell) {
-	given, kind := reflect.ValueOf(value), &cell.Type.Kind
+	given, kind := follow(c, value), &cell.Type.Kind
 	switch {
 	case isNil(given), tooDeep(c, depth):
 		return cell
 	case column == raw.Type{Kind: raw.KIND_JSON}:
 		return jsonCell(c, value)
-	case column.Kind != raw.KIND_NULL && column.Kind != raw.KIND_STR &&
-		reflect.Indirect(given).Type() == reflect.TypeFor[json.Number]():
+	case isUnset(given):
+		return cell
+	case given.Kind() == reflect.Struct && traitsOf(given.Type()).value != nil &&
+		(column.Kind != raw.KIND_STR || !isText(given.Type())):
+		inner := given.FieldByIndex(traitsOf(given.Type()).value)
+		return rawCell(c, inner.Interface(), column, depth+1)
+	case usesValuer(given.Type(), column):
+		return rawCell(c, ownValue(c, given), column, depth+1)
+	case column.Kind != raw.KIND_NULL && column.Kind != raw.KIND_STR && given.Type() == numberType:
 		return jsonCell(c, value) // A float64 would lose digits of a decimal.
 	case isList(given) && given.Type().Elem() == reflect.TypeFor[float32]() &&
 		column == embedding(given.Len()):
@@ -75,7 +86,9 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 	case float64:
 		*kind, cell.Real = raw.KIND_F8, v
 	case string:
-		if column.Kind >= raw.KIND_TIME { // The library parses times and decimals from JSON.
+		// The library parses times and decimals from JSON.
+		if column.Kind >= raw.KIND_TIME &&
+			(given.Kind() == reflect.String || isText(given.Type())) {
 			return jsonCell(c, v)
 		}
 		*kind, cell.Bytes = raw.KIND_STR, raw.Copy(c, v)
@@ -87,7 +100,11 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 	case time.Duration:
 		*kind, cell.Integer = raw.KIND_DURATION_NS, int64(v)
 	case time.Time:
-		if time.UnixMicro(v.UnixMicro()).Equal(v) {
+		if column.Kind == raw.KIND_TIME_NS && !time.Unix(0, v.UnixNano()).Equal(v) {
+			if !v.IsZero() { // An unset time is a missing value.
+				c.Failf(raw.E_TYPE, "%v is out of range: %s", v, timeRange)
+			}
+		} else if time.UnixMicro(v.UnixMicro()).Equal(v) {
 			*kind, cell.Integer = raw.KIND_TIME, v.UnixMicro()
 		} else if time.Unix(0, v.UnixNano()).Equal(v) {
 			*kind, cell.Integer = raw.KIND_TIME_NS, v.UnixNano()
@@ -150,6 +167,10 @@ func copyCell(c *raw.Call, cell *raw.Cell) any {
 		return time.Duration(n * 1000)
 	}
 	// Decimals, times of day, and durations beyond 292 years are text.
+	return cellText(c, cell)
+}
+
+func cellText(c *raw.Call, cell *raw.Cell) any {
 	var text [64]byte
 	size := len(text)
 	if !c.CellText(cell, &text[0], &size) {

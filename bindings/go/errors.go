@@ -7,6 +7,7 @@ package meshsync
 import (
 	"context"
 	"fmt"
+	"strings"
 	"syscall"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -61,11 +62,32 @@ func (e *deadlineError) Error() string { return e.message }
 func (e *deadlineError) Unwrap() error { return context.DeadlineExceeded }
 func (e *deadlineError) Timeout() bool { return true }
 
+// remedies names those of this package and meshnode in place of those of the C API.
+var remedies = strings.NewReplacer(
+	"meshsync_options.secret", "Options.Secret",
+	"meshsync_encrypt()", "'meshnode encrypt', or open it without a secret",
+	"meshsync_key_protect()", "'meshnode key protect', or open it without a secret",
+	"call meshsync_snapshot_release(), or raise pinned_bytes_max",
+	"raise pinned_bytes_max in Options.Settings",
+	"(set widen to change it)", "(set TableOptions.Widen to change it)",
+	"; leave it out or drop the table",
+	"; match the table with a tag such as `meshsync:\"name,type\"`, or call Space.DropTable",
+	": leave out the key, or choose", ": use string as the key type, or choose",
+	": add it to the schema", ": add it with EnsureTable",
+	": open it with a schema", ": create it with EnsureTable",
+	": commit with the option mass", ": use AllowMassDelete of Tx or DropOptions",
+	"only an update of one cell can", "only UpdateIf of one cell can",
+	// Put keeps the row's other cells, so it cannot replace a value that is unreadable.
+	": replace it or delete it", ": delete it first",
+	": overwrite or delete it", ": delete it",
+	": write it again", ": delete it, and write it again",
+)
+
 func failure(c *raw.Call) error {
 	if c.OK() {
 		return nil
 	}
-	return &Error{Code(c.Status), syscall.Errno(c.Errno), c.Message}
+	return &Error{Code(c.Status), syscall.Errno(c.Errno), remedies.Replace(c.Message)}
 }
 
 // within names the key, column or field in which fn fails.
@@ -74,7 +96,14 @@ func within(c *raw.Call, kind string, name any, fn func()) {
 		return
 	}
 	if fn(); !c.OK() {
-		c.Message = fmt.Sprintf("%s %q: %s", kind, fmt.Sprint(name), c.Message)
+		locate(c, kind, fmt.Sprint(name))
+	}
+}
+
+// locate is within for a step that has already run.
+func locate(c *raw.Call, kind, name string) {
+	if !c.OK() {
+		c.Message = fmt.Sprintf("%s %q: %s", kind, name, c.Message)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"strconv"
+	"time"
 	"unicode/utf8"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -38,15 +39,23 @@ func isJSONLeaf(t reflect.Type) bool {
 // forJSON rebuilds a value from maps, slices and pointers to leaves.
 func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 	switch {
-	case isNil(v), tooDeep(c, depth):
+	case isNil(v), tooDeep(c, depth), v.Type() == numberType && isUnset(v):
 		return nil
 	case v.Kind() == reflect.Interface:
 		return forJSON(c, v.Elem(), depth)
 	case v.Kind() == reflect.Pointer:
 		return forJSON(c, v.Elem(), depth+1)
+	case v.Type() == timeType:
+		at := v.Interface().(time.Time)
+		if _, offset := at.Zone(); offset%60 != 0 { // RFC 3339 would drop the offset's seconds.
+			return at.UTC()
+		}
+		return at
 	case isJSONLeaf(v.Type()):
 		checkUTF8(c, v)
 		return pointerTo(v)
+	case needsMethods(v) && !traitsOf(v.Type()).time:
+		return forJSON(c, reflect.ValueOf(ownValue(c, v)), depth+1)
 	case hasJSONTags(v.Type()):
 		return taggedForJSON(c, v, depth)
 	case v.Kind() == reflect.Struct:
@@ -76,10 +85,17 @@ func checkUTF8(c *raw.Call, v reflect.Value) {
 func jsonCell(c *raw.Call, value any) raw.Cell {
 	text, err := json.Marshal(forJSON(c, reflect.ValueOf(value), 0))
 	mismatch(c, err)
+	if document, ok := value.(json.RawMessage); ok && document != nil {
+		text = document // Marshal changes its spacing and its escapes.
+	}
 	return raw.Cell{Type: raw.Type{Kind: raw.KIND_JSON}, Bytes: raw.Copy(c, text)}
 }
 
 func isNull(document []byte) bool { return string(bytes.TrimSpace(document)) == "null" }
+
+func isObject(document []byte) bool {
+	return bytes.HasPrefix(bytes.TrimSpace(document), []byte("{"))
+}
 
 // roundsInteger reports whether a float lacks digits of the integer from which it was read.
 func roundsInteger(v reflect.Value, number []byte) bool {
@@ -105,8 +121,15 @@ func assignJSON(c *raw.Call, to reflect.Value, document json.RawMessage) {
 	decoder := json.NewDecoder(bytes.NewReader(document))
 	decoder.UseNumber() // A float64 would round large integers.
 	switch t := to.Type(); {
+	case traitsOf(t).private && !isJSONLeaf(t) && !isObject(document):
+		own := reflect.New(ownType(t)).Elem()
+		if assign(c, own, document); c.OK() {
+			decodeOwn(c, to, simplify(c, own.Interface()))
+		}
 	case implements[json.Unmarshaler](t) && isJSONLeaf(t), bytes.HasPrefix(document, []byte{'"'}):
-		mismatch(c, decoder.Decode(to.Addr().Interface()))
+		acceptZero(c, to, document, decoder.Decode(to.Addr().Interface()))
+	case isScalar(t) && !isText(t) && implements[encoding.TextUnmarshaler](t):
+		assignNumber(c, to, string(document))
 	case isJSONLeaf(t) && !isList(to) && t.Kind() != reflect.Map && !hasJSONTags(t):
 		mismatch(c, decoder.Decode(to.Addr().Interface()))
 		if c.OK() && roundsInteger(to, document) {

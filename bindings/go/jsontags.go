@@ -41,12 +41,17 @@ func collectJSONFields(t reflect.Type, outer []int, above []reflect.Type) (field
 			continue // It may be a secret, which a json tag must not bring back.
 		}
 		if embeds := f.Anonymous && isRecord(base); embeds && parts[0] == "" {
-			fields = append(fields, collectJSONFields(base, index, append(above, t))...)
+			for _, inner := range collectJSONFields(base, index, append(above, t)) {
+				inner.optional = inner.optional || parseField(f, nil).optional
+				fields = append(fields, inner)
+			}
 		} else if (embeds || f.IsExported()) && tag != "-" {
-			scalar := (base.Kind() <= reflect.Float64 || base.Kind() == reflect.String) &&
-				!isText(base) && !implements[json.Marshaler](base)
-			fields = append(fields, jsonField{field{name: cmp.Or(parts[0], f.Name), index: index},
-				has("omitempty"), has("omitzero"), has("string") && scalar})
+			scalar := isScalar(base) && !isText(base) && !implements[json.Marshaler](base)
+			parsed := parseField(f, outer)
+			parsed.name = cmp.Or(parts[0], f.Name)
+			omits := parsed.fallback == "" // An omitted zero would read as the default.
+			fields = append(fields, jsonField{parsed, has("omitempty") && omits,
+				has("omitzero") && omits, has("string") && scalar})
 		}
 	}
 	return fields
@@ -61,6 +66,9 @@ func jsonFields(c *raw.Call, t reflect.Type) (fields []jsonField) {
 			c.Failf(raw.E_TYPE, "%v needs exactly one exported field named %q", t, f.name)
 		} else if depths[f.name] == 0 {
 			depths[f.name], fields = len(f.index), append(fields, f)
+		} else {
+			at := slices.IndexFunc(fields, func(o jsonField) bool { return o.name == f.name })
+			fields[at].hides = append(fields[at].hides, f.index)
 		}
 	}
 	return fields
@@ -85,11 +93,12 @@ func isZero(v reflect.Value) bool {
 func taggedForJSON(c *raw.Call, v reflect.Value, depth int) map[string]any {
 	members := map[string]any{}
 	for _, f := range jsonFields(c, v.Type()) {
+		f.checkHidden(c, v)
 		item, err := v.FieldByIndexErr(f.index) // It fails below a nil embedded pointer.
 		if err != nil || f.omitEmpty && isEmpty(item) || f.omitZero && isZero(item) {
 			continue
 		}
-		if members[f.name] = forJSON(c, item, depth+1); f.quoted && !isNil(item) {
+		if members[f.name] = forJSON(c, item, depth+1); f.quoted && members[f.name] != nil {
 			text, err := json.Marshal(members[f.name])
 			mismatch(c, err)
 			members[f.name] = string(text)
@@ -115,7 +124,7 @@ func (f jsonField) assign(c *raw.Call, to reflect.Value, member json.RawMessage)
 		mismatch(c, json.Unmarshal(member, &text))
 		mismatch(c, json.Unmarshal([]byte(text), &member))
 	}
-	assign(c, to, member)
+	f.set(c, to, member)
 }
 
 func assignTagged(c *raw.Call, to reflect.Value, members map[string]json.RawMessage) {
@@ -140,7 +149,7 @@ func assignTagged(c *raw.Call, to reflect.Value, members map[string]json.RawMess
 	}
 	for _, f := range absent {
 		if item, err := to.FieldByIndexErr(f.index); err == nil && !f.omitEmpty && !f.omitZero {
-			within(c, "field", f.name, func() { assign(c, item, nil) })
+			within(c, "field", f.name, func() { f.set(c, item, nil) })
 		}
 	}
 }

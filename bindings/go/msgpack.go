@@ -7,8 +7,10 @@ package meshsync
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"math"
+	"reflect"
 	"time"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -38,15 +40,44 @@ func packTime(at time.Time) []byte {
 	return order.AppendUint64(order.AppendUint32(nil, nanos), seconds)
 }
 
-// pack appends a value. The library makes the result canonical.
-func pack(c *raw.Call, out []byte, value any, depth int) []byte {
+// packable is like simplify, but also converts the types that only a declared type can restore.
+func packable(c *raw.Call, v reflect.Value) any {
+	switch {
+	case isNil(v):
+		return nil
+	case v.Type() == durationType:
+		return time.Duration(v.Int()).String() // A plain number would have no unit.
+	case v.Type() == documentType:
+		return v.Bytes()
+	case v.Kind() == reflect.Map && v.Type().Key().Kind() != reflect.String && !isText(v.Type()):
+		named := make(map[string]any, v.Len())
+		for key, item := range v.Seq2() {
+			named[memberName(c, key)] = item.Interface()
+		}
+		return named
+	}
+	return simplify(c, v.Interface())
+}
+
+// pack appends a value, whose type is declared unless it lies within an interface. The library
+// makes the result canonical.
+func pack(c *raw.Call, out []byte, value any, declared bool, depth int) []byte {
 	if len(out) > raw.VALUE_BYTES_MAX {
 		c.Failf(raw.E_LIMIT, "a value has up to %d bytes; store a file", raw.VALUE_BYTES_MAX)
 	}
 	if tooDeep(c, depth) {
 		return nil
 	}
-	switch v := simplify(c, value).(type) {
+	given := follow(c, value)
+	if declared {
+		value = packable(c, given)
+	} else {
+		value = simplify(c, value)
+	}
+	if isList(given) || given.Kind() == reflect.Map {
+		declared = declared && given.Type().Elem().Kind() != reflect.Interface
+	}
+	switch v := value.(type) {
 	case nil:
 		return append(out, 0xc0)
 	case bool:
@@ -73,18 +104,29 @@ func pack(c *raw.Call, out []byte, value any, depth int) []byte {
 	case []any:
 		out = packHead(out, 0xdc, 2, uint64(len(v)))
 		for _, item := range v {
-			out = pack(c, out, item, depth+1)
+			out = pack(c, out, item, declared, depth+1)
 		}
 	case map[string]any:
 		out = packHead(out, 0xde, 2, uint64(len(v)))
+		loose := map[string]bool{}
+		if given.Kind() == reflect.Struct {
+			for _, f := range fieldsOf(c, given.Type()) {
+				if f.goType.Kind() == reflect.Interface {
+					loose[f.name] = true
+				}
+			}
+		}
 		for name, item := range v {
 			if !c.OK() {
 				break
 			}
-			if out = pack(c, pack(c, out, name, depth), item, depth+1); c.Status == raw.E_TYPE {
+			out = append(packHead(out, 0xd9, 1, uint64(len(name))), name...)
+			if out = pack(c, out, item, declared && !loose[name], depth+1); c.Status == raw.E_TYPE {
 				c.Message = fmt.Sprintf("field %q: %s", name, c.Message)
 			}
 		}
+	case time.Duration, json.RawMessage:
+		c.Failf(raw.E_TYPE, "a %T within an interface would lose its type; use a struct", v)
 	default:
 		c.Failf(raw.E_TYPE, "MessagePack cannot hold %T; convert it, or store it separately", v)
 	}

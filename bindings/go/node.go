@@ -10,7 +10,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -79,18 +78,12 @@ func (o *Options) open(c *raw.Call, folder string) (handle raw.Node, mode int32)
 	for name, value := range o.Settings {
 		c.OptionsSet(&options, c.CString(name), c.CString(value))
 	}
-	if !c.NodeOpen(&options, &handle) {
-		c.Message = remedies.Replace(c.Message)
-	}
+	c.NodeOpen(&options, &handle)
 	if Code(c.Status) == ErrStoreLocked {
 		c.Message += "; to use it meanwhile, set Options.Client or Options.ReadOnly"
 	}
 	return handle, options.Mode
 }
-
-// remedies names those of this package and meshnode in place of those of the C API.
-var remedies = strings.NewReplacer("meshsync_options.secret", "Options.Secret",
-	"meshsync_encrypt()", "'meshnode encrypt', or open it without a secret")
 
 // Open opens or creates the node in a folder, and dials the peers that it knows. The options may be
 // nil. The node runs until [Node.Close].

@@ -5,7 +5,6 @@
 package meshsync
 
 import (
-	"cmp"
 	"encoding"
 	"encoding/json"
 	"math"
@@ -14,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
@@ -30,69 +28,19 @@ func tooDeep(c *raw.Call, depth int) bool {
 	return !c.OK()
 }
 
-// A field has the tag `meshsync:"name,type"`, in which both parts are optional, or `meshsync:"-"`.
-type field struct {
-	name, column string
-	index        []int
-	goType       reflect.Type
+func isScalar(t reflect.Type) bool {
+	return t.Kind() <= reflect.Float64 || t.Kind() == reflect.String
 }
 
-var fieldCache sync.Map // From reflect.Type to []field.
-
-// isText excludes a struct that may only inherit MarshalText, which would drop its other fields.
-func isText(t reflect.Type) bool {
-	text := reflect.TypeFor[encoding.TextMarshaler]()
-	if !reflect.PointerTo(t).Implements(text) {
-		return false
-	}
-	return t.Kind() != reflect.Struct || t.NumField() == 1 ||
-		!slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
-			return f.Anonymous && (f.Type.Implements(text) || isText(f.Type))
-		})
-}
-
-func isRecord(t reflect.Type) bool { return t != nil && t.Kind() == reflect.Struct && !isText(t) }
-
-func collectFields(c *raw.Call, t reflect.Type, outer []int) (fields []field) {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		tag, index := f.Tag.Get("meshsync"), slices.Concat(outer, f.Index)
-		embeds := f.Anonymous && isRecord(f.Type)
-		if tag == "" && f.Tag.Get("json") == "-" && (embeds || f.IsExported()) {
-			// Storing it could replicate a secret, and omitting it could lose data.
-			c.Failf(raw.E_TYPE, "the field %s of %v has `json:\"-\"`; add `meshsync:\"-\"` to "+
-				"omit it, or a name such as `meshsync:%[1]q` to store and replicate it", f.Name, t)
-		} else if embeds && tag == "" {
-			fields = append(fields, collectFields(c, f.Type, index)...)
-		} else if f.IsExported() && tag != "-" {
-			name, column, _ := strings.Cut(tag, ",")
-			fields = append(fields, field{cmp.Or(name, f.Name), column, index, f.Type})
+// follow returns the value behind pointers and interfaces, which is invalid after a nil.
+func follow(c *raw.Call, value any) reflect.Value {
+	v := reflect.ValueOf(value)
+	for depth := 0; v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface; depth++ {
+		if v = v.Elem(); tooDeep(c, depth) {
+			return reflect.Value{}
 		}
 	}
-	return fields
-}
-
-func fieldsOf(c *raw.Call, t reflect.Type) []field {
-	if cached, ok := fieldCache.Load(t); ok {
-		return cached.([]field)
-	}
-	fields, names := collectFields(c, t, nil), map[string]bool{}
-	for _, f := range fields {
-		names[f.name] = true
-	}
-	for _, f := range reflect.VisibleFields(t) {
-		if f.Anonymous && f.Type.Kind() == reflect.Pointer && !f.IsExported() &&
-			f.Tag.Get("meshsync") != "-" {
-			c.Failf(raw.E_TYPE, "%v embeds the unexported %v; embed it by value", t, f.Type)
-		}
-	}
-	if len(fields) == 0 || len(names) < len(fields) {
-		c.Failf(raw.E_TYPE, "%v needs exported fields with distinct names", t)
-	}
-	if c.OK() {
-		fieldCache.Store(t, fields)
-	}
-	return fields
+	return v
 }
 
 func isNilable(v reflect.Value) bool {
@@ -107,13 +55,8 @@ func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind()
 // simplify converts the outer level of a value to a storable type, a time, a duration, a uint64
 // beyond int64, a []any or a map[string]any.
 func simplify(c *raw.Call, value any) any {
-	v := reflect.ValueOf(value)
-	for depth := 0; v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface; depth++ {
-		if v = v.Elem(); tooDeep(c, depth) {
-			return nil
-		}
-	}
-	if isNil(v) {
+	v := follow(c, value)
+	if isNil(v) || isUnset(v) && !isRecord(v.Type()) {
 		return nil
 	}
 	switch value = v.Interface(); known := value.(type) {
@@ -126,9 +69,9 @@ func simplify(c *raw.Call, value any) any {
 	case isStorable(value):
 		return value
 	case isText(v.Type()):
-		text, err := pointerTo(v).(encoding.TextMarshaler).MarshalText()
-		mismatch(c, err)
-		return string(text)
+		return textOf(c, v)
+	case v.Kind() == reflect.Struct && needsMethods(v):
+		return ownValue(c, v)
 	case v.Kind() == reflect.Bool:
 		return v.Bool()
 	case v.Kind() == reflect.String:
@@ -183,6 +126,7 @@ func simplifyContainer(c *raw.Call, v reflect.Value) any {
 		}
 	case v.Kind() == reflect.Struct:
 		for _, f := range fieldsOf(c, v.Type()) {
+			f.checkHidden(c, v)
 			named[f.name] = v.FieldByIndex(f.index).Interface()
 		}
 	default:
@@ -205,13 +149,12 @@ func assign(c *raw.Call, to reflect.Value, value any) {
 	packed, isPacked := value.(Msgpack)
 	document, isJSON := value.(json.RawMessage)
 	text, isString := value.(string)
+	wrapped, isScanned := value.(scanned)
 	parser, parses := to.Addr().Interface().(encoding.TextUnmarshaler)
 	switch {
 	case !c.OK():
 	case value == nil, isJSON && to.Type() != from.Type() && isNull(document):
-		if !isNilable(to) {
-			c.Failf(raw.E_TYPE, "the value is missing; read it into a *%v", to.Type())
-		}
+		assignMissing(c, to, isJSON)
 	case from.Type() == to.Type():
 		to.Set(from)
 	case to.Kind() == reflect.Pointer:
@@ -219,10 +162,22 @@ func assign(c *raw.Call, to reflect.Value, value any) {
 		assign(c, to.Elem(), value)
 	case isPacked:
 		assign(c, to, unpack(c, packed))
+	case to.Kind() == reflect.Struct && isInnerValue(to.Type(), value):
+		is := traitsOf(to.Type())
+		to.FieldByIndex(is.valid).SetBool(true)
+		assign(c, to.FieldByIndex(is.value), value)
+	case isScanned:
+		decodeOwn(c, to, wrapped.value)
 	case isJSON:
 		assignJSON(c, to, document)
 	case isString && parses:
-		mismatch(c, parser.UnmarshalText([]byte(text)))
+		acceptZero(c, to, text, parser.UnmarshalText([]byte(text)))
+	case isString && to.Type() == durationType:
+		duration, err := time.ParseDuration(text)
+		mismatch(c, err)
+		to.SetInt(int64(duration))
+	case to.Kind() == reflect.Struct && from.Kind() != reflect.Map && traitsOf(to.Type()).private:
+		decodeOwn(c, to, value)
 	case from.Type().AssignableTo(to.Type()):
 		to.Set(from)
 	case to.CanFloat() && from.CanFloat():
@@ -232,6 +187,23 @@ func assign(c *raw.Call, to reflect.Value, value any) {
 	case !assignScalar(to, from) && !assignContainer(c, to, from):
 		c.Failf(raw.E_TYPE, "the stored %T does not fit in %v", value, to.Type())
 	}
+}
+
+// isInnerValue tells the content of a type like sql.NullString from an encoding of the whole type.
+func isInnerValue(t reflect.Type, value any) bool {
+	if traitsOf(t).value == nil {
+		return false
+	}
+	switch v := value.(type) {
+	case map[string]any:
+		return false
+	case json.RawMessage:
+		return !isObject(v) && !implements[json.Unmarshaler](t) &&
+			!implements[encoding.TextUnmarshaler](t)
+	case string:
+		return !implements[encoding.TextUnmarshaler](t)
+	}
+	return true
 }
 
 func exactNumber(v reflect.Value) *big.Float {
@@ -269,9 +241,10 @@ func assignScalar(to, from reflect.Value) bool {
 	return exactNumber(to).Cmp(number) == 0
 }
 
+func bare(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
+
 // checkNames catches a field without its tag, which would otherwise read as missing.
 func checkNames[T any](c *raw.Call, fields []field, stored map[string]T) {
-	bare := func(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "")) }
 	for _, f := range fields {
 		if _, known := stored[f.name]; known {
 			continue
@@ -290,8 +263,33 @@ func assignMap(c *raw.Call, to, from reflect.Value) {
 	for key, value := range from.Seq2() {
 		item := reflect.New(to.Type().Elem()).Elem()
 		within(c, "field", key, func() { assign(c, item, value.Interface()) })
-		to.SetMapIndex(key.Convert(to.Type().Key()), item)
+		to.SetMapIndex(mapKey(c, key, to.Type().Key()), item)
 	}
+	if to.Len() != from.Len() {
+		c.Failf(raw.E_TYPE, "two names give the same key of %v; use string keys", to.Type())
+	}
+}
+
+// mapKey is the reverse of memberName.
+func mapKey(c *raw.Call, name reflect.Value, t reflect.Type) reflect.Value {
+	key := reflect.New(t).Elem()
+	if name.Kind() == t.Kind() {
+		return name.Convert(t)
+	} else if !isText(t) && (key.CanInt() || key.CanUint()) {
+		assignNumber(c, key, name.String())
+	} else {
+		assign(c, key, name.String())
+	}
+	return key
+}
+
+// assignNumber bypasses the unmarshalers of a type that was written as a plain number.
+func assignNumber(c *raw.Call, to reflect.Value, text string) {
+	number := parseNumber(c, text)
+	if nanoseconds, ok := number.(int64); ok && to.Type() == durationType {
+		number = time.Duration(nanoseconds)
+	}
+	assign(c, to, number)
 }
 
 func assignContainer(c *raw.Call, to, from reflect.Value) bool {
@@ -313,10 +311,10 @@ func assignContainer(c *raw.Call, to, from reflect.Value) bool {
 		checkNames(c, fields, named)
 		for _, f := range fields {
 			within(c, "field", f.name, func() {
-				assign(c, to.FieldByIndex(f.index), named[f.name])
+				f.set(c, to.FieldByIndex(f.index), named[f.name])
 			})
 		}
-	case isMap && to.Kind() == reflect.Map && to.Type().Key().Kind() == reflect.String:
+	case isMap && to.Kind() == reflect.Map:
 		assignMap(c, to, from)
 	default:
 		return false

@@ -5,65 +5,15 @@
 package meshsync
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"iter"
+	"maps"
 	"reflect"
+	"slices"
+	"time"
 	"unsafe"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
 )
-
-// TableOptions are the settings of a new table.
-type TableOptions struct {
-	ByColumn bool // Concurrent writes to different columns of a row do not conflict.
-}
-
-func declare(c *raw.Call, fields []field) (*raw.Column, int) {
-	columns := raw.Make[raw.Column](c, len(fields))
-	for i, f := range fields {
-		within(c, "field", f.name, func() {
-			columns[i].Name = c.CString(f.name)
-			c.TypeParse(c.CString(cmp.Or(f.column, columnType(f.goType, 0))), &columns[i].Type)
-		})
-	}
-	return unsafe.SliceData(columns), len(columns)
-}
-
-// EnsureTable creates a table with the fields of the struct R as columns, or adds those that it
-// lacks. The tag `meshsync:"name,type"` overrides a field's name, its column type or both, and
-// `meshsync:"-"` omits the field.
-//
-// If K is a struct, its fields are the key's columns. If K is a string or a []byte, the key is
-// untyped. Otherwise, the key is one column named "id". The options may be nil.
-func EnsureTable[K, R any](s *Space, name string, options *TableOptions) error {
-	// A field that lacks its tag must not add a second column.
-	if err := s.View(context.Background(), func(tx *Tx) error {
-		_, err := OpenTable[K, R](tx, name)
-		return err
-	}); err != nil && !errors.Is(err, ErrNoCollection) {
-		return err
-	}
-	key, row := reflect.TypeFor[K](), reflect.TypeFor[R]()
-	return s.node.do(func(c *raw.Call) {
-		if !isRecord(row) {
-			c.Failf(raw.E_TYPE, "%v declares no columns; use a struct without MarshalText", row)
-			return
-		}
-		wanted := raw.TableOptions{Create: 1,
-			ByColumn: int32(bit(options != nil && options.ByColumn))}
-		wanted.Columns, wanted.ColumnsCount = declare(c, fieldsOf(c, row))
-		if isRecord(key) {
-			wanted.Key, wanted.KeyCount = declare(c, fieldsOf(c, key))
-		} else if kind := columnType(key, 0); kind != "str" && kind != "bytes" {
-			wanted.Key, wanted.KeyCount = declare(c, []field{{name: "id", goType: key}})
-		}
-		var handle raw.Table
-		c.TableOpen(s.handle, c.CString(name), &wanted, &handle)
-		c.TableClose(handle)
-	})
-}
 
 // table is the part of a Table that does not depend on its types. It does not change once open.
 type table struct {
@@ -109,7 +59,8 @@ func (tx *Tx) openTable(c *raw.Call, name string) *table {
 // several columns. Fields match columns by name. A value that does not fit gives [ErrType].
 type Table[K, R any] struct {
 	*table
-	values *Collection
+	values   *Collection
+	repeated []field // The fields of R that hold parts of the key.
 }
 
 // OpenTable opens a table until the transaction ends, or returns [ErrNoCollection].
@@ -117,8 +68,15 @@ func OpenTable[K, R any](tx *Tx, name string) (*Table[K, R], error) {
 	t := &Table[K, R]{values: tx.Collection(name)}
 	err := tx.do(func(c *raw.Call) {
 		t.table = tx.openTable(c, name)
-		if t.values.required(c); c.OK() && isRecord(reflect.TypeFor[R]()) {
-			checkNames(c, fieldsOf(c, reflect.TypeFor[R]()), t.columns)
+		row := pointee(reflect.TypeFor[R]())
+		if t.values.required(c); c.OK() && isRecord(row) {
+			fields := fieldsOf(c, row)
+			for _, f := range fields {
+				if t.keyPart(f.name) >= 0 {
+					t.repeated = append(t.repeated, f)
+				}
+			}
+			checkNames(c, fields, t.columns)
 		}
 	})
 	if err != nil {
@@ -151,6 +109,9 @@ func (t *Table[K, R]) packParts(c *raw.Call, parts []any) (key string) {
 	}
 	cells := raw.Make[raw.Cell](c, len(parts))
 	for i, part := range parts {
+		if at, ok := part.(time.Time); ok && at.IsZero() && t.keyTypes[i].Kind == raw.KIND_TIME_NS {
+			c.Failf(raw.E_TYPE, "the key has an unset time, but %s", timeRange)
+		}
 		cells[i] = rawCell(c, part, t.keyTypes[i], 0)
 	}
 	t.locked(c, func(*Tx) {
@@ -162,6 +123,10 @@ func (t *Table[K, R]) packParts(c *raw.Call, parts []any) (key string) {
 }
 
 func (t *Table[K, R]) packKey(c *raw.Call, key K) string {
+	return t.packParts(c, t.splitKey(c, key))
+}
+
+func (t *Table[K, R]) splitKey(c *raw.Call, key K) []any {
 	parts := []any{key}
 	if named, ok := simplify(c, key).(map[string]any); ok && len(t.keyNames) > 0 {
 		parts = nil
@@ -174,7 +139,7 @@ func (t *Table[K, R]) packKey(c *raw.Call, key K) string {
 	if len(parts) < len(t.keyNames) {
 		c.Failf(raw.E_TYPE, "the key must be a struct with exactly the fields %q", t.keyNames)
 	}
-	return t.packParts(c, parts)
+	return parts
 }
 
 // Key encodes the first columns of a key, or all of them, for a [Range] or a [Collection].
@@ -185,25 +150,42 @@ func (t *Table[K, R]) Key(columns ...any) (key string, err error) {
 
 // DecodeKey decodes the first part of the path of an event or a conflict.
 func (t *Table[K, R]) DecodeKey(encoded string) (key K, err error) {
-	kind := reflect.TypeFor[K]()
-	if len(t.keyNames) == 0 && columnType(kind, 0) == "bytes" {
-		return As[K]([]byte(encoded), nil)
-	} else if len(t.keyNames) == 0 {
-		return As[K](encoded, nil)
-	}
-	var value any
-	err = t.values.tx.do(func(c *raw.Call) {
+	err = unlocked(func(c *raw.Call) { t.assignKey(c, reflect.ValueOf(&key).Elem(), encoded) })
+	return key, err
+}
+
+// keyCells decodes a typed key.
+func (t *Table[K, R]) keyCells(c *raw.Call, encoded string) (named map[string]any) {
+	t.locked(c, func(*Tx) {
 		cells, count := raw.Make[raw.Cell](c, raw.KEY_COLUMNS_MAX), 0
-		if !c.TableKeyRead(t.handle, raw.Copy(c, encoded), &cells[0], &count) {
-			return
-		}
-		if count == 1 && !isRecord(kind) && kind.Kind() != reflect.Map {
-			value = copyCell(c, &cells[0])
-		} else {
-			value = namedCells(c, cells[:count])
+		if c.TableKeyRead(t.handle, raw.Copy(c, encoded), &cells[0], &count) {
+			named = namedCells(c, cells[:count])
 		}
 	})
-	return As[K](value, err)
+	return named
+}
+
+func untypedKey(encoded string, t reflect.Type) any {
+	if t.Kind() != reflect.String && columnType(t, 0) == "bytes" {
+		return []byte(encoded)
+	}
+	return encoded
+}
+
+func (t *Table[K, R]) assignKey(c *raw.Call, to reflect.Value, encoded string) {
+	kind := pointee(to.Type())
+	if len(t.keyNames) == 0 {
+		assign(c, to, untypedKey(encoded, kind))
+		return
+	}
+	cells := t.keyCells(c, encoded)
+	if len(cells) != 1 || isRecord(kind) || kind.Kind() == reflect.Map {
+		t.assignCells(c, to, cells)
+		return
+	}
+	for name, value := range cells {
+		assign(c, to, fromColumn(c, value, t.typeOf(name), kind))
+	}
 }
 
 func namedCells(c *raw.Call, cells []raw.Cell) map[string]any {
@@ -224,32 +206,41 @@ func copyRow(c *raw.Call, row *raw.TableRow) map[string]any {
 	return namedCells(c, unsafe.Slice(row.Cells, row.CellsCount))
 }
 
-func convertRow[R any](c *raw.Call, key, cells any) (row R) {
-	within(c, "key", key, func() { assign(c, reflect.ValueOf(&row).Elem(), cells) })
+func (t *Table[K, R]) convertRow(c *raw.Call, encoded string, cells map[string]any) (row R) {
+	for _, f := range t.repeated {
+		if cells[f.name] != nil { // A JSON object may have members that are not columns.
+			continue
+		} else if len(t.keyNames) == 0 {
+			cells[f.name] = untypedKey(encoded, f.goType)
+		} else {
+			cells[f.name] = t.keyCells(c, encoded)[t.keyNames[t.keyPart(f.name)]]
+		}
+	}
+	t.assignCells(c, reflect.ValueOf(&row).Elem(), cells)
 	return row
 }
 
 // Get reads a row, or returns [ErrNotFound].
 func (t *Table[K, R]) Get(key K) (row R, err error) {
 	err = unlocked(func(c *raw.Call) {
-		var cells any
-		packed := raw.Copy(c, t.packKey(c, key))
+		var cells map[string]any
+		packed := t.packKey(c, key)
 		t.locked(c, func(tx *Tx) {
 			var found raw.TableRow
-			if c.TableGet(t.handle, tx.reader(c), packed, &found) {
+			if c.TableGet(t.handle, tx.reader(c), raw.Copy(c, packed), &found) {
 				cells = copyRow(c, &found)
 			} else if t.values.missing(c) {
 				c.Failf(raw.E_NOT_FOUND, "no such row in %q", t.values.name)
 			}
 		})
-		row = convertRow[R](c, key, cells)
+		within(c, "key", key, func() { row = t.convertRow(c, packed, cells) })
 	})
 	return row, err
 }
 
 // Decode decodes the row of an event. In a table stored by column, the row has only one cell.
 func (t *Table[K, R]) Decode(path []string, value any) (R, error) {
-	var cells any
+	var cells map[string]any
 	err := t.values.tx.do(func(c *raw.Call) {
 		var row raw.TableRow
 		sibling := raw.Sibling{Value: *rawValue(c, value)}
@@ -257,7 +248,11 @@ func (t *Table[K, R]) Decode(path []string, value any) (R, error) {
 			cells = copyRow(c, &row)
 		}
 	})
-	return As[R](cells, err)
+	var row R
+	if err == nil {
+		err = unlocked(func(c *raw.Call) { row = t.convertRow(c, path[0], cells) })
+	}
+	return row, err
 }
 
 // Entry reads all concurrent rows of a key. For a table stored by column, use [Collection.Entry]
@@ -288,11 +283,12 @@ func (t *Table[K, R]) All() iter.Seq2[Item[K, R], error] { return t.Scan(Range{}
 // Scan iterates over a range, whose bounds come from [Table.Key]. It continues after a row that
 // does not fit, and ends after other errors.
 func (t *Table[K, R]) Scan(keys Range) iter.Seq2[Item[K, R], error] {
+	type storedRow = Item[string, map[string]any]
 	open := func(c *raw.Call, out *raw.Scan) { t.values.open(c, keys, out) }
-	step := func(c *raw.Call, scan raw.Scan) (item Item[string, any], more bool) {
+	step := func(c *raw.Call, scan raw.Scan) (item storedRow, more bool) {
 		var row raw.TableRow
 		if c.TableNext(t.handle, scan, &row) {
-			return Item[string, any]{row.Key.String(), copyRow(c, &row)}, true
+			return storedRow{row.Key.String(), copyRow(c, &row)}, true
 		}
 		return item, c.Status == raw.E_TYPE && row.Key.Data != nil
 	}
@@ -304,7 +300,9 @@ func (t *Table[K, R]) Scan(keys Range) iter.Seq2[Item[K, R], error] {
 			}
 			if err == nil {
 				err = unlocked(func(c *raw.Call) {
-					item.Value = convertRow[R](c, item.Key, found.Value)
+					within(c, "key", item.Key, func() {
+						item.Value = t.convertRow(c, found.Key, found.Value)
+					})
 				})
 			}
 			if !yield(item, err) {
@@ -314,22 +312,61 @@ func (t *Table[K, R]) Scan(keys Range) iter.Seq2[Item[K, R], error] {
 	}
 }
 
+// checkKey refuses a key that would read back as another, and so could overwrite that row.
+func (t *Table[K, R]) checkKey(c *raw.Call, key K, packed string) {
+	given := follow(c, key)
+	if isRecord(given.Type()) && !needsMethods(given) {
+		for i := range given.NumField() {
+			if v := given.Field(i); !v.CanInterface() && !v.IsZero() {
+				if f := given.Type().Field(i); !isStored(f) && f.Tag.Get("meshsync") != "-" {
+					c.Failf(raw.E_TYPE, "the key's field %s would be lost; export it", f.Name)
+				}
+			}
+		}
+	}
+	if !isPlain(given.Type()) {
+		verify(c, given, func(to reflect.Value) { t.assignKey(c, to, packed) })
+	}
+}
+
+// withoutKey removes the values that repeat the key. Each must equal the key, or be zero.
+func (t *Table[K, R]) withoutKey(c *raw.Call, key []any, row map[string]any) map[string]any {
+	rest := row
+	for name, value := range row {
+		at := t.keyPart(name)
+		if at < 0 {
+			continue
+		}
+		own := slices.Clone(key)
+		if own[at] = value; value != nil && !reflect.ValueOf(value).IsZero() {
+			within(c, "field", name, func() {
+				if t.packParts(c, own) != t.packParts(c, key) {
+					c.Failf(raw.E_TYPE, "it differs from the key; make it equal or zero")
+				}
+			})
+		}
+		rest = maps.Clone(rest) // The map may be the caller's.
+		delete(rest, name)
+	}
+	return rest
+}
+
 func (t *Table[K, R]) put(key K, row any, when Condition) error {
 	return unlocked(func(c *raw.Call) {
 		named, ok := simplify(c, row).(map[string]any)
 		if !ok {
-			c.Failf(raw.E_TYPE, "a row must be a struct, or a map with string keys")
+			c.Failf(raw.E_TYPE,
+				"a row must be a struct that exports its data, or a map with string keys")
 		}
-		cells := raw.Make[raw.Cell](c, len(named))[:0]
+		var cells []raw.Cell
+		split := t.splitKey(c, key)
+		packed := t.packParts(c, split)
 		within(c, "key", key, func() {
-			for name, value := range named {
-				within(c, "column", name, func() {
-					cells = append(cells, rawCell(c, value, t.columns[name], 0))
-					cells[len(cells)-1].Name = c.CString(name)
-				})
-			}
+			given := follow(c, row)
+			t.checkKey(c, key, packed)
+			cells = t.rowCells(c, given, t.withoutKey(c, split, named))
 		})
-		write := raw.TableWrite{Key: raw.Copy(c, t.packKey(c, key)), Condition: *when.raw(c),
+		write := raw.TableWrite{Key: raw.Copy(c, packed), Condition: *when.raw(c),
 			Cells: unsafe.SliceData(cells), CellsCount: len(cells), Mode: raw.ROW_UPDATE}
 		t.locked(c, func(tx *Tx) { c.TablePut(t.handle, tx.writer(c), &write) })
 	})
@@ -344,6 +381,12 @@ func (t *Table[K, R]) PutIf(key K, row R, when Condition) error { return t.put(k
 // Update writes some columns, and keeps all others.
 func (t *Table[K, R]) Update(key K, cells map[string]any) error {
 	return t.put(key, cells, Condition{})
+}
+
+// UpdateIf writes some columns under a condition. In a table stored by column, it takes one cell,
+// to which the condition applies.
+func (t *Table[K, R]) UpdateIf(key K, cells map[string]any, when Condition) error {
+	return t.put(key, cells, when)
 }
 
 // Delete deletes a row.

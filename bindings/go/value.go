@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+	"time"
 
 	"meshsync.invalid/meshsync.git/bindings/go/internal/raw"
 )
@@ -32,7 +33,7 @@ type Array struct {
 }
 
 // As converts the result of a read, as in As[int](counters.Get("total")). A value that does not fit
-// gives [ErrType]. In particular, nil needs a pointer, a slice, a map or an interface.
+// gives [ErrType]. In particular, nil needs a type that can be nil or unset.
 //
 // Reads return nil, bool, int64, float64, string, []byte, [json.RawMessage], [Msgpack], [Array],
 // [File], [Nested] or [Opaque]. As[any] decodes Msgpack and JSON into maps and slices.
@@ -59,13 +60,18 @@ func storable(value any) (any, error) {
 		return value, nil
 	}
 	err := unlocked(func(c *raw.Call) {
-		if value = simplify(c, value); isStorable(value) {
-			return
+		given := follow(c, value)
+		if value = simplify(c, value); !isStorable(value) && c.OK() {
+			var canonical raw.Value
+			if duration, ok := value.(time.Duration); ok {
+				value = duration.String()
+			} else if loose := pack(c, nil, given.Interface(), true, 0); c.OK() {
+				c.ValuePack(&loose[0], len(loose), &raw.Make[byte](c, 2*len(loose))[0], &canonical)
+				value = Msgpack(canonical.Bytes.Clone())
+			}
 		}
-		var canonical raw.Value
-		if loose := pack(c, nil, value, 0); c.OK() {
-			c.ValuePack(&loose[0], len(loose), &raw.Make[byte](c, 2*len(loose))[0], &canonical)
-			value = Msgpack(canonical.Bytes.Clone())
+		if !isNil(given) && !isPlain(given.Type()) {
+			verify(c, given, func(to reflect.Value) { assign(c, to, value) })
 		}
 	})
 	return value, err

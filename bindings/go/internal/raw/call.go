@@ -19,6 +19,11 @@ int32_t meshsync_go_progress(void *flag, const meshsync_content_progress *progre
     return meshsync_go_interrupt(flag);
 }
 
+int32_t meshsync_go_permille(void *flag, uint32_t permille)
+{
+    return meshsync_go_interrupt(flag);
+}
+
 meshsync_status meshsync_go_secret(void *user, int32_t purpose, uint8_t *out, size_t *len,
                                    meshsync_error *error)
 {
@@ -44,11 +49,12 @@ import (
 	"unsafe"
 )
 
-// Callbacks in C. The first two cancel a call once the int32 at their user pointer is set. The last
-// supplies the Bytes at its user pointer.
+// Callbacks in C. The first three cancel a call once the int32 at their user pointer is set. The
+// last supplies the Bytes at its user pointer.
 var (
 	OnInterrupt unsafe.Pointer = C.meshsync_go_interrupt
 	OnProgress  unsafe.Pointer = C.meshsync_go_progress
+	OnPermille  unsafe.Pointer = C.meshsync_go_permille
 	OnSecret    unsafe.Pointer = C.meshsync_go_secret
 )
 

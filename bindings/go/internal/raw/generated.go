@@ -189,6 +189,8 @@ static meshsync_status go_meshsync_table_key_pack(uintptr_t table_, void * cells
 { return meshsync_table_key_pack((meshsync_table *)table_, (const meshsync_cell *)cells_, cells_count_, (meshsync_bytes *)key_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_table_key_read(uintptr_t table_, meshsync_bytes key_, void * cells_, char * cells_count_, char * error_)
 { return meshsync_table_key_read((meshsync_table *)table_, key_, (meshsync_cell *)cells_, (size_t *)cells_count_, (meshsync_error *)error_); }
+static meshsync_status go_meshsync_table_drop(uintptr_t space_, char * name_, void * options_, char * token_, char * error_)
+{ return meshsync_table_drop((meshsync_space *)space_, (const char *)name_, (const meshsync_drop_options *)options_, (meshsync_token *)token_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_snapshot_open_at(uintptr_t space_, char * version_, char * snapshot_, char * error_)
 { return meshsync_snapshot_open_at((meshsync_space *)space_, (const char *)version_, (meshsync_snapshot **)snapshot_, (meshsync_error *)error_); }
 static meshsync_status go_meshsync_tag_create_checked(uintptr_t space_, char * name_, char * version_, char * note_, char * result_, char * error_)
@@ -269,6 +271,7 @@ const KIND_TIME_NS = 20
 const KIND_DATE = 21
 const KIND_DURATION = 23
 const KIND_DURATION_NS = 24
+const KIND_DECIMAL = 25
 const MODE_READ = 1
 const MODE_CLIENT = 2
 const ROW_UPDATE = 1
@@ -442,6 +445,20 @@ type Cursor struct {
 
 var _ [36]int = [unsafe.Sizeof(Cursor{})]int{}
 var _ [4]int = [unsafe.Offsetof(Cursor{}.Bytes)]int{}
+
+type DropOptions struct {
+	Size     int
+	Lineage  *Lineage
+	Progress unsafe.Pointer
+	User     *byte
+	Mass     uint64
+}
+
+var _ [40]int = [unsafe.Sizeof(DropOptions{})]int{}
+var _ [8]int = [unsafe.Offsetof(DropOptions{}.Lineage)]int{}
+var _ [16]int = [unsafe.Offsetof(DropOptions{}.Progress)]int{}
+var _ [24]int = [unsafe.Offsetof(DropOptions{}.User)]int{}
+var _ [32]int = [unsafe.Offsetof(DropOptions{}.Mass)]int{}
 
 type Entry struct {
 	Key           Bytes
@@ -1407,6 +1424,13 @@ func (c *Call) TableKeyPack(table_ Table, cells_ *Cell, cells_count_ int, key_ *
 
 func (c *Call) TableKeyRead(table_ Table, key_ Bytes, cells_ *Cell, cells_count_ *int) bool {
 	return c.OK() && c.check(int32(C.go_meshsync_table_key_read(C.uintptr_t(table_), *(*C.meshsync_bytes)(unsafe.Pointer(&key_)), unsafe.Pointer(cells_), (*C.char)(unsafe.Pointer(cells_count_)), (*C.char)(unsafe.Pointer(&c.failure)))))
+}
+
+func (c *Call) TableDrop(space_ Space, name_ *byte, options_ *DropOptions, token_ *Token) bool {
+	if options_ != nil {
+		options_.Size = 40
+	}
+	return c.OK() && c.check(int32(C.go_meshsync_table_drop(C.uintptr_t(space_), (*C.char)(unsafe.Pointer(name_)), unsafe.Pointer(options_), (*C.char)(unsafe.Pointer(token_)), (*C.char)(unsafe.Pointer(&c.failure)))))
 }
 
 func (c *Call) SnapshotOpenAt(space_ Space, version_ *byte, snapshot_ *Snapshot) bool {
