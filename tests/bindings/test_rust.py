@@ -3,7 +3,8 @@
 """The Rust binding passes its tests and linters, rejects misuse at compile time, and runs the
 guide's program in a project that depends on it by git URL.
 
-With --from-source, only that project is tested, without an installed C library."""
+With --from-source, only that project is tested, without an installed C library.
+With --more-crates, only the round trips run, with more values and with the crates time and jiff."""
 
 import json
 import os
@@ -14,13 +15,23 @@ import sys
 import tempfile
 from pathlib import Path
 
-from toolchains import COMMAND_SECONDS_MAX, ROOT, RUST, environment, repository, run
+from toolchains import COMMAND_SECONDS_MAX, OUT, ROOT, RUST, environment, repository, run
 
 GUIDE_OUTPUT = """(7, Image { label: Some("cat"), embedding: [0.5, 1.0] })
 weights
 runs grew by 1
 """
 REJECTED = ROOT / "tests/bindings/rejected.rs"
+
+
+def check_remedies() -> None:
+    """The crate recognizes the library's remedies by their text."""
+    sources = (path.read_text("utf-8") for path in ROOT.glob("lib/**/*.[ch]")
+               if path.name != "remedies.c")
+    library = re.sub(r'"\s+"', "", "".join(sources))
+    fragments = re.findall(r'^    \(\s*"(.*?)",', (RUST / "src/remedies.rs").read_text(), re.M)
+    gone = [fragment for fragment in fragments if fragment not in library]
+    assert fragments and not gone, gone
 
 
 def check_crates() -> None:
@@ -78,7 +89,12 @@ def main(folder: Path) -> None:
         if "--from-source" in sys.argv:
             check_project(project, repository(origin, "."), MESHSYNC_ML_NO_PKG_CONFIG="1",
                           LD_LIBRARY_PATH="", CARGO_TARGET_DIR=str(folder / "target"))
+        elif "--more-crates" in sys.argv:
+            print(run("cargo", "test", "-q", "--locked", "--test=api", "--", "round_trip::",
+                      "structs::", cwd=RUST, RUSTFLAGS="--cfg more_crates",
+                      CARGO_TARGET_DIR=str(OUT / "rust-more-crates")))
         else:
+            check_remedies()
             check_crates()
             check_project(project, repository(origin, "bindings/rust"))
             check_rejected(project)

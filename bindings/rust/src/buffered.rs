@@ -118,9 +118,14 @@ pub fn report_mismatch(found: Unexpected<'_>, wanted: &dyn Expected) {
         if let Some(pass) = pass {
             pass.marker_refused |=
                 matches!((pass.action, found), (Action::Mark, Unexpected::NewtypeStruct));
-            pass.refusals.extend(refusal);
+            pass.refusals.push(refusal);
         }
     });
+}
+
+/// Notes any other error of a field.
+pub fn report_refusal(refusal: Refusal) {
+    with_pass(|pass| pass.as_mut().map(|pass| pass.refusals.push(refusal)));
 }
 
 /// The error of another crate's deserializer, with calls of [`report_mismatch`].
@@ -246,6 +251,12 @@ fn find_lost<T: Serialize>(value: &T, read: &impl Fn() -> Result<T>) -> Result<O
 /// Runs a read, and repeats it only if serde has buffered a number that a cast could change.
 pub fn verified<T: Serialize>(read: impl Fn() -> Result<T>) -> Result<T> {
     verified_with_refusals(read).0
+}
+
+/// Runs a read whose result is only examined, so its numbers need no check.
+pub fn with_refusals<T>(read: impl Fn() -> Result<T>) -> (Result<T>, Vec<Refusal>) {
+    let (result, pass) = Pass::default().run(&read);
+    (result, pass.refusals)
 }
 
 pub fn verified_with_refusals<T: Serialize>(

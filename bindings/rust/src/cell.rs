@@ -2,10 +2,11 @@
 //! Converts serde values to the cells of the C API, which then checks them against the columns.
 
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess};
-use serde::ser::{self, Serialize, Serializer};
+use serde::ser::{self, Serialize, SerializeStruct, Serializer};
 
 use crate::extension::TimestampVisitor;
 use crate::ffi::bytes;
+use crate::nulls::{self, Place};
 use crate::value::{from_msgpack, to_msgpack};
 use crate::{Error, Result, sys};
 
@@ -13,6 +14,9 @@ pub const NANOS_PER_SECOND: i128 = 1_000_000_000;
 /// The fields with which serde represents a `SystemTime` and a `Duration`.
 pub const TIME_FIELDS: [&str; 2] = ["secs_since_epoch", "nanos_since_epoch"];
 pub const DURATION_FIELDS: [&str; 2] = ["secs", "nanos"];
+/// The name and the only field of the struct as which a `serde_json::value::RawValue` serializes.
+pub const RAW_JSON: &str = "$serde_json::private::RawValue";
+const DURATION_KINDS: [i32; 2] = [sys::MESHSYNC_KIND_DURATION, sys::MESHSYNC_KIND_DURATION_NS];
 const TIME_KINDS: [i32; 2] = [sys::MESHSYNC_KIND_TIME, sys::MESHSYNC_KIND_TIME_NS];
 
 /// An owned row, key or cell.
@@ -28,7 +32,9 @@ pub enum Cell {
     Map(Vec<(Cell, Cell)>),
     /// Nanoseconds since 1970.
     Timestamp(i128),
-    /// The next two only result from reads.
+    /// The others only result from reads.
+    Decimal(String),
+    Clock(String),
     Json(Vec<u8>),
     Temporal {
         text: String,
@@ -41,6 +47,22 @@ impl Cell {
     /// Goes through MessagePack, which keeps every number exact, unlike JSON.
     pub fn of(value: &(impl Serialize + ?Sized)) -> Result<Self> {
         from_msgpack(&to_msgpack(value)?)
+    }
+
+    /// Like `of`, for a value that must read back.
+    pub fn to_store(value: &impl Serialize, place: Place) -> Result<Self> {
+        let packed = to_msgpack(value)?;
+        nulls::check(value, &packed, place)?;
+        from_msgpack(&packed)
+    }
+
+    pub fn as_name(&self) -> Option<&str> {
+        if let Self::Str(name) = self { Some(name) } else { None }
+    }
+
+    pub fn field(&self, name: &str) -> Option<&Self> {
+        let Self::Map(fields) = self else { return None };
+        fields.iter().find(|field| field.0.as_name() == Some(name)).map(|field| &field.1)
     }
 
     /// Serde represents a `Vec<u8>` as a list.
@@ -63,10 +85,35 @@ fn temporal(fields: &[(Cell, Cell)]) -> Result<(i32, i64)> {
     };
     let kinds = match [first.as_str(), second] {
         TIME_FIELDS => TIME_KINDS,
-        DURATION_FIELDS => [sys::MESHSYNC_KIND_DURATION, sys::MESHSYNC_KIND_DURATION_NS],
+        DURATION_FIELDS => DURATION_KINDS,
         _ => return Err(nested()),
     };
     in_unit(seconds * NANOS_PER_SECOND + nanos, kinds)
+}
+
+/// Converts a `time::OffsetDateTime` in UTC, a `time::Duration` or a `chrono::TimeDelta` to a form
+/// that the library reads.
+fn standard_time(cell: &Cell, column: i32) -> Option<Cell> {
+    let is_duration = DURATION_KINDS.contains(&column);
+    match cell {
+        Cell::Str(text) if TIME_KINDS.contains(&column) => {
+            Some(Cell::Str(text.strip_suffix(" +00:00:00")?.into()))
+        }
+        Cell::Str(text) if is_duration => {
+            let (sign, size) = text.split_at(text.starts_with('-').into());
+            let (seconds, nanos) = size.split_once('.')?;
+            (nanos.len() == 9 && seconds.parse::<u64>().is_ok())
+                .then(|| Cell::Str(format!("{sign}PT{size}S")))
+        }
+        Cell::List(parts)
+            if is_duration
+                && matches!(parts[..], [Cell::Int(_), Cell::Int(0..NANOS_PER_SECOND)]) =>
+        {
+            let names = DURATION_FIELDS.map(|name| Cell::Str(name.into()));
+            Some(Cell::Map(names.into_iter().zip(parts.clone()).collect()))
+        }
+        _ => None,
+    }
 }
 
 /// Prefers microseconds, which have the larger range.
@@ -93,6 +140,7 @@ impl Arena {
     pub fn raw(&mut self, cell: Cell, column: sys::meshsync_type) -> Result<sys::meshsync_cell> {
         let mut raw = sys::meshsync_cell::default();
         let wanted = if column.lists == 0 { column.kind } else { sys::MESHSYNC_KIND_NULL };
+        let cell = standard_time(&cell, wanted).unwrap_or(cell);
         let cell = match (wanted, &cell) {
             (_, Cell::Null) => cell,
             (sys::MESHSYNC_KIND_JSON, _)
@@ -100,6 +148,14 @@ impl Arena {
                 Cell::Json(serde_json::to_vec(&cell).map_err(Error::mismatch)?)
             }
             (sys::MESHSYNC_KIND_BYTES, Cell::List(_)) => cell.to_bytes().map_or(cell, Cell::Bytes),
+            (
+                sys::MESHSYNC_KIND_I1..=sys::MESHSYNC_KIND_F8 | sys::MESHSYNC_KIND_DECIMAL,
+                Cell::Bytes(_),
+            ) => {
+                return Err(Error::mismatch(
+                    "bytes, an i128 or a u128 need a column of the type bytes",
+                ));
+            }
             _ => cell,
         };
         let kind = &mut raw.type_.kind;
@@ -111,7 +167,10 @@ impl Arena {
             }
             Cell::Int(n) => (*kind, raw.integer) = (sys::MESHSYNC_KIND_I8, n as i64),
             Cell::Float(real) => (*kind, raw.real) = (sys::MESHSYNC_KIND_F8, real),
-            Cell::Str(text) | Cell::Temporal { text, .. } => {
+            Cell::Str(text)
+            | Cell::Decimal(text)
+            | Cell::Clock(text)
+            | Cell::Temporal { text, .. } => {
                 (*kind, raw.bytes) = (sys::MESHSYNC_KIND_STR, self.keep(text.into()))
             }
             Cell::Bytes(data) => (*kind, raw.bytes) = (sys::MESHSYNC_KIND_BYTES, self.keep(data)),
@@ -138,8 +197,16 @@ impl Serialize for Cell {
             Self::Bool(truth) => out.serialize_bool(*truth),
             Self::Int(number) => out.serialize_i128(*number),
             Self::Float(real) if real.is_finite() => out.serialize_f64(*real),
-            Self::Str(text) | Self::Temporal { text, .. } => out.serialize_str(text),
+            Self::Str(text)
+            | Self::Decimal(text)
+            | Self::Clock(text)
+            | Self::Temporal { text, .. } => out.serialize_str(text),
             Self::List(items) => out.collect_seq(items),
+            Self::Map(fields) if fields.len() == 1 && self.field(RAW_JSON).is_some() => {
+                let mut raw = out.serialize_struct(RAW_JSON, 1)?;
+                raw.serialize_field(RAW_JSON, &fields[0].1)?;
+                raw.end()
+            }
             Self::Map(fields) => out.collect_map(fields.iter().map(|(name, cell)| (name, cell))),
             _ => Err(ser::Error::custom("JSON has no NaN, infinity, bytes, Timestamp or i128")),
         }

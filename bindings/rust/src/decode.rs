@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Converts the cells of the C API to serde values, without changing any number.
 
-use serde::de::value::{MapDeserializer, SeqDeserializer};
+use serde::de::value::{MapAccessDeserializer, MapDeserializer, SeqDeserializer};
 use serde::de::{Deserializer, IntoDeserializer, Visitor};
 
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
@@ -79,6 +79,8 @@ pub unsafe fn copy(raw: &sys::meshsync_cell) -> Result<Cell> {
         sys::MESHSYNC_KIND_DATE => temporal(86_400 * NANOS_PER_SECOND, true)?,
         sys::MESHSYNC_KIND_DURATION => temporal(1000, false)?,
         sys::MESHSYNC_KIND_DURATION_NS => temporal(1, false)?,
+        sys::MESHSYNC_KIND_DECIMAL => Cell::Decimal(text()?),
+        sys::MESHSYNC_KIND_TIME_OF_DAY => Cell::Clock(text()?),
         _ => Cell::Str(text()?),
     })
 }
@@ -100,6 +102,15 @@ fn check_names(cells: &[(Cell, Cell)], fields: &[&str]) -> Result<()> {
     Ok(())
 }
 
+fn present(cells: &[(Cell, Cell)]) -> impl Iterator<Item = (&Cell, &Cell)> {
+    cells.iter().filter(|(_, cell)| *cell != Cell::Null).map(|(name, cell)| (name, cell))
+}
+
+/// MessagePack gives a 128-bit integer as big-endian bytes.
+fn wide(data: &[u8]) -> u128 {
+    data.iter().fold(0, |bits, byte| (bits << 8) | u128::from(*byte))
+}
+
 impl Cell {
     /// `wanted` is the method that serde called. `fields` are a struct's, or a newtype's name.
     fn visit<'de, V: Visitor<'de>>(
@@ -119,6 +130,14 @@ impl Cell {
             }
             ("newtype_struct", _) => to.visit_newtype_struct(self),
             ("enum", Self::Str(name)) => to.visit_enum(name.as_str().into_deserializer()),
+            ("enum", Self::Map(cells)) if present(cells).count() == 1 => {
+                to.visit_enum(MapAccessDeserializer::new(MapDeserializer::new(present(cells))))
+            }
+            ("unit_struct", _) if self.to_bytes().is_some_and(|data| data.is_empty()) => {
+                to.visit_unit()
+            }
+            ("i128", Self::Bytes(data)) if data.len() == 16 => to.visit_i128(wide(data) as i128),
+            ("u128", Self::Bytes(data)) if data.len() == 16 => to.visit_u128(wide(data)),
             ("seq" | "tuple", Self::Bytes(data)) => {
                 SeqDeserializer::new(data.iter().copied()).deserialize_any(to)
             }
@@ -139,7 +158,13 @@ impl Cell {
             (_, &Self::Int(n @ ..0)) => visitor(wanted, to, None).visit_i64(n as i64),
             (_, &Self::Int(n)) => visitor(wanted, to, None).visit_u64(n as u64),
             (_, &Self::Float(real)) => visitor(wanted, to, None).visit_f64(real),
-            (_, Self::Str(text) | Self::Temporal { text, .. }) => to.visit_str(text),
+            (
+                _,
+                Self::Str(text)
+                | Self::Decimal(text)
+                | Self::Clock(text)
+                | Self::Temporal { text, .. },
+            ) => to.visit_str(text),
             (_, Self::Bytes(data) | Self::Json(data)) => to.visit_borrowed_bytes(data),
             (_, Self::List(items)) => SeqDeserializer::new(items.iter()).deserialize_any(to),
             (_, Self::Map(cells)) => {

@@ -5,9 +5,9 @@ use std::{fmt, io, mem::MaybeUninit};
 
 use serde::de::{Expected, Unexpected};
 
-use crate::{ErrorKind, buffered, ffi::text_at, sys};
+use crate::{ErrorKind, buffered, ffi::text_at, remedies, reshape::Refusal, sys};
 
-pub(crate) const MISSING: &str = "it is missing; use an Option";
+pub(crate) const MISSING: &str = "it is missing; use an Option or #[serde(default)]";
 
 /// The result of a call.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -22,6 +22,17 @@ pub struct Error {
 impl Error {
     pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Self {
         Self { kind, message: message.to_string().into() }
+    }
+
+    fn of_library(kind: ErrorKind, message: String) -> Self {
+        // Each lookup of an absent key and each scan ends with one of these, so they must be cheap.
+        let is_routine =
+            matches!(kind, ErrorKind::NotFound | ErrorKind::End) && !message.contains(':');
+        Self::new(kind, if is_routine { message } else { remedies::in_rust(message) })
+    }
+
+    pub(crate) fn is_in_column(&self, name: &str) -> bool {
+        self.message.starts_with(&format!("column {name:?}: "))
     }
 
     pub(crate) fn mismatch(message: impl fmt::Display) -> Self {
@@ -54,7 +65,7 @@ pub(crate) fn checked(call: impl FnOnce(*mut sys::meshsync_error) -> i32) -> Res
             sys::MESHSYNC_OK => Ok(()),
             status => {
                 let message = if *message == 0 { sys::meshsync_strerror(status) } else { message };
-                Err(Error::new(status.into(), text_at(message)))
+                Err(Error::of_library(status.into(), text_at(message)))
             }
         }
     }
@@ -68,9 +79,23 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Error {}
 
-impl serde::de::Error for Error {
+impl serde::ser::Error for Error {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self::mismatch(message)
+    }
+}
+
+impl serde::de::Error for Error {
+    fn custom<T: fmt::Display>(message: T) -> Self {
+        buffered::report_refusal(Refusal::Other(message.to_string()));
+        Self::mismatch(message)
+    }
+
+    fn duplicate_field(name: &'static str) -> Self {
+        buffered::report_refusal(Refusal::Duplicate(name));
+        Self::mismatch(format_args!(
+            "column {name:?} and its alias disagree; move or clear the old cell with update()"
+        ))
     }
 
     fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {

@@ -7,6 +7,7 @@ use serde::de::value::UnitDeserializer;
 use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
 use crate::buffered::{self, Action, LOST, Number, Route, Watched};
+use crate::cell::RAW_JSON;
 
 const ROUNDED: &str = "the number would be rounded; use a wider type";
 
@@ -131,6 +132,19 @@ impl<'de, T: Deserializer<'de>> Deserializer<'de> for Exact<'_, T> {
         self.inner.deserialize_f64(visitor("deserialize_f32", to, self.json)).map_err(Watched)
     }
 
+    /// MessagePack holds a `RawValue` as a map.
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        to: V,
+    ) -> Result<V::Value, Self::Error> {
+        let to = exact(to, self.json);
+        if name == RAW_JSON && self.json.is_none() {
+            return self.inner.deserialize_map(to).map_err(Watched);
+        }
+        self.inner.deserialize_newtype_struct(name, to).map_err(Watched)
+    }
+
     /// Rows reach JSON through MessagePack, in which a unit struct is an empty list.
     fn deserialize_unit_struct<V: Visitor<'de>>(
         self,
@@ -148,7 +162,6 @@ impl<'de, T: Deserializer<'de>> Deserializer<'de> for Exact<'_, T> {
         deserialize_char(), deserialize_str(), deserialize_string(), deserialize_bytes(),
         deserialize_byte_buf(), deserialize_option(), deserialize_unit(), deserialize_seq(),
         deserialize_map(), deserialize_tuple(len: usize),
-        deserialize_newtype_struct(name: &'static str),
         deserialize_tuple_struct(name: &'static str, len: usize),
         deserialize_struct(name: &'static str, fields: &'static [&'static str]),
         deserialize_enum(name: &'static str, variants: &'static [&'static str]),

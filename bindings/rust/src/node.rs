@@ -110,8 +110,7 @@ impl<'a> Builder<'a> {
 
 /// Names the remedies of this crate and `meshnode` in place of those of the C API.
 fn with_remedy(error: Error) -> Error {
-    let mut message = (error.to_string().replace("meshsync_options.secret", "Builder::secret"))
-        .replace("meshsync_encrypt()", "'meshnode encrypt', or open it without a secret");
+    let mut message = error.to_string();
     if error.kind() == ErrorKind::StoreLocked {
         message += "; to use it meanwhile, open it with Builder::client or Builder::read_only";
     }

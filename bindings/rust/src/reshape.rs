@@ -8,10 +8,10 @@
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Expected, Unexpected};
 
-use crate::buffered::{LOST, verified_with_refusals};
+use crate::buffered::with_refusals;
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::extension::{TIMESTAMP, TIMESTAMP_EXPECTED};
-use crate::{Error, Result};
+use crate::{Error, Result, forms};
 
 /// A form that a field has refused. A time has its text.
 #[derive(PartialEq)]
@@ -20,20 +20,31 @@ pub enum Refusal {
     Bytes,
     TimeForStruct(String),
     TimeForTimestamp(String),
+    Map,
+    /// The row has two columns for this field, through an alias.
+    Duplicate(&'static str),
+    /// The message of any other error.
+    Other(String),
 }
 
 impl Refusal {
-    pub fn of(found: Unexpected<'_>, wanted: &dyn Expected) -> Option<Self> {
+    pub fn of(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {
         match found {
-            Unexpected::Unit => Some(Self::Null),
-            Unexpected::Bytes(_) => Some(Self::Bytes),
+            Unexpected::Unit => Self::Null,
+            Unexpected::Map => Self::Map,
+            Unexpected::Bytes(_) => Self::Bytes,
             Unexpected::Str(text) => match wanted.to_string().as_str() {
-                "struct SystemTime" | "struct Duration" => Some(Self::TimeForStruct(text.into())),
-                TIMESTAMP_EXPECTED => Some(Self::TimeForTimestamp(text.into())),
-                _ => None,
+                "struct SystemTime" | "struct Duration" => Self::TimeForStruct(text.into()),
+                TIMESTAMP_EXPECTED => Self::TimeForTimestamp(text.into()),
+                _ => Self::Other(String::new()),
             },
-            _ => None,
+            _ => Self::Other(String::new()),
         }
+    }
+
+    /// With `flatten`, serde reports an unknown field only as text.
+    fn denies(&self, column: &str) -> bool {
+        matches!(self, Self::Other(text) if text.starts_with(&format!("unknown field `{column}`")))
     }
 
     /// Gives a cell the form that the field needs, and returns whether it has changed.
@@ -68,21 +79,54 @@ impl Refusal {
     }
 }
 
-fn read<T: Serialize + DeserializeOwned>(row: &Cell) -> (Result<T>, Vec<Refusal>) {
-    verified_with_refusals(|| T::deserialize(row))
+/// What a read did.
+pub struct Attempt {
+    /// The result, serialized again.
+    pub output: Result<Cell>,
+    pub refusals: Vec<Refusal>,
+}
+
+/// Stands for the user's type, so that the searches are compiled only once.
+pub type Read = fn(&Cell) -> Attempt;
+
+pub fn attempt<T: Serialize + DeserializeOwned>(row: &Cell) -> Attempt {
+    let (result, refusals) = with_refusals(|| T::deserialize(row));
+    Attempt { output: result.map(|value| Cell::of(&value).unwrap_or(Cell::Null)), refusals }
+}
+
+/// Returns which of a renamed field's columns to omit. An insert keeps the old column, so its cell
+/// counts only if the field cannot have cleared the new one.
+fn superseded(read: Read, cells: &[(Cell, Cell)], field: &str, error: &Error) -> Option<usize> {
+    let without = |at: usize| Cell::Map([&cells[..at], &cells[at + 1..]].concat());
+    let is_current = |at: usize| cells[at].0.as_name() == Some(field);
+    let is_alias = |&at: &usize| {
+        !is_current(at)
+            && read(&without(at)).output.err().is_none_or(|other| {
+                other.to_string() != error.to_string()
+                    && !cells[at].0.as_name().is_some_and(|name| other.is_in_column(name))
+            })
+    };
+    // Columns are listed oldest first.
+    let aliases = Vec::from_iter((0..cells.len()).filter(is_alias));
+    let old = *aliases.iter().find(|&&at| cells[at].1 == Cell::Null).or(aliases.first())?;
+    let unset = (0..cells.len()).find(|&at| is_current(at) && cells[at].1 == Cell::Null);
+    if unset.is_none() || cells[old].1 == Cell::Null || aliases.len() > 1 {
+        return Some(old);
+    }
+    let cleared = forms::fit(read, &without(old)).and_then(|row| read(&row).output);
+    let has_value = |row: Cell| row.field(field).is_some_and(|cell| *cell != Cell::Null);
+    unset.filter(|_| cleared.map_or(true, has_value))
 }
 
 /// Changes the cells that a read has refused, and returns whether there were any.
 /// `#[serde(default)]` applies only to absent fields, so a refused null is omitted.
-fn adapt<T: Serialize + DeserializeOwned>(
-    cells: &mut Vec<(Cell, Cell)>,
-    result: &Result<T>,
-    refusals: &[Refusal],
-) -> bool {
+fn adapt(read: Read, cells: &mut Vec<(Cell, Cell)>, last: &Attempt) -> bool {
+    let Attempt { output: result, refusals } = last;
+    if let (Err(error), Some(Refusal::Duplicate(field))) = (result, refusals.last()) {
+        return superseded(read, cells, field, error).map(|at| cells.remove(at)).is_some();
+    }
     let is_named = |(name, cell): &(Cell, Cell)| match (name, cell, result) {
-        (Cell::Str(name), Cell::Null, Err(error)) => {
-            Error::missing(name).to_string() == error.to_string()
-        }
+        (Cell::Str(name), Cell::Null, Err(error)) => error.is_in_column(name),
         _ => false,
     };
     if let Some(at) = cells.iter().position(is_named) {
@@ -93,14 +137,19 @@ fn adapt<T: Serialize + DeserializeOwned>(
     }
 
     // A column that is in the result was refused by one variant of an enum, and taken by another.
-    let taken = match result.as_ref().map(Cell::of) {
-        Ok(Ok(Cell::Map(taken))) => taken,
-        _ => Vec::new(),
-    };
+    let taken = if let Ok(Cell::Map(taken)) = result { &taken[..] } else { &[] };
     let mut open = Vec::from_iter(0..cells.len());
     open.retain(|&at| taken.iter().all(|(name, _)| *name != cells[at].0));
     let mut reshape = |one: &Refusal| open.iter().any(|&at| one.reshape(&mut cells[at].1));
     if refusals.iter().any(&mut reshape) {
+        return true;
+    }
+
+    let is_denied = |name| refusals.iter().any(|one| one.denies(name));
+    let is_unknown =
+        |&&at: &&usize| cells[at].1 == Cell::Null && cells[at].0.as_name().is_some_and(is_denied);
+    if let Some(&at) = open.iter().rfind(is_unknown) {
+        cells.remove(at);
         return true;
     }
 
@@ -110,20 +159,25 @@ fn adapt<T: Serialize + DeserializeOwned>(
     let mut rest = cells.clone();
     let refused = open.into_iter().rfind(|&at| {
         rest.remove(at);
-        nulls(&read::<T>(&Cell::Map(rest.clone())).1) < nulls(refusals)
+        nulls(&read(&Cell::Map(rest.clone())).refusals) < nulls(refusals)
     });
     refused.map(|at| cells.remove(at)).is_some()
 }
 
-pub fn convert<T: Serialize + DeserializeOwned>(mut row: Cell) -> Result<T> {
+/// Returns the row as the type reads it best, and that read.
+pub fn settle(read: Read, mut row: Cell) -> (Cell, Attempt) {
     let mut earlier = None;
     loop {
-        let (result, refusals) = read(&row);
-        let Cell::Map(cells) = &mut row else { return result };
-        if !adapt(cells, &result, &refusals) {
-            let is_lost = |error: &Error| error.to_string().contains(LOST);
-            return result.or_else(|error| earlier.filter(|_| !is_lost(&error)).ok_or(error));
+        let last = read(&row);
+        if let (Ok(output), false) = (&last.output, last.refusals.is_empty()) {
+            earlier = Some((row.clone(), output.clone()));
         }
-        earlier = result.ok().or(earlier);
+        let Cell::Map(cells) = &mut row else { return (row, last) };
+        if !adapt(read, cells, &last) {
+            return match earlier.filter(|_| last.output.is_err()) {
+                Some((row, output)) => (row, Attempt { output: Ok(output), ..last }),
+                None => (row, last),
+            };
+        }
     }
 }

@@ -8,11 +8,22 @@ use serde::ser::{Impossible, Serialize, SerializeStruct, Serializer};
 type Names = Vec<&'static str>;
 type Other = Impossible<Names, Error>;
 
-/// Returns `None` for a struct with flattened fields, for which serde does not report them.
-pub fn fields(row: &impl Serialize) -> Option<Names> {
+/// How a row serializes.
+pub enum Outline {
+    /// As a struct that has skipped these fields.
+    Struct(Names),
+    /// As a struct with flattened fields, for which serde does not report them.
+    Flattened,
+    Other,
+}
+
+pub fn outline(row: &impl Serialize) -> Outline {
     let mut flattened = false;
-    let names = row.serialize(Skipped { names: Vec::new(), flattened: &mut flattened });
-    (!flattened).then(|| names.unwrap_or_default())
+    match row.serialize(Skipped { names: Vec::new(), flattened: &mut flattened }) {
+        Ok(names) => Outline::Struct(names),
+        Err(_) if flattened => Outline::Flattened,
+        Err(_) => Outline::Other,
+    }
 }
 
 struct Skipped<'a> {

@@ -8,14 +8,21 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::cell::{Arena, Cell};
 use crate::ffi::{bytes, c_string, slice, text_at, unless};
+use crate::nulls::Place;
 use crate::range::{ALL, Bounds, Scan, prefix_bounds};
+use crate::skipped::{Outline, outline};
 use crate::transaction::Source;
 use crate::value::with_path;
 use crate::{Collection, Condition, Entry, Error, ErrorKind, Path, Range, Result, Sibling, Value};
-use crate::{ReadTransaction, Space, WriteTransaction, decode, reshape, skipped, sys};
+use crate::{
+    ReadTransaction, Space, Version, WriteTransaction, decode, forms, key_fields, sys, verify,
+};
 
 /// Pairs of a column's name and its type, such as `("embedding", "f4[384]")`.
 type Columns<'a> = &'a [(&'a str, &'a str)];
+
+/// Converts a stored row to the row's type, and serializes the result.
+type ReadBack = fn(&Handle, &[u8], Result<Cell>) -> Result<Cell>;
 
 #[derive(Clone, Copy, Debug)]
 struct Schema<'a> {
@@ -23,6 +30,8 @@ struct Schema<'a> {
     key: Columns<'a>,
     columns: Columns<'a>,
     by_column: bool,
+    widen: bool,
+    read_back: Option<ReadBack>,
 }
 
 /// The name and columns of a table with keys of the type `K` and rows of the type `R`.
@@ -40,11 +49,22 @@ impl<K, R> Copy for TableDefinition<'_, K, R> {}
 impl<'a, K, R> TableDefinition<'a, K, R> {
     /// A table with the key and the columns that it already has.
     pub const fn new(name: &'a str) -> Self {
-        Self(Schema { name, key: &[], columns: &[], by_column: false }, PhantomData)
+        Self(
+            Schema {
+                name,
+                key: &[],
+                columns: &[],
+                by_column: false,
+                widen: false,
+                read_back: None,
+            },
+            PhantomData,
+        )
     }
 
-    /// Declares a typed key. `K` is a tuple if it has several columns. Other tables have keys of
-    /// the type `String` or `Vec<u8>`.
+    /// Declares a typed key. With several columns, `K` is a tuple, or a struct with the same fields
+    /// in the same order. Other tables have text or bytes as keys, under the name `key`. A field of
+    /// `R` with the name of a key column holds that part of the key.
     pub const fn key(self, key: Columns<'a>) -> Self {
         Self(Schema { key, ..self.0 }, PhantomData)
     }
@@ -52,6 +72,23 @@ impl<'a, K, R> TableDefinition<'a, K, R> {
     /// Declares the names and types of the columns that this program knows.
     pub const fn columns(self, columns: Columns<'a>) -> Self {
         Self(Schema { columns, ..self.0 }, PhantomData)
+    }
+
+    /// Lets a write transaction give existing columns the wider types that are declared, such as
+    /// `f8` for `i8`. The change reads all rows, and fails if a value does not fit exactly.
+    pub const fn widen(self) -> Self {
+        Self(Schema { widen: true, ..self.0 }, PhantomData)
+    }
+
+    /// Makes each insert read its row back first, and fail with [`ErrorKind::Type`] unless the result
+    /// serializes in the same way. This finds losses that depend on the row's `Deserialize`, and
+    /// refuses to round a float or to drop a time's offset. It needs declared columns.
+    pub const fn verified(self) -> Self
+    where
+        R: Serialize + DeserializeOwned,
+    {
+        let read_back: ReadBack = |table, key, row| Cell::of(&table.convert::<R>(key, row)?);
+        Self(Schema { read_back: Some(read_back), ..self.0 }, PhantomData)
     }
 
     /// Stores a new table by column, so that writes to different columns never conflict.
@@ -64,6 +101,8 @@ impl<'a, K, R> TableDefinition<'a, K, R> {
 struct Handle {
     raw: *mut sys::meshsync_table,
     key: Vec<sys::meshsync_type>,
+    key_names: Vec<String>,
+    read_back: Option<ReadBack>,
     columns: HashMap<String, sys::meshsync_type>,
     /// Without declared columns, the library would clear those that the row's type lacks.
     insert_mode: sys::meshsync_row_mode,
@@ -95,6 +134,10 @@ unsafe fn copy_row(row: &sys::meshsync_table_row) -> Result<Cell> {
     cells.collect::<Result<_>>().map(Cell::Map)
 }
 
+fn join_key(mut parts: Vec<Cell>) -> Cell {
+    if parts.len() == 1 { parts.remove(0) } else { Cell::List(parts) }
+}
+
 impl Handle {
     fn open(space: &Space, source: Source<'_>, schema: Schema<'_>) -> Result<Self> {
         let mut arena = Arena::default();
@@ -108,6 +151,10 @@ impl Handle {
         let key = schema.key.iter().map(&mut parse).collect::<Result<Vec<_>>>()?;
         let columns = schema.columns.iter().map(&mut parse).collect::<Result<Vec<_>>>()?;
         let writes = matches!(source, Source::Write(_));
+        if writes && schema.read_back.is_some() && columns.is_empty() {
+            let message = "a verified table needs its columns; call TableDefinition::columns";
+            return Err(Error::new(ErrorKind::Invalid, message));
+        }
         let options = sys::meshsync_table_options {
             columns: columns.as_ptr(),
             columns_count: columns.len(),
@@ -115,6 +162,7 @@ impl Handle {
             key_count: key.len(),
             create: (writes && !columns.is_empty()).into(),
             by_column: schema.by_column.into(),
+            widen: (writes && schema.widen).into(),
             missing_ok: (!writes).into(),
             ..Default::default()
         };
@@ -126,13 +174,23 @@ impl Handle {
             } else {
                 sys::MESHSYNC_ROW_REPLACE
             };
-            let mut table =
-                Self { raw, insert_mode, key: vec![], columns: [].into(), _space: space.clone() };
+            let mut table = Self {
+                raw,
+                insert_mode,
+                read_back: schema.read_back,
+                key: vec![],
+                key_names: vec![key_fields::UNTYPED.into()],
+                columns: [].into(),
+                _space: space.clone(),
+            };
             let current = writes.then(|| space.begin_read()).transpose()?;
             let snapshot = current.as_ref().map_or(source, Source::Read).snapshot()?;
             let info = output!(meshsync_table_get_info(raw, snapshot))?;
             let key = if key.is_empty() { slice(info.key, info.key_count) } else { &key };
             table.key = key.iter().map(|column| column.type_).collect();
+            if !key.is_empty() {
+                table.key_names = key.iter().map(|column| text_at(column.name)).collect();
+            }
             let columns = slice(info.columns, info.columns_count).iter().chain(&columns);
             table.columns = columns.map(|column| (text_at(column.name), column.type_)).collect();
             Ok(table)
@@ -148,6 +206,17 @@ impl Handle {
                 return key.to_bytes().ok_or_else(|| Error::mismatch(message));
             }
             (2.., Cell::List(parts)) => parts,
+            (_, Cell::Map(fields))
+                if fields.iter().any(|(name, _)| self.key_index(name).is_some()) =>
+            {
+                if (0..).zip(&fields).any(|(at, (name, _))| self.key_index(name) != Some(at)) {
+                    let names = &self.key_names;
+                    return Err(Error::mismatch(format!(
+                        "the key must have the fields {names:?}, in this order"
+                    )));
+                }
+                fields.into_iter().map(|(_, cell)| cell).collect()
+            }
             (_, key) => vec![key],
         };
         if parts.len() > count || parts.len() < count && !is_prefix {
@@ -163,17 +232,47 @@ impl Handle {
         }
     }
 
-    fn read_key(&self, key: &[u8]) -> Result<Cell> {
+    fn key_index(&self, name: &Cell) -> Option<usize> {
+        self.key_names.iter().position(|column| name.as_name() == Some(column))
+    }
+
+    fn key_cells(&self, key: &[u8]) -> Result<Vec<Cell>> {
         if self.key.is_empty() {
-            return Ok(Cell::Bytes(key.to_vec()));
+            return Ok(vec![Cell::Bytes(key.to_vec())]);
         }
         let mut cells = [Default::default(); sys::MESHSYNC_KEY_COLUMNS_MAX];
         // SAFETY: the array has the required size, and the cells are copied at once.
-        let mut parts = unsafe {
+        unsafe {
             let count = output!(meshsync_table_key_read(self.raw, bytes(key), cells.as_mut_ptr()))?;
-            cells[..count].iter().map(|cell| decode::copy(cell)).collect::<Result<Vec<_>>>()?
-        };
-        Ok(if parts.len() == 1 { parts.remove(0) } else { Cell::List(parts) })
+            cells[..count].iter().map(|cell| decode::copy(cell)).collect()
+        }
+    }
+
+    fn read_key(&self, key: &[u8]) -> Result<Cell> {
+        self.key_cells(key).map(join_key)
+    }
+
+    /// Removes the fields that repeat the key. A read fills them from it, so they must agree.
+    fn strip_key(&self, key: &[u8], cells: &mut Vec<(Cell, Cell)>) -> Result<()> {
+        for (name, cell) in &*cells {
+            let Some(at) = self.key_index(name) else { continue };
+            let mut parts = self.key_cells(key)?;
+            for part in &mut parts {
+                if let Cell::Temporal { text, .. } | Cell::Decimal(text) | Cell::Clock(text) = part
+                {
+                    *part = Cell::Str(std::mem::take(text));
+                }
+            }
+            parts[at] = cell.clone();
+            if !self.pack_key(join_key(parts), false).is_ok_and(|packed| packed == key) {
+                return Err(Error::mismatch(format!(
+                    "column {:?}: the field differs from the key; give both the same value",
+                    self.key_names[at]
+                )));
+            }
+        }
+        cells.retain(|(name, _)| self.key_index(name).is_none());
+        Ok(())
     }
 
     fn name_key(&self, key: &[u8], error: Error) -> Error {
@@ -187,11 +286,47 @@ impl Handle {
         key: &[u8],
         cell: Result<Cell>,
     ) -> Result<T> {
-        cell.and_then(reshape::convert).map_err(|error| self.name_key(key, error))
+        cell.and_then(|row| key_fields::convert_row(row, &self.key_names, || self.key_cells(key)))
+            .map_err(|error| self.name_key(key, error))
     }
 
-    fn clear_skipped(&self, row: &impl Serialize, cells: &mut Vec<(Cell, Cell)>) -> Result<()> {
-        if let Some(mut names) = skipped::fields(row) {
+    fn convert_key<K: Serialize + DeserializeOwned>(&self, key: &[u8]) -> Result<K> {
+        // The second form is that of a struct with one field.
+        let convert = |cell| {
+            forms::convert(&cell).or_else(|error| {
+                let name = Cell::Str(self.key_names[0].clone());
+                forms::convert(&Cell::Map(vec![(name, cell)]))
+                    .ok()
+                    .filter(|read| {
+                        Cell::of(read)
+                            .and_then(|read| self.pack_key(read, false))
+                            .is_ok_and(|read| read == key)
+                    })
+                    .ok_or(error)
+            })
+        };
+        self.read_key(key).and_then(convert).map_err(|error| self.name_key(key, error))
+    }
+
+    /// Returns the cells of an insert or an update.
+    fn row(&self, key: &[u8], row: &impl Serialize, place: Place) -> Result<Cell> {
+        let stored = Cell::to_store(row, place).and_then(|mut stored| {
+            // A map would not read the key back, so the library refuses it as an unknown column.
+            if let (Cell::Map(cells), outline @ (Outline::Struct(_) | Outline::Flattened)) =
+                (&mut stored, outline(row))
+            {
+                self.strip_key(key, cells)?;
+                if place == Place::Row {
+                    self.clear_skipped(outline, cells)?;
+                }
+            }
+            Ok(stored)
+        });
+        stored.map_err(|error| self.name_key(key, error))
+    }
+
+    fn clear_skipped(&self, outline: Outline, cells: &mut Vec<(Cell, Cell)>) -> Result<()> {
+        if let Outline::Struct(mut names) = outline {
             names.retain(|name| self.columns.contains_key(*name));
             cells.extend(names.into_iter().map(|name| (Cell::Str(name.into()), Cell::Null)));
         } else if self.insert_mode == sys::MESHSYNC_ROW_UPDATE {
@@ -226,6 +361,26 @@ pub struct Table<'t, K, R, T = ReadTransaction> {
     values: Collection<'t, T>,
     handle: Handle,
     types: PhantomData<fn() -> (K, R)>,
+}
+
+impl Space {
+    /// Deletes a table or a collection with all its rows, so that its name can have other columns.
+    /// Earlier versions stay readable. A large table takes several commits; repeat a call that was
+    /// interrupted. A delete guard causes [`ErrorKind::Refused`].
+    pub fn drop_table(&self, name: &str) -> Result<Version> {
+        self.drop_with(name, Default::default())
+    }
+
+    /// Like [`Space::drop_table`], but overrides the delete guard.
+    pub fn drop_table_unguarded(&self, name: &str) -> Result<Version> {
+        self.drop_with(name, sys::meshsync_drop_options { mass: 1, ..Default::default() })
+    }
+
+    fn drop_with(&self, name: &str, options: sys::meshsync_drop_options) -> Result<Version> {
+        let name = c_string(name)?;
+        // SAFETY: the name outlives the call, and the options have no pointers.
+        unsafe { output!(meshsync_table_drop(self.as_raw(), name.as_ptr(), &options)) }.map(Version)
+    }
 }
 
 impl ReadTransaction {
@@ -299,7 +454,7 @@ impl<K: Serialize + DeserializeOwned, R: Serialize + DeserializeOwned, T> Table<
     /// Decodes the key of an event or a conflict.
     pub fn decode_key(&self, path: &Path) -> Result<K> {
         let key = path.0.first().ok_or_else(|| Error::mismatch("an empty path has no key"))?;
-        self.handle.convert(key, self.handle.read_key(key))
+        self.handle.convert_key(key)
     }
 
     /// Decodes the row of an event. In a table stored by column, it has only one cell.
@@ -329,9 +484,8 @@ impl<K: Serialize + DeserializeOwned, R: Serialize + DeserializeOwned, T> Table<
                     }
                 }
             };
-            let item = cells.and_then(|cells| {
-                Ok((table.convert(&key, table.read_key(&key))?, table.convert(&key, cells)?))
-            });
+            let item =
+                cells.and_then(|cells| Ok((table.convert_key(&key)?, table.convert(&key, cells)?)));
             Ok((key, item))
         };
         Range::new(self.values.source, &self.values.name, Path::default(), bounds, Box::new(step))
@@ -360,7 +514,14 @@ impl<K: Serialize + DeserializeOwned, R: Serialize + DeserializeOwned, T> Table<
 }
 
 impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
-    fn put(&self, key: &[u8], row: Cell, mode: i32, condition: Condition<'_>) -> Result<()> {
+    fn put(
+        &self,
+        txn: &WriteTransaction,
+        key: &[u8],
+        row: Cell,
+        mode: i32,
+        condition: Condition<'_>,
+    ) -> Result<()> {
         let (table, mut arena) = (&self.handle, Arena::default());
         let cells = table.cells(&mut arena, row).map_err(|error| table.name_key(key, error))?;
         let write = sys::meshsync_table_write {
@@ -372,7 +533,20 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
             ..Default::default()
         };
         // SAFETY: the arena owns the cells' memory, which the library copies.
-        unsafe { call!(meshsync_table_put(table.raw, self.values.transaction.raw, &write)) }
+        unsafe { call!(meshsync_table_put(table.raw, txn.raw, &write)) }
+    }
+
+    /// Tries a write in a transaction that is then discarded.
+    fn verify(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
+        let Some(read_back) = self.handle.read_back else { return Ok(()) };
+        let (table, scratch) = (&self.handle, self.values.transaction.space.begin_write()?);
+        self.put(&scratch, key, cells.clone(), table.insert_mode, Condition::Always)?;
+        let snapshot = Source::Write(&scratch).snapshot()?;
+        // SAFETY: the row is copied before it is converted.
+        let stored =
+            unsafe { copy_row(&output!(meshsync_table_get(table.raw, snapshot, bytes(key)))?) };
+        let read = read_back(table, key, stored)?;
+        verify::compare(&Cell::of(row)?, &read).map_err(|error| table.name_key(key, error))
     }
 
     /// Replaces the columns that the definition declares or the row names, and keeps all others.
@@ -395,13 +569,10 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     where
         K: Borrow<Q>,
     {
-        let (key, mut cells) = (self.key(key)?, Cell::of(row)?);
-        if let Cell::Map(cells) = &mut cells {
-            self.handle
-                .clear_skipped(row, cells)
-                .map_err(|error| self.handle.name_key(&key, error))?;
-        }
-        self.put(&key, cells, self.handle.insert_mode, condition)
+        let key = self.key(key)?;
+        let cells = self.handle.row(&key, row, Place::Row)?;
+        self.verify(&key, row, &cells)?;
+        self.put(self.values.transaction, &key, cells, self.handle.insert_mode, condition)
     }
 
     /// Writes the columns that a struct or map names, and keeps all others.
@@ -409,7 +580,9 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     where
         K: Borrow<Q>,
     {
-        self.put(&self.key(key)?, Cell::of(cells)?, sys::MESHSYNC_ROW_UPDATE, Condition::Always)
+        let key = self.key(key)?;
+        let cells = self.handle.row(&key, cells, Place::Patch)?;
+        self.put(self.values.transaction, &key, cells, sys::MESHSYNC_ROW_UPDATE, Condition::Always)
     }
 
     /// Deletes a row.

@@ -9,6 +9,7 @@ use crate::buffered::verified;
 use crate::error::checked;
 use crate::exact::{WideIntegers, exact};
 use crate::ffi::{bytes, list, slice, text_at};
+use crate::nulls::{self, Place};
 use crate::{Error, ErrorKind, FileRef, Result, sys};
 
 /// A key (`"a"`, `b"a"`), or a key with nested map fields (`("a", "size", "width")`, [`Path`]).
@@ -205,9 +206,11 @@ impl Value<'_> {
         as_file -> &FileRef: File(value) => value;
     }
 
-    /// Encodes a struct, a list or a map with string keys as MessagePack.
+    /// Encodes a struct, a list or a map with string keys as MessagePack. `Some(None)` causes
+    /// [`ErrorKind::Type`], because it would read back as `None`.
     pub fn pack(value: &(impl Serialize + ?Sized)) -> Result<Value<'static>> {
         let packed = to_msgpack(value)?;
+        nulls::check(value, &packed, Place::Document)?;
         let (data, mut out) = (packed.as_ptr().cast(), vec![0; 2 * packed.len()]);
         // SAFETY: the buffer has the required size, and the result points into it.
         unsafe { Value::copy(&output!(meshsync_value_pack(data, packed.len(), out.as_mut_ptr()))?) }

@@ -6,6 +6,8 @@ mod buffered;
 mod collections;
 mod lifetimes;
 mod mesh;
+mod round_trip;
+mod structs;
 mod tables;
 mod transactions;
 mod vectors;
