@@ -460,6 +460,8 @@ def packaging(make):
             in_arm_machine("platforms/test_page_sizes", goals=["meshnode"]),
             script("bindings/test_go slow", "tests/bindings/test_go.py", "--slow", timeout_s=1800,
                    targets=plain("lib", "ml")),
+            script("bindings/test_rust more crates", "tests/bindings/test_rust.py", "--more-crates",
+                   timeout_s=1800, targets=plain("lib", "ml", "meshnode")),
             script("bindings/test_rust from source", "tests/bindings/test_rust.py", "--from-source",
                    timeout_s=1800, targets=plain("lib")),
             *(with_release("rolling_upgrade", release) for release in RELEASES)]
