@@ -19,7 +19,8 @@
  *   columns?: Column[], clash?: string, clashes?: string[], ttl_ms?: number}} Collection
  * @typedef {{name: string, changes: number, entries: number, left: boolean}} Space
  * @typedef {{name: string, hlc: string}} Tag
- * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string, reason: string,
+ * @typedef {{name: string, types: (string | null)[], drifted: boolean, note: string,
+ *   reason: string,
  *   distance: number | null, margin: number | null, null_shares: (number | null)[],
  *   counts: number[], bins: {label: string, counts: number[]}[]}} DriftColumn
  * @typedef {{passed: boolean, unjudged: number, threshold: number, rows: number[],
