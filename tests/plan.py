@@ -155,7 +155,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_fifty_nodes", "e2e/test_folder_kept", "e2e/test_folder_order",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",
-        "python/test_find_random", "python/test_text_merges",
+        "python/test_find_random", "python/test_text_merges", "python/test_text_conflicts",
         "e2e/test_late_rights", "e2e/test_released_stores", "e2e/test_session_refusals",
         "e2e/test_pinned_tags", "e2e/test_streams", "e2e/test_times", "fault/test_shrink",
         "history/test_history", "unit/api/test_store_full", "unit/files/test_peers",

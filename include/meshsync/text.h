@@ -48,9 +48,15 @@ typedef struct meshsync_text {
     const char *version; /**< The base for meshsync_txn_text_write(). NULL if the snapshot shows an
                               earlier version or uncommitted edits of this text. */
     uint64_t items;      /**< Number of stored words, or 0 if the text does not exist. */
-    const meshsync_bytes *conflicts; /**< The parts of `text` in which concurrent edits conflict.
+    const meshsync_bytes *conflicts;    /**< The parts of `text` in which concurrent edits conflict.
                                           Since 0.4. */
-    size_t conflicts_count;          /**< Their number. Since 0.4. */
+    size_t conflicts_count;             /**< Their number. Since 0.4. */
+    const meshsync_bytes *alternatives; /**< With conflicts, the whole text once for each side:
+                                             with its words in the conflicting passages, and all
+                                             other edits merged. Since 0.5. */
+    size_t alternatives_count;          /**< Their number, at most 16. Since 0.5. */
+    uint64_t partial;   /**< 1 if the alternatives may lack removed words. Since 0.5. */
+    meshsync_bytes key; /**< The key of the text. Since 0.5. */
 } meshsync_text;
 
 /**
@@ -130,6 +136,19 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_text_read(meshsync_snap
                                                                    meshsync_bytes key,
                                                                    meshsync_text **text,
                                                                    meshsync_error *error);
+
+/**
+ * Iterate over the texts of a collection that have conflicts, in key order. Keys that hold no text
+ * are skipped. Returns MESHSYNC_E_END after the last text.
+ *
+ * @param[in,out] text  Points to NULL at first, and then to the previous result, which this call
+ *                      frees. Receives NULL unless the call succeeds.
+ * @threads One at a time per snapshot. Reads every text.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_text_next_conflict(meshsync_snapshot *snapshot, const char *collection,
+                            meshsync_text **text, meshsync_error *error);
 
 /** Free the result of meshsync_text_read(). Accepts NULL. @threads Any. @since 0.3 */
 MESHSYNC_API void meshsync_text_free(meshsync_text *text);

@@ -434,12 +434,30 @@ def reader_falls_back(checks, api):
     checks.equal(current(api), "v100", "a reader rolls back no peer")
 
 
+def text_conflicts(checks, api):
+    def listed():
+        return [line for line in api.get(S + "/conflicts").lines() if "alternatives" in line]
+
+    url, sides = C + "/prompts/texts/k", ["pay 20 euros", "pay 100 euros"]
+    base = api.put(url, "pay 50 euros").json()["version"]
+    for side in sides:
+        api.put(f"{url}?base={base}", side)
+    (found,) = listed()
+    checks.equal((found["conflicts"], found["alternatives"]), (["20 100"], sides), "both versions")
+    checks.that(sides[1] in api.node.run("conflicts", "s").out, "the command shows them")
+    checks.that("conflicting values" in api.node.run("doctor").out, "doctor counts the text")
+    api.expect(415, "PUT", url, '"pay"', JSON)
+    api.put(f"{url}?base={found['version']}", sides[0])
+    checks.equal((listed(), api.node.run("text", "s", "prompts", "k").out), ([], sides[0]),
+                 "the conflict is resolved")
+
+
 def test(checks):
     with Place("http") as place:
         api = Api(checks, place)
         api.fill()
         for part in (keys, values, conditions, wider_conditions, habits, files, refusals,
-                     workflows, tokens, sites, events, reader_falls_back):
+                     workflows, tokens, sites, events, reader_falls_back, text_conflicts):
             part(checks, api)
 
 

@@ -146,12 +146,12 @@ static PyObject *text_list_splice(PyObject *module, PyObject *args)
     return result;
 }
 
-static PyObject *text_conflicts(const meshsync_text *text)
+static PyObject *text_strings(const meshsync_bytes *strings, size_t count)
 {
     PyObject *list = PyList_New(0);
-    for (size_t i = 0; list != NULL && i < text->conflicts_count; i++) {
-        PyObject *part = PyUnicode_FromStringAndSize((const char *)text->conflicts[i].data,
-                                                     (Py_ssize_t)text->conflicts[i].len);
+    for (size_t i = 0; list != NULL && i < count; i++) {
+        PyObject *part =
+            PyUnicode_FromStringAndSize((const char *)strings[i].data, (Py_ssize_t)strings[i].len);
         if (part == NULL || PyList_Append(list, part) != 0) {
             Py_CLEAR(list);
         }
@@ -172,13 +172,51 @@ static PyObject *text_read(PyObject *module, PyObject *args)
     }
     const meshsync_status status =
         meshsync_text_read(call.snapshot->handle, call.table->name, call.key, &text, &call.error);
-    PyObject *result =
-        text_end(&call, status, 0) == 0
-            ? Py_BuildValue("s#zKN", text->text, (Py_ssize_t)text->len, text->version,
-                            (unsigned long long)text->items, text_conflicts(text))
-            : NULL;
+    PyObject *result = text_end(&call, status, 0) == 0
+                           ? Py_BuildValue("s#zKN", text->text, (Py_ssize_t)text->len,
+                                           text->version, (unsigned long long)text->items,
+                                           text_strings(text->conflicts, text->conflicts_count))
+                           : NULL;
     meshsync_text_free(text);
     return result;
+}
+
+/* text_conflicts(table) -> [(key, text, version, passages, alternatives, partial)] */
+static PyObject *text_conflicts(PyObject *module, PyObject *args)
+{
+    struct core_table *table = NULL;
+    meshsync_text *text = NULL;
+    (void)module;
+    PyObject *no_key =
+        PyArg_ParseTuple(args, "O!", core.table, &table) ? Py_BuildValue("y", "") : NULL;
+    PyObject *all = no_key != NULL ? PyList_New(0) : NULL;
+    while (all != NULL) {
+        struct text_call call = {.table = table, .key_object = no_key};
+        if (PyErr_CheckSignals() != 0 || text_begin(&call, false) != 0) {
+            Py_CLEAR(all);
+            break;
+        }
+        const meshsync_status status =
+            meshsync_text_next_conflict(call.snapshot->handle, table->name, &text, &call.error);
+        if (text_end(&call, status == MESHSYNC_E_END ? MESHSYNC_OK : status, 0) != 0) {
+            Py_CLEAR(all);
+        }
+        if (status != MESHSYNC_OK) {
+            break;
+        }
+        PyObject *one = Py_BuildValue("y#s#zNNN", text->key.data, (Py_ssize_t)text->key.len,
+                                      text->text, (Py_ssize_t)text->len, text->version,
+                                      text_strings(text->conflicts, text->conflicts_count),
+                                      text_strings(text->alternatives, text->alternatives_count),
+                                      PyBool_FromLong(text->partial != 0));
+        if (one == NULL || PyList_Append(all, one) != 0) {
+            Py_CLEAR(all);
+        }
+        Py_XDECREF(one);
+    }
+    meshsync_text_free(text);
+    Py_XDECREF(no_key);
+    return all;
 }
 
 /* text_write(table, key, text, base or None) */
@@ -206,6 +244,7 @@ static PyMethodDef text_methods[] = {
     {"list_length", text_list_length, METH_VARARGS, NULL},
     {"list_splice", text_list_splice, METH_VARARGS, NULL},
     {"text_read", text_read, METH_VARARGS, NULL},
+    {"text_conflicts", text_conflicts, METH_VARARGS, NULL},
     {"text_write", text_write, METH_VARARGS, NULL},
     {NULL, NULL, 0, NULL},
 };

@@ -83,7 +83,7 @@ from ._space_relay import Relay
 from ._table import Entry
 from ._table_load import LoadResult
 from ._tags import Tag
-from ._text import List, Lists, Text, Texts
+from ._text import List, Lists, Text, TextConflict, Texts
 from ._txn import Txn
 from ._undo import Undone
 from ._values import Content, Extension
@@ -108,7 +108,8 @@ __all__ = [
     "Outlook", "PROMPT", "Pin", "Policy", "Profile", "Progress", "Protection", "Published",
     "Quarantined", "Range", "ReadOnly", "RecoveryKey", "Refused", "Relay", "Revoked", "Rollout",
     "Rule", "SecretError", "Sets", "Snapshot", "Space", "Submitted", "SyncReport", "Table", "Tag",
-    "Task", "TaskResult", "TaskStatus", "TaskStep", "Text", "Texts", "Ticket", "Timeout", "Trend",
+    "Task", "TaskResult", "TaskStatus", "TaskStep", "Text", "TextConflict", "Texts",
+    "Ticket", "Timeout", "Trend",
     "Trial", "Txn", "Undone", "Unsupported", "Unusual", "Watch", "Written", "WrongState",
     "WrongType", "clean", "discard_keys", "drift", "encrypt", "migrate", "open", "protect",
     "protection", "restore", "rotate_key", "salvage", "shrink", "unprotect",

@@ -55,7 +55,7 @@ from ._progress import Meter, Reporter
 from ._rollout import RolloutMixin
 from ._rules import RulesMixin, SnapshotRulesMixin
 from ._table import _COUNTER, _MAP, _REGISTER, _SET, ByColumnBase
-from ._text import Lists, Texts
+from ._text import Lists, TextConflict, Texts
 from ._txn import TxnMixin
 from ._undo import UndoMixin
 from ._values import from_us
@@ -532,8 +532,18 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         return Watch(self, None, None, since, flag("node_events", node_events))
 
     def conflicts(self) -> Iterator[Contested]:
-        """Iterate over the keys that have unresolved concurrent values."""
+        """Iterate over the keys that have unresolved concurrent values.
+
+        Overlapping edits of texts are listed by text_conflicts().
+        """
         return self._unnamed_snapshot().conflicts()
+
+    def text_conflicts(self) -> list[TextConflict]:
+        """Return the texts of all collections in which concurrent edits overlap."""
+        return [conflict for name in self.tables()
+                if (info := self._collection(name)) and info["type"] == _MAP
+                and not converter(self, name)._describe()[0].names
+                for conflict in Texts._make(self, name, None).conflicts()]
 
     # Membership.
 
@@ -580,7 +590,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         peers = [(peer["address"], peer["state"], "unknown" if peer["lag"] is None else peer["lag"])
                  for peer in self.node.peers()]
         return (f"<b>{escape(escaped(self.name))}</b>, digest {self.digest[:12]}, "
-                + counted(sum(1 for _ in self.conflicts()), "conflict")
+                + counted(sum(1 for _ in self.conflicts()) + len(self.text_conflicts()),
+                          "conflict")
                 + table(("table", "kind", "values", "digest", "columns"), tables)
                 + table(("peer", "state", "changes it lacks"), peers))
 

@@ -10,7 +10,8 @@ from typing import Any, NamedTuple, Self, SupportsIndex, TypeVar
 
 from . import _core
 from ._arguments import flag, warn
-from ._errors import Conflict, Limit
+from ._errors import Conflict, Invalid, Limit, WrongState
+from ._escape import escaped
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
 from ._table import _DELETE
@@ -20,6 +21,7 @@ from ._watch import Watch
 _END, _ALL = 2**63 - 1, 2**64 - 1
 _ATTEMPTS_MAX = 1000  # An attempt fails only if another writer has succeeded.
 _BATCH_ITEMS = 60_000  # Somewhat fewer than the ops of a transaction.
+_GAP = "[...]"  # Stands for a word that the history no longer has.
 _MISSING: Any = object()
 _T = TypeVar("_T")
 
@@ -274,6 +276,43 @@ class Text(NamedTuple):
     """The `base` for Texts.write(). None if the current transaction has edited the text."""
 
 
+class TextConflict:
+    """A text in which concurrent edits overlap.
+
+    Attributes:
+        table: The name of the collection.
+        key: The key of the text.
+        text: The text as it reads, with the new words of all sides.
+        passages: The parts of `text` that conflict.
+        values: The whole text once for each side, with all other edits merged.
+        partial: True if `values` may lack removed words.
+    """
+
+    def __init__(self, texts: Texts,
+                 found: tuple[bytes, str, str | None, list[str], list[str], bool]) -> None:
+        key, self.text, version, self.passages, self.values, self.partial = found
+        self.table, self.key = texts.name, key.decode(errors="surrogateescape")
+        self._space, self._base = texts.space, texts._base(version)
+
+    def resolve(self, value: str) -> None:
+        """Replace the text with `value`. Edits that arrived after it was listed are kept."""
+        if not isinstance(value, str):
+            raise TypeError(f"value must be a str, not {type(value).__name__}")
+        if self.partial and value in self.values and value.count(_GAP) > self.text.count(_GAP):
+            raise Invalid(f"this version lacks compacted or erased words: replace each {_GAP}")
+        texts = Texts._make(self._space, self.table, None)
+        texts.write(self.key, value, base=self._base)
+        text, version, _, passages = _core.text_read(texts, self.key)
+        if passages and (text == value or set(passages) <= set(self.passages)):
+            if version is None:
+                raise WrongState("this conflict takes two commits to resolve: call resolve() "
+                                 "outside the transaction")
+            texts.write(self.key, text, base=version)  # Accepts the unchanged passages.
+
+    def __repr__(self) -> str:
+        return f"<meshsync conflict at {escaped(self.table)}[{self.key!r}]: {self.values!r}>"
+
+
 class Texts(_Sequences, MutableMapping[str, str]):
     """A mapping from keys to texts, in which concurrent edits are merged word by word."""
 
@@ -281,8 +320,17 @@ class Texts(_Sequences, MutableMapping[str, str]):
         text, version, items, conflicts = _core.text_read(self, key)
         if conflicts:
             warn(f"concurrent edits of the text {key!r} in {self.name!r} conflict: correct the "
-                 f"passages that review({key!r}) lists, or write the text with its version as base")
+                 f"passages that review({key!r}) lists, or resolve() an item of conflicts()")
         return text, version, items
+
+    def _base(self, version: str | None) -> str | None:
+        if version is None and self._snapshot is not None:
+            return self._snapshot.tag or self._snapshot.version
+        return version
+
+    def conflicts(self) -> list[TextConflict]:
+        """Return the texts in which concurrent edits overlap, with the version of each side."""
+        return [TextConflict(self, found) for found in _core.text_conflicts(self)]
 
     def review(self, key: str | bytes) -> list[str]:
         """Return the passages of a text in which concurrent edits conflict."""
@@ -291,9 +339,7 @@ class Texts(_Sequences, MutableMapping[str, str]):
     def read(self, key: str | bytes) -> Text:
         """Return a text with its version. A key that does not exist gives an empty text."""
         text, version, _ = self._read(key)
-        if version is None and self._snapshot is not None:
-            version = self._snapshot.tag or self._snapshot.version
-        return Text(text, version)
+        return Text(text, self._base(version))
 
     def write(self, key: str | bytes, text: str, *, base: str | None = None) -> str | None:
         """Write the words in which `text` differs from the text at `base`.

@@ -94,6 +94,10 @@ class World:
     TaskStep = cached_property(lambda self: next(iter(self.Task)))
 
     @cached_property
+    def TextConflict(self):
+        return ms.TextConflict(self.Texts, (b"k", "", None, [], [], False))
+
+    @cached_property
     def Contested(self):
         return ms.Contested(self.Space, "t", "k", [], self.Table.entry("k").seen)
 
@@ -356,6 +360,7 @@ CALLS = {
     "List.pop": lambda w: dict(index=0),
     "List.remove": lambda w: dict(value=1),
     "List.sort": lambda w: dict(key=abs, reverse=False),
+    "TextConflict.resolve": lambda w: dict(value="t"),
     "Texts.get": lambda w: dict(key="k", default=None),
     "Texts.read": lambda w: dict(key="k"),
     "Texts.review": lambda w: dict(key="k"),

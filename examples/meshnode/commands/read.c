@@ -14,6 +14,7 @@
 #include "http/server.h"
 #include "lookup.h"
 #include "ml/rules.h"
+#include "ml/text.h"
 #include "print.h"
 #include "values/values.h"
 
@@ -588,6 +589,10 @@ int cmd_conflicts(struct cli_context *ctx, int argc, char **argv)
         }
     }
     meshsync_scan_close(scan);
+    if (status == MESHSYNC_E_END) {
+        status = text_each_conflict(reading.space, reading.snapshot, UINT64_MAX,
+                                    text_print_conflict, ctx, &reading.error);
+    }
     if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
         code = reading_fail(&reading, status);
     }

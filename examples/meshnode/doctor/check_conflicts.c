@@ -7,10 +7,12 @@
 #include <string.h>
 
 #include "doctor/checks.h"
+#include "ml/text.h"
 
 enum {
     CONFLICTS_SCAN_MS_MAX = 2000,         /* Enough for several million keys. */
     CONFLICTS_CACHED_ENTRIES_MIN = 50000, /* A smaller space is scanned in a few milliseconds. */
+    CONFLICTS_MAP_ENTRIES_MAX = 300000,   /* The search for texts cannot be interrupted. */
     CONFLICTS_REST_FACTOR = 50, /* Scans of a changing space take at most 2% of the time. */
     CONFLICTS_CACHED_MAX = 64   /* Number of spaces with a cached result. */
 };
@@ -110,6 +112,17 @@ static meshsync_status conflicts_walk(struct probe *probe, meshsync_snapshot *sn
     return MESHSYNC_E_CANCELLED;
 }
 
+static meshsync_status conflicts_count_text(void *user, const char *collection,
+                                            const meshsync_text *text)
+{
+    struct tally *tally = user;
+    (void)text;
+    if (tally->count++ == 0) {
+        (void)snprintf(tally->first, sizeof tally->first, "%s", collection);
+    }
+    return conflicts_is_late(tally) == 0 ? MESHSYNC_OK : MESHSYNC_E_CANCELLED;
+}
+
 /* Returns false if a read failed. */
 static bool conflicts_scan(struct probe *probe, struct tally *tally)
 {
@@ -124,6 +137,10 @@ static bool conflicts_scan(struct probe *probe, struct tally *tally)
     if (status == MESHSYNC_OK) {
         meshsync_set_interrupt(conflicts_is_late, tally);
         status = conflicts_walk(probe, snapshot, scan, tally);
+        if (status == MESHSYNC_E_END) {
+            status = text_each_conflict(probe->space, snapshot, CONFLICTS_MAP_ENTRIES_MAX,
+                                        conflicts_count_text, tally, &probe->error);
+        }
         meshsync_set_interrupt(NULL, NULL);
     }
     meshsync_scan_close(scan);

@@ -345,6 +345,12 @@ bool request_complete_arguments(struct request *request)
         return request_check(request,
                              find_space(&request->ctx, request->target.segments[2].data, &space));
     }
+    if ((request->flags & ROUTE_TEXT) != 0) {
+        const char *type = request->headers[HEADER_CONTENT_TYPE];
+        add_option(request, CLI_OPT_FILE, "-");
+        return type == NULL || (!type_is_json(type) && charset_fits(type, &request->body)) ||
+               request_refuse(request, 415, "send the text as text/plain in UTF-8");
+    }
     if (handler == cmd_sql) {
         static char from_input[] = "-";
         add_argument(request, from_input);

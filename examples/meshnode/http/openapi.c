@@ -319,6 +319,9 @@ static json_t *openapi_input(const struct http_route *route)
                                     "additionalProperties", 1, "required", "query",
                                     "additionalProperties", 0));
     }
+    if ((route->flags & ROUTE_TEXT) != 0) {
+        return content_of("text/plain", of_type("string"));
+    }
     if (!http_route_has_key(route)) {
         json_t *line = schema_named("operation");
         json_t *list = with(of_type("array"), "items", json_incref(line));

@@ -99,7 +99,10 @@ static void paging_identify(const json_t *line, uint8_t id[HTTP_ID_BYTES])
     crypto_generichash_state state;
     (void)crypto_generichash_init(&state, NULL, 0, HTTP_ID_BYTES);
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        const json_t *member = json_object_get(line, names[i]);
+        /* The version of a text with conflicts changes with every commit. */
+        const bool varies =
+            strcmp(names[i], "version") == 0 && json_object_get(line, "alternatives") != NULL;
+        const json_t *member = varies ? NULL : json_object_get(line, names[i]);
         json_write(member != NULL ? member : json_null(), JSON_ONE_LINE, paging_hash_part, &state);
     }
     (void)crypto_generichash_final(&state, id, HTTP_ID_BYTES);

@@ -24,6 +24,7 @@ enum route_flag {
     ROUTE_SOURCE = 2048,   /* Takes ?source: rows or published profiles within the space. */
     ROUTE_SOURCES = 4096,  /* Takes two such sources, as ?from and ?to. */
     ROUTE_MAY_LIST = 8192, /* The response is a list if the key holds a set. */
+    ROUTE_TEXT = 32768,    /* The body is a text in UTF-8. */
     ROUTE_QUERY = 16384    /* The body is an SQL query. */
 };
 

@@ -145,7 +145,9 @@ static int merge_show(struct cli_context *ctx, const meshsync_branch_report *rep
     }
     io_text(&ctx->io, merged ? "\n" : "; nothing written\n");
     if (report->conflicts > 0 && prefer == NULL) {
-        io_text(&ctx->io, "make the values equal, or add --prefer branch or --prefer target\n");
+        io_text(&ctx->io,
+                merged ? "review the texts that 'meshnode conflicts' lists\n"
+                       : "make the values equal, or add --prefer branch or --prefer target\n");
     }
     return CLI_EXIT_DONE;
 }

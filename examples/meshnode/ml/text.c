@@ -5,8 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <meshsync/text.h>
-
 #include "commands/read_snapshot.h"
 #include "commit.h"
 #include "input.h"
@@ -267,6 +265,87 @@ static void text_print_lines(struct io *io, const meshsync_text *text)
     }
 }
 
+static json_t *text_json_strings(const meshsync_bytes *strings, size_t count)
+{
+    json_t *array = json_array();
+    for (size_t i = 0; i < count; i++) {
+        if (json_array_append_new(
+                array, json_stringn((const char *)strings[i].data, strings[i].len)) != 0) {
+            json_decref(array);
+            return NULL;
+        }
+    }
+    return array;
+}
+
+/* Adds the conflicts of a text to `line`, and then prints and releases it. */
+static bool text_print_json(struct cli_context *ctx, json_t *line, const meshsync_text *text)
+{
+    if (text->conflicts_count > 0 &&
+        !(json_put(line, "conflicts", text_json_strings(text->conflicts, text->conflicts_count)) &&
+          json_put(line, "alternatives",
+                   text_json_strings(text->alternatives, text->alternatives_count)) &&
+          json_put(line, "partial", json_boolean(text->partial)))) {
+        json_decref(line);
+        return false;
+    }
+    return json_line(ctx, line);
+}
+
+meshsync_status text_print_conflict(void *user, const char *collection, const meshsync_text *text)
+{
+    struct cli_context *ctx = user;
+    if (ctx->json) {
+        json_t *line =
+            json_pack("{s:s,s:o,s:s%,s:b,s:[],s:s,s:s*}", "collection", collection, "key",
+                      json_of_bytes(text->key), "value", text->text, text->len, "conflict", 1,
+                      "siblings", "context", "", "version", text->version);
+        return text_print_json(ctx, line, text) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    }
+    print_bytes(ctx, meshsync_bytes_of(collection));
+    io_text(&ctx->io, " ");
+    print_bytes(ctx, text->key);
+    io_printf(&ctx->io, ": overlapping edits of a text%s\n",
+              text->partial ? " (removed words may be missing)" : "");
+    for (size_t i = 0; i < text->alternatives_count; i++) {
+        io_text(&ctx->io, "  ");
+        print_value(
+            ctx, &(meshsync_value){.type = MESHSYNC_VALUE_STRING, .bytes = text->alternatives[i]});
+        io_text(&ctx->io, "\n");
+    }
+    return io_alive(&ctx->io) ? MESHSYNC_OK : MESHSYNC_E_END;
+}
+
+meshsync_status text_each_conflict(meshsync_space *space, meshsync_snapshot *snapshot,
+                                   uint64_t entries_max, text_conflict_fn visit, void *user,
+                                   meshsync_error *error)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    meshsync_status status = MESHSYNC_OK, end = MESHSYNC_E_END;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        meshsync_text *text = NULL;
+        status = meshsync_collection_at(space, i, &info, error);
+        if (status != MESHSYNC_OK || info.type != MESHSYNC_MAP || info.fields > 0) {
+            continue;
+        }
+        if (info.entries > entries_max) {
+            end = MESHSYNC_E_CANCELLED;
+            continue;
+        }
+        entries_max -= info.entries;
+        while (status == MESHSYNC_OK) {
+            const meshsync_status next =
+                meshsync_text_next_conflict(snapshot, info.name, &text, error);
+            if (next == MESHSYNC_E_END || next == MESHSYNC_E_NOT_FOUND) {
+                break; /* The collection may be newer than the snapshot. */
+            }
+            status = next == MESHSYNC_OK ? visit(user, info.name, text) : next;
+        }
+        meshsync_text_free(text);
+    }
+    return status == MESHSYNC_E_END ? end : status;
+}
+
 static int text_show(struct cli_context *ctx, const meshsync_text *text, char **argv)
 {
     if (text->items == 0) {
@@ -278,19 +357,9 @@ static int text_show(struct cli_context *ctx, const meshsync_text *text, char **
                       "lists, or write the text with its version as --base");
     }
     if (ctx->json) {
-        json_t *conflicts = text->conflicts_count > 0 ? json_array() : NULL;
-        for (size_t i = 0; i < text->conflicts_count; i++) {
-            const meshsync_bytes part = text->conflicts[i];
-            if (json_array_append_new(conflicts, json_stringn((const char *)part.data, part.len)) !=
-                0) {
-                json_decref(conflicts);
-                return no_memory(ctx);
-            }
-        }
-        return json_line(ctx, json_pack("{s:s%,s:s*,s:o*}", "text", text->text, text->len,
-                                        "version", text->version, "conflicts", conflicts))
-                   ? CLI_EXIT_DONE
-                   : no_memory(ctx);
+        json_t *line =
+            json_pack("{s:s%,s:s*}", "text", text->text, text->len, "version", text->version);
+        return text_print_json(ctx, line, text) ? CLI_EXIT_DONE : no_memory(ctx);
     }
     if (ctx->io.out_is_tty) {
         text_print_lines(&ctx->io, text);

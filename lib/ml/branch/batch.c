@@ -54,6 +54,7 @@ meshsync_status msy_branch_batch_flush(struct msy_branch_batch *batch)
     const meshsync_commit_options options = {.size = sizeof options, .mass = batch->mass};
     meshsync_token version = {.len = 0};
     meshsync_status status = MESHSYNC_OK;
+    batch->flushes += 1;
     if (batch->rehearses) {
         batch->discarded = true;
     } else if (batch->txn != NULL) {

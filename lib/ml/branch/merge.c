@@ -17,6 +17,7 @@
 
 #include "ml/branch/definition.h"
 #include "ml/branch/losses.h"
+#include "ml/branch/texts.h"
 
 struct merge {
     struct msy_branch_call call;
@@ -28,10 +29,12 @@ struct merge {
     struct msy_losses losses;
     meshsync_policy policy; /* Of the target. */
     struct msy_branch_batch batch;
-    struct msy_side_path unit; /* The unit that was merged last. */
-    bool unit_is_whole;        /* True if it covers the paths below it. */
-    bool unit_is_unknown;      /* True if its base is unknown, so that any write is a conflict. */
-    bool replaces;             /* True if the transaction has deleted the target's unit. */
+    struct msy_texts_merge text; /* Of the key that is being merged. */
+    uint64_t tolerated;          /* The conflicts that need no preference. */
+    struct msy_side_path unit;   /* The unit that was merged last. */
+    bool unit_is_whole;          /* True if it covers the paths below it. */
+    bool unit_is_unknown;        /* True if its base is unknown, so that any write is a conflict. */
+    bool replaces;               /* True if the transaction has deleted the target's unit. */
 
     uint8_t cleared[2 * MESHSYNC_PATH_BYTES_MAX]; /* The key that clash_at() deleted last. */
     size_t cleared_len;
@@ -94,12 +97,12 @@ static meshsync_status merge_write(struct merge *merge)
 
 /* ---- Deciding ---- */
 
-static meshsync_status merge_conflict(struct merge *merge)
+static meshsync_status merge_conflict(struct merge *merge, const meshsync_path *path)
 {
     const meshsync_branch_merge_options *options = &merge->options;
     merge->report.conflicts += 1;
     if (merge->batch.rehearses && options->conflict != NULL &&
-        options->conflict(options->user, &merge->unit.path) != 0) {
+        options->conflict(options->user, path) != 0) {
         return msy_fail(merge->call.error, MESHSYNC_E_CANCELLED, "cancelled: nothing was written");
     }
     return MESHSYNC_OK;
@@ -176,7 +179,7 @@ static meshsync_status merge_cells(struct merge *merge, const struct leaf *leaf,
         rows.takes = rows.prefers_branch;
     }
     if (*done && rows.conflicts) {
-        status = merge_conflict(merge);
+        status = merge_conflict(merge, &merge->unit.path);
     } else if (*done) {
         *(rows.takes ? &merge->report.changes : &merge->report.skipped) += 1;
     }
@@ -331,7 +334,7 @@ static meshsync_status merge_clashes(struct merge *merge, bool *found)
 static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
 {
     enum verdict verdict = VERDICT_SKIP;
-    bool clashes = false, done = false;
+    bool clashes = false, done = false, takes = false;
     meshsync_status status = merge_judge(
         merge, &merge->unit.path, merge->target.type == MESHSYNC_MAP ? NULL : leaf, &verdict);
     if (status == MESHSYNC_OK && verdict == VERDICT_SKIP) {
@@ -350,8 +353,12 @@ static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
     if (status != MESHSYNC_OK || done) {
         return status;
     }
+    if (verdict == VERDICT_CONFLICT && !merge->unit_is_unknown &&
+        msy_texts_cover(&merge->text, &merge->unit.path, &takes)) {
+        return takes ? merge_write(merge) : MESHSYNC_OK;
+    }
     if (clashes || merge->unit_is_unknown || verdict == VERDICT_CONFLICT) {
-        status = merge_conflict(merge);
+        status = merge_conflict(merge, &merge->unit.path);
         return status == MESHSYNC_OK && merge->options.prefer == MESHSYNC_PREFER_BRANCH
                    ? merge_write(merge)
                    : status;
@@ -406,16 +413,33 @@ static meshsync_status merge_find_unit(struct merge *merge)
     return status;
 }
 
+static meshsync_status merge_end_key(struct merge *merge)
+{
+    struct msy_texts_merge *text = &merge->text;
+    meshsync_status status = msy_texts_settle(text, &merge->batch, merge->options.prefer);
+    if (status == MESHSYNC_OK && text->conflicts) {
+        merge->tolerated += !text->blocks;
+        status = merge_conflict(merge, &(meshsync_path){&text->key, 1});
+    }
+    msy_texts_close(text);
+    return status;
+}
+
 static meshsync_status merge_change(struct merge *merge, const struct leaf *leaf)
 {
     uint8_t *at = merge->unit.bytes;
     if (merge->unit_is_whole && msy_side_path_starts(leaf->path, &merge->unit.path)) {
         return MESHSYNC_OK;
     }
-    meshsync_status status =
-        msy_side_path_starts(leaf->path, &(meshsync_path){merge->unit.parts, 1})
-            ? MESHSYNC_OK
-            : msy_branch_batch_between(&merge->batch);
+    meshsync_status status = MESHSYNC_OK;
+    if (!msy_side_path_starts(leaf->path, &(meshsync_path){merge->unit.parts, 1})) {
+        status = merge_end_key(merge);
+        status = status == MESHSYNC_OK ? msy_branch_batch_between(&merge->batch) : status;
+    }
+    if (status == MESHSYNC_OK) {
+        status =
+            msy_texts_open(&merge->text, &merge->branch, &merge->target, leaf->path, &merge->batch);
+    }
     for (size_t i = 0; i < leaf->path->parts_count; i++) {
         const meshsync_bytes part = leaf->path->parts[i];
         merge->unit.parts[i] = msy_bytes(memcpy(at, part.data, part.len), part.len);
@@ -492,6 +516,7 @@ static meshsync_status merge_changes(struct merge *merge)
     while (status == MESHSYNC_OK && next < merge->base.count) {
         status = merge_path(merge, &merge->base.records[next++]);
     }
+    status = status == MESHSYNC_OK ? merge_end_key(merge) : status;
     status = status == MESHSYNC_OK ? msy_base_settle(&merge->base, &merge->batch) : status;
     return status == MESHSYNC_OK ? msy_losses_marks(&merge->losses) : status;
 }
@@ -501,10 +526,12 @@ static meshsync_status merge_pass(struct merge *merge)
     merge->report = (meshsync_branch_report){.size = sizeof merge->report};
     merge->unit_is_whole = false;
     merge->cleared_len = 0;
+    merge->tolerated = 0;
     merge->losses = (struct msy_losses){.base = &merge->base, .batch = &merge->batch};
     const meshsync_status status = merge_changes(merge);
     const uint64_t conflicts = merge->report.conflicts;
-    if (status == MESHSYNC_OK && conflicts > 0 && merge->options.prefer == MESHSYNC_PREFER_NONE) {
+    if (status == MESHSYNC_OK && conflicts > merge->tolerated &&
+        merge->options.prefer == MESHSYNC_PREFER_NONE) {
         return merge->batch.rehearses
                    ? msy_fail(merge->call.error, MESHSYNC_E_CONFLICT,
                               "\"%s\" has %" PRIu64
@@ -617,6 +644,7 @@ meshsync_status meshsync_branch_merge(meshsync_space *space, const char *name,
                                           .user = merge.options.user};
     status = merge_run(&merge, name);
     msy_branch_batch_abort(&merge.batch);
+    msy_texts_close(&merge.text);
     msy_base_close(&merge.base);
     msy_side_close(&merge.target);
     msy_side_close(&merge.branch);

@@ -13,6 +13,7 @@ struct merge_side {
     struct msy_draft *draft;
     struct msy_hunks hunks;
     bool *conflicts, *repeated; /* For each hunk: the other side contradicts or repeats it. */
+    bool *bare; /* For each hunk: its conflict has no new words, so it marks its neighbours. */
     size_t next;
 };
 
@@ -21,6 +22,7 @@ struct merge_output {
     bool *conflicts;
     size_t len;
     bool in_line;
+    bool marks; /* True if the next word follows a bare conflict. */
 };
 
 /* Returns true if `outer` adds all that `inner` adds, in the same place. */
@@ -76,12 +78,42 @@ static void merge_reduce(struct merge_side *side, const struct merge_side *other
                 other->conflicts[k] = true;
             } else if (close && merge_includes(other->draft, near, side->draft, hunk)) {
                 hunk->y_end = hunk->y;
-                other->repeated[k] = true;
+                side->repeated[i] = other->repeated[k] = true;
             } else if (!hunk->lines && !near->lines && hunk->x < near->x_end &&
                        near->x < hunk->x_end) {
                 side->conflicts[i] |=
                     near->y < near->y_end || (near->x <= hunk->x && hunk->x_end <= near->x_end);
             }
+        }
+    }
+}
+
+/* Flags two hunks that touch. Writers that append to one text do not contradict each other. */
+static void merge_flag_pair(const struct msy_draft *base, struct merge_side *sides, size_t i,
+                            size_t k)
+{
+    const struct msy_hunk *a = &sides[0].hunks.at[i], *b = &sides[1].hunks.at[k];
+    const struct msy_word *next = &base->words.at[a->x];
+    const bool bare = a->y == a->y_end && b->y == b->y_end;
+    const bool appends = a->x == a->x_end && msy_ends_line(next->bytes) &&
+                         next->item + base->ending.len >= base->text.len;
+    const bool overlap = a->x < b->x_end && b->x < a->x_end;
+    if ((!(a->lines || b->lines) || (overlap && bare)) && !sides[0].repeated[i] &&
+        !sides[1].repeated[k] && !(a->x == b->x && a->x_end == b->x_end && (bare || appends))) {
+        sides[0].conflicts[i] = sides[1].conflicts[k] = true;
+        sides[0].bare[i] |= bare;
+    }
+}
+
+static void merge_flag_adjacent(const struct msy_draft *base, struct merge_side *sides)
+{
+    const struct msy_hunks *a = &sides[0].hunks, *b = &sides[1].hunks;
+    for (size_t i = 0, first = 0; i < a->count; i++) {
+        while (first < b->count && b->at[first].x_end < a->at[i].x) {
+            first++;
+        }
+        for (size_t k = first; k < b->count && b->at[k].x <= a->at[i].x_end; k++) {
+            merge_flag_pair(base, sides, i, k);
         }
     }
 }
@@ -162,6 +194,10 @@ static void merge_copy(struct merge_output *out, const struct msy_draft *draft, 
         const size_t padding = !out->in_line && word.data[0] == ' ' ? 1 : 0;
         memcpy(out->bytes + out->len, word.data + padding, word.len - padding);
         out->len += word.len - padding;
+        if (out->marks && out->len > 0) {
+            out->conflicts[out->len - 1] = true;
+        }
+        out->marks = false;
         out->in_line = !msy_ends_line(word);
     }
 }
@@ -194,6 +230,10 @@ static void merge_join(const struct msy_draft *base, struct merge_side *sides,
             const size_t start = out->len;
             merge_copy(out, side->draft, hunk->y, hunk->y_end);
             memset(out->conflicts + start, conflict, out->len - start);
+            out->marks |= side->bare[side->next - 1];
+            if (out->marks && out->len > 0) {
+                out->conflicts[out->len - 1] = true;
+            }
             continue;
         }
         if (x < base->words.count && merge_keeps(&sides[0], x) && merge_keeps(&sides[1], x)) {
@@ -219,7 +259,7 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
         capacity += sides[i].draft->text.len + sides[i].draft->lines.count + base->ending.len;
         status = msy_draft_compare(base, sides[i].draft, &sides[i].hunks, error);
     }
-    const size_t flags = capacity + 2 * (sides[0].hunks.count + sides[1].hunks.count);
+    const size_t flags = capacity + 3 * (sides[0].hunks.count + sides[1].hunks.count);
     struct merge_output out = {.bytes = msy_ml_arena_alloc(arena, capacity),
                                .conflicts = msy_ml_arena_alloc(arena, flags)};
     if (out.bytes == NULL || out.conflicts == NULL) {
@@ -227,8 +267,9 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
     } else if (status == MESHSYNC_OK) {
         *conflicts = memset(out.conflicts, 0, flags);
         for (size_t i = 0; i < 2; i++) {
-            sides[i].conflicts = out.conflicts + capacity + 2 * i * sides[0].hunks.count;
+            sides[i].conflicts = out.conflicts + capacity + 3 * i * sides[0].hunks.count;
             sides[i].repeated = sides[i].conflicts + sides[i].hunks.count;
+            sides[i].bare = sides[i].repeated + sides[i].hunks.count;
         }
         merge_drop_rewritten(base, &sides[0], &sides[1]);
         merge_drop_rewritten(base, &sides[1], &sides[0]);
@@ -236,6 +277,7 @@ meshsync_status msy_draft_merge(struct msy_draft *base, struct msy_draft *earlie
         merge_reduce(&sides[0], &sides[1]);
         merge_flag_moves(base, &sides[0], &sides[1]);
         merge_flag_moves(base, &sides[1], &sides[0]);
+        merge_flag_adjacent(base, sides);
         merge_join(base, sides, &out);
         *merged = msy_bytes(out.bytes, out.len);
     }

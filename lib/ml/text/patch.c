@@ -102,12 +102,13 @@ static void patch_keep_conflicts(struct patch *patch)
 {
     const struct msy_token *tokens = patch->before->tokens;
     struct fate *fates = patch->fates;
-    const bool accepts = patch->hunks.count == 0 && patch->after->conflicts == NULL;
+    const bool accepts =
+        patch->hunks.count == 0 && patch->after->conflicts == NULL && !patch->before->settles;
     for (size_t start = 0, end = 1; start < patch->count && !accepts; start = end++) {
         if ((tokens[start].state & MSY_TOKEN_CONFLICT) == 0) {
             continue;
         }
-        bool edited = fates[start].state == MSY_TOKEN_ABSENT;
+        bool edited = tokens[start].settled || fates[start].state == MSY_TOKEN_ABSENT;
         for (; end < patch->count && (tokens[end].state == MSY_TOKEN_ABSENT ||
                                       (tokens[end].state & MSY_TOKEN_CONFLICT) != 0);
              end++) {

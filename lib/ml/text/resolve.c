@@ -13,18 +13,21 @@ struct cell {
     struct msy_token *token;
     uint32_t line[MERGED]; /* Counted from 1. */
     uint32_t low, high;    /* If one side added it: the range of base tokens that it replaces. */
+    uint32_t home;         /* The line of the base that it belongs to, or 0 on a new line. */
     uint8_t in[VERSIONS];
-    bool whole; /* True if it is on a line that only one side has. */
-    bool first; /* True if it starts a version. */
-    bool split; /* True if a side has split a line of the base here. */
+    bool whole;  /* True if it is on a line that only one side has. */
+    bool first;  /* True if it starts a version. */
+    bool split;  /* True if a side has split a line of the base here. */
+    bool agreed; /* True if both sides had seen its removal, which one side has repeated. */
     bool joined[BASE];
 };
 
 struct resolve {
     struct cell *cells;
-    size_t count, steps;
+    size_t count, steps, walked;
     struct cell **added[BASE]; /* Space for the new tokens of each side. */
     uint8_t ending;
+    bool local; /* True if the sides are transactions of one writer. */
 };
 
 /* New tokens of one side. */
@@ -72,8 +75,7 @@ static uint8_t resolve_replay(const struct msy_token *token, int sides, uint8_t 
     return state;
 }
 
-/* Returns true if release 0.3, an undo or a pruned write has changed a token since its notes. */
-static bool resolve_is_untracked(const struct msy_token *token)
+bool msy_token_is_untracked(const struct msy_token *token)
 {
     bool known = token->edits > 0 && !token->stored && !resolve_replay(token, -1, 0);
     for (size_t i = 0; i < token->edits && !known; i++) {
@@ -91,7 +93,10 @@ static void resolve_view(struct cell *cell, bool first)
     const struct msy_token *token = cell->token;
     uint8_t *in = cell->in;
     in[OURS] = in[THEIRS] = in[BASE] = token->stored;
-    if (!resolve_is_untracked(token)) {
+    cell->agreed = false;
+    if (!msy_token_is_untracked(token)) {
+        cell->agreed =
+            !token->stored && !resolve_replay(token, 1 << OURS | 1 << THEIRS, MSY_TOKEN_INLINE);
         in[BASE] = resolve_replay(token, 1 << OURS | 1 << THEIRS, token->entries->was);
         for (size_t i = token->edits; i-- > 0;) {
             const int sides = token->entries[i].note->sides;
@@ -142,6 +147,7 @@ static void resolve_describe(struct resolve *merge, int side)
 {
     struct cell *cells = merge->cells;
     uint32_t low = 0;
+    bool begun = false; /* A new line before the first word splits no line. */
     for (size_t start = 0, end = 0; start < merge->count; start = ++end) {
         uint32_t high = low;
         for (; end < merge->count && !(cells[end].in[BASE] && cells[end].in[side]); end++) {
@@ -157,8 +163,9 @@ static void resolve_describe(struct resolve *merge, int side)
             cuts[2] -= cells[i].in[BASE] && resolve_part(merge, start, i, end, BASE) == 2;
         }
         for (size_t i = start; i <= end && i < merge->count; i++) {
-            cells[i].split |=
-                !had && resolve_breaks(cells[i].in[side]) && !resolve_breaks(cells[i].in[!side]);
+            cells[i].split |= begun && !had && resolve_breaks(cells[i].in[side]) &&
+                              !resolve_breaks(cells[i].in[!side]);
+            begun |= cells[i].in[BASE] && !cells[i].agreed;
             cells[i].joined[side] = had && !has && resolve_breaks(cells[i].in[BASE]);
             if (resolve_is_new(&cells[i], side)) {
                 const int part = resolve_part(merge, start, i, end, side);
@@ -195,19 +202,21 @@ static void resolve_removed_lines(struct resolve *merge, int side)
         size_t old = SIZE_MAX;
         bool adds = false;
         bool shared = false;
+        bool disputed = false;
         end = resolve_line_end(merge, start, side);
         for (size_t i = start; i < end; i++) {
             adds |= resolve_is_new(&cells[i], side);
             shared |= cells[i].in[side] && cells[i].in[!side];
             if (cells[i].in[side] && cells[i].in[BASE]) {
                 old = i;
+                disputed |= !cells[i].agreed;
             }
         }
         const bool orphaned = adds && old != SIZE_MAX && !shared;
         const bool removed = orphaned && resolve_lacks_line(merge, old, !side);
         for (struct cell *cell = cells + start; cell < cells + end; cell++) {
             cell->whole |= resolve_is_new(cell, side) && (removed || (old == SIZE_MAX && !shared));
-            if (orphaned && cell->in[side]) {
+            if (orphaned && disputed && cell->in[side]) {
                 resolve_flag(cell);
             }
         }
@@ -447,6 +456,98 @@ static void resolve_flag_moves(struct resolve *merge, int side)
     }
 }
 
+/* ---- Edits of the same or adjacent words ---- */
+
+static bool resolve_anchors(const struct cell *cell, int side)
+{
+    return cell->in[BASE] && cell->in[side] && !cell->agreed;
+}
+
+/* A new word belongs to the base's line of the nearest old word on its own line. */
+static void resolve_find_homes(struct resolve *merge, int side)
+{
+    struct cell *cells = merge->cells;
+    for (size_t start = 0, end = 0; start < merge->count; start = end) {
+        uint32_t home = 0;
+        end = resolve_line_end(merge, start, side);
+        for (size_t i = start; i < end && home == 0; i++) {
+            home = resolve_anchors(&cells[i], side) ? cells[i].line[BASE] : 0;
+        }
+        for (size_t i = start; i < end; i++) {
+            home = resolve_anchors(&cells[i], side) ? cells[i].line[BASE] : home;
+            cells[i].home = cells[i].in[side] && home != 0 ? home : cells[i].home;
+        }
+    }
+}
+
+static bool resolve_is_kept(const struct cell *cell)
+{
+    return cell->in[BASE] && cell->in[OURS] && cell->in[THEIRS];
+}
+
+/* Flags the new words of a range. If there are none, the words around it stand for them. */
+static void resolve_flag_range(struct resolve *merge, size_t start, size_t end)
+{
+    struct cell *cells = merge->cells;
+    const uint32_t home = cells[start].home;
+    bool shown = false;
+    for (struct cell *cell = cells + start; cell < cells + end; cell++) {
+        if (cell->in[MERGED] && (cell->home != 0 || cell->low < cell->high)) {
+            resolve_flag(cell);
+            shown = true;
+        }
+    }
+    if (shown) {
+        return;
+    }
+    end = start;
+    while (start > 0 && !cells[start].in[MERGED] && merge->walked++ < RESOLVE_SEARCH_STEPS) {
+        start--;
+    }
+    while (end + 1 < merge->count && !cells[end].in[MERGED] &&
+           merge->walked++ < RESOLVE_SEARCH_STEPS) {
+        end++;
+    }
+    const bool left = cells[start].in[MERGED] && cells[start].home == home;
+    const bool right = cells[end].in[MERGED] && cells[end].home == home;
+    if (left || !right) {
+        resolve_flag(&cells[start]);
+    }
+    if (right || !left) {
+        resolve_flag(&cells[end]);
+    }
+}
+
+/* Flags each part of a line between two kept words that both sides changed, but differently. */
+static void resolve_flag_overlaps(struct resolve *merge)
+{
+    struct cell *cells = merge->cells;
+    for (size_t i = 0; i < merge->count; i++) {
+        cells[i].home = cells[i].in[BASE] && !cells[i].agreed ? cells[i].line[BASE] : 0;
+    }
+    resolve_find_homes(merge, OURS);
+    resolve_find_homes(merge, THEIRS);
+    for (size_t start = 0, end = 0; start<merge->count; start = end> start ? end : start + 1) {
+        const uint32_t home = cells[start].home;
+        bool ours = false, theirs = false, differ = false, removes = false;
+        for (end = start; home != 0 && end < merge->count && !resolve_is_kept(&cells[end]) &&
+                          (cells[end].home == home || cells[end].home == 0);
+             end++) {
+            const uint8_t *in = cells[end].in;
+            if (cells[end].home != 0 && !cells[end].agreed && !resolve_is_blank(&cells[end])) {
+                ours |= !in[OURS] != !in[BASE];
+                theirs |= !in[THEIRS] != !in[BASE];
+                removes |= in[BASE] != 0;
+                differ |= !in[OURS] != !in[THEIRS];
+            }
+        }
+        /* Threads that add to one text, such as a log, do not contradict each other. */
+        if (ours && theirs && differ && (removes || !merge->local)) {
+            resolve_flag_range(merge, start, end);
+        }
+    }
+}
+
 /* ---- Line endings ---- */
 
 /* Returns true if no further token of a side's line remains in a direction. */
@@ -571,6 +672,7 @@ static void resolve_pair(struct resolve *merge, bool first)
     }
     resolve_break_lines(merge);
     resolve_drop_rewritten(merge);
+    resolve_flag_overlaps(merge);
 }
 
 /* Flags new words that cannot be compared with a base: the sides created different texts, or the
@@ -597,11 +699,16 @@ static void resolve_flag_unrelated(struct resolve *merge, const struct msy_notes
 
 static void resolve_heads(struct resolve *merge, struct msy_notes *notes)
 {
+    uint64_t writer = 0;
     for (size_t i = 0, heads = 0; i < notes->count; i++) {
         for (size_t k = 0; notes->at[i].head && k <= i; k++) {
             struct msy_note *note = &notes->at[k];
             note->sides = (uint8_t)((note->sides != 0) << OURS |
                                     msy_note_includes(&notes->at[i], note) << THEIRS);
+        }
+        if (notes->at[i].head) {
+            merge->local = heads == 0 || (merge->local && writer == notes->at[i].device);
+            writer = notes->at[i].device;
         }
         if (notes->at[i].head && ++heads > 1) {
             resolve_pair(merge, heads == 2);
@@ -617,7 +724,8 @@ meshsync_status msy_text_resolve(struct msy_stored_text *text, meshsync_error *e
     struct cell **added = calloc(2 * text->count + 1, sizeof(struct cell *));
     const bool allocated = cells != NULL && added != NULL;
     if (allocated) {
-        struct resolve merge = {cells, text->count, 0, {added, added + text->count}, MSY_TOKEN_LF};
+        struct resolve merge = {cells,        text->count, 0, 0, {added, added + text->count},
+                                MSY_TOKEN_LF, false};
         for (size_t i = 0; i < text->count; i++) {
             cells[i].token = &text->tokens[i];
         }

@@ -5,8 +5,7 @@
 
 enum { SPANS_STEPS_MAX = 1 << 24 };
 
-/* Returns the index of the first token above a position. */
-static size_t spans_above(const struct msy_stored_text *text, meshsync_bytes position)
+size_t msy_text_above(const struct msy_stored_text *text, meshsync_bytes position)
 {
     size_t low = 0;
     for (size_t high = text->count; low < high;) {
@@ -32,7 +31,7 @@ static bool spans_is_lost(const struct msy_token *token)
 
 static bool spans_has_lost(const struct msy_stored_text *text, meshsync_bytes position)
 {
-    const size_t above = spans_above(text, position);
+    const size_t above = msy_text_above(text, position);
     return position.len > 0 &&
            (above == 0 || !msy_bytes_equal(text->tokens[above - 1].position, position) ||
             spans_is_lost(&text->tokens[above - 1]));
@@ -42,7 +41,7 @@ static bool spans_has_lost(const struct msy_stored_text *text, meshsync_bytes po
 static void spans_check(struct msy_stored_text *text, const struct msy_note_span *span,
                         size_t *steps)
 {
-    const size_t start = spans_above(text, span->left);
+    const size_t start = msy_text_above(text, span->left);
     const int needed = span->flags & (MSY_SPAN_LEFT | MSY_SPAN_RIGHT);
     const int lost = (spans_has_lost(text, span->left) ? MSY_SPAN_LEFT : 0) |
                      (spans_has_lost(text, span->right) ? MSY_SPAN_RIGHT : 0);

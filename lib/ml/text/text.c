@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "ml/text/patch.h"
+#include "ml/text/versions.h"
 
 struct text_write {
     struct msy_edit edit;
@@ -127,6 +128,21 @@ static meshsync_status text_merge(struct text_write *write, meshsync_error *erro
     return status == MESHSYNC_OK ? text_split(wanted, ending, error) : status;
 }
 
+static meshsync_status text_store(struct text_write *write)
+{
+    struct msy_edit *edit = &write->edit;
+    meshsync_status status = msy_patch_plan(edit, &write->current, &write->wanted);
+    /* Deleting the key takes one write, but merges worse. A smaller transaction is the better
+     * remedy if other writes have filled this one. */
+    if (status == MESHSYNC_E_END && edit->sequence.basis.writes < MESHSYNC_TXN_OPS_MAX / 2) {
+        edit->clears = true;
+        status = msy_patch_plan(edit, &write->current, &write->wanted);
+    }
+    status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
+    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(&write->current.notes, edit)
+                                                  : status;
+}
+
 static meshsync_status text_apply(struct text_write *write, const char *base)
 {
     struct msy_edit *edit = &write->edit;
@@ -150,16 +166,21 @@ static meshsync_status text_apply(struct text_write *write, const char *base)
         (!accepts && !conflicts && msy_bytes_equal(write->current.bytes, write->wanted.bytes))) {
         return status;
     }
-    status = msy_patch_plan(edit, &write->current, &write->wanted);
-    /* Deleting the key takes one write, but merges worse. A smaller transaction is the better
-     * remedy if other writes have filled this one. */
-    if (status == MESHSYNC_E_END && edit->sequence.basis.writes < MESHSYNC_TXN_OPS_MAX / 2) {
-        edit->clears = true;
-        status = msy_patch_plan(edit, &write->current, &write->wanted);
-    }
-    status = status == MESHSYNC_OK || status == MESHSYNC_E_END ? msy_edit_write(edit) : status;
-    return status == MESHSYNC_OK && !edit->clears ? msy_notes_write(&write->current.notes, edit)
-                                                  : status;
+    return text_store(write);
+}
+
+meshsync_status msy_text_settle(const struct msy_edit *edit, struct msy_stored_text *current,
+                                meshsync_bytes wanted)
+{
+    struct text_write write = {.edit = *edit, .current = *current};
+    write.current.settles = true;
+    meshsync_status status = text_set(&write.wanted, wanted, edit->sequence.error);
+    status = status == MESHSYNC_OK ? text_merge(&write, edit->sequence.error) : status;
+    status = status == MESHSYNC_OK ? text_store(&write) : status;
+    *current = write.current;
+    msy_text_fini(&write.wanted);
+    msy_items_fini(&write.edit.items);
+    return status;
 }
 
 meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collection,
@@ -193,15 +214,21 @@ meshsync_status meshsync_txn_text_write(meshsync_txn *txn, const char *collectio
 struct text_copy {
     meshsync_text text; /* Must be the first member. */
     char version[2 * MESHSYNC_TOKEN_BYTES_MAX];
-    meshsync_bytes conflicts[]; /* The bytes of the text follow. */
+    uint8_t key[MESHSYNC_LIST_KEY_BYTES_MAX];
+    meshsync_bytes versions[MSY_VERSIONS_MAX];
+    meshsync_bytes conflicts[]; /* The bytes of the text and its versions follow. */
 };
 
 static meshsync_status text_join(const struct msy_sequence *sequence,
-                                 const struct msy_stored_text *state, meshsync_text **text)
+                                 const struct msy_stored_text *state,
+                                 const struct msy_versions *versions, meshsync_text **text)
 {
+    size_t len = state->bytes.len + 2;
+    for (size_t i = 0; i < versions->count; i++) {
+        len += versions->at[i].len + 1;
+    }
     const size_t count = text_conflicts(state, NULL, NULL);
-    struct text_copy *copy =
-        calloc(1, sizeof *copy + count * sizeof *copy->conflicts + state->bytes.len + 2);
+    struct text_copy *copy = calloc(1, sizeof *copy + count * sizeof *copy->conflicts + len);
     if (copy == NULL) {
         return msy_ml_no_memory(sequence->error);
     }
@@ -218,6 +245,19 @@ static meshsync_status text_join(const struct msy_sequence *sequence,
         meshsync_token_format(&sequence->basis.version, copy->version);
         copy->text.version = copy->version;
     }
+    bytes += state->bytes.len + 2;
+    for (size_t i = 0; i < versions->count; i++) {
+        const meshsync_bytes version = versions->at[i];
+        copy->versions[i] = msy_bytes(memcpy(bytes, version.data, version.len), version.len);
+        bytes += version.len + 1;
+    }
+    if (sequence->key.len > 0) {
+        memcpy(copy->key, sequence->key.data, sequence->key.len);
+    }
+    copy->text.key = msy_bytes(copy->key, sequence->key.len);
+    copy->text.alternatives = copy->versions;
+    copy->text.alternatives_count = versions->count;
+    copy->text.partial = versions->partial;
     *text = &copy->text;
     return MESHSYNC_OK;
 }
@@ -231,6 +271,7 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
                                     .kind = MSY_POSITION_TEXT,
                                     .error = error};
     struct msy_stored_text state = {0};
+    struct msy_versions versions;
     if (text == NULL) {
         return msy_fail(error, MESHSYNC_E_INVALID, "text is NULL");
     }
@@ -240,9 +281,51 @@ meshsync_status meshsync_text_read(meshsync_snapshot *snapshot, const char *coll
         status = msy_text_load(&state, &sequence, false);
     }
     if (status == MESHSYNC_OK) {
-        status = text_join(&sequence, &state, text);
+        status = msy_versions_find(&state, &sequence, &versions);
+    }
+    if (status == MESHSYNC_OK) {
+        status = text_join(&sequence, &state, &versions, text);
     }
     msy_text_fini(&state);
+    return status;
+}
+
+/* Leaves *text NULL unless the key holds a text with conflicts. */
+static meshsync_status text_read_conflict(meshsync_snapshot *snapshot, const char *collection,
+                                          meshsync_bytes key, meshsync_text **text,
+                                          meshsync_error *error)
+{
+    const meshsync_status status = meshsync_text_read(snapshot, collection, key, text, error);
+    if (*text != NULL && (*text)->conflicts_count == 0) {
+        meshsync_text_free(*text);
+        *text = NULL;
+    }
+    /* Other maps and lists may share the collection, and may have longer keys. */
+    return status == MESHSYNC_E_TYPE || status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+}
+
+meshsync_status meshsync_text_next_conflict(meshsync_snapshot *snapshot, const char *collection,
+                                            meshsync_text **text, meshsync_error *error)
+{
+    if (text == NULL) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "text is NULL");
+    }
+    meshsync_text *previous = *text;
+    const meshsync_scan_options options = {
+        .size = sizeof options, .from = previous != NULL ? previous->key : msy_bytes(NULL, 0)};
+    meshsync_scan *scan = NULL;
+    meshsync_status status = meshsync_scan_open(snapshot, collection, &options, &scan, error);
+    for (*text = NULL; status == MESHSYNC_OK && *text == NULL;) {
+        meshsync_entry entry;
+        size_t count = 0;
+        status = meshsync_scan_take(scan, &entry, 1, &count, error);
+        if (status == MESHSYNC_OK && count > 0 &&
+            (previous == NULL || !msy_bytes_equal(entry.key, previous->key))) {
+            status = text_read_conflict(snapshot, collection, entry.key, text, error);
+        }
+    }
+    meshsync_scan_close(scan);
+    meshsync_text_free(previous);
     return status;
 }
 

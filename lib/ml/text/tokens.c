@@ -19,6 +19,25 @@ static meshsync_bytes tokens_without_lead(meshsync_bytes bytes)
     return msy_bytes(bytes.data + lead, bytes.len - lead);
 }
 
+meshsync_status msy_text_copy_body(struct msy_stored_text *text, meshsync_bytes *bytes,
+                                   meshsync_error *error)
+{
+    const size_t ending = msy_newline_length(*bytes, 0);
+    const size_t skip = ending > 0 ? ending - 1 : 0;
+    uint8_t *body = msy_ml_arena_alloc(&text->fields.arena, bytes->len - skip);
+    if (body == NULL) {
+        return msy_ml_no_memory(error);
+    }
+    *bytes = msy_bytes(memcpy(body, bytes->data + skip, bytes->len - skip), bytes->len - skip);
+    body[0] = ending > 0 ? ' ' : body[0];
+    return MESHSYNC_OK;
+}
+
+uint8_t msy_text_ending(const struct msy_stored_text *text)
+{
+    return msy_token_lead(msy_draft_ending(text->bytes, text->bytes, text->bytes));
+}
+
 /* Concatenates the fields, and joins the concurrent values of each. */
 static meshsync_status tokens_join_fields(struct msy_stored_text *text, meshsync_error *error)
 {
@@ -111,16 +130,9 @@ static meshsync_status tokens_split(struct msy_stored_text *text,
                                   .field = field,
                                   .stored = msy_token_lead(rest)};
         if (token.stored != MSY_TOKEN_INLINE) {
-            const meshsync_bytes word = tokens_without_lead(token.body);
-            uint8_t *body = msy_ml_arena_alloc(&text->fields.arena, word.len + 1);
-            if (body == NULL) {
-                return msy_ml_no_memory(sequence->error);
-            }
-            body[0] = ' ';
-            memcpy(body + 1, word.data, word.len);
-            token.body = msy_bytes(body, word.len + 1);
+            status = msy_text_copy_body(text, &token.body, sequence->error);
         }
-        if (part > 0) {
+        if (status == MESHSYNC_OK && part > 0) {
             struct msy_position position;
             const bool fits = msy_position_of_part(field->position, right, part, &position) &&
                               position.len <= sequence->position_bytes_max;
@@ -171,6 +183,22 @@ static meshsync_status tokens_render(struct msy_stored_text *text, meshsync_erro
     }
     text->bytes = msy_bytes(out, len);
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_text_join(struct msy_stored_text *text, meshsync_bytes *bytes,
+                              meshsync_error *error)
+{
+    for (size_t i = 0; i < text->count; i++) {
+        if (text->tokens[i].state != MSY_TOKEN_ABSENT) {
+            text->tokens[i].state = MSY_TOKEN_INLINE;
+            break;
+        }
+    }
+    const meshsync_status status = tokens_render(text, error);
+    if (status == MESHSYNC_OK) {
+        *bytes = msy_bytes(text->bytes.data + 1, text->bytes.len - 1);
+    }
+    return status;
 }
 
 meshsync_status msy_text_load(struct msy_stored_text *text, const struct msy_sequence *sequence,

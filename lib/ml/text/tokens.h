@@ -15,6 +15,8 @@ struct msy_token {
     uint32_t edits;
     uint32_t offset;       /* Of its body in the text's bytes. */
     uint8_t stored, state; /* In its field, and after the merge. */
+    uint8_t side;          /* Its state on one side of a conflict. */
+    bool settled;          /* True if the write decides the conflict that starts here. */
 };
 
 /* Initialize with zeros. */
@@ -26,6 +28,7 @@ struct msy_stored_text {
     meshsync_bytes bytes; /* A space and the text, or empty if there is no text. */
     struct msy_draft draft;
     const bool *conflicts; /* After a merge with a stale base, a flag for each byte of the text. */
+    bool settles;          /* True if the write accepts only the `settled` conflicts. */
 };
 
 /* Reads and merges a text. Unless it `edits`, it makes tokens only for a merge or a conflict. */
@@ -34,6 +37,18 @@ meshsync_status msy_text_load(struct msy_stored_text *text, const struct msy_seq
 void msy_text_fini(struct msy_stored_text *text);
 /* Sets the `state` of the tokens to the merge of the notes' heads. */
 meshsync_status msy_text_resolve(struct msy_stored_text *text, meshsync_error *error);
+/* Returns true if release 0.3, an undo or a pruned write has changed a token since its notes. */
+bool msy_token_is_untracked(const struct msy_token *token);
+/* Returns the index of the first token above a position. */
+size_t msy_text_above(const struct msy_stored_text *text, meshsync_bytes position);
+/* Returns the state of a token that starts a line of this text. */
+uint8_t msy_text_ending(const struct msy_stored_text *text);
+/* Replaces the stored bytes of a token with a copy of its body. */
+meshsync_status msy_text_copy_body(struct msy_stored_text *text, meshsync_bytes *bytes,
+                                   meshsync_error *error);
+/* Joins tokens whose states the caller has changed. The result has no leading space. */
+meshsync_status msy_text_join(struct msy_stored_text *text, meshsync_bytes *bytes,
+                              meshsync_error *error);
 /* Marks the conflicts between noted edits and those without notes. */
 void msy_text_check_spans(struct msy_stored_text *text);
 /* Returns the length of the first token of stored bytes. */

@@ -259,6 +259,9 @@ static void test_bad_arguments(void **state)
         meshsync_txn_text_write(txn, "m", KEY, null, NULL, NULL),
         meshsync_txn_text_write(txn, "m", KEY, meshsync_bytes_of("\xff"), NULL, NULL),
         meshsync_text_read(snapshot, "m", KEY, NULL, NULL),
+        meshsync_text_next_conflict(snapshot, "m", NULL, NULL),
+        meshsync_text_next_conflict(NULL, "m", &(meshsync_text *){NULL}, NULL),
+        meshsync_text_next_conflict(snapshot, NULL, &(meshsync_text *){NULL}, NULL),
         meshsync_list_read(snapshot, "m", KEY, ALL, NULL, NULL),
         meshsync_list_length(NULL, "m", KEY, &length, NULL)};
     for (size_t i = 0; i < sizeof results / sizeof *results; i++) {

@@ -3524,9 +3524,17 @@ pub struct meshsync_text {
     pub conflicts: *const meshsync_bytes,
     /// Their number. Since 0.4.
     pub conflicts_count: usize,
+    /// With conflicts, the whole text once for each side: with its words in the conflicting passages, and all other edits merged. Since 0.5.
+    pub alternatives: *const meshsync_bytes,
+    /// Their number, at most 16. Since 0.5.
+    pub alternatives_count: usize,
+    /// 1 if the alternatives may lack removed words. Since 0.5.
+    pub partial: u64,
+    /// The key of the text. Since 0.5.
+    pub key: meshsync_bytes,
 }
 default!(meshsync_text);
-layout!(meshsync_text 48: text 0, len 8, version 16, items 24, conflicts 32, conflicts_count 40);
+layout!(meshsync_text 88: text 0, len 8, version 16, items 24, conflicts 32, conflicts_count 40, alternatives 48, alternatives_count 56, partial 64, key 72);
 unsafe extern "C" {
     /// Return a short English description of a status. The result is a static string, never NULL.
     pub fn meshsync_strerror(status: meshsync_status) -> *const c_char;
@@ -4340,6 +4348,8 @@ unsafe extern "C" {
     pub fn meshsync_txn_text_write(txn: *mut meshsync_txn, collection: *const c_char, key: meshsync_bytes, text: meshsync_bytes, base: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Copy a text. A key that does not exist is an empty text. Releases borrowed values as meshsync_list_read() does.
     pub fn meshsync_text_read(snapshot: *mut meshsync_snapshot, collection: *const c_char, key: meshsync_bytes, text: *mut *mut meshsync_text, error: *mut meshsync_error) -> meshsync_status;
+    /// Iterate over the texts of a collection that have conflicts, in key order. Keys that hold no text are skipped. Returns MESHSYNC_E_END after the last text.
+    pub fn meshsync_text_next_conflict(snapshot: *mut meshsync_snapshot, collection: *const c_char, text: *mut *mut meshsync_text, error: *mut meshsync_error) -> meshsync_status;
     /// Free the result of meshsync_text_read(). Accepts NULL. Any.
     pub fn meshsync_text_free(text: *mut meshsync_text);
 }

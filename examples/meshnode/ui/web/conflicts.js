@@ -3,7 +3,7 @@
 import { use } from "./api.js";
 import { h } from "./dom.js";
 import { count, label } from "./format.js";
-import { siblings } from "./values.js";
+import { full, siblings } from "./values.js";
 import { badge, empty, loaded, muted, pager } from "./widgets.js";
 /** @import {Resource} from "./api.js" */
 /** @import {Conflict, Page} from "./shapes.js" */
@@ -14,14 +14,16 @@ export const useConflicts = (page, skip = 0) =>
 
 /** @param {Page} page @param {Conflict} conflict */
 function conflictCard(page, conflict) {
-  const { collection, key, field = [] } = conflict;
+  const { collection, key, field = [], alternatives } = conflict;
   return h("section.card", { key: JSON.stringify([collection, key, field]) },
     h("div.card-head", {},
       h("h2", {}, muted(`${label(collection)} / `),
         h("a", { href: page.link("data", { collection, key }) }, label(key)),
         field.length > 0 && ` / ${field.map(label).join(".")}`),
-      badge("warn", count(conflict.siblings?.length ?? 0, "value"))),
-    siblings(page, conflict));
+      badge("warn", count((alternatives ?? conflict.siblings)?.length ?? 0, "value"))),
+    conflict.partial === true && muted("Removed words may be missing."),
+    alternatives ? h("ul.siblings", {}, alternatives.map((value) => h("li", {}, full({ value }))))
+      : siblings(page, conflict));
 }
 
 /** @param {Page} page */

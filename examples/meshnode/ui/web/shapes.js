@@ -9,7 +9,8 @@
  * @typedef {Valued & {actor: string, device: string, hlc: string}} Sibling
  * @typedef {Valued & {key: Bytes, conflict?: boolean, conflicts?: number, due_ms?: number,
  *   siblings?: Sibling[]}} Entry
- * @typedef {Entry & {collection: string, field?: Bytes[]}} Conflict
+ * @typedef {Entry & {collection: string, field?: Bytes[], alternatives?: string[],
+ *   partial?: boolean}} Conflict
  * @typedef {Valued & {op: string, field?: Bytes[], delta?: number | string}} Op
  * @typedef {{version: string, hlc: string, device: string, device_name?: string,
  *   excluded?: boolean, why?: string, job?: string, run?: string, inputs?: string[],

@@ -1,0 +1,234 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Edits of the same or adjacent words conflict, as `git merge-file` finds with one word per line.
+MESHSYNC_TEXT_PAIRS sets the number of random pairs."""
+
+import itertools
+import os
+import random
+import shutil
+import subprocess
+
+import pytest
+
+import meshsync as ms
+
+PAIRS = int(os.environ.get("MESHSYNC_TEXT_PAIRS", "40"))
+pytestmark = pytest.mark.filterwarnings("ignore:concurrent edits")
+# A base and two edits whose differences all conflict.
+OVERLAPS = [
+    ("Refund at most 50 euros.\n", "Refund at most 20 euros.\n", "Refund at most 100 euros.\n"),
+    ("Do give advice.", "Never give advice.", "Do not give advice."),
+    ("a\r\nDo it\r\n", "a\r\nPlease Do it\r\n", "a\r\nSkip it\r\n"),
+    ("Do not ever lie", "Do ever lie", "Do not lie"),
+    ("a\nb c d\ne\n", "a\ne\n", "a\nb C d\ne\n"),
+    ("a\nb c d\ne\n", "a\ne\n", "a\nb d\ne\n"),
+    ("b c d\ne", "e", "c d\ne"),
+    ("a\nyes\nz", "a\nno\nz", "a\nok\nz"),
+    ("a\nb c\nz", "a\nx\nz", "a\nb\nz"),
+    ("a\n不要说谎", "a\n不要说话", "a\n不要撒谎"),
+]
+
+
+@pytest.fixture
+def other(tmp_path, space):
+    space.texts("t")
+    with ms.open(tmp_path / "other", network=False) as node:
+        yield node.join(space.invite())
+
+
+@pytest.fixture(scope="module")
+def cases(tmp_path_factory):
+    """A base, two edits, and the merges that prefer the first and the second."""
+    if not shutil.which("git"):
+        pytest.skip("needs Git")
+    folder, rng = tmp_path_factory.mktemp("git"), random.Random(1)
+    names = (f"w{n}" for n in itertools.count())
+
+    def edit(words):
+        at = rng.randint(0, len(words))
+        return words[:at] + [next(names) for _ in range(rng.randrange(3))] + words[
+            at + rng.randrange(3):]
+
+    def case():
+        base = [[next(names) for _ in range(6)] for _ in range(rng.randint(1, 3))]
+        ours = [edit(line) for line in base]
+        theirs = [new if rng.random() < 0.15 else edit(old)
+                  for old, new in zip(base, ours, strict=True)]
+        for name, lines in (("base", base), ("ours", ours), ("theirs", theirs)):
+            # Git joins conflicts that are up to three lines apart, except with --diff3.
+            (folder / name).write_text("".join("\n".join([*line, f"end{n}", ""])
+                                               for n, line in enumerate(lines)))
+        texts = [base, ours, theirs]
+        for side in ("--ours", "--theirs"):
+            words = subprocess.check_output(
+                ["git", "merge-file", "-p", "--diff3", side, "ours", "base", "theirs"],
+                cwd=folder, text=True).split()
+            texts.append([list(line) for end, line
+                          in itertools.groupby(words, lambda word: "end" in word) if not end])
+        ending = rng.choice(["\n", "\r\n"])
+        last = rng.choice([ending, ""])
+        return [ending.join(map(" ".join, lines)) + last for lines in texts]
+
+    fixed = [(*one, *one[1:]) for one in OVERLAPS] + [
+        ("a b\nc d\ne", "a x\ne", "a y\nc d\ne", "a x\ne", "a y\ne"),
+        ("a b\nc d e", "x d e", "a b\ny d e", "x d e", "y d e"),
+        ("a b\nc d e", "a\nc d e", "a b x\nd e", "a\nd e", "a b x\nd e"),
+        ("a b c", "new\nx b c", "y b c", "new\nx b c", "new\ny b c"),
+        ("a b c", "new\na b c", "x b c", *["new\nx b c"] * 2),
+        ("a b\nc d", "a b\nnew\nc d", "a x\ny d", *["a x\nnew\ny d"] * 2),
+        ("a b\nc d\ne f", "a b\ne f", "a x\nc d\ny f", *["a x\ny f"] * 2)]
+    fixed += [(a, c, b, e, d) for a, b, c, d, e in fixed]
+    return {str(n): one for n, one in enumerate(fixed + [case() for _ in range(PAIRS)])}
+
+
+def write(texts, cases, column, base=None):
+    keys = list(cases)
+    for start in range(0, len(keys), 20):
+        with texts.space.txn():
+            for key in keys[start:start + 20]:
+                texts.write(key, cases[key][column], base=base)
+
+
+def conflicting(cases):
+    return {key: set(case[3:]) for key, case in cases.items() if case[3] != case[4]}
+
+
+def listed(space):
+    return {one.key: set(one.values) for one in space.text_conflicts()}
+
+
+def diverge(space, other, exchange, cases):
+    write(space.texts("t"), cases, 0)
+    exchange(space, other)
+    write(space.texts("t"), cases, 1)
+    write(other.texts("t"), cases, 2)
+    exchange(space, other)
+
+
+def test_offline_edits_conflict_as_in_git(space, other, exchange, cases):
+    diverge(space, other, exchange, cases)
+    assert listed(space) == conflicting(cases)
+    assert repr(space.text_conflicts()) == repr(other.text_conflicts())
+    for one in other.text_conflicts():
+        assert not one.partial
+        one.resolve(cases[one.key][3])
+    exchange(space, other)
+    assert dict(space.texts("t")) == {key: case[3] for key, case in cases.items()}
+    assert listed(space) == {}
+
+
+def test_stale_writes_conflict_as_in_git(space, cases):
+    texts = space.texts("t")
+    cases = {key: case for key, case in cases.items()  # Two appends are no conflict here.
+             if not all(f"{case[0].split()[-1]} w" in side for side in case[1:3])}
+    write(texts, cases, 0)
+    base = texts.read("0").version
+    write(texts, cases, 1)
+    write(texts, cases, 2, base)
+    assert [cases[key] for key in listed(space).keys() ^ conflicting(cases).keys()] == []
+    assert listed(space)["0"] == set(cases["0"][3:])
+
+
+@pytest.mark.parametrize(("prefer", "column"), [("target", 3), ("branch", 4)])
+def test_branch_merges_equal_gits(space, cases, prefer, column):
+    write(texts := space.texts("t"), cases, 0)
+    space.branch("t", "draft")
+    write(texts, cases, 1)
+    write(space.texts("draft"), cases, 2)
+    assert space.merge("draft", dry_run=True).conflicts == sorted(conflicting(cases))
+    with pytest.raises(ms.Conflict):
+        space.merge("draft")
+    assert dict(texts) == {key: case[1] for key, case in cases.items()}
+    space.compact(keep=0)
+    assert space.merge("draft", prefer=prefer).conflicts == sorted(conflicting(cases))
+    assert dict(texts) == {key: case[column] for key, case in cases.items()}
+    assert listed(space) == {}
+    write(space.texts("draft"), {key: ["Top line\n" + case[2]] for key, case in cases.items()}, 0)
+    assert {key: cases[key] for key in space.merge("draft", dry_run=True).conflicts} == {}
+    space.merge("draft")
+    assert {key: sorted(text.splitlines()) for key, text in texts.items()} == {
+        key: sorted(["Top line", *case[column].splitlines()]) for key, case in cases.items()}
+
+
+@pytest.mark.parametrize("prefer", ["target", "branch"])
+def test_repeated_merges_and_new_keys(space, prefer):
+    space.texts("t")["k"] = "pay 50 euros"
+    space.branch("t", "draft")
+    sides = {"target": space.texts("t"), "branch": space.texts("draft")}
+    for n in range(3):
+        sides["target"].update({"k": f"pay 2{n} euros", f"new{n}": "be brief"})
+        sides["branch"].update({"k": f"pay 10{n} euros", f"new{n}": "be very kind"})
+        wanted = [sides[prefer][key] for key in ("k", f"new{n}")]
+        assert space.merge("draft", prefer=prefer).conflicts == ["k", f"new{n}"]
+        assert [sides["target"][key] for key in ("k", f"new{n}")] == wanted
+    sides["target"]["k"] = sides["branch"]["k"] = "pay no more euros"
+    assert space.merge("draft").conflicts == []
+    assert (sides["target"]["k"], listed(space)) == ("pay no more euros", {})
+
+
+def test_an_earlier_conflict_is_not_the_merges(space, other, exchange):
+    diverge(space, other, exchange, {"k": ("a b c d e", "a x c d e", "a y c d e")})
+    space.branch("t", "draft")
+    for name in ("t", "draft"):
+        space.texts(name)["k"] = space.texts(name)["k"].replace("e", name)
+    space.merge("draft", prefer="branch")
+    space.delete_branch("draft")
+    assert listed(space) == {"k": {"a x c d draft", "a y c d draft"}}
+
+
+def test_later_edits_erasure_and_compaction(space, other, exchange, tmp_path):
+    space.texts("t")["1"] = OVERLAPS[1][0]
+    first_word = min(space.maps("t")["1"])
+    diverge(space, other, exchange, {"0": OVERLAPS[0], "1": OVERLAPS[1]})
+    space.lists("t")["list"].append(1)
+    for key in "01":
+        space.texts("t")[key] += "\nBye."
+    wanted = {key: {side + "\nBye." for side in OVERLAPS[int(key)][1:]} for key in "01"}
+    assert listed(space) == wanted
+    space.erase("t", ("1", first_word))
+    wanted["1"] = {side.replace("Do", "[...]") for side in wanted["1"]}
+    assert listed(space) == wanted
+    space.compact(keep=0)
+    space.create_bundle(tmp_path / "bundle", encrypt=False)
+    space.node.backup(tmp_path / "backup")
+    ms.restore(tmp_path / "backup", tmp_path / "restored")
+    with ms.open(tmp_path / "restored", network=False) as node:
+        assert listed(node.space("lab")) == wanted
+    with ms.open(tmp_path / "late", network=False) as node:
+        late = node.join(space.invite())
+        for site in (other, late):
+            site.node.apply_bundle(tmp_path / "bundle", trust=True)
+        assert listed(space) == listed(other) == listed(late) == wanted
+        assert [one.partial for one in late.text_conflicts()] == [False, True]
+        with pytest.raises(ms.Invalid, match="erased words"):
+            late.text_conflicts()[1].resolve(max(wanted["1"]))
+
+
+def test_opposite_resolutions_conflict_again(space, other, exchange):
+    diverge(space, other, exchange, {"k": OVERLAPS[0]})
+    for site, text in zip((space, other), OVERLAPS[0][1:], strict=True):
+        site.texts("t")["k"] = text
+    exchange(space, other)
+    assert listed(space) == {"k": set(OVERLAPS[0][1:])}
+
+
+def test_three_devices_with_several_commits(space, other, exchange, tmp_path):
+    space.texts("t")["k"] = "pay 50 euros"
+    with ms.open(tmp_path / "third", network=False) as node:
+        exchange(*(sites := [space, other, node.join(space.invite())]))
+        for n, site in enumerate(sites):
+            site.texts("t")["k"] = f"pay x{n} euros"
+            site.texts("t")["k"] = f"pay {n} euros"
+        exchange(*sites)
+        assert [listed(site) for site in sites] == [{"k": {f"pay {n} euros" for n in "012"}}] * 3
+
+
+def test_the_branch_removes_a_word_that_both_sides_added(space):
+    space.texts("t").update(dict.fromkeys("abcdef", "Do give advice"))
+    space.branch("t", "draft")
+    for name in ("t", "draft"):
+        space.texts(name).update(dict.fromkeys("abcdef", "Do not give advice"))
+    assert space.merge("draft").conflicts == []
+    space.texts("draft").update(dict.fromkeys("abcdef", "Do give advice"))
+    assert space.merge("draft", prefer="branch").conflicts == list("abcdef")
+    assert set(space.texts("t").values()) == {"Do give advice"}

@@ -1,0 +1,32 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The versions of a text with conflicts. A version is the merged text with one side's words in each
+ * conflicting passage. */
+#ifndef MSY_ML_TEXT_VERSIONS_H
+#define MSY_ML_TEXT_VERSIONS_H
+
+#include "ml/text/tokens.h"
+
+enum { MSY_VERSIONS_MAX = 16 }; /* Each is a copy of the text. */
+
+/* Marked tokens from `first` to `last`, within the removed ones from `start` until `end`.
+ * Initialize with zeros. */
+struct msy_passage {
+    size_t start, first, last, end;
+};
+
+struct msy_versions {
+    meshsync_bytes at[MSY_VERSIONS_MAX]; /* In the arena of the text. */
+    size_t count;
+    bool partial; /* True if words or versions may be missing. */
+};
+
+bool msy_passage_next(const struct msy_stored_text *text, struct msy_passage *passage);
+/* Gives a passage the words of one side. The caller has set `side` from `start` through `end`. */
+void msy_passage_choose(struct msy_stored_text *text, struct msy_passage passage);
+/* Returns true if more than one edit removed the token. */
+bool msy_token_is_contested(const struct msy_token *token);
+/* Derives the versions from the notes. Removed words come from the history. */
+meshsync_status msy_versions_find(struct msy_stored_text *text, const struct msy_sequence *sequence,
+                                  struct msy_versions *versions);
+
+#endif
