@@ -9,9 +9,11 @@
 #include "table/load.h"
 #include "table/records_write.h"
 
-/* A transaction is committed when it reaches either size. Smaller ones need more disk syncs, and
- * the writer's data for larger ones does not fit in the processor's cache. */
-enum { WRITE_TXN_OPS = 16384, WRITE_TXN_BYTES = 4 << 20 };
+/* A transaction is committed when it reaches either size. Smaller ones need more disk syncs. Larger
+ * ones wait longer at each hop, and reach peers of release 0.4 uncompressed. */
+enum { WRITE_TXN_OPS = 16384, WRITE_TXN_BYTES = 512 << 10 };
+/* The first transaction may be larger, so that a load of up to this size is atomic. */
+enum { WRITE_FIRST_TXN_BYTES = 4 << 20 };
 /* From this size on, writing the rows twice costs more than the syncs that the journal saves. */
 enum { WRITE_BULK_BYTES = 256 << 10 };
 /* Rows are prefetched in blocks of this many, so that their cache misses overlap. */
@@ -301,6 +303,7 @@ static meshsync_status write_fill(struct write_run *run, meshsync_txn *txn)
     struct msy_load *load = run->load;
     const struct msy_request *request = &msy_load_txn(txn, NULL)->work.request;
     const uint32_t first = run->next;
+    const size_t bytes_max = load->report.commits == 0 ? WRITE_FIRST_TXN_BYTES : WRITE_TXN_BYTES;
     meshsync_status status = meshsync_txn_explain(txn, load->options.lineage, &load->error);
     if (status == MESHSYNC_OK) {
         status = meshsync_txn_set_load(txn, load->report.id, &load->error);
@@ -310,7 +313,7 @@ static meshsync_status write_fill(struct write_run *run, meshsync_txn *txn)
     }
     while (status == MESHSYNC_OK && run->next < load->rows_count &&
            run->next - first < WRITE_TXN_OPS && request->intents_count < WRITE_TXN_OPS &&
-           request->bytes.len < WRITE_TXN_BYTES) {
+           request->bytes.len < bytes_max) {
         status = write_row(run, txn);
     }
     status = status == MESHSYNC_OK ? write_record(run, txn, first) : status;
