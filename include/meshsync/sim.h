@@ -439,6 +439,10 @@ typedef struct meshsync_sim_link {
     uint64_t tail_permille;  /**< Share of packets that get an extra delay (tail latency), in
                                   thousandths. */
     uint64_t tail_us_max;    /**< Maximum extra delay of those packets, in microseconds. */
+    uint64_t drop_after_ms; /**< A connection of this age is reset when its next packet arrives, and
+                                  loses the data in flight. 0 means never. @since 0.5 */
+    uint64_t drop_after_bytes; /**< The same for a connection that has delivered this many bytes in
+                                    this direction. 0 means never. @since 0.5 */
 } meshsync_sim_link;
 
 /** Set the properties of one direction of a link. @threads Exclusive. @since 0.1 */

@@ -178,6 +178,7 @@ struct msy_sim_flow {
     uint32_t first, count, cap;
     uint64_t free_at_us; /* The link is busy transmitting until this time. */
     uint64_t due_us;     /* Arrival time of the last packet. */
+    uint64_t delivered_bytes;
     bool scheduled;
 };
 
@@ -196,6 +197,7 @@ struct msy_sim_end {
 
 struct msy_sim_connection {
     uint64_t id; /* 0 marks a free slot. */
+    uint64_t dialled_us;
     uint32_t active_at;
     bool half_open;               /* True if the connection is half-open, so sent data is lost. */
     struct msy_sim_end ends[2];   /* ends[0] is the dialling endpoint, and ends[1] the accepting
@@ -205,6 +207,8 @@ struct msy_sim_connection {
 
 struct msy_sim_path {
     uint64_t latency_us_min, latency_us_max, bytes_per_s, tail_permille, tail_us_max;
+    uint64_t drop_after_ms, drop_after_bytes;
+    uint64_t delivered_bytes; /* Total of all connections. */
     bool cut;
     uint32_t corrupt; /* Number of packets still to be corrupted. */
 };

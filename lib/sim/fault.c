@@ -40,6 +40,8 @@ meshsync_status meshsync_sim_link_set(meshsync_sim *sim, meshsync_sim_pair pair,
     path->bytes_per_s = read.bytes_per_s;
     path->tail_permille = read.tail_permille;
     path->tail_us_max = read.tail_us_max;
+    path->drop_after_ms = read.drop_after_ms;
+    path->drop_after_bytes = read.drop_after_bytes;
     path->cut = read.cut != 0;
     fault_trace(sim, path->cut ? 'x' : 'h', pair);
     sim->stats.cuts += path->cut && !was_cut ? 1 : 0;

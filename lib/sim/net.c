@@ -93,6 +93,7 @@ static struct msy_sim_connection *net_new(struct meshsync_sim *sim)
         if (connection->id == 0) {
             memset(connection, 0, sizeof *connection);
             connection->id = id;
+            connection->dialled_us = sim->now_us;
             connection->active_at = sim->active_count;
             sim->active[sim->active_count++] = (uint32_t)(id % sim->connections_cap);
             for (uint32_t k = 0; k < 2; k++) {

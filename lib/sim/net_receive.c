@@ -136,6 +136,8 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
     sim->stats.reordered += piece->sent_us < node->sent_us_last ? 1 : 0;
     node->sent_us_last = piece->sent_us > node->sent_us_last ? piece->sent_us : node->sent_us_last;
     sim->stats.bytes += piece->len;
+    flow->delivered_bytes += piece->len;
+    msy_sim_net_path(sim, connection, side)->delivered_bytes += piece->len;
     if (piece->len > 0) {
         struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                        .link = end->link,
@@ -169,6 +171,16 @@ static void arrive_deliver(struct meshsync_sim *sim, struct msy_sim_connection *
     }
 }
 
+static bool arrive_drops(struct meshsync_sim *sim, const struct msy_sim_connection *connection,
+                         uint32_t side)
+{
+    const struct msy_sim_path *path = msy_sim_net_path(sim, connection, side);
+    return (path->drop_after_ms > 0 &&
+            (sim->now_us - connection->dialled_us) / 1000 >= path->drop_after_ms) ||
+           (path->drop_after_bytes > 0 &&
+            connection->flows[side].delivered_bytes >= path->drop_after_bytes);
+}
+
 static void arrive_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *connection,
                            uint32_t side)
 {
@@ -177,6 +189,12 @@ static void arrive_on_flow(struct meshsync_sim *sim, struct msy_sim_connection *
     flow->scheduled = false;
     if (flow->count == 0 || msy_sim_net_path(sim, connection, side)->cut) {
         return; /* If partitioned, msy_sim_net_resume() restarts delivery later. */
+    }
+    if (arrive_drops(sim, connection, side)) {
+        sim->stats.resets += 1;
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 0, 1);
+        msy_sim_net_post(sim, connection, MSY_SIM_BROKEN, 1, 1);
+        return;
     }
     struct msy_sim_packet piece = flow->packets[flow->first];
     flow->first += 1;

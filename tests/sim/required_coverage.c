@@ -56,6 +56,7 @@ static void reached_faults(const meshsync_sim_stats *stats, const struct world_c
         {"fault: half-open connection", stats->half_opens},
         {"fault: byte corrupted", stats->corruptions},
         {"fault: slow link", counts->slow},
+        {"fault: dropping link", counts->dropping},
         {"fault: piece far behind others", stats->tails},
         {"fault: reordered across links", stats->reordered},
         {"fault: process killed", stats->crashes},

@@ -21,7 +21,8 @@ enum {
     LONG_LULL_MS = 45000, /* Something may happen so often where nothing is written. */
     LONG_MENDS_MS = 4000,
     LONG_RATE_PERCENT = 30,
-    FORGETS_MAX = 20
+    FORGETS_MAX = 20,
+    UPLINKS_MAX = 10
 };
 
 /* Name, and how often at most, in per mille of a slice of a short run. */
@@ -62,6 +63,7 @@ static const struct {
     [TROUBLE_LEAVE] = {"leave", 40},
     [TROUBLE_PROTOCOL] = {"protocol", 40},
     [TROUBLE_FORGET] = {"forget", 0},
+    [TROUBLE_UPLINK] = {"uplink", 0},
     [STEP_ACT] = {"act", 0},
     [STEP_ACT_BESIDE] = {"act-beside", 0},
     [STEP_SAMPLE] = {"sample", 0},
@@ -208,20 +210,30 @@ static void draft_long(struct schedule_draft *draft)
     schedule_sort(draft->schedule);
 }
 
-/* Nodes forget in every other seed. It has draws of its own: what else a seed means stays. */
-static void draft_forgets(struct schedule *schedule)
+/* Adds up to `most` steps of one kind. They have their own draws, so other steps do not change. */
+static void draft_extra(struct schedule *schedule, uint32_t kind, uint64_t salt, uint64_t most)
 {
     struct msy_prng prng;
     const uint64_t end_ms = schedule->steps[schedule->count - 1].at_ms;
-    msy_prng_init(&prng, schedule->seed ^ UINT64_C(0x666f7267657473));
-    for (uint64_t i = schedule->seed % 2 * (1 + msy_prng_below(&prng, FORGETS_MAX)); i > 0; i--) {
+    msy_prng_init(&prng, schedule->seed ^ salt);
+    for (uint64_t i = 1 + msy_prng_below(&prng, most); i > 0; i--) {
         const struct step step = {.at_ms = msy_prng_below(&prng, end_ms + 1),
-                                  .kind = TROUBLE_FORGET,
+                                  .kind = kind,
                                   .node = (uint32_t)msy_prng_below(&prng, 1000),
                                   .random = msy_prng_next(&prng)};
         *schedule_room(schedule) = step;
     }
     schedule_sort(schedule);
+}
+
+static void draft_extras(struct schedule *schedule)
+{
+    if (schedule->seed % 2 == 1) {
+        draft_extra(schedule, TROUBLE_FORGET, UINT64_C(0x666f7267657473), FORGETS_MAX);
+    }
+    if (schedule->seed % 5 == 3) { /* This remainder spares the older seeds in seeds.txt. */
+        draft_extra(schedule, TROUBLE_UPLINK, UINT64_C(0x75706c696e6b73), UPLINKS_MAX);
+    }
 }
 
 void schedule_draw(struct schedule *schedule, uint64_t seed, enum schedule_profile profile)
@@ -239,13 +251,13 @@ void schedule_draw(struct schedule *schedule, uint64_t seed, enum schedule_profi
         schedule->keepalive_ms =
             draft_below(&draft, 20) == 0 ? 2000 : keepalives_ms[draft_below(&draft, 4)];
         draft_long(&draft);
-        draft_forgets(schedule);
+        draft_extras(schedule);
         return;
     }
     schedule->nodes = 3 + draft_below(&draft, draft_below(&draft, 100) < LARGE_PERCENT ? 23 : 6);
     schedule->keepalive_ms = draft_below(&draft, 4) == 0 ? 500 + draft_below(&draft, 9500) : 2000;
     draft_short(&draft);
-    draft_forgets(schedule);
+    draft_extras(schedule);
 }
 
 void schedule_fini(struct schedule *schedule)

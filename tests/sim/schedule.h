@@ -44,6 +44,7 @@ enum trouble {
     TROUBLE_LEAVE,
     TROUBLE_PROTOCOL,
     TROUBLE_FORGET, /* In every other seed, beside all that the seed draws. */
+    TROUBLE_UPLINK, /* All links of a node become slow, or keep dropping. In every fifth seed. */
     TROUBLE_COUNT,
     STEP_ACT = TROUBLE_COUNT, /* A client does something in the first space. */
     STEP_ACT_BESIDE,          /* In the second. */

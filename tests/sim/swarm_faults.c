@@ -73,6 +73,24 @@ static void trouble_link(struct swarm *swarm, uint32_t node, uint32_t what)
     world_must(world, meshsync_sim_link_set(world->sim, pair, &link), "link");
 }
 
+/* Puts a node behind a distant link that is slow, keeps dropping its connections, or both. */
+static void trouble_uplink(struct swarm *swarm, uint32_t node)
+{
+    struct world *world = trouble_world(swarm);
+    meshsync_sim_link link = {.size = sizeof link};
+    const uint32_t kind = world_draw(world, 4);
+    link.latency_us_min = 20000 + world_draw(world, 300000);
+    link.bytes_per_s = kind < 3 ? 1000 + world_draw(world, 8000) : 0;
+    link.drop_after_ms = kind == 1 ? 3000 + world_draw(world, 20000) : 0;
+    link.drop_after_bytes = kind > 1 ? 3000 + world_draw(world, 20000) : 0;
+    world->counts.slow += link.bytes_per_s > 0 ? 1 : 0;
+    world->counts.dropping += kind > 0 ? 1 : 0;
+    for (uint32_t i = 0; i < 2 * world->sim->nodes_count; i++) {
+        const meshsync_sim_pair pair = {i % 2 == 0 ? node : i / 2, i % 2 == 0 ? i / 2 : node};
+        world_must(world, meshsync_sim_link_set(world->sim, pair, &link), "uplink");
+    }
+}
+
 static void trouble_heal(struct swarm *swarm, uint32_t node)
 {
     struct world *world = trouble_world(swarm);
@@ -484,6 +502,7 @@ void trouble_make(struct swarm *swarm, const struct step *step)
     case TROUBLE_CORRUPT:
     case TROUBLE_TAIL:
     case TROUBLE_SLOW: trouble_link(swarm, node, step->kind); return;
+    case TROUBLE_UPLINK: trouble_uplink(swarm, node); return;
     case TROUBLE_HEAL: trouble_heal(swarm, node); return;
     case TROUBLE_KILL:
     case TROUBLE_POWER:

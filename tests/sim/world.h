@@ -68,7 +68,7 @@ struct world_counts {
     uint64_t acked, unknown, refused, refused_condition, unknown_kept, unknown_gone, lost_allowed;
     uint64_t siblings, merges, epochs, roots, clears, resets, explicit_changes, merged_changes;
     uint64_t samples, replies, tombs, one_way, flaps, slow, skews, joins, ops, too_new;
-    uint64_t metered, forgets, installs;
+    uint64_t metered, forgets, installs, dropping;
 };
 
 enum world_failing { FAILED_CAUGHT = 0, FAILED_TOLD = 1 };
