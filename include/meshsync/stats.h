@@ -57,7 +57,10 @@ typedef enum meshsync_paused {
     X(damage, TOTAL, "times that damaged data was found in the store or in a stored file")         \
     X(changes_damaged, NOW, "damaged changes that wait for a good copy from a peer")               \
     X(metered, NOW, "which changes sync automatically (enum meshsync_metered), or 0 for all")      \
-    X(rate_limit_bytes, NOW, "bytes per second that the rate limits allow for one peer, or 0")
+    X(rate_limit_bytes, NOW, "bytes per second that the rate limits allow for one peer, or 0")     \
+    X(transfer_idle_ms, NOW, "time since a transfer last made progress, or 0 if none ever has")    \
+    X(tcp_send_limit_bytes, NOW, "TCP send buffer that recently limited a transfer, or 0")         \
+    X(tcp_receive_limit_bytes, NOW, "TCP receive buffer that recently limited a transfer, or 0")
 
 /** The statistics listed in MESHSYNC_STATS_MAP, each as a uint64_t. */
 typedef struct meshsync_stats {

@@ -20,6 +20,14 @@ MESHSYNC_BEGIN_DECLS
 #define MESHSYNC_ADDRESS_BYTES_MAX 300
 
 /**
+ * Add this to a timeout of less than 2^32 ms to limit only the time without progress. For example,
+ * a wait for `MESHSYNC_WHILE_MOVING + 30000` ends when no transfer of the node has moved for 30
+ * seconds (see meshsync_stats.transfer_idle_ms). It applies to the waits in this header and their
+ * forms in queue.h, commits, meshsync_node_sync() and meshsync_space_relay_wait(). Since 0.5.
+ */
+#define MESHSYNC_WHILE_MOVING UINT64_C(4611686018427387904)
+
+/**
  * Listen for peers on an address. The node must be started. If the port is 0, the system chooses
  * one. In that case a node that listened in its previous run first tries its previous port, so that
  * its peers can find it again.

@@ -48,7 +48,8 @@ typedef struct meshsync_condition {
 /** Options for a commit. A member that is 0 selects the default. */
 typedef struct meshsync_commit_options {
     size_t size;         /**< Set this to the sizeof of the struct. */
-    uint64_t timeout_ms; /**< How long to wait for peers, in milliseconds. Default 30000. */
+    uint64_t timeout_ms; /**< How long to wait for peers, in milliseconds. By default, the wait
+ ends after 30 seconds without progress. */
     int32_t ack;         /**< An enum meshsync_ack, or the number of peers (1 or more) to wait
                               for. */
     int32_t reserved;    /**< Must be 0. */

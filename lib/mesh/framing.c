@@ -8,6 +8,7 @@
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "mesh/handshake.h"
+#include "mesh/progress.h"
 #include "mesh/session.h"
 #include "mesh/teardown.h"
 #include "peer/peer.h"
@@ -153,6 +154,7 @@ void msy_mesh_link_bytes(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
             link_unit(mesh, link);
         }
     }
+    msy_moving_on_bytes(mesh, link);
 }
 
 /* --- output ----------------------------------------------------------------------------------- */

@@ -9,6 +9,7 @@
 #include "mesh/framing.h"
 #include "mesh/handshake.h"
 #include "mesh/heartbeat.h"
+#include "mesh/progress.h"
 #include "mesh/session.h"
 #include "mesh/space_negotiation.h"
 #include "mesh/subsystems.h"
@@ -151,6 +152,7 @@ static void mesh_link_drained(struct msy_mesh *mesh, struct msy_mesh_link *link,
     uint64_t sent = link->out_bytes - msy_min_u64(out_bytes, link->out_bytes);
     msy_flow_count(&link->flow_out, sent, mesh->now_ms);
     link->out_bytes = out_bytes;
+    msy_moving_on_sent(mesh, link);
     if (link->state != MSY_LINK_LIVE || out_bytes >= MSY_SERVE_OUT_BYTES_LOW) {
         return;
     }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "mesh/heartbeat.h"
+#include "mesh/progress.h"
 #include "mesh/rotated_keys.h"
 #include "mesh/space_negotiation.h"
 #include "mesh/subsystems.h"
@@ -343,6 +344,7 @@ void msy_session_record(struct msy_mesh *mesh, struct msy_mesh_link *link, meshs
         }
         meshsync_bytes content = {link->message.data + at + MSY_MESSAGE_HEAD_BYTES, len};
         status = session_message(mesh, link, type, content);
+        msy_moving_on_message(mesh, link, type, content);
         at += MSY_MESSAGE_HEAD_BYTES + len;
     }
     if (status != MESHSYNC_OK) {

@@ -19,6 +19,27 @@ static uint64_t node_oldest_ms(meshsync_node *node)
     return now_ms - oldest_ms;
 }
 
+static uint64_t stats_idle_ms(meshsync_node *node, const struct msy_mesh_stats *mesh)
+{
+    const uint64_t relayed_ms = atomic_load(&node->progress.moved_ms);
+    const uint64_t moved_ms = relayed_ms > mesh->moved_ms ? relayed_ms : mesh->moved_ms;
+    const uint64_t now_ms = msy_node_mono_ms(node);
+    return moved_ms == 0 ? 0 : now_ms > moved_ms ? now_ms - moved_ms : 1;
+}
+
+uint64_t msy_node_transfer_idle_ms(meshsync_node *node)
+{
+    struct msy_mesh_stats mesh = {0};
+    if (node->client != NULL) {
+        meshsync_stats stats = {.size = sizeof stats};
+        return msy_node_get_stats(node, &stats) == MESHSYNC_OK ? stats.transfer_idle_ms : 0;
+    }
+    if (!node->read_only) {
+        msy_network_get_stats(node->network, &mesh);
+    }
+    return stats_idle_ms(node, &mesh);
+}
+
 /* Sets the statistics that describe the calling process. */
 static void stats_add_own(meshsync_node *node, meshsync_stats *stats)
 {
@@ -34,8 +55,9 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
     struct msy_store_stats store = {0};
     struct msy_store_txn *txn = NULL;
     if (node->client != NULL) {
-        struct msy_client_call call = {
-            .request = {.code = MSY_SHARE_STATS}, .result = stats, .result_size = sizeof *stats};
+        struct msy_client_call call = {.request = {.code = MSY_SHARE_STATS, .a = sizeof *stats},
+                                       .result = stats,
+                                       .result_size = sizeof *stats};
         const meshsync_status status = msy_client_call(node, &call, NULL);
         stats_add_own(node, stats);
         return status;
@@ -62,6 +84,7 @@ meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats)
 #define STATS_SUM(name, kind, help) stats->name += replica.name + mesh.name;
     MESHSYNC_STATS_MAP(STATS_SUM)
     stats->alarms += atomic_load(&node->notices.alarms);
+    stats->transfer_idle_ms = stats_idle_ms(node, &mesh);
     stats->store_map_bytes = store.map_bytes;
     stats->store_used_bytes = store.used_bytes;
     stats->store_bytes_max = store.bytes_max;

@@ -7,5 +7,7 @@
 
 /* The caller sets stats->size to the full size, and zeroes the rest. */
 meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats);
+/* Returns meshsync_stats.transfer_idle_ms, the measure of progress for every wait. */
+uint64_t msy_node_transfer_idle_ms(meshsync_node *node);
 
 #endif

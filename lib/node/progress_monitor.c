@@ -4,6 +4,7 @@
 #include "node/progress_monitor.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 
 #include "system/clock.h"
 #include "system/thread.h"
@@ -12,6 +13,7 @@ meshsync_status msy_progress_init(struct msy_progress *news)
 {
     news->version = 1;
     news->calls = 0;
+    atomic_init(&news->moved_ms, 0);
     news->waiting[MSY_PROGRESS_COMMITS] = 0;
     news->waiting[MSY_PROGRESS_PEERS] = 0;
     news->closing = false;
@@ -41,6 +43,11 @@ void msy_progress_signal(struct msy_progress *news, enum msy_progress_kind kind)
     if (wake) { /* Broadcast after unlocking, so that woken callers do not block on the lock. */
         (void)pthread_cond_broadcast(&news->changed);
     }
+}
+
+void msy_progress_moved(struct msy_progress *news)
+{
+    atomic_store(&news->moved_ms, msy_clock_mono_ms());
 }
 
 uint64_t msy_progress_version(struct msy_progress *news)

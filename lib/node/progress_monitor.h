@@ -17,7 +17,8 @@ enum msy_progress_kind {
 };
 
 struct msy_progress {
-    pthread_mutex_t lock; /* Guards the members below. */
+    _Atomic uint64_t moved_ms; /* The last call of msy_progress_moved(), or 0. */
+    pthread_mutex_t lock;      /* Guards the members below. */
     pthread_cond_t changed;
     uint64_t version;                         /* Incremented on every signal. */
     uint32_t calls;                           /* Number of calls in progress that may block. */
@@ -30,6 +31,9 @@ void msy_progress_fini(struct msy_progress *news);
 /* Reports progress to waiting threads. Does not wake any thread if none is waiting for this kind of
  * progress. */
 void msy_progress_signal(struct msy_progress *news, enum msy_progress_kind kind);
+/* Notes that bytes of a transfer have just crossed a relay connection, in either direction, so that
+ * no wait times out. Polls and heartbeats do not count. It is cheap, and any thread may call it. */
+void msy_progress_moved(struct msy_progress *news);
 /* Returns the progress counter. Read the counter before checking a condition, then pass the value
  * to msy_progress_wait(). */
 uint64_t msy_progress_version(struct msy_progress *news);

@@ -287,6 +287,14 @@ static meshsync_status call_files(struct call *call)
 
 /* ---- Waits ---- */
 
+/* A client refuses more statistics than it knows. One of release 0.4 does not say how many. */
+static size_t call_stats_bytes(const struct call *call)
+{
+    const uint64_t known =
+        call->request->a != 0 ? call->request->a : offsetof(meshsync_stats, transfer_idle_ms);
+    return known < sizeof(meshsync_stats) ? (size_t)known : sizeof(meshsync_stats);
+}
+
 static uint64_t call_deadline_ms(const struct call *call)
 {
     const uint64_t ms = call->request->a;
@@ -371,7 +379,7 @@ static meshsync_status call_query(struct call *call)
     case MSY_SHARE_OWNER:
         return call_return(call, msy_node_owner(node, &as.owner, NULL), &as, sizeof as.owner);
     case MSY_SHARE_STATS:
-        return call_return(call, msy_node_get_stats(node, &as.stats), &as, sizeof as.stats);
+        return call_return(call, msy_node_get_stats(node, &as.stats), &as, call_stats_bytes(call));
     case MSY_SHARE_OUTLOOK:
         return call_return(call, msy_node_outlook(node, &as.outlook, &call->error), &as,
                            sizeof as.outlook);

@@ -47,6 +47,7 @@ struct msy_wait {
     bool agreed; /* If true, a peer counts only if its digest has matched this node's digest since
                     the changes in `tips` arrived here. */
     uint64_t deadline_ms;
+    uint64_t stall_ms; /* As in struct msy_deadline. */
 };
 
 /* Blocks until the wait condition holds. Checks the condition once even if the deadline has passed.

@@ -44,6 +44,7 @@ struct msy_work {
     void *user;
     int32_t ack;          /* enum meshsync_ack, or a number of peers. */
     uint64_t deadline_ms; /* Monotonic time until which to wait for peers. */
+    uint64_t stall_ms;    /* As in struct msy_deadline. */
     const uint8_t *peer;  /* The only peer to wait for (points into bytes), or NULL for any peer. */
     struct msy_tip tip;   /* Identifies the committed change while the item waits for peers to
                              confirm it. */

@@ -120,7 +120,7 @@ enum msy_mesh_event_type {
     MSY_MESH_TICK = 1,         /* The timer that the last step returned has expired. */
     MSY_MESH_LINK_UP = 2,      /* `link` is connected. `accepted` is 0 if it came from a DIAL. */
     MSY_MESH_LINK_DOWN = 3,    /* `link` closed or failed to connect; see `status` and `text`. */
-    MSY_MESH_LINK_BYTES = 4,   /* `bytes` arrived on `link`. */
+    MSY_MESH_LINK_BYTES = 4,   /* `bytes` arrived on `link`; none if they wait behind a loss. */
     MSY_MESH_LINK_DRAINED = 5, /* `link` sent data; `out_bytes` are still unsent. */
     MSY_MESH_COMMITTED = 6,    /* Log records `lsn_first` to `lsn_last` are durable. */
     MSY_MESH_RECEIVED = 7,     /* The replica has processed the SUBMIT with this `id`. */
@@ -285,6 +285,7 @@ struct msy_mesh_stats {
     uint64_t repairs_requested; /* Repair requests sent for damaged log records. */
     uint64_t changes_early;     /* Changes pushed before they were durable here. */
     uint64_t changes_again;     /* Fetched changes that were duplicates. */
+    uint64_t moved_ms;          /* When a transfer last made progress (mesh/progress.h), or 0. */
     uint64_t parts_in;          /* Parts announced to this node in parallel fetches. */
 };
 

@@ -125,6 +125,11 @@ struct msy_mesh_link {
     uint64_t heard_ms; /* When we last received bytes (monotonic). */
     uint64_t heard_unix_ms;
     uint64_t sent_ms;
+    uint64_t partial_ms;      /* Since when the input has always ended inside a message, or 0. */
+    uint64_t moved_ms;        /* When a transfer on this link last made progress, or 0. */
+    uint64_t moving_ms;       /* Start of the progress that no MOVING has reported. */
+    uint64_t told_moving_ms;  /* When the peer was last told of progress on another link. */
+    uint64_t probed_ms;       /* When a sync round asked the peer for an answer, or 0. */
     uint64_t heartbeat_at_ms; /* Timer for heartbeats and timeouts. */
     uint64_t serve_at_ms;     /* Timer for streaming more changes. */
     uint64_t duplicate_at_ms; /* Timer for resolving a duplicate session. */

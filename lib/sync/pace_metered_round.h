@@ -10,6 +10,8 @@
 void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *event);
 /* Advances the running round, if there is one. */
 void msy_pace_round_advance(struct msy_mesh *mesh);
+/* Call this when a session ends. */
+void msy_pace_round_on_lost(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Copies the round with this id. Returns E_NOT_FOUND if it has not started, or if a later round has
  * replaced it. */
 meshsync_status msy_pace_round_get(const struct msy_mesh *mesh, uint64_t id,

@@ -51,7 +51,8 @@ enum msy_message_type {
     MSY_MESSAGE_SNAPSHOT = 128,
     MSY_MESSAGE_TAG = 129,
     MSY_MESSAGE_SUCCESSION = 130,
-    MSY_MESSAGE_INCOMPLETE = 131
+    MSY_MESSAGE_INCOMPLETE = 131,
+    MSY_MESSAGE_MOVING = 132
 };
 
 /* Feature bits that a node announces in the handshake. A session may use the features that both

@@ -861,7 +861,7 @@ layout!(meshsync_condition 24: context 0, kind 16, reserved 20);
 pub struct meshsync_commit_options {
     /// Set this to the sizeof of the struct.
     pub size: usize,
-    /// How long to wait for peers, in milliseconds. Default 30000.
+    /// How long to wait for peers, in milliseconds. By default, the wait ends after 30 seconds without progress.
     pub timeout_ms: u64,
     /// An enum meshsync_ack, or the number of peers (1 or more) to wait for.
     pub ack: i32,
@@ -1968,9 +1968,12 @@ pub struct meshsync_stats {
     pub changes_damaged: u64,
     pub metered: u64,
     pub rate_limit_bytes: u64,
+    pub transfer_idle_ms: u64,
+    pub tcp_send_limit_bytes: u64,
+    pub tcp_receive_limit_bytes: u64,
 }
 default!(meshsync_stats, size);
-layout!(meshsync_stats 256: size 0, changes_local 8, changes_in 16, changes_out 24, changes_duplicate 32, changes_rejected 40, changes_pending 48, changes_held 56, ops_local 64, ops_in 72, conflicts 80, commits 88, bytes_in 96, bytes_out 104, sessions 112, handshakes_failed 120, alarms 128, store_map_bytes 136, store_used_bytes 144, store_bytes_max 152, store_readers 160, snapshot_oldest_ms 168, memory_bytes 176, lsn 184, day_bytes_out 192, paused 200, held_until_ms 208, snapshots_held 216, damage 224, changes_damaged 232, metered 240, rate_limit_bytes 248);
+layout!(meshsync_stats 280: size 0, changes_local 8, changes_in 16, changes_out 24, changes_duplicate 32, changes_rejected 40, changes_pending 48, changes_held 56, ops_local 64, ops_in 72, conflicts 80, commits 88, bytes_in 96, bytes_out 104, sessions 112, handshakes_failed 120, alarms 128, store_map_bytes 136, store_used_bytes 144, store_bytes_max 152, store_readers 160, snapshot_oldest_ms 168, memory_bytes 176, lsn 184, day_bytes_out 192, paused 200, held_until_ms 208, snapshots_held 216, damage 224, changes_damaged 232, metered 240, rate_limit_bytes 248, transfer_idle_ms 256, tcp_send_limit_bytes 264, tcp_receive_limit_bytes 272);
 /// The process that has a folder open for writing.
 #[repr(C)]
 #[derive(Clone, Copy)]
