@@ -69,6 +69,7 @@ meshsync_status msy_courier_new_client(const struct msy_courier *courier,
         msy_mailbox_new(&courier->node->alloc, identity, &at, client, error);
     if (status == MESHSYNC_OK) {
         msy_mailbox_set_proxy(*client, msy_network_proxy(courier->node->network));
+        msy_mailbox_set_keepalive(*client, courier->node->options.keepalive_ms);
     }
     return status;
 }

@@ -239,6 +239,9 @@ static bool shift_turn(struct shift *shift)
         (void)msy_mailbox_sleep(courier->client, pause_ms > 0 ? pause_ms : UINT64_MAX);
         return true;
     }
+    if (courier->client != NULL) {
+        msy_mailbox_set_budget(courier->client, order.bytes_max);
+    }
     status = status == MESHSYNC_OK ? msy_courier_step(courier, &order, &shift->error) : status;
     const bool ends = status == MESHSYNC_OK && courier->ledger.place.address[0] == '\0';
     if (!ends && (status == MESHSYNC_E_CANCELLED || (status == MESHSYNC_OK && courier->moved))) {

@@ -19,7 +19,7 @@
 #include "wire/link_preamble.h"
 #include "wire/message.h"
 
-/* A device gives up a connection to a relay after this silence, which is two heartbeats. */
+/* A device gives up a connection to a relay after two missed heartbeats, or this silence. */
 #define MSY_MAILBOX_SILENT_MS_MAX 60000u
 
 static struct msy_relay_dial *dial_owner(struct msy_relay_dial *dial)
@@ -58,17 +58,39 @@ meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, u
     return fds[1].revents != 0 ? MESHSYNC_OK : ready == 0 ? MESHSYNC_E_TIMEOUT : MESHSYNC_E_BUSY;
 }
 
+static uint64_t dial_silence_ms(const struct msy_relay_dial *dial)
+{
+    return dial->beat_ms == 0 ? MSY_MAILBOX_SILENT_MS_MAX
+                              : msy_min_u64(2 * dial->beat_ms << msy_min_u64(dial->failures, 3),
+                                            MSY_MAILBOX_SILENT_MS_MAX);
+}
+
+/* Gives up a socket without events, unless packets still arrive. */
+static meshsync_status dial_check_silence(struct msy_relay_dial *dial)
+{
+    struct msy_relay_packets packets;
+    if (msy_relay_stream_packets(&dial->stream, &packets) &&
+        packets.received_ago_ms < dial_silence_ms(dial) + 2 * packets.rtt_ms) {
+        dial->active_ms = msy_clock_mono_ms() + 2 * packets.rtt_ms - packets.received_ago_ms;
+        return MESHSYNC_OK;
+    }
+    /* Otherwise the closed socket would send its backlog when the link returns. */
+    const struct linger discard = {.l_onoff = 1};
+    (void)setsockopt(dial->stream.fd, SOL_SOCKET, SO_LINGER, &discard, sizeof discard);
+    dial->errno_value = ETIMEDOUT;
+    return MESHSYNC_E_UNREACHABLE;
+}
+
 /* Waits once, and moves bytes in both directions. */
 static meshsync_status dial_pump(struct msy_relay_dial *dial, uint64_t until_ms)
 {
     struct msy_relay_stream *stream = &dial->stream;
-    const uint64_t silent_ms = dial->active_ms + MSY_MAILBOX_SILENT_MS_MAX;
+    const uint64_t silent_ms = dial->active_ms + dial_silence_ms(dial);
     meshsync_status status =
         msy_relay_dial_poll(dial, msy_relay_queued(&stream->out) > 0 ? POLLIN | POLLOUT : POLLIN,
                             until_ms < silent_ms ? until_ms : silent_ms);
     if (status == MESHSYNC_E_TIMEOUT && silent_ms <= until_ms) {
-        dial->errno_value = ETIMEDOUT;
-        return MESHSYNC_E_UNREACHABLE;
+        return dial_check_silence(dial);
     }
     if (status == MESHSYNC_OK) {
         dial->active_ms = msy_clock_mono_ms();
@@ -79,25 +101,46 @@ static meshsync_status dial_pump(struct msy_relay_dial *dial, uint64_t until_ms)
     return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t until_ms,
-                                       struct msy_mailbox_reply *reply)
+/* Gets the next reply and its length, and skips heartbeats. */
+static meshsync_status dial_peek(struct msy_relay_dial *dial, struct msy_mailbox_reply *reply,
+                                 size_t *len)
 {
     meshsync_bytes message;
     meshsync_status status;
     while ((status = msy_relay_stream_peek(&dial->stream, MSY_MAILBOX_MESSAGE_BYTES_MAX,
-                                           &message)) == MESHSYNC_E_BUSY) {
+                                           &message)) == MESHSYNC_OK) {
+        *len = message.len;
+        if (message.data[0] != MSY_MAILBOX_DATA || message.len > MSY_MESSAGE_HEAD_BYTES) {
+            return msy_mailbox_reply_get(message, reply) ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+        }
+        dial->stream.plain.at += message.len;
+    }
+    return status;
+}
+
+meshsync_status msy_relay_dial_ready(struct msy_relay_dial *dial, uint64_t until_ms)
+{
+    struct msy_mailbox_reply reply;
+    size_t len = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = dial_peek(dial, &reply, &len)) == MESHSYNC_E_BUSY) {
+        status = dial_pump(dial, until_ms);
+    }
+    return status;
+}
+
+meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t until_ms,
+                                       struct msy_mailbox_reply *reply)
+{
+    size_t len = 0;
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (status = dial_peek(dial, reply, &len)) == MESHSYNC_E_BUSY) {
         status = dial_pump(dial, until_ms == 0               ? UINT64_MAX
                                  : atomic_load(&dial->woken) ? 0
                                                              : until_ms);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
     }
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    dial->stream.plain.at += message.len;
-    return msy_mailbox_reply_get(message, reply) ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    dial->stream.plain.at += status == MESHSYNC_OK ? len : 0;
+    return status;
 }
 
 /* Waits for a direct attempt like msy_relay_dial_poll(). Returns E_EXISTS if a tunnel is faster. */

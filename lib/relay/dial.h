@@ -14,10 +14,12 @@ struct msy_relay_dial {
     struct msy_relay_stream stream;
     int event_fd; /* Signalled after setting a flag below. */
     _Atomic bool woken, cancelled;
-    struct msy_relay_dial *owner;  /* If set, its signal and its cancellation apply instead. */
-    uint64_t cancel_ms;            /* When to cancel, or 0. */
-    uint64_t active_ms;            /* When bytes last moved. */
-    int errno_value;               /* Why connecting failed, or 0. */
+    struct msy_relay_dial *owner; /* If set, its signal and its cancellation apply instead. */
+    uint64_t cancel_ms;           /* When to cancel, or 0. */
+    uint64_t active_ms;           /* When bytes last moved. */
+    uint64_t beat_ms;             /* Interval of the relay's heartbeats, or 0 if it sends none. */
+    uint32_t failures; /* Of the oldest request. Each doubles the silence that is tolerated. */
+    int errno_value;   /* Why connecting failed, or 0. */
     const struct msy_proxy *proxy; /* Borrowed, or NULL. */
     struct msy_tunnel *tunnel;     /* Set only while connecting. */
     char proxy_problem[168];       /* Why the proxy failed, or "". */
@@ -30,6 +32,8 @@ void msy_relay_dial_signal(void *dial);
 meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, uint64_t until_ms);
 /* Connects, and authenticates the relay. */
 meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial);
+/* Waits until a reply is ready, and leaves it. Returns E_TIMEOUT at `until_ms`. */
+meshsync_status msy_relay_dial_ready(struct msy_relay_dial *dial, uint64_t until_ms);
 /* Takes the next reply. Unless `until_ms` is 0, returns E_TIMEOUT at that time or on a wake. */
 meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t until_ms,
                                        struct msy_mailbox_reply *reply);

@@ -11,7 +11,8 @@
 #include "relay/pipeline.h"
 #include "system/clock.h"
 
-enum { MAILBOX_GET_NAMES = 512 }; /* Names whose blobs do not fit in the reply are sent again. */
+/* A relay accepts no piece that could pass for an inline envelope. */
+enum { MAILBOX_PIECE_BYTES_MIN = MSY_MAILBOX_INLINE_BYTES_MAX + 4096 };
 
 /* ---- The client ---- */
 
@@ -35,6 +36,9 @@ meshsync_status msy_mailbox_new(struct msy_alloc *alloc, const struct msy_identi
     made->dial.identity = identity;
     made->dial.at = *at;
     made->retry_ms = MSY_MAILBOX_RETRY_MS_MIN;
+    made->beat_ms = MSY_MAILBOX_HEARTBEAT_MS_MIN;
+    made->window_max = MSY_MAILBOX_WINDOW_BYTES_MAX;
+    made->up.bytes = made->down.bytes = MSY_MAILBOX_WINDOW_BYTES_FIRST;
     msy_relay_stream_init(&made->dial.stream, alloc);
     msy_buf_init(&made->piece, alloc, MSY_MAILBOX_MESSAGE_BYTES_MAX);
     made->page_bytes = made->block = made->blobs = made->piece;
@@ -48,6 +52,23 @@ meshsync_status msy_mailbox_new(struct msy_alloc *alloc, const struct msy_identi
 void msy_mailbox_set_proxy(struct msy_mailbox *client, const struct msy_proxy *proxy)
 {
     client->dial.proxy = proxy;
+}
+
+void msy_mailbox_set_keepalive(struct msy_mailbox *client, uint64_t keepalive_ms)
+{
+    client->beat_ms = msy_mailbox_beat_ms(2 * keepalive_ms);
+}
+
+void msy_mailbox_set_budget(struct msy_mailbox *client, uint64_t bytes)
+{
+    client->window_max = bytes > 0 ? bytes / 4 + 1 : MSY_MAILBOX_WINDOW_BYTES_MAX;
+}
+
+struct msy_mailbox_link msy_mailbox_link(const struct msy_mailbox *client)
+{
+    const bool has_room = msy_pipeline_room(client, &client->down) > 0;
+    return (struct msy_mailbox_link){client->rtt_ms, client->up.bytes,
+                                     has_room ? msy_pipeline_piece(client, &client->down) : 0};
 }
 
 void msy_mailbox_free(struct msy_mailbox *client)
@@ -91,6 +112,7 @@ void msy_mailbox_disconnect(struct msy_mailbox *client)
         msy_clock_mono_ms() - client->connected_ms >= client->retry_ms) {
         client->retry_ms = MSY_MAILBOX_RETRY_MS_MIN; /* The connection has lasted. */
     }
+    client->was_cut = client->was_cut || msy_relay_queued(&client->dial.stream.plain) > 0;
     msy_relay_stream_close(&client->dial.stream);
     client->is_broken = false;
     client->has_page = false;
@@ -174,6 +196,7 @@ static meshsync_status mailbox_keep_page(struct msy_mailbox *client,
 {
     struct msy_mailbox_reply *reply = &client->reply;
     msy_buf_reset(&client->page_bytes);
+    client->page = (struct msy_mailbox_page){.more = false};
     const meshsync_status status = msy_page_delta_expand(reply->data, &client->page_bytes);
     if (status == MESHSYNC_E_PROTOCOL) {
         return msy_pipeline_give_up(client, status);
@@ -183,6 +206,17 @@ static meshsync_status mailbox_keep_page(struct msy_mailbox *client,
     return status != MESHSYNC_OK || msy_mailbox_page_get(reply, after.seq, &client->page)
                ? status
                : msy_pipeline_give_up(client, MESHSYNC_E_PROTOCOL);
+}
+
+static bool mailbox_is_inline(struct msy_mailbox_page page)
+{
+    struct msy_mailbox_item item;
+    while (msy_mailbox_item_get(&page, &item)) {
+        if (item.bytes.len == 0) {
+            return false;
+        }
+    }
+    return true;
 }
 
 meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_position after,
@@ -198,7 +232,9 @@ meshsync_status msy_mailbox_read(struct msy_mailbox *client, struct msy_mailbox_
     }
     client->has_page = false;
     *page = status == MESHSYNC_OK ? client->page : (struct msy_mailbox_page){.end = after};
-    if (page->more) { /* The next page travels while the caller works. Its read reports failures. */
+    /* The next page travels while the caller works, unless reading a large item would discard it.
+     * Its read reports failures. */
+    if (page->more && mailbox_is_inline(*page)) {
         const struct msy_mailbox_fields next = {.at = page->end};
         (void)msy_pipeline_send(client, MSY_READ_ITEMS, &next, msy_bytes(NULL, 0));
     }
@@ -231,9 +267,7 @@ meshsync_status msy_mailbox_sleep(struct msy_mailbox *client, uint64_t timeout_m
 /* Frees the buffers of large transfers. */
 static void mailbox_trim(struct msy_mailbox *client)
 {
-    for (uint64_t i = client->asked; i < client->answered + MSY_PIPELINE_WINDOW; i++) {
-        msy_relay_buf_trim(&msy_pipeline_slot(client, i)->message);
-    }
+    client->page = (struct msy_mailbox_page){.more = false};
     msy_relay_buf_trim(&client->page_bytes);
     msy_relay_buf_trim(&client->block);
     msy_relay_stream_trim(&client->dial.stream);
@@ -284,6 +318,7 @@ meshsync_status msy_mailbox_wait(struct msy_mailbox *client,
     meshsync_status status =
         atomic_load(&client->dial.cancelled) ? MESHSYNC_E_CANCELLED : MESHSYNC_E_BUSY;
     client->has_page = false;
+    client->is_moving = client->is_moving && timeout_ms == 0;
     mailbox_trim(client);
     while (status == MESHSYNC_E_BUSY && msy_mailbox_connected(client)) {
         status = client->seen_version != client->state.version
@@ -302,65 +337,6 @@ meshsync_status msy_mailbox_wait(struct msy_mailbox *client,
     return msy_pipeline_explain(client, status, error);
 }
 
-/* Fetches the block at an offset, and asks for the next ones if the reader is sequential. */
-static meshsync_status mailbox_fetch(struct msy_mailbox *client,
-                                     const struct msy_mailbox_item *item, uint64_t offset)
-{
-    const uint64_t step = MSY_MAILBOX_PIECE_BYTES_MAX;
-    const struct msy_mailbox_fields wanted = {.at = item->at, .number = offset};
-    const bool sequential = client->block.len > 0 && client->block_of.number + step == offset;
-    const bool is_asked =
-        msy_pipeline_is_pending(client, client->answered, MSY_READ_RANGE, &wanted);
-    const uint64_t number = is_asked ? client->answered : client->asked;
-    meshsync_status status = MESHSYNC_OK;
-    while (status == MESHSYNC_OK &&
-           client->asked - number < (sequential ? MSY_PIPELINE_WINDOW : 1u)) {
-        const struct msy_mailbox_fields next = {item->at, offset + (client->asked - number) * step,
-                                                0};
-        if (next.number >= item->size) {
-            break;
-        }
-        status = msy_pipeline_send(client, MSY_READ_RANGE, &next, msy_bytes(NULL, 0));
-    }
-    while (status == MESHSYNC_OK && client->answered <= number) {
-        status = msy_pipeline_receive(client);
-    }
-    status = status == MESHSYNC_OK ? client->reply.status : status;
-    msy_buf_reset(&client->block);
-    client->block_of = wanted;
-    const meshsync_bytes data = client->reply.data;
-    if (status == MESHSYNC_OK && data.len != msy_relay_min(step, item->size - offset)) {
-        return msy_pipeline_give_up(client, MESHSYNC_E_PROTOCOL);
-    }
-    return status == MESHSYNC_OK ? msy_buf_append(&client->block, data.data, data.len) : status;
-}
-
-meshsync_status msy_mailbox_read_range(struct msy_mailbox *client,
-                                       const struct msy_mailbox_item *item, uint64_t offset,
-                                       void *out, size_t len, meshsync_error *error)
-{
-    if (offset > item->size || len > item->size - offset) {
-        return msy_fail(error, MESHSYNC_E_INVALID, "the envelope is truncated");
-    }
-    for (size_t done = 0; done < len;) {
-        const uint64_t within = (offset + done) % MSY_MAILBOX_PIECE_BYTES_MAX;
-        const struct msy_mailbox_fields wanted = {item->at, offset + done - within, 0};
-        if (item->bytes.len == 0 && (client->block.len <= within ||
-                                     memcmp(&wanted, &client->block_of, sizeof wanted) != 0)) {
-            const meshsync_status status = mailbox_fetch(client, item, wanted.number);
-            if (status != MESHSYNC_OK) {
-                return msy_pipeline_explain(client, status, error);
-            }
-        }
-        const meshsync_bytes from =
-            item->bytes.len > 0 ? item->bytes : msy_buf_bytes(&client->block);
-        const size_t n = msy_relay_min(len - done, from.len - within);
-        memcpy((uint8_t *)out + done, from.data + within, n);
-        done += n;
-    }
-    return MESHSYNC_OK;
-}
-
 /* ---- Writing ---- */
 
 void msy_mailbox_put_begin(struct msy_mailbox *client, uint64_t replace_before)
@@ -375,7 +351,9 @@ meshsync_status msy_mailbox_put_write(struct msy_mailbox *client, meshsync_bytes
 {
     struct msy_buf *piece = &client->piece;
     for (size_t done = 0; done < bytes.len && client->upload_failed == MESHSYNC_OK;) {
-        const size_t n = msy_relay_min(bytes.len - done, MSY_MAILBOX_PIECE_BYTES_MAX - piece->len);
+        const size_t fit = msy_pipeline_piece(client, &client->up);
+        const size_t size = fit > MAILBOX_PIECE_BYTES_MIN ? fit : MAILBOX_PIECE_BYTES_MIN;
+        const size_t n = msy_relay_min(bytes.len - done, size - msy_relay_min(size, piece->len));
         meshsync_status status;
         if (n > 0) {
             status = msy_buf_append(piece, bytes.data + done, n);
@@ -403,6 +381,7 @@ meshsync_status msy_mailbox_put_commit(struct msy_mailbox *client, struct msy_ma
     }
     if (status == MESHSYNC_OK) {
         *at = client->reply.fields.at;
+        client->uploaded_seq = at->seq;
         client->upload.number = 0;
     }
     (void)msy_pipeline_explain(client, status, error);
@@ -432,155 +411,4 @@ meshsync_status msy_mailbox_drop(struct msy_mailbox *client, uint64_t before, me
 {
     const struct msy_mailbox_fields fields = {.at.seq = before};
     return msy_pipeline_call(client, MSY_DROP_ITEMS, &fields, msy_bytes(NULL, 0), error);
-}
-
-/* ---- Blobs ---- */
-
-static meshsync_status mailbox_invalid(struct msy_mailbox *client, meshsync_error *error)
-{
-    return msy_pipeline_explain(client, msy_pipeline_give_up(client, MESHSYNC_E_PROTOCOL), error);
-}
-
-static meshsync_bytes mailbox_names(const uint8_t *names, size_t from, size_t count, size_t most)
-{
-    return msy_bytes(names + from * MSY_BLOB_NAME_BYTES,
-                     msy_relay_min(count - from, most) * MSY_BLOB_NAME_BYTES);
-}
-
-meshsync_status msy_mailbox_blobs_have(struct msy_mailbox *client, const uint8_t *names,
-                                       size_t count, uint8_t *present, meshsync_error *error)
-{
-    for (size_t done = 0; done < count;) {
-        const meshsync_bytes part = mailbox_names(names, done, count, MSY_MAILBOX_NAMES_MAX);
-        const meshsync_status status = msy_pipeline_call(client, MSY_LIST_HAVE, NULL, part, error);
-        if (status != MESHSYNC_OK) {
-            return status;
-        }
-        if (client->reply.data.len != part.len / MSY_BLOB_NAME_BYTES) {
-            return mailbox_invalid(client, error);
-        }
-        for (size_t i = 0; i < client->reply.data.len; i++) {
-            present[done++] = client->reply.data.data[i] != 0;
-        }
-    }
-    return MESHSYNC_OK;
-}
-
-/* Reports the first failure of the batches so far, once. */
-static meshsync_status mailbox_blobs_end(struct msy_mailbox *client, meshsync_status status,
-                                         meshsync_error *error)
-{
-    if (client->blobs_failed != MESHSYNC_OK) {
-        status = client->blobs_failed;
-        (void)msy_pipeline_send(client, MSY_LIST_STATE, NULL, msy_bytes(NULL, 0));
-        (void)msy_pipeline_drain(client);
-    }
-    client->blobs_failed = MESHSYNC_OK;
-    msy_relay_buf_trim(&client->blobs);
-    return msy_pipeline_explain(client, status, error);
-}
-
-meshsync_status msy_mailbox_blob_put(struct msy_mailbox *client, const uint8_t *name,
-                                     meshsync_bytes bytes, meshsync_error *error)
-{
-    struct msy_buf *batch = &client->blobs;
-    meshsync_status status = MESHSYNC_OK;
-    if (batch->len > 0 && batch->len + bytes.len > MSY_MAILBOX_PIECE_BYTES_MAX) {
-        status = msy_pipeline_send(client, MSY_PUT_BLOBS, NULL, msy_buf_bytes(batch));
-        msy_buf_reset(batch);
-    }
-    if (status != MESHSYNC_OK || client->blobs_failed != MESHSYNC_OK) {
-        return mailbox_blobs_end(client, status, error);
-    }
-    const size_t start = msy_buf_begin(batch);
-    (void)msy_buf_append(batch, name, MSY_BLOB_NAME_BYTES);
-    (void)msy_buf_append_varint(batch, bytes.len);
-    (void)msy_buf_append(batch, bytes.data, bytes.len);
-    return msy_pipeline_explain(client, msy_buf_end(batch, start), error);
-}
-
-meshsync_status msy_mailbox_blobs_flush(struct msy_mailbox *client, meshsync_error *error)
-{
-    /* A put always leaves its blob in the batch, so an empty one has none before it. */
-    const meshsync_bytes batch = msy_buf_bytes(&client->blobs);
-    return mailbox_blobs_end(
-        client,
-        batch.len > 0 ? msy_pipeline_call(client, MSY_PUT_BLOBS, NULL, batch, NULL) : MESHSYNC_OK,
-        error);
-}
-
-static meshsync_status mailbox_blobs_ask(struct msy_mailbox *client, const uint8_t *names,
-                                         size_t from, size_t count)
-{
-    return from == count ? MESHSYNC_OK
-                         : msy_pipeline_send(client, MSY_READ_BLOBS, NULL,
-                                             mailbox_names(names, from, count, MAILBOX_GET_NAMES));
-}
-
-meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t *names,
-                                      size_t count, msy_mailbox_blob_fn each, void *user,
-                                      meshsync_error *error)
-{
-    meshsync_status status = mailbox_blobs_ask(client, names, 0, count);
-    for (size_t done = 0; done < count && status == MESHSYNC_OK;) {
-        status = msy_pipeline_drain(client);
-        if (status != MESHSYNC_OK) {
-            break;
-        }
-        const uint64_t got = client->reply.fields.number;
-        if (got == 0 || got > count - done) {
-            return mailbox_invalid(client, error);
-        }
-        const size_t end = done + got;
-        struct msy_cursor cursor;
-        msy_cursor_init(&cursor, client->reply.data);
-        status = mailbox_blobs_ask(client, names, end, count); /* They arrive meanwhile. */
-        for (; done < end; done++) {
-            meshsync_bytes bytes;
-            if (!msy_mailbox_sized_get(&cursor, &bytes)) {
-                return mailbox_invalid(client, error);
-            }
-            const meshsync_status used = each(user, done, bytes);
-            if (used != MESHSYNC_OK) {
-                return used;
-            }
-        }
-    }
-    return msy_pipeline_explain(client, status, error);
-}
-
-meshsync_status msy_mailbox_blobs_list(struct msy_mailbox *client, const uint8_t *after,
-                                       struct msy_buf *names, meshsync_error *error)
-{
-    const size_t width = MSY_BLOB_NAME_BYTES;
-    meshsync_status status = msy_pipeline_call(client, MSY_LIST_NAMES, NULL,
-                                               msy_bytes(after, after != NULL ? width : 0), error);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
-    const meshsync_bytes data = client->reply.data;
-    bool good = data.len % width == 0 && data.len <= MSY_MAILBOX_NAMES_MAX * width;
-    for (size_t at = 0; good && at < data.len; at += width) {
-        good = after == NULL || memcmp(after, data.data + at, width) < 0;
-        after = data.data + at;
-    }
-    if (!good) {
-        return mailbox_invalid(client, error);
-    }
-    status = msy_buf_append(names, data.data, data.len);
-    return status == MESHSYNC_OK ? status : msy_fail(error, status, "cannot list the blobs");
-}
-
-meshsync_status msy_mailbox_blobs_drop(struct msy_mailbox *client, const uint8_t *names,
-                                       size_t count, uint64_t read_to, uint64_t version,
-                                       meshsync_error *error)
-{
-    struct msy_mailbox_fields fields = {.at.seq = read_to, .number = version};
-    meshsync_status status = MESHSYNC_OK;
-    for (size_t done = 0; done < count && status == MESHSYNC_OK; done += MSY_MAILBOX_NAMES_MAX) {
-        status = msy_pipeline_call(client, MSY_DROP_BLOBS, &fields,
-                                   mailbox_names(names, done, count, MSY_MAILBOX_NAMES_MAX), error);
-        fields.number = version != 0 ? client->state.version : 0; /* The drop changed it. */
-    }
-    return status;
 }

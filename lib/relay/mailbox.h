@@ -79,6 +79,17 @@ void msy_mailbox_free(struct msy_mailbox *client);
 struct msy_proxy;
 /* Borrows `proxy`, which may be NULL. */
 void msy_mailbox_set_proxy(struct msy_mailbox *client, const struct msy_proxy *proxy);
+/* Makes later connections notice a dead link as soon as peers with this option do. */
+void msy_mailbox_set_keepalive(struct msy_mailbox *client, uint64_t keepalive_ms);
+/* Keeps the data in flight small beside a metered budget. 0 means that there is none. */
+void msy_mailbox_set_budget(struct msy_mailbox *client, uint64_t bytes);
+/* What the client has measured. */
+struct msy_mailbox_link {
+    uint64_t rtt_ms;
+    uint64_t upload_bytes;  /* The window for uploads. */
+    uint64_t request_bytes; /* The size for the next download, or 0 while that window is full. */
+};
+struct msy_mailbox_link msy_mailbox_link(const struct msy_mailbox *client);
 /* Any thread, never blocks: ends the current or next msy_mailbox_wait() or msy_mailbox_sleep(). */
 void msy_mailbox_wake(struct msy_mailbox *client);
 /* Any thread, never blocks: the current call and all later ones return E_CANCELLED. */
@@ -166,7 +177,7 @@ meshsync_status msy_mailbox_read_range(struct msy_mailbox *client,
 void msy_mailbox_put_begin(struct msy_mailbox *client, uint64_t replace_before);
 meshsync_status msy_mailbox_put_write(struct msy_mailbox *client, meshsync_bytes bytes,
                                       meshsync_error *error);
-/* Returns once the envelope is durable. One of up to 1 MiB takes one round trip in all. */
+/* Returns once the envelope is durable. One that fits the window takes one round trip in all. */
 meshsync_status msy_mailbox_put_commit(struct msy_mailbox *client, struct msy_mailbox_position *at,
                                        meshsync_error *error);
 void msy_mailbox_put_abort(struct msy_mailbox *client);
@@ -191,6 +202,12 @@ meshsync_status msy_mailbox_drop(struct msy_mailbox *client, uint64_t before,
 /* Sets present[i] to 1 or 0. */
 meshsync_status msy_mailbox_blobs_have(struct msy_mailbox *client, const uint8_t *names,
                                        size_t count, uint8_t *present, meshsync_error *error);
+/* The same for up to MSY_MAILBOX_NAMES_MAX names, without waiting. After a successful begin, the
+ * caller may put blobs, and must call the end. That succeeds once `present` is set, and all blobs
+ * that were put before the begin are durable. */
+meshsync_status msy_mailbox_probe_begin(struct msy_mailbox *client, const uint8_t *names,
+                                        size_t count, uint8_t *present, meshsync_error *error);
+meshsync_status msy_mailbox_probe_end(struct msy_mailbox *client, meshsync_error *error);
 /* Queues a blob, which replaces any of that name. Full batches are sent without waiting. Other
  * requests may come between these calls. The flush returns once all blobs are durable. Either call
  * may report the failure of an earlier batch. */
@@ -203,6 +220,16 @@ typedef meshsync_status (*msy_mailbox_blob_fn)(void *user, size_t index, meshsyn
 meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t *names,
                                       size_t count, msy_mailbox_blob_fn each, void *user,
                                       meshsync_error *error);
+/* Requests blobs of at most `bytes` in all, which must fit in a piece, without waiting. The window
+ * must have room. Any other request discards the blobs that were not taken. */
+meshsync_status msy_mailbox_blobs_ask(struct msy_mailbox *client, const uint8_t *names,
+                                      size_t count, uint64_t bytes, meshsync_error *error);
+/* Discards the blobs that were requested and not taken. */
+void msy_mailbox_blobs_abandon(struct msy_mailbox *client);
+/* Receives the next reply, and its blobs if it answers such a request. Returns E_BUSY if it is
+ * still on its way after `wait_ms`. */
+meshsync_status msy_mailbox_blobs_take(struct msy_mailbox *client, uint64_t wait_ms,
+                                       msy_mailbox_blob_fn each, void *user, meshsync_error *error);
 /* Appends the next names after `after` (NULL to start), in ascending order: up to
  * MSY_MAILBOX_NAMES_MAX, and none at the end. */
 meshsync_status msy_mailbox_blobs_list(struct msy_mailbox *client, const uint8_t *after,

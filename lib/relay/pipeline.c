@@ -10,7 +10,8 @@
 #include "base/error.h"
 #include "system/clock.h"
 
-enum { PIPELINE_TRIES = 3 }; /* If the relay accepts connections, but closes them. */
+enum { PIPELINE_TRIES = 3 };         /* If the relay accepts connections, but closes them. */
+enum { PIPELINE_KEPT_BYTES = 1024 }; /* An answered request frees a larger buffer. */
 
 uint64_t msy_pipeline_random(void)
 {
@@ -81,9 +82,70 @@ struct msy_pipeline_request *msy_pipeline_slot(struct msy_mailbox *client, uint6
     return &client->pending[number % MSY_PIPELINE_WINDOW];
 }
 
+uint64_t msy_pipeline_room(const struct msy_mailbox *client, const struct msy_relay_window *window)
+{
+    const uint64_t bytes = msy_relay_min(window->bytes, client->window_max);
+    return client->asked - client->answered < MSY_PIPELINE_WINDOW
+               ? bytes - msy_relay_min(bytes, window->in_flight)
+               : 0;
+}
+
+uint64_t msy_pipeline_piece(const struct msy_mailbox *client, const struct msy_relay_window *window)
+{
+    return msy_relay_window_piece(msy_relay_min(window->bytes, client->window_max));
+}
+
+void msy_pipeline_charge(struct msy_mailbox *client, struct msy_relay_window *window,
+                         uint64_t bytes)
+{
+    struct msy_pipeline_request *newest = msy_pipeline_slot(client, client->asked - 1);
+    newest->window = window;
+    newest->bytes = bytes;
+    newest->departure.delivered = window->delivered;
+    msy_relay_window_charge(window, bytes, newest->departure.at_ms);
+}
+
+static void pipeline_measure(struct msy_mailbox *client, const struct msy_pipeline_request *request)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    client->rtt_ms = msy_relay_min(client->rtt_ms, now_ms - request->departure.at_ms);
+    if (request->window != NULL) {
+        client->is_moving = request->op != MSY_PUT_PIECE || request->fields.flags == 0;
+        msy_relay_window_deliver(request->window, request->departure,
+                                 request->window == &client->up ? request->bytes
+                                                                : client->reply.data.len,
+                                 client->rtt_ms, now_ms);
+    }
+}
+
+static void pipeline_end_probe(struct msy_mailbox *client, meshsync_status status)
+{
+    if (status == MESHSYNC_OK && client->reply.data.len != client->probe.count) {
+        status = MESHSYNC_E_PROTOCOL;
+    }
+    for (size_t i = 0; i < client->probe.count && status == MESHSYNC_OK; i++) {
+        client->probe.present[i] = client->reply.data.data[i] != 0;
+    }
+    client->probe.status = client->blobs_failed != MESHSYNC_OK ? client->blobs_failed : status;
+    client->probe.present = NULL;
+}
+
 void msy_pipeline_retire(struct msy_mailbox *client, meshsync_status status)
 {
-    const struct msy_pipeline_request *oldest = msy_pipeline_slot(client, client->answered++);
+    struct msy_pipeline_request *oldest = msy_pipeline_slot(client, client->answered++);
+    if (status == MESHSYNC_OK) {
+        pipeline_measure(client, oldest);
+    }
+    if (oldest->window != NULL) {
+        oldest->window->in_flight -= oldest->bytes;
+        oldest->window = NULL;
+    }
+    if (oldest->message.cap > PIPELINE_KEPT_BYTES) {
+        msy_buf_fini(&oldest->message);
+    }
+    if (oldest->op == MSY_LIST_HAVE && client->probe.present != NULL) {
+        pipeline_end_probe(client, status);
+    }
     if (oldest->op == MSY_PUT_PIECE && oldest->fields.at.mark == client->upload.at.mark &&
         client->upload_failed == MESHSYNC_OK) {
         client->upload_failed = status;
@@ -95,6 +157,7 @@ void msy_pipeline_retire(struct msy_mailbox *client, meshsync_status status)
 meshsync_status msy_pipeline_give_up(struct msy_mailbox *client, meshsync_status status)
 {
     msy_mailbox_disconnect(client);
+    client->is_moving = false;
     while (client->answered < client->asked) {
         msy_pipeline_retire(client, status);
     }
@@ -132,22 +195,36 @@ static meshsync_status pipeline_repeat(struct msy_mailbox *client, uint64_t end)
 {
     meshsync_status status = MESHSYNC_OK;
     for (uint64_t i = client->answered; i < end && status == MESHSYNC_OK; i++) {
-        status = pipeline_transmit(client, &msy_pipeline_slot(client, i)->message);
+        struct msy_pipeline_request *slot = msy_pipeline_slot(client, i);
+        slot->departure = (struct msy_relay_departure){
+            msy_clock_mono_ms(), slot->window != NULL ? slot->window->delivered : 0};
+        status = pipeline_transmit(client, &slot->message);
     }
     return status;
 }
 
 static meshsync_status pipeline_connect(struct msy_mailbox *client, uint64_t end)
 {
-    const struct msy_mailbox_request request = {.op = MSY_LIST_STATE, .id = client->dial.at.id};
+    const struct msy_mailbox_request request = {
+        .op = MSY_LIST_STATE,
+        .id = client->dial.at.id,
+        .fields = {.number = client->beat_ms, .flags = client->was_cut}};
     struct msy_buf message;
+    client->dial.beat_ms = client->beat_ms;
     msy_buf_init(&message, client->dial.alloc, MSY_MAILBOX_GUEST_BYTES_MAX);
     meshsync_status status = msy_mailbox_request_put(&message, &request);
     status = status == MESHSYNC_OK ? msy_relay_dial_open(&client->dial) : status;
+    const uint64_t asked_ms = msy_clock_mono_ms();
     status = status == MESHSYNC_OK ? pipeline_transmit(client, &message) : status;
     status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
     status = status == MESHSYNC_OK ? client->reply.status : status;
     msy_buf_fini(&message);
+    if (status == MESHSYNC_OK) { /* The device may be on another link now. */
+        client->dial.beat_ms = client->reply.fields.number != 0 ? client->beat_ms : 0;
+        client->rtt_ms = msy_clock_mono_ms() - asked_ms;
+        client->up.bytes = client->down.bytes = MSY_MAILBOX_WINDOW_BYTES_FIRST;
+        client->was_cut = false;
+    }
     status = status == MESHSYNC_OK ? pipeline_repeat(client, end) : status;
     client->seen_version = UINT64_MAX;
     client->connected_ms = msy_clock_mono_ms();
@@ -169,8 +246,13 @@ meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
      * within a window could lose every reply. */
     const bool is_piece = oldest->op == MSY_PUT_PIECE || oldest->op == MSY_READ_RANGE;
     const bool is_bulk = is_piece || oldest->op == MSY_PUT_BLOBS || oldest->op == MSY_READ_BLOBS;
-    const uint64_t end = is_bulk ? client->answered + 1 : client->asked;
-    const bool resumes = is_piece && oldest->fields.number > 0;
+    /* Connecting gets the state anyway. */
+    const bool is_state = oldest->op == MSY_LIST_STATE && client->answered + 1 == client->asked;
+    const uint64_t end = is_state  ? client->answered
+                         : is_bulk ? client->answered + 1
+                                   : client->asked;
+    const bool resumes = (is_piece && oldest->fields.number > 0) ||
+                         (client->up.in_flight + client->down.in_flight > 0 && client->is_moving);
     uint64_t until_ms = 0;
     meshsync_status status = MESHSYNC_OK;
     if (client->is_broken) {
@@ -182,7 +264,10 @@ meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
         const bool is_down = status != MESHSYNC_OK &&
                              ((client->dial.errno_value | client->dial.lookup_result) != 0 ||
                               client->dial.proxy_problem[0] != '\0');
-        status = status == MESHSYNC_OK ? msy_pipeline_take(client, 0) : status;
+        if (status == MESHSYNC_OK && !(connects && is_state)) {
+            status = msy_pipeline_take(client, 0);
+        }
+        client->dial.failures = status == MESHSYNC_OK ? 0 : (uint32_t)tries;
         if (status == MESHSYNC_OK) {
             msy_pipeline_retire(client, client->reply.status);
             if (connects && is_bulk) {
@@ -211,20 +296,28 @@ meshsync_status msy_pipeline_send(struct msy_mailbox *client, uint32_t op,
 {
     struct msy_mailbox_request request = {.op = op, .id = client->dial.at.id, .data = data};
     request.fields = fields != NULL ? *fields : request.fields;
-    meshsync_status status = atomic_load(&client->dial.cancelled) ? MESHSYNC_E_CANCELLED
-                             : client->asked - client->answered == MSY_PIPELINE_WINDOW
-                                 ? msy_pipeline_receive(client)
-                                 : MESHSYNC_OK;
+    const bool uploads = op == MSY_PUT_PIECE || op == MSY_PUT_BLOBS;
+    meshsync_status status =
+        atomic_load(&client->dial.cancelled) ? MESHSYNC_E_CANCELLED : MESHSYNC_OK;
+    while (status == MESHSYNC_OK && (client->asked - client->answered == MSY_PIPELINE_WINDOW ||
+                                     (uploads && msy_pipeline_room(client, &client->up) == 0))) {
+        status = msy_pipeline_receive(client);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
     struct msy_pipeline_request *slot = msy_pipeline_slot(client, client->asked);
     slot->op = op;
     slot->fields = request.fields;
+    slot->blobs = 0;
+    slot->departure.at_ms = msy_clock_mono_ms();
     msy_buf_reset(&slot->message);
     status = msy_mailbox_request_put(&slot->message, &request);
     if (status == MESHSYNC_OK) {
         client->asked += 1;
+        if (uploads) {
+            msy_pipeline_charge(client, &client->up, data.len);
+        }
         client->has_page = false;
         client->is_broken = client->is_broken || !msy_mailbox_connected(client) ||
                             pipeline_transmit(client, &slot->message) != MESHSYNC_OK;

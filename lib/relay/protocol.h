@@ -12,6 +12,8 @@
 #define MSY_MAILBOX_GUEST_BYTES_MAX 8192u
 /* A relay answers a waiting device after this time at the latest, which serves as a heartbeat. */
 #define MSY_MAILBOX_HEARTBEAT_MS 30000u
+/* Shortest interval of the heartbeats that a device can ask of a relay. */
+#define MSY_MAILBOX_HEARTBEAT_MS_MIN 4000u
 
 enum {
     MSY_MAILBOX_PUT = 160,
@@ -62,6 +64,14 @@ struct msy_mailbox_reply {
     struct msy_mailbox_fields fields;
     meshsync_bytes data;
 };
+
+/* Returns the nearest valid interval of heartbeats. */
+static inline uint64_t msy_mailbox_beat_ms(uint64_t wanted_ms)
+{
+    return wanted_ms < MSY_MAILBOX_HEARTBEAT_MS_MIN ? MSY_MAILBOX_HEARTBEAT_MS_MIN
+           : wanted_ms > MSY_MAILBOX_HEARTBEAT_MS   ? MSY_MAILBOX_HEARTBEAT_MS
+                                                    : wanted_ms;
+}
 
 /* Encode and decode `size` bytes of a struct whose members are all uint64_t, as varints. Encoders
  * without a result belong between msy_buf_begin() and msy_buf_end(). */

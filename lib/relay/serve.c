@@ -334,7 +334,8 @@ static meshsync_status serve_items(struct msy_relay_call *call)
     }
     struct msy_relay_key key = serve_item_key(call, result->at.seq);
     while (result->at.seq < call->box.last && msy_relay_next(call->storage, &key, &row)) {
-        if (call->data->len + row.data.len > MSY_MAILBOX_PIECE_BYTES_MAX) {
+        if (call->data->len + row.data.len > MSY_MAILBOX_PIECE_BYTES_MAX ||
+            (call->page_bytes != 0 && call->data->len >= call->page_bytes)) {
             result->flags |= MSY_MAILBOX_MORE;
             return MESHSYNC_OK;
         }
@@ -380,7 +381,8 @@ static meshsync_status serve_range(struct msy_relay_call *call)
     if (item.file == 0 || fields->number >= item.size) {
         return MESHSYNC_E_INVALID;
     }
-    const uint64_t left = item.size - fields->number;
+    uint64_t left = item.size - fields->number;
+    left = fields->flags != 0 && fields->flags < left ? fields->flags : left;
     if (!msy_relay_read(call->storage, &item, fields->number,
                         left < MSY_MAILBOX_PIECE_BYTES_MAX ? left : MSY_MAILBOX_PIECE_BYTES_MAX,
                         call->data)) {

@@ -17,6 +17,7 @@ struct msy_relay_call {
     const uint8_t *device;
     uint64_t source; /* A keyed hash of the device's network address. */
     uint64_t unix_ms;
+    uint64_t page_bytes;  /* If not 0, a page ends once it has this size. */
     struct msy_buf *data; /* Scratch space, which holds the reply's data. */
 
     struct msy_mailbox_reply reply;          /* Void if the round fails. */

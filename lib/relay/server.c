@@ -23,13 +23,15 @@
 #include "relay/stream.h"
 #include "system/clock.h"
 #include "system/pulse.h"
+#include "wire/message.h"
 
 /* A relay closes a session on which no byte has moved for this long. The device reconnects. */
 #define MSY_RELAY_IDLE_MS_MAX 120000u
 /* Pause after each join request of a session, since it costs a commit and wakes every member. */
 #define MSY_RELAY_JOIN_PAUSE_MS 100u
-/* Requests of one session that a relay executes in a round, so that none starves the others. */
-#define MSY_RELAY_TURN_REQUESTS_MAX 4u
+/* Requests of one session that a relay executes in a round, so that none starves the others.
+ * A large request counts up to four times. */
+#define MSY_RELAY_TURN_REQUESTS_MAX 16u
 /* A relay commits early once the requests and replies of a round reach this size. */
 #define MSY_RELAY_ROUND_BYTES_MAX (16u << 20)
 /* A relay logs a failure of its storage at most this often. */
@@ -51,6 +53,9 @@ struct msy_relay_session {
     uint64_t active_ms, paused_until_ms;
     struct msy_mailbox_fields wait;
     uint64_t wait_until_ms; /* 0 unless a WAIT is unanswered. */
+    uint64_t beat_ms;       /* The interval of heartbeats that the device has asked for, or 0. */
+    uint64_t sent_ms;
+    bool was_cut; /* The device's last connection ended within a reply, so pages start small. */
     bool is_listed, was_listed;
     bool has_input; /* True if a request may be ready. */
     bool in_round;
@@ -261,6 +266,7 @@ static void session_free(struct msy_alloc *alloc, struct msy_relay_session *sess
 
 static void session_send(struct msy_relay_session *session)
 {
+    session->sent_ms = session->replies.len > 0 ? msy_clock_mono_ms() : session->sent_ms;
     if (session->stream.fd >= 0 &&
         msy_relay_stream_send(&session->stream, msy_buf_bytes(&session->replies)) != MESHSYNC_OK) {
         msy_relay_stream_close(&session->stream);
@@ -288,6 +294,35 @@ static bool session_is_blocked(const struct msy_relay_session *session)
            session->replies.len >= MSY_MAILBOX_PIECE_BYTES_MAX;
 }
 
+/* Sends a heartbeat to a device that waits, or whose request is arriving. Returns when the next
+ * one is due. Whole seconds let the relay wake once for many sessions. */
+static uint64_t session_beat(struct msy_relay_session *session, uint64_t now_ms)
+{
+    static const uint8_t beat[MSY_MESSAGE_HEAD_BYTES] = {MSY_MAILBOX_DATA};
+    if (session->beat_ms == 0 || session->stream.fd < 0 || session_is_blocked(session) ||
+        (session->wait_until_ms == 0 && session->active_ms <= session->sent_ms)) {
+        return UINT64_MAX;
+    }
+    if ((session->sent_ms + session->beat_ms) / 1000 <= now_ms / 1000) {
+        session->sent_ms = now_ms;
+        (void)msy_buf_append(&session->replies, beat, sizeof beat); /* Or the device reconnects. */
+        session_send(session);
+    }
+    return (session->sent_ms + session->beat_ms) / 1000 * 1000;
+}
+
+/* Returns when a session counts as idle. It does not while the kernel delivers its replies. */
+static uint64_t session_idle_at(struct msy_relay_session *session, uint64_t now_ms)
+{
+    struct msy_relay_packets packets;
+    if (session->active_ms + MSY_RELAY_IDLE_MS_MAX <= now_ms &&
+        msy_relay_stream_packets(&session->stream, &packets) &&
+        packets.received_ago_ms + packets.sent_ago_ms < MSY_RELAY_IDLE_MS_MAX / 2) {
+        session->active_ms = now_ms;
+    }
+    return session->active_ms + MSY_RELAY_IDLE_MS_MAX;
+}
+
 /* Executes a request. A WAIT without news stays unanswered until `until_ms`, unless that is 0. */
 static void session_execute(struct msy_relay *relay, struct msy_relay_session *session,
                             const struct msy_mailbox_request *request, uint64_t until_ms)
@@ -298,8 +333,14 @@ static void session_execute(struct msy_relay *relay, struct msy_relay_session *s
                                   .source = session->source,
                                   .unix_ms = msy_clock_unix_ms(),
                                   .data = &relay->data};
+    call.page_bytes =
+        session->was_cut ? (MSY_MAILBOX_WINDOW_BYTES_FIRST + session->stream.bytes_out) / 4 : 0;
     server_begin(relay);
     msy_relay_serve(&call);
+    if (request->op == MSY_LIST_STATE && request->fields.number != 0) {
+        call.reply.fields.number = session->beat_ms = msy_mailbox_beat_ms(request->fields.number);
+        session->was_cut = (request->fields.flags & 1) != 0;
+    }
     memmove(session->id, request->id, sizeof session->id);
     session->box_bit = msy_relay_box_bit(call.request.id);
     session->in_round = true;
@@ -359,7 +400,7 @@ static size_t session_serve(struct msy_relay *relay, struct msy_relay_session *s
                                  message.len > MSY_MAILBOX_INLINE_BYTES_MAX;
             session->active_ms = now_ms;
             bytes += message.len;
-            count += 1;
+            count += 1 + (uint32_t)(message.len / (MSY_MAILBOX_PIECE_BYTES_MAX / 3));
             continue;
         }
         status = status == MESHSYNC_E_BUSY ? msy_relay_stream_fill(stream) : MESHSYNC_E_PROTOCOL;
@@ -478,7 +519,8 @@ static uint64_t server_prepare(struct msy_relay *relay, uint64_t now_ms, uint32_
     *count = 1;
     for (struct msy_relay_session **link = &relay->sessions; *link != NULL;) {
         struct msy_relay_session *at = *link;
-        uint64_t due_ms = at->active_ms + MSY_RELAY_IDLE_MS_MAX;
+        next_ms = msy_min_u64(next_ms, session_beat(at, now_ms));
+        uint64_t due_ms = session_idle_at(at, now_ms);
         if (at->stream.fd < 0 || due_ms <= now_ms ||
             !msy_array_grow(alloc, &relay->fds, &relay->fds_cap, *count + 1, sizeof *relay->fds)) {
             *link = at->next;
@@ -593,7 +635,7 @@ static void server_adopt(void *user, int fd, const struct msy_mesh_effect *effec
         return;
     }
     msy_relay_stream_init(&session->stream, &node->alloc);
-    msy_buf_init(&session->replies, &node->alloc, (size_t)2 * MSY_MAILBOX_WINDOW_BYTES);
+    msy_buf_init(&session->replies, &node->alloc, (size_t)8 * MSY_MAILBOX_PIECE_BYTES_MAX);
     session->stream.fd = fd;
     memcpy(&session->stream.sending, effect->bytes.data, cipher_bytes);
     memcpy(&session->stream.receiving, effect->bytes.data + cipher_bytes, cipher_bytes);

@@ -3,6 +3,8 @@
 #include "relay/stream.h"
 
 #include <errno.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/socket.h>
 
 #include "base/close_on_fork.h"
@@ -38,9 +40,9 @@ static struct msy_buf *stream_compact(struct msy_relay_queue *queue)
 void msy_relay_stream_init(struct msy_relay_stream *stream, struct msy_alloc *alloc)
 {
     *stream = (struct msy_relay_stream){.fd = -1};
-    msy_buf_init(&stream->raw.buf, alloc, MSY_MAILBOX_WINDOW_BYTES);
-    msy_buf_init(&stream->plain.buf, alloc, MSY_MAILBOX_WINDOW_BYTES);
-    msy_buf_init(&stream->out.buf, alloc, (size_t)4 * MSY_MAILBOX_WINDOW_BYTES);
+    msy_buf_init(&stream->raw.buf, alloc, (size_t)4 * MSY_MAILBOX_PIECE_BYTES_MAX);
+    msy_buf_init(&stream->plain.buf, alloc, (size_t)4 * MSY_MAILBOX_PIECE_BYTES_MAX);
+    msy_buf_init(&stream->out.buf, alloc, (size_t)4 * MSY_MAILBOX_WINDOW_BYTES_MAX);
 }
 
 void msy_relay_stream_close(struct msy_relay_stream *stream)
@@ -150,4 +152,15 @@ meshsync_status msy_relay_stream_send(struct msy_relay_stream *stream, meshsync_
     stream->out.at += (size_t)sent;
     stream->bytes_out += (size_t)sent;
     return MESHSYNC_OK;
+}
+
+bool msy_relay_stream_packets(const struct msy_relay_stream *stream,
+                              struct msy_relay_packets *packets)
+{
+    struct tcp_info info = {0};
+    socklen_t len = sizeof info;
+    const bool is_tcp = getsockopt(stream->fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0;
+    *packets = (struct msy_relay_packets){info.tcpi_last_ack_recv, info.tcpi_last_data_sent,
+                                          info.tcpi_rtt / 1000};
+    return is_tcp && info.tcpi_rtt > 0; /* Some sandboxes fill in nothing. */
 }

@@ -5,10 +5,8 @@
 #define MSY_RELAY_STREAM_H
 
 #include "relay/protocol.h"
+#include "relay/window.h"
 #include "secure/noise.h"
-
-/* Data in flight in one direction of a mailbox session. It fills 300 Mbit/s at 100 ms. */
-#define MSY_MAILBOX_WINDOW_BYTES (4u << 20)
 
 /* Bytes that are consumed from the front. */
 struct msy_relay_queue {
@@ -42,5 +40,13 @@ meshsync_status msy_relay_stream_peek(struct msy_relay_stream *stream, size_t by
                                       meshsync_bytes *message);
 /* Queues messages, and sends as much of the queue as the socket takes. */
 meshsync_status msy_relay_stream_send(struct msy_relay_stream *stream, meshsync_bytes messages);
+
+/* What TCP knows: how long ago a packet arrived and data left, and the current round trip. Packets
+ * can move for minutes while the socket becomes neither readable nor writable. */
+struct msy_relay_packets {
+    uint64_t received_ago_ms, sent_ago_ms, rtt_ms;
+};
+bool msy_relay_stream_packets(const struct msy_relay_stream *stream,
+                              struct msy_relay_packets *packets);
 
 #endif
