@@ -169,6 +169,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
+        "e2e/test_relay_links",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",
         "fault/test_damage", "fault/test_key_changes", "fault/test_kill_syscalls",

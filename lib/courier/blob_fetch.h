@@ -5,7 +5,7 @@
 
 #include "courier/blob_state.h"
 
-/* Handles one batch. Returns E_END if nothing can be fetched now. */
+/* Works for one turn. Returns E_END if nothing can be fetched now. */
 meshsync_status msy_blobs_fetch(struct msy_blobs *blobs);
 
 #endif

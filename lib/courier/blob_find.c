@@ -4,26 +4,43 @@
 
 #include "courier/blob_secret.h"
 
+/* Returns the number of an earlier secret under which the relay has listed a part, or 0. */
+static uint8_t find_earlier(const struct msy_blobs *blobs, const struct msy_content_root *part)
+{
+    for (uint8_t secret = blobs->courier->ledger.earlier_count; secret > 0; secret--) {
+        uint8_t name[MSY_BLOB_NAME_BYTES];
+        msy_blob_name(blobs, secret, part, name);
+        if (msy_blob_is_marked(&blobs->renewal.listed, name)) {
+            return secret;
+        }
+    }
+    return 0;
+}
+
+bool msy_blobs_may_be_earlier(const struct msy_blobs *blobs, size_t first)
+{
+    while (first < blobs->count && find_earlier(blobs, &blobs->batch[first].item.root) == 0) {
+        first += 1;
+    }
+    return first < blobs->count;
+}
+
 meshsync_status msy_blobs_locate(struct msy_blobs *blobs, size_t first)
 {
     const struct msy_courier *courier = blobs->courier;
     uint8_t present[MSY_BLOBS_BATCH_MAX];
     meshsync_status status = msy_blob_secret_check(courier, blobs->error);
-    if (status != MESHSYNC_OK || courier->ledger.earlier_count == 0) {
+    if (status != MESHSYNC_OK || !msy_blobs_may_be_earlier(blobs, first)) {
         return status;
     }
     status = msy_mailbox_blobs_have(courier->client, blobs->names + first * MSY_BLOB_NAME_BYTES,
                                     blobs->count - first, present + first, blobs->error);
     for (size_t i = first; i < blobs->count && status == MESHSYNC_OK; i++) {
-        for (uint8_t secret = courier->ledger.earlier_count; secret > 0 && present[i] == 0;
-             secret--) {
-            uint8_t name[MSY_BLOB_NAME_BYTES];
-            msy_blob_name(blobs, secret, &blobs->batch[i].item.root, name);
-            if (msy_blob_is_marked(&blobs->renewal.listed, name)) {
-                memcpy(blobs->names + i * sizeof name, name, sizeof name);
-                blobs->batch[i].secret = secret;
-                present[i] = 1;
-            }
+        struct msy_blob_item *blob = &blobs->batch[i];
+        if (present[i] == 0) {
+            blob->secret = find_earlier(blobs, &blob->item.root);
+            msy_blob_name(blobs, blob->secret, &blob->item.root,
+                          blobs->names + i * MSY_BLOB_NAME_BYTES);
         }
     }
     return status;
@@ -37,7 +54,8 @@ static meshsync_status find_on_node(void *user, size_t index, meshsync_bytes sea
     if (sealed.len == 0 && walk->blobs->batch[walk->blobs->count - 1].secret != 0) {
         walk->has_lost_track = walk->blobs->renewal.has_gaps = true;
     }
-    return msy_blobs_open_at(walk->blobs, walk->blobs->count - 1, sealed, &plain)
+    return msy_blob_open_item(walk->blobs, &walk->blobs->batch[walk->blobs->count - 1], sealed,
+                              &plain)
                ? msy_buf_append(walk->node, plain.data, plain.len)
                : MESHSYNC_OK;
 }

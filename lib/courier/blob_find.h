@@ -9,6 +9,8 @@
  * one. It uses only names that the relay has listed, because any other would let a revoked device
  * test guesses of a new file. */
 meshsync_status msy_blobs_locate(struct msy_blobs *blobs, size_t first);
+/* True if locating them takes a request. */
+bool msy_blobs_may_be_earlier(const struct msy_blobs *blobs, size_t first);
 
 /* Starts at a content. `walk` is zeroed or was used before. The caller finishes walk->tree. */
 void msy_blob_walk_begin(struct msy_blob_walk *walk, struct msy_blobs *blobs,

@@ -101,6 +101,9 @@ static meshsync_status renew_gather(struct msy_blobs *blobs)
     const uint64_t limit = state->quota_bytes / 8 * 7;
     const uint64_t room = limit - msy_files_min(limit, state->envelope_bytes + state->blob_bytes);
     const uint64_t budget = blobs->courier->order.bytes_max;
+    /* Changes wait behind a batch, so it is short on a slow link. */
+    const uint64_t fit =
+        2 * (msy_mailbox_link(blobs->courier->client).upload_bytes + blobs->renewal.skipped_bytes);
     struct msy_blob_walk *walk = &blobs->renewal.walk;
     meshsync_status status = MESHSYNC_OK;
     blobs->count = 0;
@@ -109,7 +112,7 @@ static meshsync_status renew_gather(struct msy_blobs *blobs)
            (blobs->count == 0 ||
             blobs->bytes + MSY_CHUNK_BYTES_MAX + (uint64_t)blobs->count * RENEW_ROW_BYTES <=
                 room / 2) &&
-           (budget == 0 || blobs->bytes < budget)) {
+           blobs->bytes < fit && (budget == 0 || blobs->bytes < budget)) {
         status =
             walk->offset < walk->tree.root.size ? msy_blob_walk_next(walk) : renew_advance(blobs);
     }
@@ -123,6 +126,7 @@ static meshsync_status renew_gather(struct msy_blobs *blobs)
             msy_blobs_add(blobs, &item);
         }
     }
+    blobs->renewal.skipped_bytes = blobs->count == 0 ? blobs->bytes : 0;
     return status;
 }
 
@@ -131,7 +135,7 @@ static meshsync_status renew_on_blob(void *user, size_t index, meshsync_bytes se
     struct renew_batch *batch = user;
     struct msy_blobs *blobs = batch->blobs;
     meshsync_bytes plain;
-    if (!msy_blobs_open_at(blobs, index, sealed, &plain)) {
+    if (!msy_blob_open_item(blobs, &blobs->batch[index], sealed, &plain)) {
         /* Another member may have moved it to a secret that is not the current one either. */
         blobs->renewal.has_gaps = blobs->renewal.has_gaps || sealed.len == 0;
         return MESHSYNC_OK;

@@ -7,7 +7,7 @@
 
 /* False if the budget of a sync round, the daily quota or the schedule forbids sending. */
 bool msy_blobs_may_send(struct msy_courier *courier);
-/* Handles one batch. Returns E_END if nothing can be sent now. */
+/* Works for one turn. Returns E_END if nothing can be sent now. */
 meshsync_status msy_blobs_send(struct msy_blobs *blobs);
 
 #endif

@@ -81,11 +81,29 @@ bool msy_blob_open(struct msy_blobs *blobs, const struct msy_content_root *part,
     return blob_open(blobs, 0, part, sealed, plain);
 }
 
-bool msy_blobs_open_at(struct msy_blobs *blobs, size_t index, meshsync_bytes sealed,
-                       meshsync_bytes *plain)
+bool msy_blob_open_item(struct msy_blobs *blobs, const struct msy_blob_item *blob,
+                        meshsync_bytes sealed, meshsync_bytes *plain)
 {
-    return blob_open(blobs, blobs->batch[index].secret, &blobs->batch[index].item.root, sealed,
-                     plain);
+    return blob_open(blobs, blob->secret, &blob->item.root, sealed, plain);
+}
+
+bool msy_blobs_have_news(const struct msy_blobs *blobs)
+{
+    const struct msy_courier *courier = blobs->courier;
+    /* Only the end of a step reports a problem. */
+    const bool has_problem = !courier->complete || courier->staying ||
+                             courier->ledger.at.stuck != 0 || blobs->has_oversized ||
+                             blobs->refusal.status != MESHSYNC_OK;
+    return has_problem || courier->check_in == NULL || courier->check_in(courier->user) ||
+           msy_mailbox_state(courier->client)->last != courier->ledger.at.cursor ||
+           msy_node_mono_ms(courier->node) >= courier->due_ms;
+}
+
+bool msy_blobs_turn_is_over(const struct msy_blobs *blobs, bool other_has_work)
+{
+    const uint64_t now_ms = msy_node_mono_ms(blobs->courier->node);
+    return (msy_blobs_have_news(blobs) && now_ms >= blobs->turn_min_ms) ||
+           (other_has_work && now_ms >= blobs->turn_max_ms);
 }
 
 bool msy_blobs_are_tight(const struct msy_blobs *blobs)

@@ -14,7 +14,10 @@
 #include "files/worker.h"
 
 enum {
-    BLOBS_SLICE_MS = 1000,       /* Changes wait behind files for about this long. */
+    BLOBS_SLICE_MS = 1000, /* Between steps for a stream of changes, files get this time, */
+    BLOBS_SLICE_TRIPS = 8, /* or this many round trips, since a step idles the link for a few, */
+    BLOBS_SLICE_MS_MAX = 5000,
+    BLOBS_TURN_SLICES = 6, /* and one direction gets this many slices while the other waits. */
     BLOBS_GROWTH_BYTES = 1 << 20 /* Less garbage is not worth a collection. */
 };
 
@@ -246,6 +249,34 @@ static meshsync_status blobs_finish(struct msy_blobs *blobs)
     return blobs_collect(blobs);
 }
 
+/* Gives each kind of transfer a turn, until none has work. Returns E_TIMEOUT on news. */
+static meshsync_status blobs_transfer(struct msy_blobs *blobs)
+{
+    const struct msy_courier *courier = blobs->courier;
+    const uint64_t trips_ms = BLOBS_SLICE_TRIPS * msy_mailbox_link(courier->client).rtt_ms;
+    const uint64_t slice_ms =
+        trips_ms > BLOBS_SLICE_MS ? msy_files_min(trips_ms, BLOBS_SLICE_MS_MAX) : BLOBS_SLICE_MS;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t turn = 0, idle = 0; idle < 4 && status == MESHSYNC_OK; turn++) {
+        const uint64_t now_ms = msy_node_mono_ms(courier->node);
+        const uint64_t part = turn % 4;
+        blobs->turn_min_ms =
+            turn < 4 && blobs->until_ms != UINT64_MAX ? now_ms + slice_ms : blobs->until_ms;
+        blobs->turn_max_ms = now_ms + BLOBS_TURN_SLICES * slice_ms;
+        status = part == 0   ? blobs_with_turn(blobs, blobs_recheck)
+                 : part == 1 ? blobs_renew(blobs)
+                 : part == 2 ? msy_blobs_fetch(blobs)
+                             : blobs_send(blobs);
+        idle = status == MESHSYNC_E_END ? idle + 1 : 0;
+        status = msy_files_ended(status);
+        if (status == MESHSYNC_OK && part == 3 && idle < 4 &&
+            msy_node_mono_ms(courier->node) >= blobs->until_ms && msy_blobs_have_news(blobs)) {
+            return MESHSYNC_E_TIMEOUT;
+        }
+    }
+    return status;
+}
+
 /* Returns E_TIMEOUT if work remains. */
 static meshsync_status blobs_work(struct msy_blobs *blobs)
 {
@@ -269,18 +300,7 @@ static meshsync_status blobs_work(struct msy_blobs *blobs)
         blobs->refused_room = UINT64_MAX;
         status = blobs_with_turn(blobs, blobs_offer_again);
     }
-    for (uint32_t part = 0, idle = 0; idle < 4 && status == MESHSYNC_OK; part = (part + 1) % 4) {
-        status = part == 0   ? blobs_with_turn(blobs, blobs_recheck)
-                 : part == 1 ? blobs_renew(blobs)
-                 : part == 2 ? msy_blobs_fetch(blobs)
-                             : blobs_send(blobs);
-        idle = status == MESHSYNC_E_END ? idle + 1 : 0;
-        status = msy_files_ended(status);
-        if (status == MESHSYNC_OK && part == 3 && idle < 4 &&
-            msy_node_mono_ms(courier->node) >= blobs->until_ms) {
-            return MESHSYNC_E_TIMEOUT;
-        }
-    }
+    status = status == MESHSYNC_OK ? blobs_transfer(blobs) : status;
     if (status == MESHSYNC_OK &&
         blobs_room(msy_mailbox_state(courier->client)) > blobs->refused_room) {
         msy_courier_due(courier, 0);

@@ -6,7 +6,7 @@
 
 #include "courier/courier.h"
 
-/* Follows a step that has read the mailbox, and works for about a second. While work remains, it
+/* Follows a step that has read the mailbox, and works until there is news. While work remains, it
  * clears courier->complete and sets courier->continues. */
 meshsync_status msy_blobs_step(struct msy_courier *courier, meshsync_error *error);
 /* Stops listing files for a relay, since the space no longer has this one. */

@@ -70,6 +70,7 @@ meshsync_status msy_courier_new_client(const struct msy_courier *courier,
     if (status == MESHSYNC_OK) {
         msy_mailbox_set_proxy(*client, msy_network_proxy(courier->node->network));
         msy_mailbox_set_keepalive(*client, courier->node->options.keepalive_ms);
+        msy_mailbox_set_progress(*client, &courier->node->progress.moved_ms);
     }
     return status;
 }

@@ -81,6 +81,9 @@ struct msy_courier {
     bool only_reads; /* It runs beside the space's own courier, and stores no ledger. */
     struct msy_quota quota;
     struct msy_rate rate;
+    /* Optional. Called often while files move. Returns true if the node wants another step. */
+    bool (*check_in)(void *user);
+    void *user;
 
     /* The current step and its results. */
     struct msy_courier_order order;

@@ -7,7 +7,8 @@
 #include "courier/step.h"
 
 enum {
-    WORKER_LEASE_MS = 2000, /* A caller that stops asking loses its request after this time. */
+    WORKER_LEASE_MS = 2000,  /* A caller that stops asking loses its request after this time. */
+    WORKER_REPORT_MS = 1000, /* How often a long step shares its results. */
     /* How long a sync round waits for a member that is online to answer a join request. */
     WORKER_JOIN_MS = 2000
 };
@@ -19,6 +20,7 @@ struct worker {
     pthread_t thread;
     bool joinable, running;
     bool woken;
+    bool has_commits;           /* Since the current step began. Files wake the thread too. */
     bool cancelled;             /* The client must be replaced. */
     struct msy_mailbox *client; /* Only the worker's own thread changes it. */
     /* The numbers of the last request, of the last one attempted, and of the last one fulfilled. */
@@ -77,7 +79,9 @@ struct shift {
     struct msy_courier courier;
     struct msy_relay_place place; /* Of the client. */
     struct msy_backoff retry;
-    uint64_t serial; /* The last request that the thread has seen. */
+    uint64_t serial;                               /* The last request that the thread has seen. */
+    uint64_t mode;                                 /* The metered mode of the current step. */
+    uint64_t report_ms, reported_in, reported_out; /* Of that step. */
     meshsync_error error;
 };
 
@@ -165,8 +169,10 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     worker->reached = status == MESHSYNC_OK || waits;
     worker->state = shift_state(shift, status);
     worker->problem = status == MESHSYNC_OK ? (meshsync_error){.status = status} : shift->error;
-    worker->in_bytes += courier->in_bytes;
-    worker->out_bytes += courier->out_bytes;
+    worker->in_bytes += courier->in_bytes - shift->reported_in;
+    worker->out_bytes += courier->out_bytes - shift->reported_out;
+    shift->reported_in = courier->in_bytes;
+    shift->reported_out = courier->out_bytes;
     worker->place = courier->staying ? courier->next : *msy_courier_place(courier);
     worker->at = courier->entering ? (struct msy_ledger_numbers){.cursor = 0} : courier->ledger.at;
     worker->described = msy_vector_copy(&worker->held, &courier->ledger.held) == MESHSYNC_OK;
@@ -181,20 +187,46 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
     }
 }
 
+static bool worker_is_awaited(const struct worker *worker)
+{
+    return worker->done < worker->asked && msy_clock_mono_ms() < worker->lease_ms;
+}
+
+/* Ending a step empties the link, so a step goes on with its files until there is a reason. */
+static bool shift_check_in(void *user)
+{
+    struct shift *shift = user;
+    struct worker *worker = shift->worker;
+    struct msy_courier *courier = &shift->courier;
+    if (msy_clock_mono_ms() >= shift->report_ms) {
+        shift->report_ms = msy_clock_mono_ms() + WORKER_REPORT_MS;
+        if (courier->ledger.at.cursor != courier->saved.cursor) {
+            (void)msy_courier_save(courier, NULL); /* The end of the step reports a failure. */
+        }
+        shift_publish(shift, MESHSYNC_OK, false);
+    }
+    couriers_lock(worker->node);
+    const bool hurry = worker_is_awaited(worker) || worker->round > worker->tried;
+    const bool has_news = worker->has_commits || worker->cancelled ||
+                          shift->serial != worker->asked || hurry != courier->order.hurry;
+    couriers_unlock(worker->node);
+    return has_news || shift->mode != msy_network_metered(worker->node->network);
+}
+
 /* Reads what other threads want. Returns true if they have cancelled the client. */
 static bool shift_take_order(struct shift *shift, struct msy_courier_order *order)
 {
     struct worker *worker = shift->worker;
     couriers_lock(worker->node);
     const bool cancelled = worker->cancelled;
-    const bool waited = worker->done < worker->asked && msy_clock_mono_ms() < worker->lease_ms;
+    const bool waited = worker_is_awaited(worker);
     const bool in_round = worker->round > worker->tried;
     *order = (struct msy_courier_order){.hurry = waited || in_round,
                                         .retry = shift->serial != worker->asked,
                                         .local = worker->woken,
                                         .bytes_max = in_round && !waited ? worker->round_bytes : 0};
     shift->serial = worker->asked;
-    worker->woken = false;
+    worker->woken = worker->has_commits = false;
     worker->cancelled = !atomic_load(&worker->node->couriers->started);
     couriers_unlock(worker->node);
     return cancelled;
@@ -242,6 +274,9 @@ static bool shift_turn(struct shift *shift)
     if (courier->client != NULL) {
         msy_mailbox_set_budget(courier->client, order.bytes_max);
     }
+    shift->mode = mode;
+    shift->report_ms = msy_clock_mono_ms() + WORKER_REPORT_MS;
+    shift->reported_in = shift->reported_out = 0;
     status = status == MESHSYNC_OK ? msy_courier_step(courier, &order, &shift->error) : status;
     const bool ends = status == MESHSYNC_OK && courier->ledger.place.address[0] == '\0';
     if (!ends && (status == MESHSYNC_E_CANCELLED || (status == MESHSYNC_OK && courier->moved))) {
@@ -281,6 +316,8 @@ static meshsync_status worker_serve(struct worker *worker)
     }
     shift->worker = worker;
     msy_courier_init(&shift->courier, space);
+    shift->courier.check_in = shift_check_in;
+    shift->courier.user = shift;
     for (bool more = true; more;) {
         more = !msy_progress_closing(&node->progress) && !atomic_load(&space->erased) &&
                shift_turn(shift);
@@ -457,6 +494,7 @@ void msy_couriers_changed(meshsync_node *node, const struct msy_replica_effects 
     if (wakes && atomic_load(&node->couriers->running) > 0) {
         couriers_lock(node);
         for (struct worker *at = node->couriers->workers; at != NULL; at = at->next) {
+            at->has_commits = at->has_commits || effects != NULL;
             worker_wake(at);
         }
         couriers_unlock(node);

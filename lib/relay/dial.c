@@ -9,6 +9,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 
 #include "base/close_on_fork.h"
 #include "base/interrupt.h"
@@ -21,6 +22,8 @@
 
 /* A device gives up a connection to a relay after two missed heartbeats, or this silence. */
 #define MSY_MAILBOX_SILENT_MS_MAX 60000u
+
+enum { DIAL_LOOK_MS = 250 }; /* No event tells that the kernel has delivered part of an upload. */
 
 static struct msy_relay_dial *dial_owner(struct msy_relay_dial *dial)
 {
@@ -58,6 +61,30 @@ meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, u
     return fds[1].revents != 0 ? MESHSYNC_OK : ready == 0 ? MESHSYNC_E_TIMEOUT : MESHSYNC_E_BUSY;
 }
 
+void msy_relay_dial_moved(const struct msy_relay_dial *dial)
+{
+    if (dial->moved_ms != NULL) {
+        atomic_store(dial->moved_ms, msy_clock_mono_ms());
+    }
+}
+
+/* Reports the progress of an upload, or of a reply that is too long to arrive at once. */
+static void dial_count(struct msy_relay_dial *dial)
+{
+    const struct msy_relay_stream *stream = &dial->stream;
+    int unconfirmed = 0;
+    uint64_t bytes = stream->bytes_in;
+    if (dial->is_uploading && ioctl(stream->fd, TIOCOUTQ, &unconfirmed) == 0) {
+        bytes += stream->bytes_out - (uint64_t)unconfirmed;
+    }
+    if (bytes != dial->counted && stream->receiving.has_key &&
+        (dial->is_uploading ||
+         msy_relay_queued(&stream->raw) + msy_relay_queued(&stream->plain) > 0)) {
+        msy_relay_dial_moved(dial);
+    }
+    dial->counted = bytes;
+}
+
 static uint64_t dial_silence_ms(const struct msy_relay_dial *dial)
 {
     return dial->beat_ms == 0 ? MSY_MAILBOX_SILENT_MS_MAX
@@ -86,9 +113,15 @@ static meshsync_status dial_pump(struct msy_relay_dial *dial, uint64_t until_ms)
 {
     struct msy_relay_stream *stream = &dial->stream;
     const uint64_t silent_ms = dial->active_ms + dial_silence_ms(dial);
+    const uint64_t end_ms = msy_min_u64(until_ms, silent_ms);
+    const uint64_t look_ms = dial->is_uploading ? msy_clock_mono_ms() + DIAL_LOOK_MS : UINT64_MAX;
+    dial_count(dial);
     meshsync_status status =
         msy_relay_dial_poll(dial, msy_relay_queued(&stream->out) > 0 ? POLLIN | POLLOUT : POLLIN,
-                            until_ms < silent_ms ? until_ms : silent_ms);
+                            msy_min_u64(end_ms, look_ms));
+    if (status == MESHSYNC_E_TIMEOUT && look_ms < end_ms) {
+        return MESHSYNC_OK;
+    }
     if (status == MESHSYNC_E_TIMEOUT && silent_ms <= until_ms) {
         return dial_check_silence(dial);
     }

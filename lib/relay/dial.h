@@ -19,7 +19,10 @@ struct msy_relay_dial {
     uint64_t active_ms;           /* When bytes last moved. */
     uint64_t beat_ms;             /* Interval of the relay's heartbeats, or 0 if it sends none. */
     uint32_t failures; /* Of the oldest request. Each doubles the silence that is tolerated. */
-    int errno_value;   /* Why connecting failed, or 0. */
+    _Atomic uint64_t *moved_ms; /* If set, it gets the time whenever a transfer advances. */
+    uint64_t counted;           /* Bytes that had arrived at either end at the last look. */
+    bool is_uploading;
+    int errno_value;               /* Why connecting failed, or 0. */
     const struct msy_proxy *proxy; /* Borrowed, or NULL. */
     struct msy_tunnel *tunnel;     /* Set only while connecting. */
     char proxy_problem[168];       /* Why the proxy failed, or "". */
@@ -27,6 +30,7 @@ struct msy_relay_dial {
 };
 
 void msy_relay_dial_signal(void *dial);
+void msy_relay_dial_moved(const struct msy_relay_dial *dial);
 /* Waits for socket events, which may be 0, or a signal. Returns OK for an event, E_BUSY for a
  * signal, E_TIMEOUT or E_CANCELLED. */
 meshsync_status msy_relay_dial_poll(struct msy_relay_dial *dial, short events, uint64_t until_ms);

@@ -59,6 +59,11 @@ void msy_mailbox_set_keepalive(struct msy_mailbox *client, uint64_t keepalive_ms
     client->beat_ms = msy_mailbox_beat_ms(2 * keepalive_ms);
 }
 
+void msy_mailbox_set_progress(struct msy_mailbox *client, _Atomic uint64_t *moved_ms)
+{
+    client->dial.moved_ms = moved_ms;
+}
+
 void msy_mailbox_set_budget(struct msy_mailbox *client, uint64_t bytes)
 {
     client->window_max = bytes > 0 ? bytes / 4 + 1 : MSY_MAILBOX_WINDOW_BYTES_MAX;

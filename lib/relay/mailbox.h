@@ -81,6 +81,8 @@ struct msy_proxy;
 void msy_mailbox_set_proxy(struct msy_mailbox *client, const struct msy_proxy *proxy);
 /* Makes later connections notice a dead link as soon as peers with this option do. */
 void msy_mailbox_set_keepalive(struct msy_mailbox *client, uint64_t keepalive_ms);
+/* Stores the monotonic time in *moved_ms whenever bytes of a transfer arrive at either end. */
+void msy_mailbox_set_progress(struct msy_mailbox *client, _Atomic uint64_t *moved_ms);
 /* Keeps the data in flight small beside a metered budget. 0 means that there is none. */
 void msy_mailbox_set_budget(struct msy_mailbox *client, uint64_t bytes);
 /* What the client has measured. */
@@ -220,14 +222,14 @@ typedef meshsync_status (*msy_mailbox_blob_fn)(void *user, size_t index, meshsyn
 meshsync_status msy_mailbox_blobs_get(struct msy_mailbox *client, const uint8_t *names,
                                       size_t count, msy_mailbox_blob_fn each, void *user,
                                       meshsync_error *error);
-/* Requests blobs of at most `bytes` in all, which must fit in a piece, without waiting. The window
+/* Requests blobs, which are expected to have `bytes` in all, without waiting. The window
  * must have room. Any other request discards the blobs that were not taken. */
 meshsync_status msy_mailbox_blobs_ask(struct msy_mailbox *client, const uint8_t *names,
                                       size_t count, uint64_t bytes, meshsync_error *error);
 /* Discards the blobs that were requested and not taken. */
 void msy_mailbox_blobs_abandon(struct msy_mailbox *client);
 /* Receives the next reply, and its blobs if it answers such a request. Returns E_BUSY if it is
- * still on its way after `wait_ms`. */
+ * still on its way after `wait_ms`. A blob that the reply leaves out has NULL as its data. */
 meshsync_status msy_mailbox_blobs_take(struct msy_mailbox *client, uint64_t wait_ms,
                                        msy_mailbox_blob_fn each, void *user, meshsync_error *error);
 /* Appends the next names after `after` (NULL to start), in ascending order: up to

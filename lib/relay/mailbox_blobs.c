@@ -160,7 +160,6 @@ meshsync_status msy_mailbox_blobs_take(struct msy_mailbox *client, uint64_t wait
     struct msy_cursor cursor;
     msy_cursor_init(&cursor, client->reply.data);
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        /* Only a forged blob can make a reply overflow. The rest then counts as missing. */
         meshsync_bytes bytes = {NULL, 0};
         if ((i == 0 || i < client->reply.fields.number) &&
             !msy_mailbox_sized_get(&cursor, &bytes)) {

@@ -1,0 +1,162 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Files and envelopes cross distant, slow, dropping and dead links to a relay. A proxy counts the
+bytes and the connections."""
+
+import contextlib
+import math
+import os
+import queue
+import socket
+import socketserver
+import threading
+import time
+
+from diagnosis import SECONDS, do, run_scenes
+from support import main, until
+from test_relayed_files import MB, get, put
+from test_relayed_spaces import admit, sync, value
+
+UP, DOWN = range(2)
+
+
+class Connection(socketserver.BaseRequestHandler):
+    def handle(self):
+        link = self.server
+        with link.lock:
+            self.number = link.connections = link.connections + 1
+        with contextlib.suppress(OSError), socket.create_connection(link.target) as far:
+            threading.Thread(target=self.carry, args=(self.request, far, UP), daemon=True).start()
+            self.carry(far, self.request, DOWN)
+
+    def read(self, source, line, way):
+        link = self.server
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 20 if link.delay else 4096):
+                with link.lock:
+                    link.in_flight[way] += len(data)
+                    link.most[way] = max(link.most[way], link.in_flight[way])
+                line.put((time.monotonic() + link.delay, data))
+        line.put(None)
+
+    def carry(self, source, sink, way):
+        link, line, total = self.server, queue.Queue(), 0
+        sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        threading.Thread(target=self.read, args=(source, line, way), daemon=True).start()
+        with contextlib.suppress(OSError):
+            for at, data in iter(line.get, None):
+                time.sleep(max(at - time.monotonic(), len(data) / link.rate))
+                with link.lock:
+                    link.in_flight[way] -= len(data)
+                    link.bytes[way] += len(data)
+                if self.number > link.silenced:
+                    sink.sendall(data)
+                if (total := total + len(data)) > link.cut_after:
+                    break
+            if self.number > link.silenced:
+                sink.shutdown(socket.SHUT_WR)
+
+
+class Link(socketserver.ThreadingTCPServer):
+    """A proxy with unlimited buffers, so that TCP tells neither end anything."""
+    daemon_threads = True
+
+    def __init__(self, address):
+        super().__init__(("127.0.0.1", 0), Connection)
+        self.target, self.lock = ("127.0.0.1", int(address.rpartition(":")[2])), threading.Lock()
+        self.rate = self.cut_after = math.inf
+        self.delay = self.connections = self.silenced = 0
+        self.bytes, self.in_flight, self.most = [0, 0], [0, 0], [0, 0]
+        threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()
+
+    def __exit__(self, *_):
+        self.shutdown()
+        self.server_close()
+
+
+@contextlib.contextmanager
+def linked(scene):
+    hub = scene.place.node("hub")
+    assert hub.start()
+    with Link(hub.address()) as link:
+        a = scene.founder()
+        do(a, "relay", "add", "s", do(hub, "relay", "create", "box", "--address",
+                                      f"127.0.0.1:{link.server_address[1]}")["ticket"])
+        sync(a)
+        b = admit(scene, a, "b")
+        link.bytes = [0, 0]
+        yield link, a, b
+
+
+def put_value(scene, node, key, size):
+    data = os.urandom(size)
+    do(node, "put", "s", "c", key, "--file", scene.place.write("in", data))
+    return data
+
+
+def distant(scene, checks):
+    with linked(scene) as (link, a, b):
+        for i in range(8):
+            put_value(scene, a, f"v{i}", 100_000)
+            sync(a)
+        link.delay = 0.15
+        sync(b)
+        checks.that(link.most[DOWN] > 150_000, "envelopes overlap", link.most)
+        data = put(scene, a, "file", os.urandom(16 * MB))
+        sync(a, b)
+        checks.that(min(link.most) > 1.5 * MB, "requests for blobs overlap", link.most)
+        checks.that(get(scene, b, "file") == data and max(link.bytes) < 17.5 * MB,
+                    "each crosses once", link.bytes)
+
+
+def dropping(scene, checks):
+    with linked(scene) as (link, a, b):
+        link.cut_after, link.rate = 600_000, 4 * MB
+        wanted = {}
+        for i in range(12):  # One page that no connection can carry.
+            wanted[f"v{i}"] = put_value(scene, a, f"v{i}", 60_000)
+            sync(a)
+        wanted |= {"long": put_value(scene, a, "long", 2 * MB),
+                   "file": put(scene, a, "file", os.urandom(4 * MB))}
+        sync(a, b)
+        checks.that({key: get(scene, b, key) for key in wanted} == wanted, "everything arrives")
+        # The envelopes outweigh the root, so the administrator uploads them a second time.
+        checks.that(link.bytes[DOWN] < 1.5 * 6.72 * MB and link.bytes[UP] < 1.5 * 9.44 * MB,
+                    "little is repeated", link.bytes)
+
+
+def overtaking(scene, checks):
+    with linked(scene) as (link, a, b):
+        put(scene, a, "stored", os.urandom(5 * MB))
+        sync(a)
+        put(scene, a, "new", os.urandom(5 * MB))
+        link.bytes, link.rate = [0, 0], 100_000
+        assert a.start(listen=()) and b.start(listen=())
+        assert until(lambda: min(link.bytes) > 200_000, SECONDS)
+        for writer, reader, text in (a, b, "there"), (b, a, "back"):
+            do(writer, "put", "s", "c", "urgent", text)
+            assert until(lambda r=reader, t=text: value(r, "urgent") == t, SECONDS, 0.3)
+        checks.that(max(link.bytes) < 4 * MB, "changes overtake files both ways", link.bytes)
+
+
+def slow(scene, checks):
+    """One request takes longer than the silence after which a connection counts as dead."""
+    with linked(scene) as (link, a, _):
+        put(scene, a, "file", os.urandom(32_000))
+        link.rate, before = 3000, link.connections
+        sync(a)
+        checks.equal(link.connections - before, 1, "a request that is arriving is not repeated")
+
+
+def dead(scene, checks):
+    with linked(scene) as (link, a, b):
+        assert b.start(listen=())
+        do(b, "wait", "s", "--relay")
+        link.silenced = link.connections
+        do(a, "put", "s", "c", "k", "news")
+        sync(a)
+        checks.that(until(lambda: value(b, "k") == "news", 45, 0.5),
+                    "an idle device misses the heartbeats, and reconnects")
+
+
+if __name__ == "__main__":
+    main(lambda checks: run_scenes(checks, distant, dropping, overtaking, slow, dead))
