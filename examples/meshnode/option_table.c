@@ -173,6 +173,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_LABEL] = {"label", "LABEL", "grant the label that the space requires", 0},
     [CLI_OPT_PLAINTEXT] = {"plaintext", NULL,
                            "do not encrypt the bundle, although the node is encrypted", 0},
+    [CLI_OPT_COMPRESS] = {"compress", NULL, "compress the changes; the reader needs release 0.5",
+                          0},
     [CLI_OPT_ROTATE_KEY] = {"rotate-key", "IDS",
                             "first rotate the device key if its id is one of IDS", 0},
     [CLI_OPT_REQUIRE_LABEL] = {"require-label", "LABEL",

@@ -73,7 +73,9 @@ typedef enum meshsync_archive_flag {
     MESHSYNC_ARCHIVE_ENCRYPT = 262144,   /**< create: encrypt for the members, at most 256. The
                                             default on an encrypted node, or with a label. */
     MESHSYNC_ARCHIVE_PLAINTEXT = 524288, /**< create: do not encrypt. Refused with a label. */
-    MESHSYNC_ARCHIVE_AUDIT = 1048576 /**< create: plaintext for an auditor, even with a label. */
+    MESHSYNC_ARCHIVE_AUDIT = 1048576,   /**< create: plaintext for an auditor, even with a label. */
+    MESHSYNC_ARCHIVE_COMPRESS = 2097152 /**< create: compress the changes and snapshots. Since 0.5;
+                                           earlier releases cannot read the bundle. */
 } meshsync_archive_flag;
 
 /**

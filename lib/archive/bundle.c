@@ -3,6 +3,7 @@
 #include "archive/bundle.h"
 
 #include "archive/bundle_catch_up.h"
+#include "archive/bundle_compress.h"
 #include "archive/bundle_crypt.h"
 #include "archive/bundle_tags.h"
 #include "secure/crypto.h"
@@ -435,13 +436,22 @@ meshsync_status msy_bundle_put_excerpt(struct msy_bundle *bundle,
     return status;
 }
 
+/* Returns the oldest layout that can hold the bundle. */
+static uint32_t bundle_layout(const struct msy_bundle *bundle)
+{
+    if (bundle->level != 0) {
+        return bundle->job->has_tail ? BUNDLE_VERSION_COMPRESSED_TAIL : BUNDLE_VERSION_COMPRESSED;
+    }
+    return bundle->job->has_tail        ? BUNDLE_VERSION_TAIL
+           : bundle->info.snapshots > 0 ? BUNDLE_VERSION_IMAGES
+                                        : BUNDLE_VERSION;
+}
+
 static meshsync_status bundle_finish(struct msy_bundle *bundle)
 {
     uint8_t *header = bundle->header;
     memcpy(header, BUNDLE_MAGIC, BUNDLE_MAGIC_BYTES);
-    msy_put_be32(header + BUNDLE_AT_VERSION, bundle->job->has_tail        ? BUNDLE_VERSION_TAIL
-                                             : bundle->info.snapshots > 0 ? BUNDLE_VERSION_IMAGES
-                                                                          : BUNDLE_VERSION);
+    msy_put_be32(header + BUNDLE_AT_VERSION, bundle_layout(bundle));
     header[BUNDLE_AT_HAS_FILES] = bundle->job->has_files ? 1 : 0;
     memcpy(header + BUNDLE_AT_SPACE, bundle->info.space, sizeof bundle->info.space);
     msy_put_be64(header + BUNDLE_AT_LENGTH, bundle->at - BUNDLE_HEADER_BYTES);
@@ -531,6 +541,7 @@ meshsync_status msy_bundle_write(meshsync_space *space, const char *path, const 
     msy_bundle_init(&theirs, &space->node->alloc, error);
     msy_bundle_init(&bundle, &space->node->alloc, error);
     bundle.job = job;
+    bundle.level = job->compresses ? msy_bundle_level(space->node->options.compression) : 0;
     if (base != NULL) {
         status = bundle_base(&theirs, base, space);
         if (status == MESHSYNC_OK &&

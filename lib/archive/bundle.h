@@ -18,7 +18,7 @@ struct msy_bundle;
 struct msy_bundle_job {
     enum msy_bundle_content content;
     const char *adopt_as; /* Unless NULL, create the bundle's space under this name. */
-    bool trusted;
+    bool trusted, compresses;
     uint64_t secrecy;       /* 0, MESHSYNC_ARCHIVE_ENCRYPT, _PLAINTEXT or _AUDIT. */
     bool skips_redacted;    /* Unless trusted, leave out redacted changes instead of failing. */
     bool has_files;         /* This node has a content store for the space. */

@@ -7,6 +7,13 @@
 
 enum { PARCEL_AT_FLAGS = 16, PARCEL_AT_LENGTH = 17, PARCEL_AT_NOTE = 21 };
 enum { PARCEL_SIGNED = 1, PARCEL_CHAINED = 2 }; /* The flag of the preface is one of these, or 0. */
+/* Added to the flag. An earlier release takes such a parcel for damaged, and starts a repair. */
+enum { PARCEL_COMPRESSED = 4 };
+
+static int parcel_kind(const struct msy_parcel *parcel)
+{
+    return parcel->plain.data[PARCEL_AT_FLAGS] & ~PARCEL_COMPRESSED;
+}
 
 static meshsync_status parcel_put(struct msy_bundle *bundle, meshsync_bytes bytes)
 {
@@ -29,9 +36,10 @@ meshsync_status msy_parcel_write(meshsync_space *space, struct msy_envelope *env
             : MESHSYNC_E_LIMIT;
     const size_t start = msy_buf_begin(&bundle.buf);
     (void)msy_buf_append(&bundle.buf, space->id, sizeof space->id);
-    (void)msy_buf_append_u8(&bundle.buf, plan->signs_preface ? PARCEL_SIGNED
-                                         : previous != NULL  ? PARCEL_CHAINED
-                                                             : 0);
+    const uint8_t kind = plan->signs_preface ? PARCEL_SIGNED
+                         : previous != NULL  ? PARCEL_CHAINED
+                                             : 0;
+    (void)msy_buf_append_u8(&bundle.buf, plan->level != 0 ? kind | PARCEL_COMPRESSED : kind);
     (void)msy_buf_append_be32(&bundle.buf, (uint32_t)plan->note.len);
     (void)msy_buf_append(&bundle.buf, plan->note.data, plan->note.len);
     (void)msy_buf_append(&bundle.buf, previous, previous != NULL ? MSY_HASH_BYTES : 0);
@@ -41,6 +49,7 @@ meshsync_status msy_parcel_write(meshsync_space *space, struct msy_envelope *env
     }
     status = status == MESHSYNC_OK ? msy_buf_end(&bundle.buf, start) : status;
     status = status == MESHSYNC_OK ? msy_bundle_flush(&bundle) : status;
+    bundle.level = plan->level;
     status = status == MESHSYNC_OK ? msy_bundle_put_excerpt(&bundle, &plan->excerpt) : status;
     status = status == MESHSYNC_OK ? msy_envelope_end(envelope) : status;
     *info = bundle.info;
@@ -69,7 +78,7 @@ void msy_parcel_init(struct msy_parcel *parcel, const meshsync_space *space,
 {
     *parcel = (struct msy_parcel){.space = space, .envelope = envelope};
     msy_bundle_init(&parcel->bundle, &space->node->alloc, error);
-    parcel->bundle.version = BUNDLE_VERSION_IMAGES;
+    parcel->bundle.version = BUNDLE_VERSION_COMPRESSED;
     parcel->bundle.read = parcel_get;
     parcel->bundle.user = parcel;
     msy_buf_init(&parcel->plain, &space->node->alloc, SIZE_MAX / 2);
@@ -137,11 +146,11 @@ meshsync_status msy_parcel_open(struct msy_parcel *parcel, struct msy_envelope_i
     }
     bool good = plain->len >= PARCEL_AT_NOTE &&
                 memcmp(plain->data, parcel->space->id, sizeof parcel->space->id) == 0 &&
-                plain->data[PARCEL_AT_FLAGS] <= PARCEL_CHAINED &&
+                parcel_kind(parcel) <= PARCEL_CHAINED &&
                 msy_get_be32(plain->data + PARCEL_AT_LENGTH) <= MSY_PARCEL_NOTE_BYTES_MAX;
     if (good) {
-        const bool is_signed = plain->data[PARCEL_AT_FLAGS] == PARCEL_SIGNED;
-        const bool is_chained = plain->data[PARCEL_AT_FLAGS] == PARCEL_CHAINED;
+        const bool is_signed = parcel_kind(parcel) == PARCEL_SIGNED;
+        const bool is_chained = parcel_kind(parcel) == PARCEL_CHAINED;
         parcel->note.len = msy_get_be32(plain->data + PARCEL_AT_LENGTH);
         const size_t len = PARCEL_AT_NOTE + parcel->note.len;
         parcel->preface_len = len + (is_signed ? MSY_SIGN_BYTES : is_chained ? MSY_HASH_BYTES : 0);
@@ -222,7 +231,7 @@ void msy_parcel_push(struct msy_parcel_stack *stack, struct msy_parcel *parcel,
     if (msy_parcel_verify(parcel) != MESHSYNC_OK || reading->state != MSY_ENVELOPE_VERIFIED) {
         return;
     }
-    if (parcel->plain.data[PARCEL_AT_FLAGS] == PARCEL_CHAINED) {
+    if (parcel_kind(parcel) == PARCEL_CHAINED) {
         struct parcel_voucher voucher;
         memcpy(voucher.sender, reading->sender, sizeof voucher.sender);
         memcpy(vouched != NULL ? vouched : voucher.hash,
@@ -255,7 +264,7 @@ bool msy_parcel_pop(struct msy_parcel_stack *stack, struct msy_parcel *parcel, c
     }
     stack->kept.len = kept.start;
     parcel->preface_len = kept.preface_len;
-    parcel->signed_preface = parcel->plain.data[PARCEL_AT_FLAGS] == PARCEL_SIGNED;
+    parcel->signed_preface = parcel_kind(parcel) == PARCEL_SIGNED;
     parcel->note.len = kept.note_len;
     parcel->reading =
         (struct msy_envelope_reading){.state = MSY_ENVELOPE_VERIFIED,

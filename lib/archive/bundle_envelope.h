@@ -17,6 +17,7 @@ struct msy_parcel_plan {
     meshsync_bytes recipients, note;
     bool signs_preface; /* Lets a reader that needs only the note skip the rest. */
     struct msy_envelope_io io;
+    int level; /* The zstd level, or 0 for a parcel that every release can read. */
 };
 
 /* Reads the store only through plan->excerpt.txn. */

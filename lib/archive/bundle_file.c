@@ -2,6 +2,7 @@
 /* Opens bundle files, and reads and writes their messages. */
 #include "archive/bundle_file.h"
 
+#include "archive/bundle_compress.h"
 #include "archive/bundle_crypt.h"
 #include "secure/crypto.h"
 #include "wire/message.h"
@@ -52,11 +53,12 @@ meshsync_status msy_bundle_open(struct msy_bundle *bundle, const meshsync_node *
         return msy_fail(error, MESHSYNC_E_STORE_CORRUPT, "the file is not a bundle");
     }
     bundle->version = msy_get_be32(header + BUNDLE_AT_VERSION);
-    bundle->file.has_tail = bundle->version == BUNDLE_VERSION_TAIL;
+    bundle->file.has_tail =
+        bundle->version == BUNDLE_VERSION_TAIL || bundle->version == BUNDLE_VERSION_COMPRESSED_TAIL;
     if (bundle->version != BUNDLE_VERSION && !bundle->file.has_tail &&
-        bundle->version != BUNDLE_VERSION_IMAGES) {
+        bundle->version != BUNDLE_VERSION_IMAGES && bundle->version != BUNDLE_VERSION_COMPRESSED) {
         return msy_fail(error, MESHSYNC_E_STORE_VERSION,
-                        "the bundle has format %u, this release supports 1 to 4",
+                        "the bundle has format %u, this release supports 1 to 6",
                         (unsigned)bundle->version);
     }
     uint64_t length = msy_get_be64(header + BUNDLE_AT_LENGTH);
@@ -111,16 +113,29 @@ meshsync_status msy_bundle_next(struct msy_bundle *bundle, uint8_t *type, meshsy
     status = bundle_read(bundle, bundle->buf.data, len);
     bundle->buf.len = len;
     bundle->at += len;
+    if (status == MESHSYNC_OK && *type == BUNDLE_MESSAGE_COMPRESSED &&
+        bundle->version >= BUNDLE_VERSION_COMPRESSED) {
+        status = msy_bundle_decompress(&bundle->buf, type);
+        if (status != MESHSYNC_OK) {
+            return status == MESHSYNC_E_PROTOCOL ? msy_bundle_malformed(bundle)
+                                                 : msy_fail(bundle->error, status, "out of memory");
+        }
+    }
     *content = msy_buf_bytes(&bundle->buf);
     return status;
 }
 
 meshsync_status msy_bundle_flush(struct msy_bundle *bundle)
 {
-    meshsync_status status = bundle->write != NULL
-                                 ? bundle->write(bundle, msy_buf_bytes(&bundle->buf))
-                                 : msy_file_write(&bundle->file, bundle->buf.data, bundle->buf.len,
-                                                  bundle->at, bundle->error);
+    meshsync_status status =
+        bundle->level != 0 ? msy_bundle_compress(&bundle->buf, bundle->level) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return msy_fail(bundle->error, status, "cannot compress the changes: %s",
+                        meshsync_strerror(status));
+    }
+    status = bundle->write != NULL ? bundle->write(bundle, msy_buf_bytes(&bundle->buf))
+                                   : msy_file_write(&bundle->file, bundle->buf.data,
+                                                    bundle->buf.len, bundle->at, bundle->error);
     bundle->at += bundle->buf.len;
     msy_buf_reset(&bundle->buf);
     return status;

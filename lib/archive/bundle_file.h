@@ -13,6 +13,8 @@ enum {
     BUNDLE_VERSION_IMAGES = 2,   /* Written only if the bundle has an image. */
     BUNDLE_VERSION_ENVELOPE = 3, /* It encrypts a bundle of another version. */
     BUNDLE_VERSION_TAIL = 4,     /* Contents follow the checksum. */
+    BUNDLE_VERSION_COMPRESSED = 5,
+    BUNDLE_VERSION_COMPRESSED_TAIL = 6,
     BUNDLE_MESSAGE_MISSING = 144,
     BUNDLE_HEADER_BYTES = 128,
     BUNDLE_MAGIC_BYTES = 16,
@@ -38,6 +40,7 @@ struct msy_bundle {
     uint8_t header[BUNDLE_HEADER_BYTES];
     meshsync_bundle_info info;
     uint32_t version;
+    int level;                 /* When writing, the zstd level, or 0 for no compression. */
     uint64_t at;               /* Current offset in the file. */
     uint64_t end;              /* Offset after the last message. */
     struct msy_buf buf;        /* When writing, the messages not yet written to the file. When

@@ -2,6 +2,7 @@
 /* Claims a mailbox, keeps its allow list current, and posts and answers join requests. */
 #include "courier/admission.h"
 
+#include "courier/compression.h"
 #include "secure/aead.h"
 #include "secure/join_proof.h"
 #include "secure/keyring.h"
@@ -10,6 +11,10 @@
 enum { JOIN_FIRST = 1, JOIN_TOLD = 2 }; /* The first byte of a request. */
 enum { JOIN_REPORT_BYTES = 1 + 32 };    /* The reason for a refusal, and the member's key. */
 _Static_assert(JOIN_REPORT_BYTES + MSY_AEAD_EXTRA_BYTES == MSY_MAILBOX_ANSWER_BYTES, "it fits");
+
+/* In place of a `read` of 0, it says that the device accepts compression. Earlier releases treat
+ * both numbers alike, and would reject another field. */
+#define JOIN_DECOMPRESSES UINT64_MAX
 
 /* The memory for one request. */
 struct join {
@@ -170,7 +175,9 @@ static meshsync_status join_post(struct join *join, meshsync_error *error)
     }
     const size_t start = msy_buf_begin(&join->plain);
     (void)msy_buf_append_u8(&join->plain, courier->refusal != 0 ? JOIN_TOLD : JOIN_FIRST);
-    (void)msy_buf_append_be64(&join->plain, courier->ledger.at.cursor);
+    const uint64_t read = courier->ledger.at.cursor;
+    (void)msy_buf_append_be64(
+        &join->plain, read == 0 && msy_compression_accepts(courier) ? JOIN_DECOMPRESSES : read);
     (void)msy_buf_append(&join->plain, invite, sizeof invite);
     (void)msy_buf_append(&join->plain, proof, sizeof proof);
     meshsync_status status = join_put_changes(join, invite);
@@ -205,6 +212,10 @@ meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error 
     if (view->joining && courier->refusal != MESHSYNC_REFUSAL_NONE) {
         return msy_fail(error, MESHSYNC_E_REFUSED, "a member has refused this device: %s",
                         msy_refusal_text(courier->refusal));
+    }
+    courier->was_guest = msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST;
+    if (view->joining && !courier->was_guest) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, MSY_COURIER_ADMITTED);
     }
     if (view->joining && view->label[0] != '\0') {
         return msy_fail(error, MESHSYNC_E_REFUSED,
@@ -359,9 +370,14 @@ static meshsync_status join_answer(struct join *join, meshsync_error *error)
         !(join_open(join, false, &request) || join_open(join, true, &request))) {
         return MESHSYNC_OK; /* Anybody can post a request. */
     }
+    const uint64_t root = courier->ledger.at.root;
+    if (request.read == JOIN_DECOMPRESSES || (root != 0 && request.read >= root)) {
+        /* A device that could not use the root may have returned to an earlier release. */
+        msy_compression_set(courier, device, request.read == JOIN_DECOMPRESSES);
+    }
     if (msy_relay_view_may(&courier->view, device, 0)) {
         courier->allowed = 0;
-        if (request.read >= courier->ledger.at.root && request.read < join->item->at.seq) {
+        if (request.read >= root && request.read < join->item->at.seq) {
             msy_ledger_clear(&courier->ledger); /* It has read past the root, in vain. */
         }
         return MESHSYNC_OK;

@@ -27,6 +27,7 @@ void msy_courier_init(struct msy_courier *courier, meshsync_space *space)
                  (size_t)32 * (MSY_MAILBOX_DEVICES_MAX - MSY_LEDGER_MEMBERS_MAX));
     msy_buf_init(&courier->asked.ids, &node->alloc,
                  (size_t)MSY_RELAYED_WANTS_MAX * MSY_CONTENT_ID_BYTES);
+    msy_buf_init(&courier->decompressors, &node->alloc, (size_t)32 * MSY_MAILBOX_DEVICES_MAX);
     courier->owed = courier->asked;
     msy_vector_init(&courier->unstored.sent, &node->alloc);
     msy_buf_init(&courier->unstored.absent, &node->alloc, (size_t)32 * MSY_MAILBOX_DEVICES_MAX);
@@ -42,6 +43,7 @@ void msy_courier_fini(struct msy_courier *courier)
     msy_ledger_fini(&courier->ledger);
     msy_envelope_free(courier->envelope);
     msy_buf_fini(&courier->sent);
+    msy_buf_fini(&courier->decompressors);
     msy_buf_fini(&courier->revoked);
     msy_buf_fini(&courier->wanted);
     msy_buf_fini(&courier->asked.ids);
@@ -158,6 +160,21 @@ meshsync_status msy_courier_spend(struct msy_courier *courier, uint64_t bytes)
     msy_quota_spend(&courier->quota, bytes, msy_node_unix_ms(node));
     courier->out_bytes += bytes;
     return MESHSYNC_OK;
+}
+
+uint64_t msy_courier_allowance(const struct msy_courier *courier, uint64_t spent, uint64_t least,
+                               uint64_t left)
+{
+    const uint64_t budget = courier->order.bytes_max;
+    const uint64_t allowed = budget > spent + least ? budget - spent : least;
+    return budget == 0 || left <= allowed || left - allowed <= budget / 8 ? left : allowed;
+}
+
+void msy_courier_explain(const struct msy_courier *courier, const char *reason)
+{
+    if (courier->explain != NULL) {
+        courier->explain(courier->user, reason);
+    }
 }
 
 bool msy_ids_have(const struct msy_buf *ids, const uint8_t id[32])

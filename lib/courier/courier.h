@@ -16,6 +16,13 @@
  * space. */
 #define MSY_COURIER_REPAIR_MS_MAX 3600000u
 
+/* An envelope up to this size is transferred in one attempt. A larger one is kept in a file, so
+ * that its transfer can resume, and can pause at the end of a budget. */
+#define MSY_RELAY_WHOLE_BYTES_MAX (128u << 10)
+
+#define MSY_COURIER_ADMITTED                                                                       \
+    "this device is admitted, and waits for a member to upload the data for it"
+
 /* When to try again. Zeros allow an attempt at once. */
 struct msy_backoff {
     uint64_t at_ms, pause_ms;
@@ -63,6 +70,7 @@ struct msy_courier {
     struct msy_ledger_numbers saved; /* As they are in the store. */
     uint64_t save_ms;                /* When to store the ledger, or 0. */
     uint64_t send_ms;                /* The end of the current random delay, or 0. */
+    uint64_t early_ms;               /* When to end it if nobody else uploads, or 0. */
     uint64_t run, version;           /* Of the mailbox, at the last read. */
     uint64_t allowed;                /* Fingerprint of the list that the relay has got, or 0. */
     uint64_t requested;              /* Fingerprint of the last join request, or 0. */
@@ -75,10 +83,18 @@ struct msy_courier {
     struct msy_file_requests asked, owed; /* By this node, and by the others. */
     uint64_t asked_ms; /* When to empty `asked`, so that its files can be requested again. */
     struct msy_unstored unstored;
-    bool greets;     /* The mailbox has lost envelopes, and this node has sent none since. */
-    bool was_reset;  /* The blob collector has yet to learn of such a loss. */
-    bool forwarded;  /* The relay has got the ledger's predecessors. */
-    bool only_reads; /* It runs beside the space's own courier, and stores no ledger. */
+    struct msy_buf decompressors; /* The keys of joining devices that accept compression. */
+    bool greets;        /* The mailbox has lost envelopes, and this node has sent none since. */
+    bool was_reset;     /* The blob collector has yet to learn of such a loss. */
+    bool forwarded;     /* The relay has got the ledger's predecessors. */
+    bool only_reads;    /* It runs beside the space's own courier, and stores no ledger. */
+    bool has_no_files;  /* The space is known to have no node/envelope_file.h. */
+    bool cannot_follow; /* The disk has no space for an upload to this joining device. */
+    bool was_guest;
+    uint64_t arriving;      /* From the last msy_mailbox_uploads() of a joining device. */
+    uint64_t upload_due_ms; /* Until then, a joining device expects an upload to begin. */
+    /* Optional. Publishes why a joining device waits, in the middle of a step. */
+    void (*explain)(void *user, const char *reason);
     struct msy_quota quota;
     struct msy_rate rate;
     /* Optional. Called often while files move. Returns true if the node wants another step. */
@@ -89,6 +105,7 @@ struct msy_courier {
     struct msy_courier_order order;
     uint64_t in_bytes, out_bytes;
     uint64_t due_ms; /* When to take the next step even without news, or UINT64_MAX. */
+    uint32_t slices; /* Number of envelopes that a budget has shortened. */
     bool moved;      /* The place has changed. Replace the client, and take another step. */
     bool has_read;   /* Reading worked, so news can be awaited even if the step has failed. */
     bool continues;  /* Files are still being transferred, so a sync round is not over. */
@@ -115,6 +132,11 @@ void msy_courier_back_off(const struct msy_courier *courier, struct msy_backoff 
 bool msy_courier_may(struct msy_courier *courier, const struct msy_backoff *backoff);
 /* Counts bytes that are about to be sent, and waits for the rate limit. */
 meshsync_status msy_courier_spend(struct msy_courier *courier, uint64_t bytes);
+/* Returns how many of an envelope's `left` bytes the budget allows, after `spent` bytes. It always
+ * allows `least`, and leaves no small remainder. */
+uint64_t msy_courier_allowance(const struct msy_courier *courier, uint64_t spent, uint64_t least,
+                               uint64_t left);
+void msy_courier_explain(const struct msy_courier *courier, const char *reason);
 /* Counts a fault of the relay, and raises an alarm. */
 void msy_courier_fault(struct msy_courier *courier, enum msy_fault fault);
 /* Searches a list of device keys or content ids. */

@@ -78,10 +78,12 @@ struct msy_ledger_member *msy_ledger_member(struct msy_ledger *ledger, const uin
 void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, uint32_t count)
 {
     uint64_t next_read[MSY_LEDGER_MEMBERS_MAX];
+    bool decompresses[MSY_LEDGER_MEMBERS_MAX];
     uint32_t kept = 0;
     for (size_t i = 0; i < count; i++) {
         const struct msy_ledger_member *known = msy_ledger_member(ledger, devices + 32 * i);
         next_read[i] = known != NULL ? known->next_read : 0;
+        decompresses[i] = known != NULL && known->decompresses;
         kept += known != NULL ? 1 : 0;
         if (known == NULL && ledger->at.root != 0) { /* It cannot open what the mailbox holds. */
             const struct msy_vector spare = ledger->former;
@@ -93,6 +95,7 @@ void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, u
     for (size_t i = 0; i < count; i++) {
         memcpy(ledger->members[i].device, devices + 32 * i, 32);
         ledger->members[i].next_read = next_read[i];
+        ledger->members[i].decompresses = decompresses[i];
     }
     if (kept < ledger->members_count) {
         msy_ledger_retire_secret(ledger);

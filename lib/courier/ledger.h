@@ -38,6 +38,7 @@ struct msy_note {
     meshsync_bytes tags;    /* Borrowed. The tags that it requests, and then those that it has. */
     const uint8_t *proof;   /* Borrowed, or NULL. See msy_courier_prove(). */
     struct msy_blob_secret secret;
+    meshsync_bytes decompressors; /* Borrowed. Follows a secret. See courier/compression.h. */
 };
 
 void msy_note_init(struct msy_note *note, struct msy_alloc *alloc);
@@ -76,6 +77,7 @@ struct msy_ledger_numbers {
 struct msy_ledger_member {
     uint8_t device[32];
     uint64_t next_read; /* The lowest `read` that its next envelope can have. */
+    bool decompresses;  /* It accepts compressed envelopes. */
 };
 
 struct msy_ledger {

@@ -82,6 +82,7 @@ meshsync_status msy_note_write(const struct msy_note *note, struct msy_buf *out)
     format_put_vector(&note->news, out);
     (void)msy_buf_append(out, note->proof, note->proof != NULL ? MSY_NOTE_PROOF_BYTES : 0);
     format_put_secret(&note->secret, out);
+    (void)msy_buf_append(out, note->decompressors.data, note->decompressors.len);
     return msy_buf_end(out, start);
 }
 
@@ -103,7 +104,10 @@ meshsync_status msy_note_read(meshsync_bytes bytes, struct msy_note *note)
     note->proof = note->base.count == 0 && msy_cursor_left(&in) >= MSY_NOTE_PROOF_BYTES
                       ? msy_cursor_take(&in, MSY_NOTE_PROOF_BYTES)
                       : NULL;
-    return status == MESHSYNC_OK ? format_get_secret(&in, &note->secret) : status;
+    status = status == MESHSYNC_OK ? format_get_secret(&in, &note->secret) : status;
+    note->decompressors = msy_bytes(
+        in.at, status == MESHSYNC_OK && note->secret.since != 0 ? msy_cursor_left(&in) : 0);
+    return status;
 }
 
 uint64_t msy_note_requests(meshsync_bytes tags)
@@ -139,13 +143,17 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
                                      (ledger->refused ? FORMAT_REFUSED : 0) |
                                      (ledger->requests.waiting ? FORMAT_REQUESTS : 0));
     format_put_secret(&ledger->secret, out);
-    if (ledger->earlier_count + ledger->predecessors_count > 0) {
+    /* Release 0.3 rejects a zero in place of the secret. */
+    if (ledger->secret.since != 0 || ledger->earlier_count + ledger->predecessors_count > 0) {
         (void)msy_buf_append(out, "", ledger->secret.since == 0 ? 1 : 0);
         (void)msy_buf_append_u8(out, ledger->earlier_count);
         (void)msy_buf_append(out, ledger->earlier, ledger->earlier_count * sizeof *ledger->earlier);
         (void)msy_buf_append_u8(out, ledger->predecessors_count);
         (void)msy_buf_append(out, ledger->predecessors,
                              ledger->predecessors_count * sizeof *ledger->predecessors);
+        for (uint32_t i = 0; i < ledger->members_count; i++) {
+            (void)msy_buf_append_u8(out, ledger->members[i].decompresses ? 1 : 0);
+        }
     }
     return status == MESHSYNC_OK ? msy_buf_end(out, start) : status;
 }
@@ -203,5 +211,8 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
                            &ledger->earlier_count) &&
            format_get_list(&in, ledger->predecessors, sizeof *ledger->predecessors,
                            sizeof ledger->predecessors, &ledger->predecessors_count);
+    for (uint32_t i = 0; i < ledger->members_count; i++) {
+        ledger->members[i].decompresses = msy_cursor_u8(&in, &flags) && flags == 1;
+    }
     return status == MESHSYNC_OK && !good ? MESHSYNC_E_PROTOCOL : status;
 }

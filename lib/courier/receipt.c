@@ -3,6 +3,7 @@
 #include "courier/receipt.h"
 
 #include "courier/blob_secret.h"
+#include "courier/compression.h"
 
 meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *receipt)
 {
@@ -102,6 +103,7 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     const bool own = memcmp(item.sender, courier->node->id, sizeof receipt->sender) == 0;
     if (counts) {
         courier->heard_other = courier->heard_other || !own;
+        msy_compression_take(courier, receipt, note);
         msy_blob_secret_take(courier, &item, members == receipt->recipients_count);
     }
     msy_blob_secret_keep(courier, &item);

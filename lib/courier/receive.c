@@ -4,6 +4,7 @@
 
 #include "archive/bundle_envelope.h"
 #include "courier/admission.h"
+#include "courier/download.h"
 #include "courier/receipt.h"
 
 /* A long catch-up stores its position after this many bytes. */
@@ -14,7 +15,7 @@ struct reader {
     bool again; /* The items are already in the ledger. */
     struct msy_mailbox_page page;
     struct msy_mailbox_item item;
-    meshsync_status fetched; /* The result of the last read of a large item. */
+    struct msy_download download; /* Of `item`. */
     struct msy_parcel parcel;
     struct msy_parcel_stack verified; /* The small envelopes of the page. */
     struct msy_work *batch;
@@ -23,20 +24,6 @@ struct reader {
     struct msy_buf receipts;
     meshsync_error *error;
 };
-
-static meshsync_status reader_fetch(void *user, uint64_t offset, void *out, size_t len)
-{
-    struct reader *reader = user;
-    const struct msy_mailbox_item *item = &reader->item;
-    if (item->bytes.len == item->size) {
-        memcpy(out, item->bytes.data + offset, len);
-        return MESHSYNC_OK;
-    }
-    reader->courier->in_bytes += len;
-    reader->fetched =
-        msy_mailbox_read_range(reader->courier->client, item, offset, out, len, reader->error);
-    return reader->fetched;
-}
 
 /* Lets the writer apply the batch while this thread decrypts the next page. */
 static bool reader_hand_over(struct reader *reader)
@@ -140,21 +127,24 @@ static meshsync_status reader_open(struct reader *reader, struct msy_receipt *re
     struct msy_parcel *parcel = &reader->parcel;
     const struct msy_envelope_reading *reading = &parcel->reading;
     const struct msy_envelope_io io = {
-        .read = reader_fetch, .user = reader, .size = reader->item.size};
+        .read = msy_download_read, .user = &reader->download, .size = reader->item.size};
     bool skips = false;
-    reader->fetched = MESHSYNC_OK;
     meshsync_status status = msy_parcel_pop(&reader->verified, parcel, reader->item.bytes.data)
                                  ? MESHSYNC_OK
                                  : msy_parcel_open(parcel, io);
     if (status == MESHSYNC_OK && parcel->signed_preface && reader->item.bytes.len == 0) {
         status = reader_may_skip(reader, &skips);
     }
+    if (status == MESHSYNC_OK && !skips && reading->state == MSY_ENVELOPE_OPEN) {
+        status = msy_download_whole(&reader->download);
+    }
     status = status == MESHSYNC_OK && !skips ? msy_parcel_verify(parcel) : status;
-    const bool dropped = reader->fetched == MESHSYNC_E_FORGOTTEN;
+    const bool dropped = reader->download.status == MESHSYNC_E_FORGOTTEN;
     if (status != MESHSYNC_OK || (!skips && reading->state != MSY_ENVELOPE_VERIFIED)) {
         receipt->kind = dropped || reading->state == MSY_ENVELOPE_FOREIGN ? MSY_RECEIPT_FOREIGN
                                                                           : MSY_RECEIPT_DAMAGED;
-        return dropped || reader->fetched == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+        return dropped || reader->download.status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
+                                                                              : status;
     }
     if (!skips) {
         bool trusted = false;
@@ -178,6 +168,23 @@ static meshsync_status reader_open(struct reader *reader, struct msy_receipt *re
     return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
 }
 
+/* Blames the relay for damage only after a second attempt without the bytes that were kept. */
+static meshsync_status reader_download(struct reader *reader, struct msy_receipt *receipt)
+{
+    struct msy_download *download = &reader->download;
+    meshsync_status status = MESHSYNC_OK;
+    for (int tries = 0; tries < 2; tries++) {
+        msy_download_init(download, reader->courier, &reader->item,
+                          !reader->again && !reader->courier->only_reads, reader->error);
+        status = reader_open(reader, receipt);
+        msy_download_fini(download, status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL);
+        if (status != MESHSYNC_OK || receipt->kind == MSY_RECEIPT_OPENED || !download->is_resumed) {
+            break;
+        }
+    }
+    return status;
+}
+
 static meshsync_status reader_take(struct reader *reader)
 {
     struct msy_courier *courier = reader->courier;
@@ -190,7 +197,7 @@ static meshsync_status reader_take(struct reader *reader)
         return msy_buf_append(&reader->receipts, courier->sent.data, courier->sent.len);
     }
     if (!item->is_join) {
-        status = reader_open(reader, &receipt);
+        status = reader_download(reader, &receipt);
     } else if (!reader->again) {
         struct msy_ledger *ledger = &courier->ledger;
         if (!ledger->requests.waiting) {

@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Builds an envelope from one view, and streams it to the mailbox. */
+/* Chooses the changes and the note of an envelope from one view, and books its receipt. */
 #include "courier/send.h"
 
-#include "archive/bundle_envelope.h"
 #include "courier/admission.h"
 #include "courier/blob_secret.h"
-#include "courier/receipt.h"
+#include "courier/compression.h"
+#include "courier/upload.h"
 
 /* In an envelope with more changes, the size of the note does not matter. */
 enum { SENDER_RUN_CHANGES_MAX = 16 };
 
 struct sender {
     struct msy_courier *courier;
-    struct msy_relay_view now; /* Later states of the space. */
     struct msy_note note;
     uint8_t proof[MSY_NOTE_PROOF_BYTES];
     struct msy_buf encoded, tags;
     size_t asked; /* The new value of courier->asked.handled. */
-    uint64_t bytes;
+    uint8_t decompressors[MSY_COMPRESSION_BITS_BYTES];
+    int level;
     meshsync_error *error;
 };
 
@@ -27,36 +27,9 @@ bool msy_courier_has_extras(const struct msy_courier *courier)
     const struct msy_ledger_numbers *at = &courier->ledger.at;
     return (view->seals != 0 && view->seals != at->seals) || courier->wanted.len > 0 ||
            !courier->ledger.secret_is_shared || courier->greets ||
+           msy_compression_is_unannounced(courier) ||
            courier->asked.handled < courier->asked.ids.len ||
            (view->tags.len > 0 && msy_note_requests(msy_buf_bytes(&view->tags)) != at->tags);
-}
-
-static meshsync_status sender_check_recipients(struct sender *sender)
-{
-    const struct msy_buf *members = &sender->courier->view.members;
-    meshsync_status status = msy_relay_view_open(&sender->now, sender->error);
-    msy_relay_view_close(&sender->now);
-    for (size_t at = 0; at < members->len && status == MESHSYNC_OK; at += 32) {
-        status =
-            msy_relay_view_may(&sender->now, members->data + at, 0) ? status : MESHSYNC_E_CONFLICT;
-    }
-    return status;
-}
-
-static meshsync_status sender_write(void *user, meshsync_bytes bytes)
-{
-    struct sender *sender = user;
-    struct msy_courier *courier = sender->courier;
-    meshsync_status status = msy_courier_spend(courier, bytes.len);
-    /* The client sends a piece when it is full, and a recipient can read a partial envelope. */
-    if (status == MESHSYNC_OK && sender->bytes > 0 &&
-        (sender->bytes - 1) % MSY_MAILBOX_PIECE_BYTES_MAX + bytes.len >=
-            MSY_MAILBOX_PIECE_BYTES_MAX) {
-        status = sender_check_recipients(sender);
-    }
-    sender->bytes += bytes.len;
-    return status == MESHSYNC_OK ? msy_mailbox_put_write(courier->client, bytes, sender->error)
-                                 : status;
 }
 
 /* Adds the stream's next change to `tips`. `unsigned_tips` has those that only a later change of
@@ -108,6 +81,7 @@ static meshsync_status sender_limit(struct sender *sender, uint64_t bytes_max)
     }
     status =
         status == MESHSYNC_OK && stream.count > 0 ? msy_vector_copy(&note->news, &tips) : status;
+    sender->courier->slices += status == MESHSYNC_OK && stream.count > 0 ? 1 : 0;
     msy_stream_fini(&stream);
     msy_vector_fini(&unsigned_tips);
     msy_vector_fini(&tips);
@@ -200,6 +174,11 @@ static meshsync_status sender_describe(struct sender *sender, const struct msy_v
     note->seals = view->seals;
     meshsync_status status = msy_vector_copy(&note->base, base);
     msy_blob_secret_offer(sender->courier, note);
+    sender->level = msy_compression_offer(sender->courier, sender->decompressors);
+    if (note->secret.since != 0 || msy_compression_is_unannounced(courier)) {
+        note->secret = courier->ledger.secret; /* Release 0.3 ignores only what follows a secret. */
+        note->decompressors = msy_bytes(sender->decompressors, (view->rights.len + 7) / 8);
+    }
     if (status == MESHSYNC_OK) {
         status = msy_ledger_lacks(base, view->log, &view->tips, &note->news);
     }
@@ -227,33 +206,44 @@ static meshsync_status sender_upload(struct sender *sender, bool full, struct ms
         .recipients = msy_buf_bytes(&view->members),
         .note = msy_buf_bytes(&sender->encoded),
         .signs_preface = full,
-        .io = {.write = sender_write, .user = sender}};
+        .level = sender->level};
     /* An envelope that this node could not open or store may have the only copy of a change. */
     const bool spares = courier->unstored.is_on ||
                         (at->unread != 0 && at->root == 0 && view->erasures <= at->root_erasures &&
                          at->stored_bytes < at->quota_bytes / 2);
     const bool replaces = full && !spares && view->admin &&
                           msy_mailbox_state(courier->client)->role == MSY_MAILBOX_ADMIN;
-    meshsync_bundle_info info;
-    msy_mailbox_put_begin(
-        courier->client,
-        replaces ? msy_ledger_first_kept(&courier->ledger, courier->node->id, &sender->note) : 0);
-    meshsync_status status =
-        msy_parcel_write(view->space, courier->envelope, &plan, &info, sender->error);
-    msy_relay_view_close(&courier->view);
-    status = status == MESHSYNC_OK ? sender_check_recipients(sender) : status;
-    if (status != MESHSYNC_OK) {
-        msy_mailbox_put_abort(courier->client);
-        return status;
+    return msy_upload_begin(
+        courier, &plan,
+        replaces ? msy_ledger_first_kept(&courier->ledger, courier->node->id, &sender->note) : 0,
+        receipt, sender->error);
+}
+
+static meshsync_status sender_book(struct msy_courier *courier, const struct msy_receipt *receipt,
+                                   meshsync_error *error)
+{
+    msy_buf_reset(&courier->sent);
+    courier->sent_at = receipt->at;
+    const meshsync_status status = msy_receipt_add(&courier->sent, receipt);
+    /* If other items came first, the reader books the receipt after them. */
+    return status == MESHSYNC_OK && receipt->at.seq == courier->ledger.at.cursor + 1
+               ? msy_receipts_book(courier, &courier->sent, error)
+               : status;
+}
+
+meshsync_status msy_courier_resume(struct msy_courier *courier, meshsync_error *error)
+{
+    struct msy_receipt receipt = {.bytes = 0};
+    struct msy_parcel parcel;
+    if (courier->has_no_files) {
+        return MESHSYNC_E_END;
     }
-    *receipt = (struct msy_receipt){.kind = MSY_RECEIPT_OPENED,
-                                    .bytes = sender->bytes,
-                                    .note = plan.note,
-                                    .recipients = plan.recipients.data,
-                                    .recipients_count = view->rights.len,
-                                    .stride = 32};
-    memcpy(receipt->sender, view->self, sizeof receipt->sender);
-    return msy_mailbox_put_commit(courier->client, &receipt->at, sender->error);
+    msy_parcel_init(&parcel, courier->view.space, courier->envelope, error);
+    meshsync_status status = msy_upload_resume(courier, &parcel, &receipt, error);
+    status = status == MESHSYNC_OK && receipt.at.seq != 0 ? sender_book(courier, &receipt, error)
+                                                          : status;
+    msy_parcel_fini(&parcel);
+    return status;
 }
 
 meshsync_status msy_courier_send(struct msy_courier *courier, const struct msy_vector *base,
@@ -262,27 +252,18 @@ meshsync_status msy_courier_send(struct msy_courier *courier, const struct msy_v
     struct msy_alloc *alloc = &courier->node->alloc;
     struct sender sender = {.courier = courier, .error = error};
     struct msy_receipt receipt = {.bytes = 0};
-    msy_relay_view_init(&sender.now, courier->view.space);
-    sender.now.erasures_lsn = courier->view.erasures_lsn; /* It need not count them again. */
     msy_note_init(&sender.note, alloc);
     msy_buf_init(&sender.encoded, alloc, MSY_PARCEL_NOTE_BYTES_MAX);
     msy_buf_init(&sender.tags, alloc, MSY_PARCEL_NOTE_BYTES_MAX);
-    msy_buf_reset(&courier->sent);
     meshsync_status status = sender_describe(&sender, base);
     status = status == MESHSYNC_OK ? sender_upload(&sender, base->count == 0, &receipt) : status;
-    status = status == MESHSYNC_OK ? msy_receipt_add(&courier->sent, &receipt) : status;
-    courier->sent_at = receipt.at;
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && receipt.at.seq != 0) {
         courier->asked.handled = sender.asked;
         courier->greets = false;
-    }
-    /* If other items came first, the reader books the receipt after them. */
-    if (status == MESHSYNC_OK && receipt.at.seq == courier->ledger.at.cursor + 1) {
-        status = msy_receipts_book(courier, &courier->sent, error);
+        status = sender_book(courier, &receipt, error);
     }
     msy_buf_fini(&sender.tags);
     msy_buf_fini(&sender.encoded);
     msy_note_fini(&sender.note);
-    msy_relay_view_fini(&sender.now);
     return status;
 }

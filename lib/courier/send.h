@@ -11,5 +11,8 @@ bool msy_courier_has_extras(const struct msy_courier *courier);
  * was revoked meanwhile. */
 meshsync_status msy_courier_send(struct msy_courier *courier, const struct msy_vector *base,
                                  meshsync_error *error);
+/* Continues an interrupted upload instead. Returns E_END, and leaves the view open, if there is
+ * none. A budget may pause either upload, which is no failure. */
+meshsync_status msy_courier_resume(struct msy_courier *courier, meshsync_error *error);
 
 #endif

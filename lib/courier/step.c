@@ -5,9 +5,11 @@
 #include "archive/bundle_install.h"
 #include "courier/admission.h"
 #include "courier/blobs.h"
+#include "courier/download.h"
 #include "courier/full_disk.h"
 #include "courier/receive.h"
 #include "courier/send.h"
+#include "courier/upload.h"
 #include "node/catch_up.h"
 #include "node/erasure_driver.h"
 #include "wire/msgpack_check.h"
@@ -18,6 +20,9 @@ enum {
     STEP_SLOT_MS = 100,
     STEP_SLOT_BYTES_PER_MS = 10000,
     STEP_DELAY_MS_MAX = 60000,
+    /* A relay shows an upload as soon as it is sealed, so a newcomer waits only this share. */
+    STEP_EARLY_SHARE = 8,
+    STEP_EARLY_SPAN_MS_MIN = 1000,
     STEP_SIGN_POLLS_MAX = 2000, /* About 10 seconds. A later step sends a slower signature. */
     STEP_SENDS_MAX = 6 /* Other members' envelopes can supersede this node's, but rarely twice. */
 };
@@ -78,12 +83,21 @@ static bool step_delays(struct msy_courier *courier, struct step_plan *plan)
         courier->send_ms =
             now_ms + STEP_SLOT_MS +
             msy_courier_random(courier, span_ms < STEP_DELAY_MS_MAX ? span_ms : STEP_DELAY_MS_MAX);
+        const uint64_t share_ms =
+            ledger->members_count > 2 ? (courier->send_ms - now_ms) / STEP_EARLY_SHARE : 0;
+        const bool is_long =
+            span_ms - (uint64_t)STEP_SLOT_MS * (ledger->members_count + 1) > STEP_EARLY_SPAN_MS_MIN;
+        courier->early_ms = ledger->at.root == 0 && is_long ? now_ms + share_ms : 0;
+    }
+    if (courier->early_ms != 0 && now_ms >= courier->early_ms) {
+        courier->early_ms = 0;
+        courier->send_ms = msy_upload_has_no_rival(courier) ? now_ms : courier->send_ms;
     }
     if (now_ms >= courier->send_ms) {
         courier->send_ms = 0;
         return false;
     }
-    msy_courier_due(courier, courier->send_ms);
+    msy_courier_due(courier, courier->early_ms != 0 ? courier->early_ms : courier->send_ms);
     plan->full = ledger->at.root == 0; /* Own changes need not wait for a rewrite. */
     return plan->full || !plan->own;
 }
@@ -143,11 +157,23 @@ static meshsync_status step_caught_up(struct msy_courier *courier, meshsync_erro
     return at->stuck == 0 ? msy_catch_up_report(courier->view.space, &report, error) : MESHSYNC_OK;
 }
 
+static meshsync_status step_receive(struct msy_courier *courier, meshsync_error *error)
+{
+    meshsync_status status = msy_courier_receive(courier, error);
+    for (bool has_news = true; has_news && status == MESHSYNC_OK && courier->view.joining;) {
+        const uint64_t cursor = courier->ledger.at.cursor;
+        status = msy_download_follow(courier, &has_news, error);
+        status = has_news ? msy_courier_receive(courier, error) : status;
+        has_news = courier->ledger.at.cursor > cursor;
+    }
+    return status;
+}
+
 /* Rules 1 and 2. Returns E_END if the budget is used up. */
 static meshsync_status step_read(struct msy_courier *courier, bool first, meshsync_error *error)
 {
     const uint32_t space = courier->view.space->number;
-    meshsync_status status = msy_courier_receive(courier, error);
+    meshsync_status status = step_receive(courier, error);
     courier->has_read = status == MESHSYNC_OK || status == MESHSYNC_E_END;
     status = status == MESHSYNC_OK && first ? step_repair(courier, error) : status;
     if (status != MESHSYNC_OK || !courier->view.member) {
@@ -175,7 +201,11 @@ static meshsync_status step_upload(struct msy_courier *courier, struct step_plan
     static const struct msy_vector none;
     struct msy_ledger *ledger = &courier->ledger;
     const struct msy_vector *base = ledger->at.root != 0 ? &ledger->held : &ledger->former;
-    meshsync_status status = MESHSYNC_OK;
+    meshsync_status status = msy_courier_resume(courier, error);
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    status = MESHSYNC_OK;
     plan->prepared = plan->full && plan->sent == 1 && base->count > 0 &&
                      ledger->at.root_bytes + ledger->at.tail_bytes > MSY_MAILBOX_PIECE_BYTES_MAX;
     if (plan->prepared) {
@@ -204,7 +234,7 @@ static meshsync_status step_send(struct msy_courier *courier, struct step_plan *
         *error = courier->send_error;
         return error->status;
     }
-    if (++plan->sent > STEP_SENDS_MAX) {
+    if (++plan->sent > STEP_SENDS_MAX + courier->slices) {
         status = msy_fail(error, MESHSYNC_E_BUSY,
                           "this node's envelopes do not stay in the mailbox: replace the relay if "
                           "this lasts");
@@ -280,6 +310,8 @@ static meshsync_status step_exchange(struct msy_courier *courier, struct step_pl
     status = status == MESHSYNC_OK ? step_drop(courier, plan, read, error) : status;
     status = status == MESHSYNC_OK ? msy_courier_forward(courier, error) : status;
     if (status == MESHSYNC_OK && !plan->sends) {
+        courier->has_no_files =
+            courier->has_no_files || msy_envelope_files_remove(view->space) == 0;
         courier->send_ms = 0;
         courier->send = (struct msy_backoff){.at_ms = 0};
         courier->complete = courier->ledger.at.broken == MSY_FAULT_NONE;
@@ -382,6 +414,7 @@ static meshsync_status step_move(struct msy_courier *courier, struct step_plan *
             msy_node_alarm(courier->node, view->space->number, error);
         }
         msy_blobs_leave(courier);
+        (void)msy_envelope_files_remove(view->space);
         courier->forwarded = courier->unstored.is_on = false;
         msy_ledger_rewind(ledger);
         ledger->at = (struct msy_ledger_numbers){.cursor = 0};
@@ -468,6 +501,7 @@ meshsync_status msy_courier_step(struct msy_courier *courier, const struct msy_c
     struct step_plan plan = {.sent = 0};
     courier->order = *order;
     courier->in_bytes = courier->out_bytes = 0;
+    courier->slices = 0;
     courier->due_ms = UINT64_MAX;
     courier->moved = courier->has_read = courier->complete = courier->continues = false;
     error->status = MESHSYNC_OK;

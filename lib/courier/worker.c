@@ -213,6 +213,19 @@ static bool shift_check_in(void *user)
     return has_news || shift->mode != msy_network_metered(worker->node->network);
 }
 
+static void shift_explain(void *user, const char *reason)
+{
+    const struct shift *shift = user;
+    struct worker *worker = shift->worker;
+    couriers_lock(worker->node);
+    worker->state = MESHSYNC_SPACE_RELAY_WAITING;
+    (void)msy_fail(&worker->problem, MESHSYNC_E_REFUSED, "%s", reason);
+    worker->place = shift->place;
+    worker->at = shift->courier.ledger.at;
+    worker->described = true;
+    couriers_unlock(worker->node);
+}
+
 /* Reads what other threads want. Returns true if they have cancelled the client. */
 static bool shift_take_order(struct shift *shift, struct msy_courier_order *order)
 {
@@ -318,6 +331,7 @@ static meshsync_status worker_serve(struct worker *worker)
     msy_courier_init(&shift->courier, space);
     shift->courier.check_in = shift_check_in;
     shift->courier.user = shift;
+    shift->courier.explain = shift_explain;
     for (bool more = true; more;) {
         more = !msy_progress_closing(&node->progress) && !atomic_load(&space->erased) &&
                shift_turn(shift);

@@ -193,8 +193,10 @@ meshsync_status meshsync_bundle_create_with(meshsync_space *space, const char *f
                                             meshsync_bundle_info *info, meshsync_error *error)
 {
     struct bundle_call call = {.job.content = MSY_BUNDLE_CHANGES};
-    meshsync_status status = msy_files_archive_begin(&call.archive, file, options,
-                                                     MESHSYNC_ARCHIVE_CONTENT | BUNDLE_SECRECY);
+    meshsync_status status = msy_files_archive_begin(
+        &call.archive, file, options,
+        MESHSYNC_ARCHIVE_CONTENT | MESHSYNC_ARCHIVE_COMPRESS | BUNDLE_SECRECY);
+    call.job.compresses = (call.archive.call.options.flags & MESHSYNC_ARCHIVE_COMPRESS) != 0;
     call.job.secrecy = call.archive.call.options.flags & BUNDLE_SECRECY;
     if (status == MESHSYNC_OK && (call.job.secrecy & (call.job.secrecy - 1)) != 0) {
         status = msy_fail(&call.archive.call.error, MESHSYNC_E_INVALID,

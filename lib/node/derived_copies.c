@@ -12,6 +12,7 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
+#include "node/envelope_file.h"
 #include "node/share_client.h"
 #include "store/journal_wipe.h"
 
@@ -122,7 +123,9 @@ static meshsync_status derived_clean_stores(const meshsync_space *space)
     meshsync_node *node = space->node;
     int result = 0;
     if (!space->local) { /* Programs erase local spaces routinely, to discard their history. */
-        result = msy_fs_each(node->folder_fd, ".", derived_visit_aside, node);
+        result = msy_envelope_files_remove(space);
+        result =
+            result == 0 ? msy_fs_each(node->folder_fd, ".", derived_visit_aside, node) : result;
         result = result == 0 ? msy_fs_each(node->folder_fd, "folders", derived_visit_index, NULL)
                              : result;
     }

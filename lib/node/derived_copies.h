@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Removes the files in a node's folder that may hold copies of erased values: frozen tables and old
- * journal records. Warns of stores that a repair set aside. Only the folder's owner does this, so
- * it does not matter which process or route brought the erasure.
+ * Removes the files in a node's folder that may hold copies of erased values: frozen tables,
+ * envelopes and old journal records. Warns of stores that a repair set aside. Only the folder's
+ * owner does this, so it does not matter which process or route brought the erasure.
  */
 #ifndef MSY_NODE_DERIVED_COPIES_H
 #define MSY_NODE_DERIVED_COPIES_H

@@ -4,6 +4,7 @@
 #include "relay/serve.h"
 
 #include "relay/forward.h"
+#include "relay/serve_partial.h"
 
 /* Maximum number of envelopes in a mailbox, since one commit may have to drop them all. */
 #define MSY_MAILBOX_ENVELOPES_MAX 1000000u
@@ -55,8 +56,9 @@ static void serve_discard_upload(struct msy_relay_call *call, const struct msy_r
     msy_relay_delete(call->storage, key, upload);
 }
 
-/* Discards the uploads of devices that are no longer listed, or that have given up. */
-static void serve_sweep_uploads(struct msy_relay_call *call)
+/* Discards the uploads of devices that are no longer listed, or that may have given up. One that
+ * began before the last drop may hold erased values. */
+static void serve_sweep_uploads(struct msy_relay_call *call, bool needs_space)
 {
     struct msy_relay_key key = serve_key(call, MSY_RELAY_UPLOAD, NULL);
     struct msy_relay_row upload;
@@ -64,8 +66,11 @@ static void serve_sweep_uploads(struct msy_relay_call *call)
         const uint8_t *device = key.bytes + MSY_RELAY_PREFIX_BYTES;
         const bool in_use =
             call->request.op == MSY_PUT_PIECE && memcmp(device, call->device, SERVE_KEY_BYTES) == 0;
-        if (!in_use && (serve_role(call, device) == MSY_MAILBOX_GUEST ||
-                        upload.time_ms + MSY_MAILBOX_UPLOAD_IDLE_MS < call->unix_ms)) {
+        const bool may_rest =
+            !needs_space && upload.file != 0 && upload.at.mark == call->box.dropped.seq;
+        if (!in_use &&
+            (serve_role(call, device) == MSY_MAILBOX_GUEST ||
+             (!may_rest && upload.time_ms + MSY_MAILBOX_UPLOAD_IDLE_MS < call->unix_ms))) {
             serve_discard_upload(call, &key, &upload);
         }
     }
@@ -74,7 +79,7 @@ static void serve_sweep_uploads(struct msy_relay_call *call)
 static meshsync_status serve_admit(struct msy_relay_call *call, uint64_t bytes, uint64_t limit)
 {
     if (msy_relay_box_bytes(&call->box) + bytes > limit) {
-        serve_sweep_uploads(call);
+        serve_sweep_uploads(call, true);
     }
     if (msy_relay_box_bytes(&call->box) + bytes > limit) {
         call->box.is_full = 1;
@@ -166,7 +171,7 @@ static meshsync_status serve_admit_piece(struct msy_relay_call *call, uint64_t s
 {
     const struct msy_mailbox_fields *fields = &call->request.fields;
     const struct msy_relay_box *box = &call->box;
-    uint64_t bytes = msy_relay_cost(stored + call->request.data.len) - stored;
+    uint64_t bytes = msy_relay_cost(fields->number + call->request.data.len) - stored;
     if (fields->at.seq == 0) {
         return box->envelopes < MSY_MAILBOX_ENVELOPES_MAX ? serve_admit_ordinary(call, bytes)
                                                           : serve_admit(call, bytes, 0);
@@ -185,7 +190,7 @@ static meshsync_status serve_admit_piece(struct msy_relay_call *call, uint64_t s
 static meshsync_status serve_piece(struct msy_relay_call *call)
 {
     const struct msy_mailbox_fields *fields = &call->request.fields;
-    const meshsync_bytes bytes = call->request.data;
+    meshsync_bytes bytes = call->request.data;
     const bool is_last = fields->flags != 0;
     const struct msy_relay_key key = serve_key(call, MSY_RELAY_UPLOAD, call->device);
     struct msy_relay_row upload;
@@ -197,24 +202,29 @@ static meshsync_status serve_piece(struct msy_relay_call *call)
         if (upload.file != 0 && fields->number == 0) {
             serve_discard_upload(call, &key, &upload);
         }
-        upload = (struct msy_relay_row){.value = fields->at.mark};
+        upload = (struct msy_relay_row){.at.mark = call->box.dropped.seq, .value = fields->at.mark};
     }
     upload.data = msy_bytes(NULL, 0);
-    if (upload.at.seq != 0 || (fields->number < upload.size && !is_last)) {
+    /* A lost session may deliver a piece late, which then overlaps one of the resumed upload. */
+    const uint64_t known = fields->number < upload.size ? upload.size - fields->number : 0;
+    if (upload.at.seq != 0 || (known >= bytes.len && !is_last)) {
         call->reply.fields.at = upload.at; /* The first reply was lost. */
         return MESHSYNC_OK;
     }
-    const meshsync_status status =
-        fields->number != upload.size ? MESHSYNC_E_CONFLICT : serve_admit_piece(call, upload.size);
+    const meshsync_status status = fields->number > upload.size || known >= bytes.len
+                                       ? MESHSYNC_E_CONFLICT
+                                       : serve_admit_piece(call, upload.size);
     if (status != MESHSYNC_OK) {
         return status;
     }
+    bytes = msy_bytes(bytes.data + known, bytes.len - known);
     if (upload.size + bytes.len > MSY_MAILBOX_INLINE_BYTES_MAX) {
         msy_relay_append(call->storage, &upload, bytes);
         call->box.upload_bytes += bytes.len;
     }
     if (is_last) {
-        struct msy_relay_row item = {.file = upload.file, .size = fields->number + bytes.len};
+        struct msy_relay_row item = {.file = upload.file,
+                                     .size = fields->number + known + bytes.len};
         if (fields->at.seq != 0) {
             (void)serve_drop_items(call); /* The number was checked above. */
         }
@@ -360,7 +370,7 @@ static meshsync_status serve_wait(struct msy_relay_call *call)
     return MESHSYNC_OK;
 }
 
-static void serve_report_damage(const struct msy_relay_call *call, const struct msy_relay_row *row)
+void msy_relay_report_damage(const struct msy_relay_call *call, const struct msy_relay_row *row)
 {
     char name[MSY_CS_NAME_BYTES];
     msy_cs_file_name(&call->storage->disk, row->file, name);
@@ -386,7 +396,7 @@ static meshsync_status serve_range(struct msy_relay_call *call)
     if (!msy_relay_read(call->storage, &item, fields->number,
                         left < MSY_MAILBOX_PIECE_BYTES_MAX ? left : MSY_MAILBOX_PIECE_BYTES_MAX,
                         call->data)) {
-        serve_report_damage(call, &item);
+        msy_relay_report_damage(call, &item);
         return MESHSYNC_E_STORE_CORRUPT;
     }
     return MESHSYNC_OK;
@@ -483,7 +493,7 @@ static meshsync_status serve_get_blobs(struct msy_relay_call *call)
             !(msy_relay_read(call->storage, &blob, 0, blob.size, out) &&
               msy_crc32c(0, out->data + out->len - blob.size, blob.size) == blob.value)) {
             /* Dropping it makes a device that has the file upload it again. */
-            serve_report_damage(call, &blob);
+            msy_relay_report_damage(call, &blob);
             call->box.blob_drops += serve_remove_blob(call, names.data + at);
             out->len = start;
             (void)msy_buf_append_varint(out, 0);
@@ -576,7 +586,7 @@ static void serve_restrict(struct msy_relay_call *call, meshsync_bytes entries)
         serve_set_role(call, device, role);
     }
     serve_replace_bars(call, entries);
-    serve_sweep_uploads(call);
+    serve_sweep_uploads(call, false);
 }
 
 static meshsync_status serve_allow(struct msy_relay_call *call)
@@ -673,6 +683,8 @@ static const struct {
     {MSY_ALLOW_ADD, MSY_MAILBOX_LISTED, SERVE_ENTRY_BYTES, serve_allow},
     {MSY_ALLOW_REPLACE, MSY_MAILBOX_ADMIN, SERVE_ENTRY_BYTES, serve_allow},
     {MSY_ALLOW_FORWARD, MSY_MAILBOX_ADMIN, MSY_MAILBOX_ID_BYTES, msy_relay_forward_add},
+    {MSY_LIST_UPLOADS, MSY_MAILBOX_LISTED, 0, msy_relay_serve_uploads},
+    {MSY_READ_PART, MSY_MAILBOX_LISTED, 0, msy_relay_serve_part},
 };
 
 static meshsync_status serve_dispatch(struct msy_relay_call *call)

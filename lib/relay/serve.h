@@ -8,7 +8,8 @@
 /* Maximum number of join requests in a mailbox. Another one displaces the oldest of the network
  * address that has the most. */
 #define MSY_MAILBOX_JOINS_MAX 256u
-/* An upload that has rested this long is discarded when its mailbox needs the space. */
+/* An upload that has rested this long is discarded when its mailbox needs the space, or has been
+ * rewritten. */
 #define MSY_MAILBOX_UPLOAD_IDLE_MS 600000u
 
 struct msy_relay_call {
@@ -29,6 +30,8 @@ struct msy_relay_call {
 };
 
 void msy_relay_serve(struct msy_relay_call *call);
+/* Logs that the file of a row cannot be read. */
+void msy_relay_report_damage(const struct msy_relay_call *call, const struct msy_relay_row *row);
 /* The form in which a relay keeps the secret of a ticket. */
 void msy_relay_ticket_hash(const uint8_t *secret, uint8_t hash[MSY_HASH_BYTES]);
 /* Returns what an envelope or blob counts against the quota. */

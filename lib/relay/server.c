@@ -324,6 +324,22 @@ static uint64_t session_idle_at(struct msy_relay_session *session, uint64_t now_
 }
 
 /* Executes a request. A WAIT without news stays unanswered until `until_ms`, unless that is 0. */
+/* On a slow link, a whole piece takes longer than a newcomer would wait without a sign. */
+static uint64_t server_arriving(const struct msy_relay *relay,
+                                const struct msy_relay_session *asker)
+{
+    uint64_t bytes = 0;
+    for (const struct msy_relay_session *at = relay->sessions; at != NULL; at = at->next) {
+        const size_t queued =
+            msy_relay_queued(&at->stream.raw) + msy_relay_queued(&at->stream.plain);
+        if (at != asker && at->is_listed && queued > MSY_MAILBOX_JOIN_BYTES_MAX &&
+            memcmp(at->id, asker->id, sizeof at->id) == 0) {
+            bytes += at->stream.bytes_in;
+        }
+    }
+    return bytes;
+}
+
 static void session_execute(struct msy_relay *relay, struct msy_relay_session *session,
                             const struct msy_mailbox_request *request, uint64_t until_ms)
 {
@@ -346,6 +362,9 @@ static void session_execute(struct msy_relay *relay, struct msy_relay_session *s
     session->in_round = true;
     session->is_listed = call.role != MSY_MAILBOX_GUEST;
     session->was_listed = session->was_listed || session->is_listed;
+    if (request->op == MSY_LIST_UPLOADS && session->is_listed) {
+        call.reply.fields.number = server_arriving(relay, session);
+    }
     session->wait = request->fields;
     session->wait_until_ms = call.may_wait ? until_ms : 0;
     if (session->wait_until_ms == 0) {

@@ -433,6 +433,7 @@ COMMANDS = {
         "content": ARCHIVED, "plaintext": Option(shown_by="tests/s3/test_backup.py"),
         "verbose": PROGRESS}),
     "bundle create": Command("bundle create s out", {
+        "compress": Option(shown_by="tests/e2e/test_compressed_envelopes.py"),
         "encrypt": FLAG, "plaintext": Option(shown_by="tests/e2e/test_encrypted_bundles.py"),
         "since": Option("request", "five", "five"), "content": ARCHIVED, "verbose": PROGRESS}),
     "bundle request": Command("bundle request s out"),

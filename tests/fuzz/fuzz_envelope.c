@@ -3,6 +3,7 @@
  * of a valid one, which must fail once any byte of it is changed or it is cut short. */
 #include <stdlib.h>
 
+#include "archive/bundle_compress.h"
 #include "archive/bundle_envelope.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -48,6 +49,26 @@ static bool verifies(meshsync_bytes bytes)
     return verified;
 }
 
+/* The input is the content of a COMPRESSED message, and then of one that is compressed. */
+static void compresses(const uint8_t *data, size_t size)
+{
+    struct msy_buf buf;
+    uint8_t type = 0;
+    msy_buf_init(&buf, &node.alloc, (size_t)2 * MSY_MESSAGE_BYTES_MAX);
+    must(msy_buf_append(&buf, data, size) == MESHSYNC_OK);
+    (void)msy_bundle_decompress(&buf, &type);
+    msy_buf_reset(&buf);
+    must(msy_buf_append_u8(&buf, 1) == MESHSYNC_OK &&
+         msy_buf_append_be32(&buf, (uint32_t)size) == MESHSYNC_OK &&
+         msy_buf_append(&buf, data, size) == MESHSYNC_OK &&
+         msy_bundle_compress(&buf, 1) == MESHSYNC_OK);
+    type = buf.data[0];
+    msy_buf_consume(&buf, 5);
+    must(type == 1 || msy_bundle_decompress(&buf, &type) == MESHSYNC_OK);
+    must(type == 1 && msy_bytes_equal(msy_buf_bytes(&buf), msy_bytes(data, size)));
+    msy_buf_fini(&buf);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     static const uint8_t zeros[32];
@@ -59,6 +80,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
              msy_envelope_new(&node.alloc, node.identity, NULL, &envelope) == MESHSYNC_OK);
         node.entropy = msy_crypto_entropy();
     }
+    compresses(data, size);
     (void)verifies(msy_bytes(data, size));
     msy_buf_init(&sealed, &node.alloc, UINT32_MAX);
     must(msy_envelope_begin(

@@ -381,7 +381,9 @@ static void members_compact_and_the_mailbox_stays_small(void **state)
     uint64_t discarded = 0;
     begin(3);
     fake.quota = 20 * sizeof value;
-    memset(value, 'v', sizeof value - 1);
+    for (size_t i = 0; i < sizeof value - 1; i++) { /* Compression must not empty the mailbox. */
+        value[i] = (char)('!' + draw(90));
+    }
     for (int i = 1; i <= 60; i++) {
         api_put(sites[B].space, "key", value);
         if (i % 3 == 0) {

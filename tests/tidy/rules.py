@@ -79,6 +79,7 @@ MAY_INCLUDE = {
                "log/compact_collections.h", "state/erasure_list.h",
                "state/key_history.h", "files/series.h"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
+                "relay/partial.h", "presence/address_book.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
     "ml": UTILITIES,
     "reader": UTILITIES,

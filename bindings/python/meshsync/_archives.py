@@ -8,6 +8,7 @@ import os
 from typing import NamedTuple
 
 CONTENT, TRUSTED, ENCRYPT, PLAINTEXT = 65536, 131072, 262144, 524288  # enum meshsync_archive_flag
+COMPRESS = 2097152
 
 
 class BackupReport(NamedTuple):

@@ -240,7 +240,7 @@ CALLS = {
     "Node.apply_bundle": lambda w: dict(file=w.request(), trust=False, progress=False),
     "Space.request_bundle": lambda w: dict(file=w.folder / "request"),
     "Space.create_bundle": lambda w: dict(file=w.folder / "bundle", since=w.request(), content=True,
-                                          encrypt=True, progress=False),
+                                          encrypt=True, compress=True, progress=False),
     "Node.space": lambda w: dict(name="new", create=True, version=1, require_label=None),
     "Node.create_administered": lambda w: dict(name="new", compactable=True, strict=True,
                                                require_label="eu"),

@@ -60,6 +60,8 @@ int bundle_write(struct cli_context *ctx, const char *space_name, const char *fi
     if (code != CLI_EXIT_DONE) {
         return code;
     }
+    streams.options.flags |=
+        cli_given(&ctx->args, CLI_OPT_COMPRESS) ? MESHSYNC_ARCHIVE_COMPRESS : 0U;
     streams.options.flags |= audit                                      ? MESHSYNC_ARCHIVE_AUDIT
                              : cli_given(&ctx->args, CLI_OPT_ENCRYPT)   ? MESHSYNC_ARCHIVE_ENCRYPT
                              : cli_given(&ctx->args, CLI_OPT_PLAINTEXT) ? MESHSYNC_ARCHIVE_PLAINTEXT

@@ -151,7 +151,11 @@ static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_cont
     clone->connected_ms = connected || moved != clone->moved ? now_ms : clone->connected_ms;
     clone->moved = moved;
     if (clone->relay.state == MESHSYNC_SPACE_RELAY_WAITING && now.reason[0] == '\0') {
-        now.reason = "the relay is reachable, but 'meshnode share' must run to admit this device";
+        /* Only a device that is admitted learns the quota. */
+        now.reason =
+            clone->relay.quota_bytes != 0
+                ? clone->relay.problem
+                : "the relay is reachable, but 'meshnode share' must run to admit this device";
     }
     int code = sharing_report(sharing, connected ? "cloning" : "connecting", now);
     code = code == CLI_EXIT_DONE ? clone_check_access(sharing) : code;

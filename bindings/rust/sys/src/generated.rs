@@ -261,6 +261,7 @@ pub const MESHSYNC_ARCHIVE_TRUSTED: meshsync_archive_flag = 131072;
 pub const MESHSYNC_ARCHIVE_ENCRYPT: meshsync_archive_flag = 262144;
 pub const MESHSYNC_ARCHIVE_PLAINTEXT: meshsync_archive_flag = 524288;
 pub const MESHSYNC_ARCHIVE_AUDIT: meshsync_archive_flag = 1048576;
+pub const MESHSYNC_ARCHIVE_COMPRESS: meshsync_archive_flag = 2097152;
 pub type meshsync_gap = i32;
 pub const MESHSYNC_GAP_NONE: meshsync_gap = 0;
 pub const MESHSYNC_GAP_JOINED: meshsync_gap = 1;
