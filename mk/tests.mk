@@ -88,6 +88,7 @@ TESTS := \
     tests/sim/test_overlay.c \
     tests/sim/test_pairwise_sync.c \
     tests/sim/test_parallel_fetch.c \
+    tests/sim/test_site.c \
     tests/sim/test_priority.c \
     tests/sim/test_refusals.c \
     tests/sim/test_residency.c \

@@ -128,6 +128,7 @@ meshsync_status msy_session_on_pong(struct msy_mesh *mesh, struct msy_mesh_link 
         sample_us = sample_us < MSY_RTT_US_MIN ? MSY_RTT_US_MIN : sample_us;
         link->rtt_us = link->rtt_us == 0 ? sample_us : (7 * link->rtt_us + sample_us) / 8;
         link->ping_out = false;
+        msy_site_sample(mesh, link, mesh->now_ms - link->ping_ms);
     }
     return MESHSYNC_OK;
 }

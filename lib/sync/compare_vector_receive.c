@@ -9,6 +9,7 @@
 #include "sync/compare_sketch_local.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_prune.h"
+#include "sync/fetch_site.h"
 #include "sync/pace_metered.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_image.h"
@@ -91,6 +92,7 @@ meshsync_status msy_learn_complete(struct msy_mesh *mesh, struct msy_store_txn *
                                    const struct msy_mesh_space *space)
 {
     msy_learn_move(channel, MSY_LEARN_KNOWN);
+    msy_site_heard(mesh, space, link, channel);
     msy_sketching_free(mesh, &channel->compare->learn.seeking);
     msy_acks_uncache(mesh, link, space->number);
     meshsync_status status = msy_history_resolve_vector(txn, space->number, &channel->durable);
@@ -156,6 +158,7 @@ static meshsync_status learn_on_tips(struct msy_mesh *mesh, struct msy_mesh_link
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
+        msy_site_heard(mesh, space, link, channel);
         msy_serve_image_settle(mesh, link, channel, false);
         msy_learn_updated(mesh, space);
     }

@@ -27,7 +27,31 @@ struct msy_gap {
     uint64_t again_ms; /* The peer is not asked for changes before this time. */
 };
 
+/* This node's claim to fetch a tip or an image for its site (fetch_site.h). */
+struct msy_claim {
+    uint64_t ask_ms;     /* End of the wait for competing claims. */
+    uint64_t until_ms;   /* Expiry time, or 0 if nothing is claimed. */
+    uint64_t patient_ms; /* From this time on, the request waits for no other peer. */
+};
+
+struct msy_site_channel {
+    struct msy_vector claims;      /* The peer's last claims. */
+    uint64_t heard_ms, until_ms;   /* When they arrived, and when they expire. */
+    bool running;                  /* True if the peer had sent its request. */
+    bool told_shared, peer_shared; /* The last UPLINK that was sent, and received. */
+    uint64_t told_sum, told_ms;    /* Checksum and time of our last claims. */
+    uint64_t stopped;              /* Serial number of the last WANT that we cancelled. */
+};
+
+struct msy_site_space {
+    uint32_t nearest; /* Link of the nearest local peer, or 0. */
+    bool running;     /* True if a claimed tip has been requested. */
+    uint64_t ran_ms;  /* When that was last true. */
+    uint64_t at_ms;   /* Timer for msy_site_due(). */
+};
+
 struct msy_fetch_channel {
+    struct msy_site_channel site;
     bool synced;          /* True if we have caught up with the peer and emitted SYNCED. */
     uint64_t asked;       /* Serial number of our last WANT; never decreases. */
     uint64_t window;      /* Flow-control window in bytes, or 0 before the first request. */
@@ -58,12 +82,16 @@ struct msy_fetch_channel {
 };
 
 struct msy_fetch_link {
+    uint64_t rtt_min_ms, rtt_last_ms;
+    uint64_t rtt_ms;     /* The lower of the last two samples, which hides a single delay. */
+    uint64_t changes_ms; /* When the last CHANGES message was complete. */
     uint64_t push_in_flight_bytes; /* Pushed bytes that the replica is still processing. */
     bool repairing;                /* True if a repair request (MEND) to the peer is outstanding. */
     bool overdue;                  /* See msy_fetch_take_overdue(). */
 };
 
 struct msy_want {
+    struct msy_claim claim;
     struct msy_tip tip;
     uint64_t at_ms; /* When to send the request or, once it is sent, when it times out. */
     uint32_t link;  /* The link on which the request was sent, or 0. */
@@ -103,6 +131,9 @@ enum msy_download_state {
 
 /* The download of an image (fetch_image.c). */
 struct msy_download {
+    struct msy_claim claim;
+    struct msy_tip claimed; /* The image that `claim` is for. */
+    bool yields;            /* True if a local peer has won the running download. */
     enum msy_download_state state;
     uint8_t id[32];
     struct msy_buf certificate;
@@ -116,6 +147,7 @@ struct msy_download {
 };
 
 struct msy_fetch_space {
+    struct msy_site_space site;
     struct msy_offer *offers; /* Owned, sorted by id. */
     uint32_t offers_count;
     uint32_t offers_cap;

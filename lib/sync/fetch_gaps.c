@@ -129,7 +129,10 @@ uint64_t msy_gap_wait_ms(struct msy_mesh *mesh, const struct msy_mesh_space *spa
         if (fetch->gap.count > 0 || fetch->exhausted) {
             continue;
         }
-        const uint64_t moved_ms = fetch->in_flight > 0 ? mesh->now_ms : fetch->progress_ms;
+        const bool moves =
+            fetch->in_flight > 0 ||
+            (other->fetching && link->moved_ms + MSY_WANT_PROGRESS_MS > mesh->now_ms);
+        const uint64_t moved_ms = moves ? mesh->now_ms : fetch->progress_ms;
         const uint64_t its_ms = fetch->fruitless < MSY_GAP_STREAMS_MIN && moved_ms >= since_ms
                                     ? moved_ms + MSY_WANT_PROGRESS_MS
                                     : since_ms + MSY_GAP_OTHERS_MS;

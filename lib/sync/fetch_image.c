@@ -20,6 +20,7 @@
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
+#include "sync/fetch_site.h"
 #include "sync/fetch_state.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace_announcements.h"
@@ -232,12 +233,36 @@ static bool download_may_resume(const struct msy_mesh_space *space,
     return false;
 }
 
+/* Claims the image. Returns true if a local peer fetches it, or may still claim it. */
+static bool download_waits_for_site(struct msy_mesh *mesh, struct msy_mesh_space *space,
+                                    const struct download_plan *plan, uint64_t image_bytes)
+{
+    enum { SLOW_BYTES_PER_MS = 7 }; /* The rate that MSY_SITE_WAIT_MS_MAX assumes. */
+    struct msy_download *download = &space->fetch->download;
+    const struct msy_tip tip = msy_site_image_tip(plan->id);
+    if (!msy_actor_equal(&tip.actor, &download->claimed.actor)) {
+        download->claimed = tip;
+        download->claim = (struct msy_claim){.patient_ms = mesh->now_ms + MSY_SITE_WAIT_MS_MAX +
+                                                           image_bytes / SLOW_BYTES_PER_MS};
+    }
+    download->yields = false;
+    const uint64_t at_ms = msy_site_ask_ms(mesh, space, plan->link, &tip, &download->claim);
+    if (at_ms > mesh->now_ms) {
+        download_move(mesh, download, MSY_DOWNLOAD_WAITING);
+        msy_space_wake(mesh, space, &space->offers_at_ms, at_ms);
+    }
+    return at_ms > mesh->now_ms;
+}
+
 static meshsync_status download_start(struct msy_mesh *mesh, struct msy_mesh_space *space,
                                       const struct download_plan *plan)
 {
     struct msy_download *download = &space->fetch->download;
     struct msy_cert cert;
     meshsync_status status = msy_cert_parse(plan->certificate, &cert);
+    if (status == MESHSYNC_OK && download_waits_for_site(mesh, space, plan, cert.image_bytes)) {
+        return MESHSYNC_OK;
+    }
     if (status == MESHSYNC_OK) {
         status =
             msy_buf_append(&download->certificate, plan->certificate.data, plan->certificate.len);
@@ -281,6 +306,10 @@ static void download_check(struct msy_mesh *mesh, struct msy_mesh_space *space)
         msy_backoff_ms(MSY_WANT_PROGRESS_MS, download->stalls, MSY_IMAGE_PATIENCE_MS_MAX);
     if (download->in_flight > 0) {
         return; /* The answer wakes us. */
+    }
+    if (download->yields) {
+        download_stop(mesh, space, MSY_DOWNLOAD_IDLE);
+        return;
     }
     if (channel != NULL && download->ended) { /* Its last rows did not complete the image. */
         download_back_off(mesh, channel);

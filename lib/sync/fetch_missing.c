@@ -12,12 +12,14 @@
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_receive.h"
 #include "sync/fetch.h"
+#include "sync/fetch_choose.h"
 #include "sync/fetch_flow_control.h"
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
+#include "sync/fetch_site.h"
 #include "sync/fetch_state.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"
@@ -140,6 +142,7 @@ static meshsync_status want_insert(struct msy_mesh *mesh, struct msy_mesh_space 
     }
     msy_array_open_gap(fetch->wants, fetch->wants_count, at, sizeof *fetch->wants);
     fetch->wants[at] = *want;
+    fetch->wants[at].claim.patient_ms = mesh->now_ms + MSY_SITE_WAIT_MS_MAX;
     fetch->wants_count += 1;
     msy_space_wake(mesh, space, &space->wants_at_ms, want->at_ms);
     return MESHSYNC_OK;
@@ -224,6 +227,7 @@ meshsync_status msy_want_committed(struct msy_mesh *mesh, struct msy_store_txn *
             want_remove(mesh, space, at);
             continue;
         }
+        want->claim.patient_ms = mesh->now_ms + MSY_SITE_WAIT_MS_MAX;
         if (want->waits > 0 && want->link == 0 && want->tries == 0) {
             want->at_ms = mesh->now_ms; /* The request was waiting for this commit. */
             if (tip->seq < want->tip.seq) {
@@ -305,68 +309,6 @@ void msy_want_later(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 
 /* --- choosing a peer -------------------------------------------------------------------------- */
 
-/*
- * Returns true if `link` is a better source for the wanted change than best_link. The criteria,
- * most important first, are:
- * 1. The peer has advertised the change.
- * 2. The peer has not failed recently.
- * 3. The peer is not yet streaming to us.
- * 4. The round trip is shorter.
- */
-static bool want_prefers(const struct msy_want *want, const struct msy_mesh_link *link,
-                         const struct msy_channel *channel, const struct msy_mesh_link *best_link,
-                         const struct msy_channel *best)
-{
-    bool has = msy_channel_advertises(channel, &want->tip);
-    bool best_has = msy_channel_advertises(best, &want->tip);
-    if (has != best_has) {
-        return has;
-    }
-    if ((link->number == want->avoid) != (best_link->number == want->avoid)) {
-        return best_link->number == want->avoid;
-    }
-    if (channel->fetch->failed_ms != best->fetch->failed_ms) { /* Rotate among peers. */
-        return channel->fetch->failed_ms < best->fetch->failed_ms;
-    }
-    if (channel->fetching != best->fetching) {
-        return best->fetching;
-    }
-    return link->rtt_us < best_link->rtt_us;
-}
-
-/* Returns the time from which the peer may be asked for changes. */
-static uint64_t want_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                            const struct msy_mesh_link *link, const struct msy_channel *channel)
-{
-    return msy_pace_metered_may_request(mesh, link) ? msy_gap_ask_ms(mesh, space, channel)
-                                                    : mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX;
-}
-
-static struct msy_channel *want_choose(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                                       const struct msy_want *want, struct msy_mesh_link **chosen)
-{
-    uint32_t at = 0;
-    struct msy_mesh_link *link = NULL;
-    struct msy_channel *channel = NULL;
-    struct msy_channel *best = NULL;
-    bool best_asks = false;
-    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, &at, &link)) != NULL) {
-        if (!channel->vector_known ||
-            (!want->cause && !msy_channel_advertises(channel, &want->tip)) ||
-            (msy_tip_lacks_hash(&want->tip) && (link->features & MSY_FEATURE_SINCE) == 0)) {
-            continue;
-        }
-        bool asks = want_ask_ms(mesh, space, link, channel) <= mesh->now_ms;
-        if (best == NULL || (asks && !best_asks) ||
-            (asks == best_asks && want_prefers(want, link, channel, *chosen, best))) {
-            best_asks = asks;
-            best = channel;
-            *chosen = link;
-        }
-    }
-    return best;
-}
-
 /* Handles a wanted change that no peer advertises. That change may be lost forever, so we request
  * the actor's latest earlier change that some peer has. Sets *here if there is nothing to fetch. */
 static meshsync_status want_fall_back(struct msy_mesh *mesh, struct msy_store_txn *txn,
@@ -412,12 +354,8 @@ static bool want_is_moving(struct msy_mesh *mesh, const struct msy_mesh_space *s
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, want->link);
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
     if (channel != NULL && msy_channel_is(channel, MSY_DIR_IN) && channel->fetching) {
-        /* If the replica is still writing earlier batches, count that as progress, because the peer
-         * may be waiting for credit. */
-        uint64_t moved_ms =
-            channel->fetch->in_flight > 0 ? mesh->now_ms : channel->fetch->progress_ms;
-        if (moved_ms + MSY_WANT_PROGRESS_MS > mesh->now_ms) {
-            want->at_ms = moved_ms + MSY_WANT_PROGRESS_MS;
+        want->at_ms = msy_fetch_stall_ms(mesh, link, channel);
+        if (want->at_ms > mesh->now_ms) {
             return true;
         }
     }
@@ -443,10 +381,64 @@ static bool want_is_applying(const struct msy_mesh_space *space, const struct ms
            (channel != NULL && !channel->fetching && (own == NULL || own->seq < flying->seq));
 }
 
+/* Returns true if another peer is streaming changes of the same actor, which a request to `link`
+ * would repeat. */
+static bool want_is_streamed(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                             const struct msy_want *want, const struct msy_mesh_link *link)
+{
+    const struct msy_actor *actor = &want->tip.actor;
+    for (uint32_t at = want_lower(space, actor); want_is_of(space, at, actor); at++) {
+        const struct msy_want *other = &space->fetch->wants[at];
+        if (other->link != 0 && other->link != link->number && other->tries == 0) {
+            return mesh->now_ms < want->claim.patient_ms;
+        }
+    }
+    return false;
+}
+
+/* Assigns a wanted tip to the chosen peer or to a local one, or defers it while its changes are on
+ * their way. May insert an entry after `want`, which invalidates that pointer. */
+static meshsync_status want_assign(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                   struct msy_mesh_space *space, struct msy_want *want,
+                                   struct msy_mesh_link *link, struct msy_channel *channel)
+{
+    struct msy_mesh_link *local = link;
+    struct msy_channel *source = msy_site_source(mesh, space, want, &local);
+    want->at_ms = mesh->now_ms + MSY_SITE_CHECK_MS;
+    if (source != NULL && msy_channel_advertises(source, &want->tip)) {
+        link = local;
+        channel = source;
+    } else if (source != NULL && mesh->now_ms < want->claim.patient_ms) {
+        const struct msy_tip *part = msy_vector_get(&source->durable, &want->tip.actor);
+        bool here = false;
+        const meshsync_status status = want_is_here(txn, space, part, &here);
+        if (status != MESHSYNC_OK || !here) {
+            return status == MESHSYNC_OK
+                       ? msy_want_also(mesh, txn, space, part, mesh->now_ms, false)
+                       : status;
+        }
+    }
+    if (want_is_streamed(mesh, space, want, link) ||
+        msy_want_is_arriving(mesh, space, want, link)) {
+        want->at_ms = mesh->now_ms + MSY_WANT_BACKOFF_MS_MIN;
+        return MESHSYNC_OK;
+    }
+    want->at_ms = msy_site_ask_ms(mesh, space, link, &want->tip, &want->claim);
+    if (want->at_ms > mesh->now_ms) {
+        return MESHSYNC_OK;
+    }
+    want->link = link->number;
+    want->fresh = true;
+    want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS;
+    channel->fetch->wants_count += 1;
+    msy_prune_end(txn, channel, &want->tip);
+    return MESHSYNC_OK;
+}
+
 /* Processes a wanted tip whose timer has expired, by assigning the tip to a peer or deferring it.
  * Sets *remove if the change is no longer wanted. */
 static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                   const struct msy_mesh_space *space, struct msy_want *want,
+                                   struct msy_mesh_space *space, struct msy_want *want,
                                    bool *remove)
 {
     struct msy_mesh_link *link = NULL;
@@ -471,7 +463,7 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
     if (want->link != 0 && want_is_moving(mesh, space, want)) {
         return MESHSYNC_OK;
     }
-    struct msy_channel *channel = want_choose(mesh, space, want, &link);
+    struct msy_channel *channel = msy_want_choose(mesh, space, want, &link);
     if (want->link == 0 && want->waits < MSY_WANT_WAITS_MAX &&
         want_is_applying(space, want, channel)) {
         want->waits += 1;
@@ -483,17 +475,12 @@ static meshsync_status want_decide(struct msy_mesh *mesh, struct msy_store_txn *
         want->at_ms = mesh->now_ms + want_backoff(want);
         return want->cause ? MESHSYNC_OK : want_fall_back(mesh, txn, space, want, remove);
     }
-    want->at_ms = want_ask_ms(mesh, space, link, channel);
+    want->at_ms = msy_want_ask_ms(mesh, space, link, channel);
     if (want->at_ms > mesh->now_ms) { /* Another peer may connect meanwhile. */
         want->tries = 0;              /* Lets that peer's vector bring the request forward. */
         return MESHSYNC_OK;
     }
-    want->link = link->number;
-    want->fresh = true;
-    want->at_ms = mesh->now_ms + MSY_WANT_PROGRESS_MS;
-    channel->fetch->wants_count += 1;
-    msy_prune_end(txn, channel, &want->tip);
-    return MESHSYNC_OK;
+    return want_assign(mesh, txn, space, want, link, channel);
 }
 
 /* --- requests --------------------------------------------------------------------------------- */

@@ -227,7 +227,11 @@ void msy_offers_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
             offer->complete = true;
             offer->at_ms = 0;
         }
-        const bool lost = offer->link != 0 && msy_mesh_link_find(mesh, offer->link) == NULL;
+        const struct msy_mesh_link *asked = msy_mesh_link_find(mesh, offer->link);
+        const bool lost = offer->link != 0 && asked == NULL;
+        if (offer->link != 0 && !lost && asked->moved_ms + MSY_WANT_PROGRESS_MS > offer->at_ms) {
+            offer->at_ms = asked->moved_ms + MSY_WANT_PROGRESS_MS; /* The reply may be arriving. */
+        }
         if (offer->certificate.len > 0 && offer->at_ms <= mesh->now_ms) {
             offer_submit(mesh, space, offer);
         } else if (offer->certificate.len == 0 && offer->answer == MSY_ANSWER_NONE &&

@@ -17,6 +17,8 @@
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
 #include "sync/fetch_missing.h"
+#include "sync/fetch_site.h"
+#include "sync/fetch_state.h"
 #include "sync/fetch_submit.h"
 #include "sync/pace_metered.h"
 
@@ -77,6 +79,7 @@ struct fetch_part {
 
 struct msy_fetch_parallel {
     uint32_t planner;    /* Link of the peer that plans the parts, or 0 if it is done or gone. */
+    uint32_t origin;     /* Link of the first planner. */
     uint32_t expected;   /* Number of parts that the planner may still announce. */
     uint64_t planned_ms; /* When we last got a part from the planner, or started to expect one. */
     uint32_t failed;     /* The link of a planner that timed out, or 0. */
@@ -438,6 +441,16 @@ static bool parts_may_request(const struct msy_mesh *mesh, const struct msy_mesh
            channel->fetch->pull.backoff_until_ms <= mesh->now_ms;
 }
 
+/* Returns true if the link leaves the site, although a working local peer has all parts. */
+static bool parts_is_detour(struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                            const struct msy_mesh_link *link)
+{
+    const struct msy_channel *channel = parts_channel(mesh, space, space->fetch->parts->origin);
+    const struct msy_mesh_link *origin = msy_mesh_link_find(mesh, space->fetch->parts->origin);
+    return channel != NULL && parts_may_request(mesh, origin, channel) &&
+           msy_site_is_nearer(origin, link);
+}
+
 /* Chooses the peer with the fewest outstanding parts. Peers that have reached their limit of parts
  * are skipped. The peer that last failed to deliver this part is chosen only if there is no
  * other. */
@@ -455,7 +468,8 @@ static struct msy_channel *parts_choose(struct msy_mesh *mesh, const struct msy_
             channel->fetch->pull.limit == 0 ? MSY_PULL_MIN : channel->fetch->pull.limit;
         uint32_t asked = parts_asked(space->fetch->parts, link->number);
         if (asked >= capacity || link->number == part->link ||
-            !parts_may_request(mesh, link, channel) || parts_lacks(channel, part)) {
+            !parts_may_request(mesh, link, channel) || parts_lacks(channel, part) ||
+            parts_is_detour(mesh, space, link)) {
             continue;
         }
         bool avoids = best != NULL && (*chosen)->number == part->avoid;
@@ -504,9 +518,12 @@ static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space
     uint64_t since_ms = part->asked_ms > channel->fetch->pull.done_ms
                             ? part->asked_ms
                             : channel->fetch->pull.done_ms;
-    uint64_t timeout_ms = idle->fetch->pull.part_ms == 0
-                              ? MSY_WANT_PROGRESS_MS
-                              : MSY_PULL_SLOW_MS + MSY_PULL_SLOW_TIMES * idle->fetch->pull.part_ms;
+    /* An arriving part stays with its peer, unless the other has proved to be much faster. */
+    const uint64_t sizes = 1 + part->bytes_max / (2 * MSY_PART_BYTES);
+    uint64_t timeout_ms =
+        idle->fetch->pull.part_ms == 0
+            ? MSY_NEVER
+            : MSY_PULL_SLOW_MS + MSY_PULL_SLOW_TIMES * sizes * idle->fetch->pull.part_ms;
     if (mesh->now_ms - since_ms < timeout_ms) {
         return false;
     }
@@ -522,7 +539,10 @@ static void parts_stall(struct msy_mesh *mesh, const struct msy_mesh_space *spac
         struct fetch_part *part = &space->fetch->parts->items[i];
         struct msy_channel *channel =
             part->left > 0 ? parts_channel(mesh, space, part->link) : NULL;
-        if (channel != NULL && channel->fetch->progress_ms + MSY_WANT_PROGRESS_MS <= mesh->now_ms) {
+        const struct msy_mesh_link *link = msy_mesh_link_find(mesh, part->link);
+        if (channel != NULL && msy_fetch_stall_ms(mesh, link, channel) > mesh->now_ms) {
+            space->fetch->parts->moved_ms = mesh->now_ms;
+        } else if (channel != NULL) {
             channel->fetch->pull.backoff_until_ms = mesh->now_ms + MSY_PULL_BACKOFF_MS;
             channel->fetch->pull.limit = 0;
             part_unassign(part);
@@ -634,6 +654,7 @@ static void parts_begin(struct msy_mesh *mesh, struct msy_mesh_space *space)
         return; /* Out of memory: continue with a single peer. */
     }
     space->fetch->parts->planner = link->number;
+    space->fetch->parts->origin = link->number;
     space->fetch->parts->moved_ms = mesh->now_ms;
     parts_put_share(mesh, space, link, planner);
     msy_mesh_log(mesh, MSY_LOG_DEBUG, link, space->number, "link %u: planner for space %u",
@@ -669,9 +690,11 @@ static void parts_drive_planner(struct msy_mesh *mesh, struct msy_mesh_space *sp
     if (channel == NULL) {
         return;
     }
-    /* Until the first part is announced, count streamed data as progress. The planner's first PART
-     * message is queued behind that data. */
+    /* Streamed data counts as progress, because PART messages are queued behind it. */
     uint64_t told_ms = parts->any ? parts->planned_ms : channel->fetch->progress_ms;
+    if (channel->fetching && msy_fetch_stall_ms(mesh, link, channel) > mesh->now_ms) {
+        told_ms = told_ms > link->moved_ms ? told_ms : link->moved_ms;
+    }
     parts->moved_ms = told_ms > parts->moved_ms ? told_ms : parts->moved_ms;
     if (parts->expected > 0 && told_ms + MSY_WANT_PROGRESS_MS <= mesh->now_ms) {
         channel->fetch->pull.backoff_until_ms = mesh->now_ms + MSY_PULL_BACKOFF_MS;

@@ -20,6 +20,7 @@
 #include "sync/fetch_offers.h"
 #include "sync/fetch_parallel.h"
 #include "sync/fetch_prune.h"
+#include "sync/fetch_site.h"
 #include "sync/fetch_submit.h"
 #include "sync/serve_membership_notices.h"
 
@@ -259,6 +260,8 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
                    ? msy_submit_put(mesh, link, channel, space, &list.submit, bytes)
                    : status;
     }
+    link->fetch->changes_ms = mesh->now_ms;
+    msy_site_heard(mesh, space, link, channel);
     list.submit.stream = (flags & MSY_CHANGES_STREAM) != 0;
     list.durable = (flags & MSY_CHANGES_DURABLE) != 0;
     list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0 &&

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/dynamic_array.h"
+#include "sync/fetch_missing.h"
 
 static int offer_order(const void *item, const void *key)
 {
@@ -42,4 +43,15 @@ bool msy_fetch_image_is_pending(const struct msy_mesh_space *space)
 void msy_gap_clear(struct msy_channel *channel)
 {
     channel->fetch->gap = (struct msy_gap){.count = 0};
+}
+
+uint64_t msy_fetch_stall_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            const struct msy_channel *channel)
+{
+    /* While the replica is writing earlier batches, the peer may be waiting for credit. */
+    const uint64_t moved_ms =
+        channel->fetch->in_flight > 0 ? mesh->now_ms : channel->fetch->progress_ms;
+    const uint64_t bytes_ms = link->partial_ms != 0 ? link->heard_ms : link->moved_ms;
+    return (moved_ms > bytes_ms ? moved_ms : bytes_ms) + MSY_WANT_PROGRESS_MS +
+           msy_min_u64(2 * link->fetch->rtt_ms, MSY_WANT_BACKOFF_MS_MAX);
 }

@@ -15,5 +15,8 @@ uint32_t msy_offers_answers(const struct msy_mesh_space *space, const struct msy
 bool msy_fetch_image_is_pending(const struct msy_mesh_space *space);
 /* Forgets the channel's gap, so that the peer is asked for changes again. */
 void msy_gap_clear(struct msy_channel *channel);
+/* Returns when the peer's stream counts as stalled, unless more bytes arrive. */
+uint64_t msy_fetch_stall_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            const struct msy_channel *channel);
 
 #endif

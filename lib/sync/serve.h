@@ -78,6 +78,7 @@ struct msy_serve_link {
     uint32_t decompressors_count;
     uint32_t content_turn; /* Index of the channel whose contents go first. */
     uint64_t content_bytes;
+    uint64_t shared_ms, shared_bytes; /* Start of a period, and its pushes over a shared uplink. */
     uint64_t pushed_ms[2]; /* When the last two new changes were sent, the latest first, or 0. */
     int64_t
         content_mark; /* The other traffic of the link for which contents have had their share. */

@@ -225,6 +225,16 @@ meshsync_status msy_serve_replan(struct msy_mesh *mesh, struct msy_store_txn *tx
                            serve->served.tips, serve->served.count);
 }
 
+void msy_serve_stop(struct msy_mesh *mesh, struct msy_mesh_link *link, struct msy_channel *channel)
+{
+    msy_serve_order_free(mesh, channel);
+    msy_serve_parallel_stop(mesh, link, channel);
+    msy_vector_reset(&channel->serve->served);
+    channel->serve->stream.count = 0;
+    channel->serve->stream.changes_left = 0;
+    msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
+}
+
 void msy_serve_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
                        struct msy_mesh_space *space)
 {

@@ -41,5 +41,7 @@ void msy_serve_spend(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t
 struct msy_vector *msy_serve_served(const struct msy_channel *channel);
 /* Fills in the bytes sent today, and the reason why sending is paused. */
 void msy_serve_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stats);
+/* Ends the channel's stream early, if it has one. */
+void msy_serve_stop(struct msy_mesh *mesh, struct msy_mesh_link *link, struct msy_channel *channel);
 
 #endif

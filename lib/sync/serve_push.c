@@ -17,6 +17,7 @@
 #include "secure/crypto.h"
 #include "sync/compare_acks.h"
 #include "sync/compare_forwarded_tips.h"
+#include "sync/fetch_site.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_priority.h"
 #include "sync/serve.h"
@@ -28,6 +29,10 @@
 #define MSY_PUSH_MISSING_BYTES_MAX 16384u
 /* Maximum number of log records that are read to find the changes for a reconnecting peer. */
 #define MSY_PUSH_MISSING_RECORDS_MAX 256u
+/* Largest change that is pushed over a site's uplink. It is also the most that is pushed there
+ * in one period while the link has a backlog of this size. */
+#define MSY_PUSH_SHARED_BYTES_MAX 16384u
+#define MSY_PUSH_SHARED_PERIOD_MS 1000u
 
 /* --- pushing ---------------------------------------------------------------------------------- */
 
@@ -82,6 +87,27 @@ static bool push_fits(struct msy_mesh *mesh, struct msy_mesh_link *link,
            msy_serve_may(mesh, link, limits[item->rank].rate_class);
 }
 
+/* Returns true if the change belongs to a bulk transfer over a site's uplink. Such changes are only
+ * announced, so that one node can fetch them for the site. Otherwise counts the change. */
+static bool push_is_for_site(const struct msy_mesh *mesh, struct msy_mesh_link *link,
+                             const struct msy_channel *channel, const struct msy_push *item)
+{
+    struct msy_serve_link *serve = link->serve;
+    if (!msy_site_is_shared(channel)) {
+        return false;
+    }
+    if (item->change.len > MSY_PUSH_SHARED_BYTES_MAX) {
+        return true;
+    }
+    if (mesh->now_ms - serve->shared_ms >= MSY_PUSH_SHARED_PERIOD_MS) {
+        serve->shared_ms = mesh->now_ms;
+        serve->shared_bytes = 0;
+    }
+    serve->shared_bytes += item->change.len;
+    return item->rank != MSY_RANK_CRITICAL && serve->shared_bytes > MSY_PUSH_SHARED_BYTES_MAX &&
+           msy_session_backlog(link) > MSY_PUSH_SHARED_BYTES_MAX;
+}
+
 void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_mesh_link *link,
                  struct msy_channel *channel, struct msy_push *item)
 {
@@ -89,7 +115,7 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
         msy_serve_urgent(mesh, link, channel);
     }
     if (!push_follows(channel, item) || push_is_pruned(txn, channel, item) ||
-        !push_fits(mesh, link, item)) {
+        !push_fits(mesh, link, item) || push_is_for_site(mesh, link, channel, item)) {
         return;
     }
     uint32_t flags = item->early ? 0 : MSY_CHANGES_DURABLE;

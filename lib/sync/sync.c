@@ -128,6 +128,7 @@ meshsync_status msy_sync_open_space(struct msy_mesh *mesh, struct msy_mesh_space
     msy_vector_init(&made->compare.fork_tips, mesh->alloc);
     msy_vector_init(&made->fetch.in_flight, mesh->alloc);
     msy_buf_init(&made->fetch.download.certificate, mesh->alloc, MSY_CERT_BYTES_MAX);
+    made->fetch.site.at_ms = MSY_NEVER;
     made->compare.changed_ms = mesh->now_ms;
     made->serve.ranks = (struct msy_ranks){.stale = true, .whole = MSY_RANK_NORMAL};
     return MESHSYNC_OK;
@@ -162,6 +163,9 @@ meshsync_status msy_sync_open_link(struct msy_mesh *mesh, struct msy_mesh_link *
     link->fetch = &made->fetch;
     link->serve = &made->serve;
     link->pace = &made->pace;
+    /* The handshake is the first round trip. */
+    made->fetch.rtt_ms = made->fetch.rtt_min_ms = made->fetch.rtt_last_ms =
+        mesh->now_ms - link->sent_ms;
     msy_rate_init(&made->serve.rate, mesh->peer_bytes_per_s, mesh->burst_bytes, mesh->now_ms);
     return MESHSYNC_OK;
 }
@@ -188,6 +192,7 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     channel->serve = &made->serve;
     msy_buf_init(&made->fetch.evidence, mesh->alloc, UINT32_MAX);
     msy_buf_init(&made->fetch.held, mesh->alloc, MSY_MESSAGE_BYTES_MAX);
+    msy_vector_init(&made->fetch.site.claims, mesh->alloc);
     msy_vector_init(&made->compare.early, mesh->alloc);
     msy_vector_init(&made->compare.pending, mesh->alloc);
     msy_vector_init(&made->serve.served, mesh->alloc);
@@ -211,6 +216,7 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_pack_free(link, channel);
     msy_serve_parallel_free(mesh, channel);
     msy_serve_order_free(mesh, channel);
+    msy_vector_fini(&made->fetch.site.claims);
     msy_vector_fini(&made->compare.early);
     msy_vector_fini(&made->compare.pending);
     msy_vector_fini(&made->serve.served);
@@ -239,9 +245,12 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     compare->learn = (struct msy_learning){.state = MSY_LEARN_NEW};
     msy_buf_fini(&channel->fetch->evidence);
     msy_buf_fini(&channel->fetch->held);
+    msy_vector_reset(&channel->fetch->site.claims);
+    channel->fetch->site.told_shared = false;
     /* Keep the serial numbers of requests, because they must never decrease, and the notices that
      * both sides remember. */
     *channel->fetch = (struct msy_fetch_channel){.asked = channel->fetch->asked,
+                                                 .site = channel->fetch->site,
                                                  .image_serial = channel->fetch->image_serial,
                                                  .told_busy = channel->fetch->told_busy,
                                                  .peer_busy = channel->fetch->peer_busy,
@@ -252,6 +261,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
 void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
 {
     channel->fetch->peer_busy = false;
+    channel->fetch->site.peer_shared = false;
     struct msy_compare_channel *compare = channel->compare;
     struct msy_serve_channel *serve = channel->serve;
     msy_vector_reset(&channel->sent);
@@ -308,6 +318,9 @@ static void sync_due_space(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (msy_timer_expired(mesh, &space->wants_at_ms)) {
         msy_want_due(mesh, space);
     }
+    if (msy_timer_expired(mesh, &space->fetch->site.at_ms)) {
+        msy_site_due(mesh, space);
+    }
     if (msy_timer_expired(mesh, &space->parts_at_ms)) {
         msy_fetch_parallel_due(mesh, space);
     }
@@ -325,6 +338,7 @@ static void sync_due_spaces(struct msy_mesh *mesh)
             sync_due_space(mesh, space);
             uint64_t at_ms = msy_min_u64(space->wants_at_ms, space->note_at_ms);
             at_ms = msy_min_u64(at_ms, msy_min_u64(space->recheck_at_ms, space->digest_at_ms));
+            at_ms = msy_min_u64(at_ms, space->fetch->site.at_ms);
             mesh->spaces_due_ms[i] =
                 msy_min_u64(at_ms, msy_min_u64(space->parts_at_ms, space->offers_at_ms));
         }
@@ -401,6 +415,8 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESSAGE_WANT] = msy_serve_on_want,
             [MSY_MESSAGE_CREDIT] = msy_serve_on_credit,
             [MSY_MESSAGE_PRUNE] = msy_push_on_prune,
+            [MSY_MESSAGE_CLAIM] = msy_site_on_claim,
+            [MSY_MESSAGE_UPLINK] = msy_site_on_uplink,
             [MSY_MESSAGE_SHARE] = msy_serve_parallel_on_share,
             [MSY_MESSAGE_FETCH] = msy_serve_parallel_on_fetch,
             [MSY_MESSAGE_CHANGES] = msy_fetch_on_changes,

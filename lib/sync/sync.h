@@ -15,6 +15,7 @@
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
 #include "sync/fetch_receive.h"
+#include "sync/fetch_site.h"
 #include "sync/on_swap.h"
 #include "sync/pace_announcements.h"
 #include "sync/pace_metered.h"

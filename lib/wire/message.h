@@ -48,6 +48,8 @@ enum msy_message_type {
     /* Release 0.2 used 43 to 45, with feature bit 17. */
     MSY_MESSAGE_GET_IMAGE = 46,
     MSY_MESSAGE_IMAGE = 47,
+    MSY_MESSAGE_CLAIM = 53,
+    MSY_MESSAGE_UPLINK = 54,
     MSY_MESSAGE_SNAPSHOT = 128,
     MSY_MESSAGE_TAG = 129,
     MSY_MESSAGE_SUCCESSION = 130,
@@ -81,6 +83,7 @@ enum msy_feature {
     MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */
     MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
     MSY_FEATURE_LABELS = 2097152,   /* Spaces that require a label. */
+    MSY_FEATURE_SITE = 134217728,   /* CLAIM and UPLINK. */
     MSY_FEATURE_MANY =
         8388608, /* The sender has many spaces, and wants to list only shared ones. */
     MSY_FEATURE_REASONS = 4194304 /* An OPEN message that refuses a space carries the current

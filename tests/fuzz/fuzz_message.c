@@ -340,6 +340,7 @@ static bool again(struct msy_buf *out, uint8_t type, meshsync_bytes content)
     case MSY_MESSAGE_VECTOR:
     case MSY_MESSAGE_NOTE:
     case MSY_MESSAGE_MEND:
+    case MSY_MESSAGE_CLAIM:
     case MSY_MESSAGE_WANT: return again_tips(out, type, content);
     case MSY_MESSAGE_CHANGES: return again_changes(out, content);
     case MSY_MESSAGE_MENDED: return again_mended(out, content);
