@@ -16,6 +16,7 @@ from ml import harness
 from peers import cdc_table, files_table, http_table, kafka_table
 from peers import table as peers_table
 from peers.table import lines_of, number
+from wan import table as links_table
 
 ROOT = Path(__file__).resolve().parents[1]
 PAGE = Path("docs/reference/performance.md")
@@ -29,6 +30,7 @@ GROUPS = {
     "features": ("catchup", "heal", "session", "idle", "turns", "client", "arrow", "encrypted",
                  "encrypted_files", "relay", "monitored", "sinks", "webhook", "profile",
                  "bindings", "growth", "replay", "fleet"),
+    "links": ("links",),
 }
 FORMATTERS = {"files": files_table, "http": http_table, "kafka": kafka_table, "cdc": cdc_table}
 PHASES = {"load": "Load", "scan": "Ordered scan", "get": "Random get", "verify": "Verify",
@@ -232,9 +234,10 @@ def figures(root):
         return [one for one in named.values() if one["part"] in GROUPS[group]]
     blocks, misses = rows_tables(stored.get("rows"))
     for part, formatter in (("mesh", mesh_tables), ("profile", profile_tables),
-                            ("memory", size_lines), ("peers", peers_table.document)):
+                            ("memory", size_lines), ("peers", peers_table.document),
+                            ("links", links_table.document)):
         blocks |= formatter(stored[part]) if part in stored else {}
-    for name in {"rows", "mesh", "profile", "peers_rates"} & set(blocks):
+    for name in {"rows", "mesh", "profile", "peers_rates", "links_speed"} & set(blocks):
         blocks[name] += ["", *provenance(conditions, [name.split("_")[0]])]
     for part, formatter in (("growth", growth_table), ("replay", growth_table),
                             ("random_rows", lambda results: rows_tables(results)[0]["rows"])):

@@ -15,7 +15,8 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-page bench-peers bench-features bench-ml abi-accept packaging extended
+    bench bench-large bench-page bench-peers bench-features bench-ml bench-links \
+    abi-accept packaging extended
 deps:
 	@sh mk/deps.sh campaign
 
@@ -67,6 +68,8 @@ bench-peers: PARTS = writes peers
 bench bench-large bench-page bench-peers:
 	@$(BENCH)
 	@$(PYTHON) bench/run.py --build $(O) $(PARTS)
+bench-links: meshnode
+	@$(PYTHON) bench/run.py --build $(O) links
 bench-features:
 	@sh mk/deps.sh peers
 	@$(MAKE) bench PARTS=features
