@@ -82,6 +82,7 @@ static meshsync_status learn_take(struct msy_mesh *mesh, struct msy_store_txn *t
     const struct msy_tip *own = msy_vector_get(&space->vector, &tip->actor);
     bool soon =
         !channel->vector_known || msy_pace_metered_is_round(mesh, link) ||
+        msy_site_withholds(channel) ||
         ((own == NULL || own->seq < tip->seq) && !msy_prune_expects_push(mesh, txn, space, tip));
     uint64_t at_ms = soon ? mesh->now_ms : mesh->now_ms + learn_push_wait_ms(mesh, link, tip);
     return msy_want_add(mesh, txn, space, tip, at_ms, false);

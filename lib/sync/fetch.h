@@ -83,8 +83,9 @@ struct msy_fetch_channel {
 
 struct msy_fetch_link {
     uint64_t rtt_min_ms, rtt_last_ms;
-    uint64_t rtt_ms;     /* The lower of the last two samples, which hides a single delay. */
-    uint64_t changes_ms; /* When the last CHANGES message was complete. */
+    uint64_t rtt_ms;       /* The lower of the last two samples, which hides a single delay. */
+    uint64_t next_push_ms; /* After a slow push, the time by which the next one shows. */
+    uint64_t changes_ms;   /* When the last CHANGES message was complete. */
     uint64_t push_in_flight_bytes; /* Pushed bytes that the replica is still processing. */
     bool repairing;                /* True if a repair request (MEND) to the peer is outstanding. */
     bool overdue;                  /* See msy_fetch_take_overdue(). */

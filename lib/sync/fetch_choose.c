@@ -72,7 +72,8 @@ struct msy_channel *msy_want_choose(struct msy_mesh *mesh, const struct msy_mesh
 /* Returns true if the link is in the middle of a message that we have not requested. */
 static bool want_link_pushes(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
-    bool pushes = link->partial_ms != 0 && mesh->now_ms - link->heard_ms < MSY_WANT_PROGRESS_MS;
+    bool pushes = mesh->now_ms < (link->partial_ms != 0 ? link->heard_ms + MSY_WANT_PROGRESS_MS
+                                                        : link->fetch->next_push_ms);
     for (uint32_t i = 0; i < link->channels_count && pushes; i++) {
         pushes = !link->channels[i]->fetching && !link->channels[i]->transferring;
     }

@@ -403,7 +403,12 @@ static meshsync_status want_assign(struct msy_mesh *mesh, struct msy_store_txn *
                                    struct msy_mesh_link *link, struct msy_channel *channel)
 {
     struct msy_mesh_link *local = link;
-    struct msy_channel *source = msy_site_source(mesh, space, want, &local);
+    uint32_t tries = 0;
+    const struct msy_actor *actor = &want->tip.actor;
+    for (uint32_t at = want_lower(space, actor); want_is_of(space, at, actor); at++) {
+        tries = tries > space->fetch->wants[at].tries ? tries : space->fetch->wants[at].tries;
+    }
+    struct msy_channel *source = msy_site_source(mesh, space, want, tries, &local);
     want->at_ms = mesh->now_ms + MSY_SITE_CHECK_MS;
     if (source != NULL && msy_channel_advertises(source, &want->tip)) {
         link = local;

@@ -263,6 +263,9 @@ meshsync_status msy_fetch_on_changes(struct msy_mesh *mesh, struct msy_mesh_link
     link->fetch->changes_ms = mesh->now_ms;
     msy_site_heard(mesh, space, link, channel);
     list.submit.stream = (flags & MSY_CHANGES_STREAM) != 0;
+    if (!list.submit.stream && link->partial_ms != 0 && link->moved_ms > link->partial_ms) {
+        link->fetch->next_push_ms = link->moved_ms + MSY_WANT_PROGRESS_MS;
+    }
     list.durable = (flags & MSY_CHANGES_DURABLE) != 0;
     list.trimmed = list.submit.stream && (flags & MSY_CHANGES_TRIMMED) != 0 &&
                    (link->features & MSY_FEATURE_TRIMMED) != 0;

@@ -17,6 +17,7 @@ enum {
     SITE_DISTANT_MS = 10,    /* A distant peer needs this much longer than */
     SITE_DISTANT_TIMES = 4,  /* this many local round trips. */
     SITE_PING_MS = 1000,     /* Age at which an active link's round trip is measured again. */
+    SITE_PINGS_MIN = 5,      /* A node that is starting may answer the first PINGs late. */
     SITE_ELECT_MS_MAX = 100, /* Longest wait for competing claims. */
     SITE_RENEW_MS = 1000,    /* A claim is repeated at this interval, */
     SITE_LEASE_MS = 3000,    /* and expires after this time. */
@@ -44,6 +45,11 @@ bool msy_site_is_nearer(const struct msy_mesh_link *local, const struct msy_mesh
 bool msy_site_is_shared(const struct msy_channel *channel)
 {
     return channel->fetch->site.told_shared || channel->fetch->site.peer_shared;
+}
+
+bool msy_site_withholds(const struct msy_channel *channel)
+{
+    return msy_site_is_shared(channel) && channel->fetch->pruned.count == 0;
 }
 
 /* Iterates over the local peers from which this node accepts changes. */
@@ -154,29 +160,36 @@ void msy_site_heard(struct msy_mesh *mesh, const struct msy_mesh_space *space,
 {
     struct msy_site_space *site = &space->fetch->site;
     site_compare(mesh, space, link, channel);
-    if (!site_is_local(link) || space->links_count < 2 || msy_link_is_metered(mesh, link)) {
+    const bool unsure =
+        (link->features & MSY_FEATURE_SITE) != 0 && link->ping_number < SITE_PINGS_MIN;
+    if (!(site_is_local(link) || unsure) || space->links_count < 2 ||
+        msy_link_is_metered(mesh, link)) {
         return;
     }
     /* A busy link has no heartbeats, which would show that it has become slow. */
     if (!link->ping_out && link->ping_number > 0 && mesh->now_ms - link->ping_ms >= SITE_PING_MS) {
         msy_session_ping(mesh, link);
     }
-    if (site->at_ms != MSY_NEVER && channel->fetch->site.told_ms == 0) { /* A new local peer. */
+    /* A new local peer must hear of our claims before it makes its own. */
+    if (site->at_ms != MSY_NEVER && channel->fetch->site.told_ms == 0 && site_is_local(link)) {
         msy_space_wake(mesh, space, &site->at_ms, mesh->now_ms);
     }
 }
 
 /* --- deciding who fetches --------------------------------------------------------------------- */
 
+/* `tries` counts the failed requests for the changes in question. */
 static bool site_delivers(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                          const struct msy_channel *channel)
+                          const struct msy_channel *channel, uint32_t tries)
 {
-    return channel->fetch->gap.count == 0 && channel->fetch->fruitless < SITE_FRUITLESS_MAX &&
+    return channel->fetch->gap.count == 0 &&
+           msy_min_u64(tries, channel->fetch->fruitless) < SITE_FRUITLESS_MAX &&
            (!channel->fetching || msy_fetch_stall_ms(mesh, link, channel) > mesh->now_ms);
 }
 
 struct msy_channel *msy_site_source(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                                    const struct msy_want *want, struct msy_mesh_link **link)
+                                    const struct msy_want *want, uint32_t tries,
+                                    struct msy_mesh_link **link)
 {
     const struct msy_mesh_link *uplink = *link;
     if (!site_is_uplink(mesh, space, uplink)) {
@@ -190,8 +203,12 @@ struct msy_channel *msy_site_source(struct msy_mesh *mesh, const struct msy_mesh
     struct msy_channel *best = NULL;
     while ((channel = site_next(mesh, space, &at, &local)) != NULL) {
         const struct msy_tip *theirs = msy_vector_get(&channel->durable, &want->tip.actor);
+        /* The peer that has fetched for the site may be too busy to look near. */
+        const bool fetched = local != uplink &&
+                             msy_vector_get(&channel->fetch->site.claims, &want->tip.actor) != NULL;
         if (theirs != NULL && theirs->seq > seq && channel->vector_known &&
-            msy_site_is_nearer(local, uplink) && site_delivers(mesh, local, channel)) {
+            (fetched || msy_site_is_nearer(local, uplink)) &&
+            site_delivers(mesh, local, channel, tries)) {
             seq = theirs->seq;
             best = channel;
             *link = local;
@@ -234,10 +251,12 @@ static bool site_yields(struct msy_mesh *mesh, const struct msy_mesh_space *spac
         if (local == link || claimed == NULL) {
             continue;
         }
-        /* After an outage, the peer that has a part of a change gets time to reconnect too. */
+        /* A peer that has just stopped gets time to announce the result. After an outage it may
+         * have a part of a change, and gets time to reconnect too. */
         const bool resumes = theirs->running && theirs->heard_ms > space->fetch->site.ran_ms &&
                              !msy_channel_advertises(channel, claimed) &&
-                             mesh->now_ms < link->live_ms + SITE_LEASE_MS;
+                             (mesh->now_ms < link->live_ms + SITE_LEASE_MS ||
+                              mesh->now_ms < theirs->heard_ms + 2 * SITE_RENEW_MS);
         if ((theirs->until_ms > mesh->now_ms || resumes) &&
             site_peer_wins(mesh, space, local, theirs, claim)) {
             return true;
@@ -256,7 +275,7 @@ static bool site_is_catching_up(struct msy_mesh *mesh, const struct msy_mesh_spa
     while (msy_vector_get(&space->vector, &tip->actor) == NULL &&
            (channel = site_next(mesh, space, &at, &local)) != NULL) {
         if ((channel->fetching || channel->fetch->in_flight > 0) && !channel->fetch->exhausted &&
-            msy_site_is_nearer(local, link) && site_delivers(mesh, local, channel)) {
+            msy_site_is_nearer(local, link) && site_delivers(mesh, local, channel, UINT32_MAX)) {
             return true;
         }
     }
@@ -333,7 +352,7 @@ static void site_review_stream(struct msy_mesh *mesh, const struct msy_mesh_spac
     }
     struct msy_fetch_channel *fetch = channel->fetch;
     if (!site_yields(mesh, space, link, &want->tip, &want->claim)) {
-        if (site_delivers(mesh, link, channel)) {
+        if (site_delivers(mesh, link, channel, want->tries)) {
             site_extend(mesh, &want->claim);
         }
         return;

@@ -23,11 +23,14 @@ void msy_site_heard(struct msy_mesh *mesh, const struct msy_mesh_space *space,
 bool msy_site_is_nearer(const struct msy_mesh_link *local, const struct msy_mesh_link *link);
 /* Returns true if either end of the channel has said that it shares the link with its site. */
 bool msy_site_is_shared(const struct msy_channel *channel);
+/* Returns true if the peer announces a change only because the link is shared. */
+bool msy_site_withholds(const struct msy_channel *channel);
 
 /* Returns the local peer that has most changes of the wanted actor beyond ours, and replaces *link
- * by its link. Returns NULL if there is none, or if *link is local. */
+ * by its link. Returns NULL if there is none, or if *link is local. `tries` counts the failed requests for the actor. */
 struct msy_channel *msy_site_source(struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                                    const struct msy_want *want, struct msy_mesh_link **link);
+                                    const struct msy_want *want, uint32_t tries,
+                                    struct msy_mesh_link **link);
 /* Returns the time from which `link` may be asked for `tip`. Claims the tip, unless a local peer
  * has done so. Call it again at that time. */
 uint64_t msy_site_ask_ms(struct msy_mesh *mesh, const struct msy_mesh_space *space,

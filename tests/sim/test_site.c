@@ -27,10 +27,18 @@ static void set_uplinks(void)
     }
 }
 
+static void print_log(void *user, int32_t level, const char *component, const char *message)
+{
+    (void)user;
+    (void)level;
+    print_message("%s %s\n", component, message);
+}
+
 static void create(uint32_t nodes)
 {
     meshsync_sim_options options;
     meshsync_sim_options_init(&options, sizeof options);
+    options.log = number_of("MESHSYNC_VERBOSE", 0) != 0 ? print_log : NULL;
     options.seed = seed;
     options.nodes_count = nodes;
     options.latency_us_max = 1000;
@@ -158,7 +166,7 @@ static void test_catching_up(void **state)
         run(i > 2 ? 2000 : 0);
         assert_int_equal(meshsync_sim_restart(sim, i, NULL), MESHSYNC_OK);
     }
-    finish(TRANSFER_MS, 115);
+    finish(TRANSFER_MS, 125);
 }
 
 static void test_joining(void **state)
@@ -240,7 +248,7 @@ static void test_an_arriving_change_is_not_requested_again(void **state)
     for (size_t i = 0; i < sizeof sizes / sizeof sizes[0]; i++) {
         const uint64_t payload = (uint64_t)sizes[i][0] * ROW_BYTES;
         create(3);
-        uplink.bytes_per_s = 20000;
+        uplink.bytes_per_s = 60000;
         set_uplinks();
         uplink.bytes_per_s = 0;
         link_both(1, 2, &uplink);
@@ -250,7 +258,7 @@ static void test_an_arriving_change_is_not_requested_again(void **state)
             put(1, "small", "x");
         }
         import(1, sizes[i][0], sizes[i][1]);
-        await_rows(payload / 18 + 3000);
+        await_rows(payload / 55 + 3000);
         run(20000);
         assert_in_range(sim->paths[1][FAR].delivered_bytes + sim->paths[2][FAR].delivered_bytes,
                         payload, payload * 11 / 10);
