@@ -5,11 +5,13 @@ from collections import Counter
 
 from events import EVENTS, INAPPLICABLE
 from feature import discover
+from links import CONDITIONS, GOOD
 from routes import ROUTES
 
 # The hard cases, which must occur on every route.
 CASES = [*(f"siblings in {name}" for name in ("tables", "columns", "files", "folders")),
          "rename in files", "rename in folders", "lost changes", "erased history", "old reference"]
+LINKS = [condition.name for condition in CONDITIONS if condition is not GOOD]
 
 
 def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
@@ -17,9 +19,10 @@ def report(counts: Counter[tuple[str, str]], can_mount: bool) -> bool:
     features = [feature.name for feature in discover()]
     reasons = {(feature.name, other): reason
                for feature in discover() for other, reason in feature.inapplicable.items()}
-    reasons |= INAPPLICABLE
+    reasons |= INAPPLICABLE | {(link, "bundles"): "bundles need no link" for link in LINKS}
     applicable = []
-    for rows, columns in ((features, [*EVENTS]), ([*features, *EVENTS, *CASES], [*ROUTES])):
+    for rows, columns in ((features, [*EVENTS]),
+                          ([*features, *EVENTS, *CASES, *LINKS], [*ROUTES])):
         print("\n" + " " * 19, *columns, sep="  ")
         for row in rows:
             cells = (f"{'-' if (row, column) in reasons else counts[row, column]:>{len(column)}}"

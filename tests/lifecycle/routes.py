@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from device import Device
+from links import GOOD, Proxy
 from model import Fact
 
 if TYPE_CHECKING:
@@ -20,6 +21,22 @@ class Route:
         self.world = world
         self.stored: set[Fact] = set()  # The facts that the route itself delivers to any device.
         self.unaware: set[Device] = set()  # The devices that may still use a lost mailbox.
+        self._proxies: dict[Device, Proxy] = {}
+
+    def address(self, device: Device) -> str:
+        """The address at which the others reach a device, over the sequence's kind of link."""
+        world = self.world
+        if world.link is GOOD:
+            return device.address
+        if device not in self._proxies:
+            self._proxies[device] = Proxy(world.shell, device.address, world.link, world.seed,
+                                          lambda: world.cover(world.link.name))
+        return self._proxies[device].address
+
+    def listen(self, device: Device) -> str:
+        """The options of a listening node. Its tickets must not lead around the link."""
+        public = "" if self.world.link is GOOD else f" --advertise {self.address(device)}"
+        return f"--listen {device.address}{public}"
 
     def set_up(self) -> None:
         """Runs once the founder has created the space."""
@@ -42,8 +59,8 @@ class Route:
 
 class Direct(Route):
     def start(self, device: Device) -> None:
-        peers = (f" --peer {other.address}" for other in self.world.devices if other.process)
-        device.start(f"--listen {device.address}" + "".join(peers))
+        peers = (f" --peer {self.address(d)}" for d in self.world.devices if d.process)
+        device.start(self.listen(device) + "".join(peers))
 
 
 class Hub(Route):
@@ -52,11 +69,12 @@ class Hub(Route):
 
     def start(self, device: Device) -> None:
         assert self.hub
-        device.start(f"{'--listen' if device is self.hub else '--peer'} {self.hub.address}")
+        device.start(self.listen(device) if device is self.hub
+                     else f"--peer {self.address(self.hub)}")
         for other in self.world.devices:
             if device is self.hub and other is not device and other.process:
                 for verb in ("remove", "add"):  # This only shortens the delay before it redials.
-                    other.cli(f"peer {verb} {device.address}")
+                    other.cli(f"peer {verb} {self.address(device)}")
 
 
 class Relay(Route):
@@ -75,7 +93,7 @@ class Relay(Route):
         self.create_mailbox()
 
     def create_mailbox(self) -> None:
-        ticket = self.host.cli(f"relay create lab --address {self.host.address}")["ticket"]
+        ticket = self.host.cli(f"relay create lab --address {self.address(self.host)}")["ticket"]
         self.host.start(f"--listen {self.host.address}")
         self.world.founder.cli(f"relay add lab {ticket}")
 

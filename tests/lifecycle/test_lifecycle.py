@@ -26,6 +26,7 @@ import faults
 import pairs
 from events import EVENTS
 from feature import discover
+from links import CONDITIONS
 from routes import ROUTES
 from sequence import play
 from shell import Mismatch, Shell
@@ -74,8 +75,9 @@ def run_fault(name: str, args: argparse.Namespace) -> bool:
 
 def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
     route, begin = [*ROUTES][seed % len(ROUTES)], time.monotonic()
+    link = CONDITIONS[(seed - 1) // len(ROUTES) % len(CONDITIONS)]
     with open_shell(args) as shell:
-        world = World(shell, seed, route, args.features)
+        world = World(shell, seed, route, args.features, link)
         try:
             play(world, args.events)
         except Exception as error:
@@ -88,7 +90,7 @@ def run_seed(seed: int, args: argparse.Namespace) -> Outcome:
                                       describe(error), f"FAILED seed {seed} ({route}): {error}",
                                       f"replay: {replay}"]), None)
     steps = [line for line in shell.transcript if line.startswith("\n#")]
-    summary = (f"ok seed {seed} ({route}): {len(steps)} steps with checksum "
+    summary = (f"ok seed {seed} ({route}, {link.name}): {len(steps)} steps with checksum "
                f"{zlib.crc32(''.join(steps).encode()):08x}, {time.monotonic() - begin:.0f} s")
     return Outcome("\n".join([*(shell.transcript if args.verbose else ()), summary]), world.covered)
 

@@ -12,18 +12,21 @@ from typing import Any
 
 from device import SECRET, Device
 from feature import Feature, discover
+from links import GOOD, Condition
 from model import Fact, Model
 from routes import ROUTES, Bundles
 from shell import Mismatch, Shell, T, expect
 
 
 class World:
-    def __init__(self, shell: Shell, seed: int, route: str, only: Collection[str] = ()) -> None:
+    def __init__(self, shell: Shell, seed: int, route: str, only: Collection[str] = (),
+                 link: Condition = GOOD) -> None:
         self.shell, self.seed, self.route_name = shell, seed, route
         self.random = random.Random(seed)
         self.kills = random.Random(seed)  # For commands that may depend on the product's answers.
         self.numbers = itertools.count(1)
         self.model = Model()
+        self.link = link
         self.route = ROUTES[route](self)
         self.features = [kind(self) for kind in discover() if not only or kind.name in only]
         self.founder = Device(shell, "office", "admin")
