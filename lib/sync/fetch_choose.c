@@ -2,7 +2,6 @@
 /* Implements sync/fetch_choose.h. */
 #include "sync/fetch_choose.h"
 
-#include "sync/fetch_gaps.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_site.h"
 #include "sync/fetch_state.h"

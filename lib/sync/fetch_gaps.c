@@ -106,15 +106,6 @@ void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *lin
     msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms);
 }
 
-uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                        const struct msy_channel *channel)
-{
-    if (channel->fetch->gap.count > 0 && msy_fetch_image_is_pending(space)) {
-        return mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* The swap wakes all requests. */
-    }
-    return channel->fetch->gap.again_ms;
-}
-
 uint64_t msy_gap_wait_ms(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                          const struct msy_channel *channel)
 {

@@ -10,9 +10,6 @@
  * advertised tip that was requested and is not durable here, or NULL. */
 void msy_gap_stream_ended(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                           struct msy_channel *channel, bool gap, const struct msy_tip *undelivered);
-/* Returns the time before which the peer must not be asked for changes, or 0. */
-uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
-                        const struct msy_channel *channel);
 /* Returns the time until which the gap of this channel may still close without an image: another
  * peer is sending changes, or the peer may be about to see our vector. */
 uint64_t msy_gap_wait_ms(struct msy_mesh *mesh, const struct msy_mesh_space *space,

@@ -8,7 +8,7 @@
 
 /* Interval at which claims and deferred requests are reconsidered. */
 #define MSY_SITE_CHECK_MS 250u
-/* Longest wait for a peer that delivers nothing. The largest change needs this long at 56 kbit/s. */
+/* Longest wait for a peer that delivers nothing. The largest change needs this at 56 kbit/s. */
 #define MSY_SITE_WAIT_MS_MAX 600000u
 
 struct msy_claim;
@@ -27,7 +27,8 @@ bool msy_site_is_shared(const struct msy_channel *channel);
 bool msy_site_withholds(const struct msy_channel *channel);
 
 /* Returns the local peer that has most changes of the wanted actor beyond ours, and replaces *link
- * by its link. Returns NULL if there is none, or if *link is local. `tries` counts the failed requests for the actor. */
+ * by its link. Returns NULL if there is none, or if *link is local. `tries` counts the
+ * failed requests for the actor. */
 struct msy_channel *msy_site_source(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                     const struct msy_want *want, uint32_t tries,
                                     struct msy_mesh_link **link);

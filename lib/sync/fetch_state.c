@@ -55,3 +55,12 @@ uint64_t msy_fetch_stall_ms(const struct msy_mesh *mesh, const struct msy_mesh_l
     return (moved_ms > bytes_ms ? moved_ms : bytes_ms) + MSY_WANT_PROGRESS_MS +
            msy_min_u64(2 * link->fetch->rtt_ms, MSY_WANT_BACKOFF_MS_MAX);
 }
+
+uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                        const struct msy_channel *channel)
+{
+    if (channel->fetch->gap.count > 0 && msy_fetch_image_is_pending(space)) {
+        return mesh->now_ms + MSY_WANT_BACKOFF_MS_MAX; /* The swap wakes all requests. */
+    }
+    return channel->fetch->gap.again_ms;
+}

@@ -18,5 +18,8 @@ void msy_gap_clear(struct msy_channel *channel);
 /* Returns when the peer's stream counts as stalled, unless more bytes arrive. */
 uint64_t msy_fetch_stall_ms(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             const struct msy_channel *channel);
+/* Returns the time before which the peer must not be asked for changes, or 0. */
+uint64_t msy_gap_ask_ms(const struct msy_mesh *mesh, const struct msy_mesh_space *space,
+                        const struct msy_channel *channel);
 
 #endif

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Shows that the four nodes of a site fetch rows about once from a distant node, and that nothing is
- * requested again while it arrives. The oracle is the simulated network's count of bytes. */
+/* Shows that the four nodes of a site fetch rows about once from a distant node, and that nothing
+ * is requested again while it arrives. The oracle is the simulated network's count of bytes. */
 #include <stdio.h>
 
 #include "sim/scenario_fixture.h"
