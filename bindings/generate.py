@@ -95,12 +95,13 @@ def numbers(expressions: list[str]) -> dict[str, int]:
     return dict(zip(expressions, map(int, output), strict=True))
 
 
-def constants() -> dict[str, int]:
-    """Return the macros that are integer constants."""
+def constants() -> dict[str, int | float]:
+    """Return the macros that are numbers."""
     output = subprocess.run(["clang", "-std=c11", "-Iinclude", "-dM", "-E", "-x", "c", "-"],
                             input=includes(), stdout=subprocess.PIPE, check=True, text=True)
     names = re.findall(r"^#define (MESHSYNC_[A-Z0-9_]+) \(?-?[0-9]", output.stdout, re.MULTILINE)
-    return numbers(sorted(names))
+    reals = re.findall(r"^#define (MESHSYNC_\w+) \(?(-?\d+[.eE].*?)\)?$", output.stdout, re.M)
+    return {**numbers(sorted(names)), **{name: float(text) for name, text in reals}}
 
 
 def api() -> Node:

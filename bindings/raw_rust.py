@@ -67,7 +67,7 @@ def struct(name: str, described: Api) -> Iterator[str]:
 
 def declarations(api: Api) -> Iterator[str]:
     for name, value in api["constants"].items():
-        kind = "usize" if 0 <= value < 2**32 else "i64"
+        kind = "f64" if isinstance(value, float) else "usize" if 0 <= value < 2**32 else "i64"
         yield f"pub const {name}: {kind} = {value};"
     for name, values in api["enums"].items():
         yield f"pub type {name} = i32;"
