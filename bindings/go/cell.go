@@ -65,7 +65,11 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 		inner := given.FieldByIndex(traitsOf(given.Type()).value)
 		return rawCell(c, inner.Interface(), column, depth+1)
 	case usesValuer(given.Type(), column):
-		return rawCell(c, ownValue(c, given), column, depth+1)
+		value = ownValue(c, given)
+		if text, ok := value.(string); ok && column.Kind == raw.KIND_BYTES {
+			value = []byte(text)
+		}
+		return rawCell(c, value, column, depth+1)
 	case column.Kind != raw.KIND_NULL && column.Kind != raw.KIND_STR && given.Type() == numberType:
 		return jsonCell(c, value) // A float64 would lose digits of a decimal.
 	case isList(given) && given.Type().Elem() == reflect.TypeFor[float32]() &&
@@ -75,7 +79,7 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 		data := (*byte)(unsafe.Pointer(&floats[0]))
 		return raw.Cell{Type: column, Bytes: raw.Bytes{Data: data, Len: 4 * len(floats)}}
 	}
-	switch v := simplify(c, value).(type) {
+	switch v := simplifyValue(c, value).(type) {
 	case nil:
 	case bool:
 		*kind, cell.Integer = raw.KIND_BOOL, bit(v)

@@ -52,7 +52,9 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 		}
 		return at
 	case isJSONLeaf(v.Type()):
-		checkUTF8(c, v)
+		if checkUTF8(c, v); !implements[json.Marshaler](v.Type()) {
+			checkConcealed(c, v)
+		}
 		return pointerTo(v)
 	case needsMethods(v) && !traitsOf(v.Type()).time:
 		return forJSON(c, reflect.ValueOf(ownValue(c, v)), depth+1)

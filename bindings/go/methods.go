@@ -5,8 +5,10 @@
 package meshsync
 
 import (
+	"bytes"
 	"database/sql/driver"
 	"encoding"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -20,6 +22,7 @@ import (
 var (
 	timeType     = reflect.TypeFor[time.Time]()
 	durationType = reflect.TypeFor[time.Duration]()
+	bytesType    = reflect.TypeFor[[]byte]()
 	numberType   = reflect.TypeFor[json.Number]()
 	documentType = reflect.TypeFor[json.RawMessage]()
 )
@@ -143,6 +146,30 @@ func ownValue(c *raw.Call, v reflect.Value) any {
 	return value
 }
 
+// checkConcealed refuses to store text or bytes as they are if their Value method hides them, as
+// encryption does. Calling Value instead would pass the rows of release 0.4 to Scan.
+func checkConcealed(c *raw.Call, v reflect.Value) {
+	if v.Kind() != reflect.String && v.Kind() != reflect.Slice || v.Len() == 0 ||
+		v.Type().PkgPath() == "" || !v.CanConvert(bytesType) ||
+		!implements[driver.Valuer](v.Type()) || isText(v.Type()) {
+		return
+	}
+	var value any
+	mismatch(c, probe(func() (err error) {
+		value, err = pointerTo(v).(driver.Valuer).Value()
+		return err
+	}))
+	if own := reflect.ValueOf(value); own.IsValid() && own.CanConvert(bytesType) {
+		given, stored := v.Convert(bytesType).Bytes(), bytes.ToLower(own.Convert(bytesType).Bytes())
+		if !bytes.Contains(stored, bytes.ToLower(bytes.TrimSpace(given))) &&
+			!bytes.Contains(stored, hex.AppendEncode(nil, given)) {
+			c.Failf(raw.E_TYPE, "%v would be stored without its Value method, which may encrypt it; "+
+				"tag a string's column `meshsync:\",bytes\"`, make the type a struct with an "+
+				"unexported field, or use a plain string or []byte", v.Type())
+		}
+	}
+}
+
 // ownType is the type to which a type's methods encode its zero value, or else any.
 func ownType(t reflect.Type) reflect.Type {
 	if sample, _ := encodeOwn(reflect.Zero(t)); sample != nil {
@@ -184,6 +211,8 @@ func decodeOwn(c *raw.Call, to reflect.Value, value any) {
 		err := probe(func() error { return own.(sqlCodec).Scan(value) })
 		if err != nil && isString { // Some drivers deliver text as bytes, and scanners rely on it.
 			err = probe(func() error { return own.(sqlCodec).Scan([]byte(text)) })
+		} else if err != nil && isBytes {
+			err = probe(func() error { return own.(sqlCodec).Scan(string(data)) })
 		}
 		mismatch(c, err)
 	case is.json && isString:

@@ -56,7 +56,7 @@ func packable(c *raw.Call, v reflect.Value) any {
 		}
 		return named
 	}
-	return simplify(c, v.Interface())
+	return simplifyValue(c, v.Interface())
 }
 
 // pack appends a value, whose type is declared unless it lies within an interface. The library
@@ -72,7 +72,7 @@ func pack(c *raw.Call, out []byte, value any, declared bool, depth int) []byte {
 	if declared {
 		value = packable(c, given)
 	} else {
-		value = simplify(c, value)
+		value = simplifyValue(c, value)
 	}
 	if isList(given) || given.Kind() == reflect.Map {
 		declared = declared && given.Type().Elem().Kind() != reflect.Interface

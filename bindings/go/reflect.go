@@ -52,6 +52,14 @@ func isNil(v reflect.Value) bool { return !v.IsValid() || isNilable(v) && v.IsNi
 
 func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind() == reflect.Array }
 
+// simplifyValue is simplify for all but keys, which must still find their rows.
+func simplifyValue(c *raw.Call, value any) any {
+	if v := follow(c, value); v.IsValid() {
+		checkConcealed(c, v)
+	}
+	return simplify(c, value)
+}
+
 // simplify converts the outer level of a value to a storable type, a time, a duration, a uint64
 // beyond int64, a []any or a map[string]any.
 func simplify(c *raw.Call, value any) any {

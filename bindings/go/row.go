@@ -64,6 +64,8 @@ func fromColumn(c *raw.Call, value any, column raw.Type, t reflect.Type) any {
 		restore := func(c *raw.Call) { assign(c, own, fromColumn(c, value, column, own.Type())) }
 		if unlocked(restore) == nil {
 			value = own.Interface()
+		} else if data, ok := value.([]byte); ok && own.Kind() == reflect.String {
+			value = string(data)
 		}
 		return scanned{value}
 	}

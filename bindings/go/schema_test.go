@@ -6,8 +6,11 @@ package meshsync
 
 import (
 	"database/sql"
+	"database/sql/driver"
+	"encoding/base64"
 	"encoding/json"
 	"io"
+	"strings"
 	"testing"
 	"time"
 )
@@ -180,4 +183,45 @@ func TestRemediesExist(t *testing.T) {
 	fails(t, errOf(space.Update(ctx, func(tx *Tx) error {
 		return must(OpenTable[string, *Model](tx, "cells")).UpdateIf("k", object{"ID": 2}, Absent())
 	})), ErrConflict)
+}
+
+type sealed string
+
+func (s sealed) Value() (driver.Value, error) {
+	return base64.StdEncoding.EncodeToString([]byte(s)), nil
+}
+
+func (s *sealed) Scan(v any) error {
+	data, err := base64.StdEncoding.DecodeString(v.(string))
+	*s = sealed(data)
+	return err
+}
+
+type email string
+
+func (e email) Value() (driver.Value, error) { return strings.ToLower(string(e)), nil }
+
+func TestAValuerThatConcealsIsNeverSkipped(t *testing.T) {
+	type bare struct{ V sealed }
+	type tagged struct {
+		V sealed `meshsync:",bytes"`
+		E email
+	}
+	space := lab(newNode(t))
+	for _, err := range []error{
+		store(space, "a", "k", bare{"pin"}),
+		store(space, "b", "k", struct{ V []sealed }{[]sealed{"pin"}}),
+		store(space, "c", "k", struct{ V bare }{bare{"pin"}}),
+		errOf(put(space, "k", sealed("pin"))),
+		errOf(put(space, "k", bare{"pin"})),
+		errOf(put(space, "k", object{"v": sealed("pin")})),
+	} {
+		fails(t, err, ErrType, "without its Value method")
+	}
+	type key struct{ K sealed }
+	check(store(space, "d", key{"k"}, tagged{"pin", "A@b"}))
+	equal(t, must(reading[key, tagged](space, "d").Get(key{"k"})), tagged{"pin", "A@b"})
+	equal(t, must(reading[key, struct{ V []byte }](space, "d").Get(key{"k"})).V, []byte("cGlu"))
+	check(store(space, "a", "k", struct{ V string }{"pin"})) // As release 0.4 stored it.
+	equal(t, must(reading[string, bare](space, "a").Get("k")), bare{"pin"})
 }

@@ -112,6 +112,10 @@ func (t *Table[K, R]) packParts(c *raw.Call, parts []any) (key string) {
 		if at, ok := part.(time.Time); ok && at.IsZero() && t.keyTypes[i].Kind == raw.KIND_TIME_NS {
 			c.Failf(raw.E_TYPE, "the key has an unset time, but %s", timeRange)
 		}
+		if v := follow(c, part); v.IsValid() && v.Type() != numberType &&
+			v.CanConvert(bytesType) && !usesValuer(v.Type(), t.keyTypes[i]) {
+			part = simplify(c, part) // Keys are exempt from checkConcealed.
+		}
 		cells[i] = rawCell(c, part, t.keyTypes[i], 0)
 	}
 	t.locked(c, func(*Tx) {

@@ -61,7 +61,7 @@ func storable(value any) (any, error) {
 	}
 	err := unlocked(func(c *raw.Call) {
 		given := follow(c, value)
-		if value = simplify(c, value); !isStorable(value) && c.OK() {
+		if value = simplifyValue(c, value); !isStorable(value) && c.OK() {
 			var canonical raw.Value
 			if duration, ok := value.(time.Duration); ok {
 				value = duration.String()
