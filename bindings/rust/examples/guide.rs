@@ -14,7 +14,8 @@ struct Image {
 
 const IMAGES: TableDefinition<i64, Image> = TableDefinition::new("images")
     .key(&[("id", "i8")])
-    .columns(&[("label", "str"), ("embedding", "f4[2]")]);
+    .columns(&[("label", "str"), ("embedding", "f4[2]")])
+    .verified();
 const RUNS: CollectionDefinition = CollectionDefinition::counters("runs");
 const MODELS: CollectionDefinition = CollectionDefinition::registers("models");
 

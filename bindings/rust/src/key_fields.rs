@@ -5,10 +5,10 @@ use serde::de::{DeserializeOwned, Deserializer, Visitor};
 use serde::{Serialize, forward_to_deserialize_any};
 
 use crate::cell::Cell;
-use crate::forms::{convert, fit};
+use crate::forms::fit;
 use crate::reshape::{Read, attempt};
 use crate::skipped::{Outline, outline};
-use crate::{Error, Result};
+use crate::{Error, Result, missing};
 
 /// The name of a key that has no columns.
 pub const UNTYPED: &str = "key";
@@ -59,16 +59,16 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
                 push(&mut row, name, key()?.get(at).unwrap_or(&Cell::Null));
             }
         }
-        return convert(&row);
+        return missing::convert(row);
     }
 
     // Enums and structs that use flatten hide their fields, and a map must not receive the key.
-    let result = convert::<R>(&row);
+    let result = missing::convert::<R>(row.clone());
     if result.as_ref().is_ok_and(|row| matches!(outline(row), Outline::Other)) {
         return result;
     }
     let is_filled = key().is_ok_and(|key| fill(attempt::<R>, &mut row, names, &key));
-    if is_filled { convert(&row) } else { result }
+    if is_filled { missing::convert(row) } else { result }
 }
 
 /// Adds the key cells for which a type has fields, and returns whether there were any.

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Finds the fields that `skip_serializing_if` omits, of which MessagePack keeps no trace.
+//! Finds the fields that `skip_serializing_if` omits, and the types of the others. MessagePack keeps
+//! no trace of either.
 
+use std::any::type_name;
 use std::fmt::Error;
 
-use serde::ser::{Impossible, Serialize, SerializeStruct, Serializer};
+use serde::ser::{Impossible, Serialize, SerializeMap, SerializeStruct, Serializer};
 
 type Names = Vec<&'static str>;
+type Types = Vec<(String, &'static str)>;
 type Other = Impossible<Names, Error>;
 
 /// How a row serializes.
@@ -19,23 +22,55 @@ pub enum Outline {
 
 pub fn outline(row: &impl Serialize) -> Outline {
     let mut flattened = false;
-    match row.serialize(Skipped { names: Vec::new(), flattened: &mut flattened }) {
+    match row.serialize(Skipped { names: Vec::new(), flattened: &mut flattened, types: None }) {
         Ok(names) => Outline::Struct(names),
         Err(_) if flattened => Outline::Flattened,
         Err(_) => Outline::Other,
     }
 }
 
+/// Returns the name and the type of each field that a struct or a map serializes.
+pub fn field_types(row: &impl Serialize) -> Types {
+    let mut types = Vec::new();
+    row.serialize(Skipped { names: Vec::new(), flattened: &mut false, types: Some(&mut types) })
+        .ok();
+    types
+}
+
 struct Skipped<'a> {
     names: Names,
     flattened: &'a mut bool,
+    types: Option<&'a mut Types>,
+}
+
+impl SerializeMap for Skipped<'_> {
+    type Ok = Names;
+    type Error = Error;
+
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
+        let name = serde_json::to_value(key).map_err(|_| Error)?;
+        self.types.as_mut().ok_or(Error)?.push((name.as_str().ok_or(Error)?.into(), ""));
+        Ok(())
+    }
+
+    fn serialize_value<T: ?Sized>(&mut self, _: &T) -> Result<(), Error> {
+        self.types.as_mut().and_then(|types| types.last_mut()).ok_or(Error)?.1 = type_name::<T>();
+        Ok(())
+    }
+
+    fn end(self) -> Result<Names, Error> {
+        Ok(self.names)
+    }
 }
 
 impl SerializeStruct for Skipped<'_> {
     type Ok = Names;
     type Error = Error;
 
-    fn serialize_field<T: ?Sized>(&mut self, _: &str, _: &T) -> Result<(), Error> {
+    fn serialize_field<T: ?Sized>(&mut self, name: &str, _: &T) -> Result<(), Error> {
+        if let Some(types) = &mut self.types {
+            types.push((name.into(), type_name::<T>()));
+        }
         Ok(())
     }
 
@@ -62,7 +97,7 @@ impl Serializer for Skipped<'_> {
     type Error = Error;
     type SerializeStruct = Self;
     type SerializeSeq = Other;
-    type SerializeMap = Other;
+    type SerializeMap = Self;
     type SerializeTuple = Other;
     type SerializeTupleStruct = Other;
     type SerializeTupleVariant = Other;
@@ -73,9 +108,9 @@ impl Serializer for Skipped<'_> {
     }
 
     /// Unlike a real map, a struct with flattened fields has no known length.
-    fn serialize_map(self, len: Option<usize>) -> Result<Other, Error> {
+    fn serialize_map(self, len: Option<usize>) -> Result<Self, Error> {
         *self.flattened = len.is_none();
-        Err(Error)
+        if self.types.is_some() { Ok(self) } else { Err(Error) }
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, row: &T) -> Result<Names, Error> {

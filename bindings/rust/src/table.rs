@@ -6,8 +6,9 @@ use std::{borrow::Borrow, collections::HashMap, marker::PhantomData};
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::cell::{Arena, Cell};
+use crate::cell::{Arena, Cell, TIME_KINDS};
 use crate::ffi::{bytes, c_string, slice, text_at, unless};
+use crate::field_types::{has_offset, is_bare_variant, needs_offset};
 use crate::nulls::Place;
 use crate::range::{ALL, Bounds, Scan, prefix_bounds};
 use crate::skipped::{Outline, outline};
@@ -82,7 +83,7 @@ impl<'a, K, R> TableDefinition<'a, K, R> {
 
     /// Makes each insert read its row back first, and fail with [`ErrorKind::Type`] unless the result
     /// serializes in the same way. This finds losses that depend on the row's `Deserialize`, and
-    /// refuses to round a float or to drop a time's offset. It needs declared columns.
+    /// refuses to round a float. It needs declared columns.
     pub const fn verified(self) -> Self
     where
         R: Serialize + DeserializeOwned,
@@ -311,6 +312,7 @@ impl Handle {
     /// Returns the cells of an insert or an update.
     fn row(&self, key: &[u8], row: &impl Serialize, place: Place) -> Result<Cell> {
         let stored = Cell::to_store(row, place).and_then(|mut stored| {
+            self.check_offsets(row, &stored)?;
             // A map would not read the key back, so the library refuses it as an unknown column.
             if let (Cell::Map(cells), outline @ (Outline::Struct(_) | Outline::Flattened)) =
                 (&mut stored, outline(row))
@@ -323,6 +325,22 @@ impl Handle {
             Ok(stored)
         });
         stored.map_err(|error| self.name_key(key, error))
+    }
+
+    fn check_offsets(&self, row: &impl Serialize, stored: &Cell) -> Result<()> {
+        let Cell::Map(cells) = stored else { return Ok(()) };
+        for (name, _) in cells.iter().filter(|(_, cell)| has_offset(cell)) {
+            let key = self.key_index(name).and_then(|at| self.key.get(at));
+            let name = name.as_name().unwrap_or_default();
+            let column = self.columns.get(name).or(key);
+            if column.is_some_and(|of| TIME_KINDS.contains(&of.kind)) && needs_offset(row, name) {
+                return Err(Error::mismatch(format!(
+                    "column {name:?}: the time would lose its offset; convert it to UTC, or use a \
+                     column of the type str"
+                )));
+            }
+        }
+        Ok(())
     }
 
     fn clear_skipped(&self, outline: Outline, cells: &mut Vec<(Cell, Cell)>) -> Result<()> {
@@ -536,6 +554,28 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
         unsafe { call!(meshsync_table_put(table.raw, txn.raw, &write)) }
     }
 
+    /// Without declared columns, a cell may be the previous variant's or another program's.
+    fn check_variant(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
+        let table = &self.handle;
+        if table.insert_mode != sys::MESHSYNC_ROW_UPDATE || !is_bare_variant(row) {
+            return Ok(());
+        }
+        let snapshot = self.values.source.snapshot()?;
+        // SAFETY: the row is copied at once.
+        let old = unsafe {
+            output!(meshsync_table_get(table.raw, snapshot, bytes(key))).map(|r| copy_row(&r))
+        };
+        let Some(Ok(Cell::Map(old))) = unless(ErrorKind::NotFound, old)? else { return Ok(()) };
+        let mut names =
+            old.iter().filter(|old| old.1 != Cell::Null).filter_map(|old| old.0.as_name());
+        let Some(name) = names.find(|name| cells.field(name).is_none()) else { return Ok(()) };
+        let message = format!(
+            "column {name:?}: the cell may belong to the previous variant; declare the row's \
+             columns(), or keep it with update()"
+        );
+        Err(table.name_key(key, Error::mismatch(message)))
+    }
+
     /// Tries a write in a transaction that is then discarded.
     fn verify(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
         let Some(read_back) = self.handle.read_back else { return Ok(()) };
@@ -571,6 +611,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     {
         let key = self.key(key)?;
         let cells = self.handle.row(&key, row, Place::Row)?;
+        self.check_variant(&key, row, &cells)?;
         self.verify(&key, row, &cells)?;
         self.put(self.values.transaction, &key, cells, self.handle.insert_mode, condition)
     }

@@ -193,7 +193,8 @@ fn a_verified_table_refuses_any_change() -> Outcome {
         let at = "2026-01-02T03:04:05+02:00".parse().unwrap();
         fails(table.insert("k", &Row { x: 0.1, ..row.clone() }), Type, "\"x\"");
         fails(table.insert("k", &Row { at, ..row.clone() }), Type, "\"at\"");
-        fails(table.insert("k", &Row { tags: [].into(), ..row }), Type, "\"tags\"");
+        table.insert("empty", &Row { tags: [].into(), ..row })?;
+        assert!(table.get("empty")?.unwrap().tags.is_empty());
         fails(txn.open_table(BARE), ErrorKind::Invalid, "columns");
         txn.commit()?;
         assert_eq!(space.begin_read()?.open_table(BARE)?.get("k")?.unwrap().tags, row.tags);
@@ -224,5 +225,69 @@ fn a_table_can_be_widened_and_dropped() -> Outcome {
     write(text, "a", json!([true]))?;
     assert_eq!(space.begin_read()?.open_table(text)?.len()?, 1);
     fails(space.drop_table("absent"), ErrorKind::NotFound, "absent");
+    Ok(())
+}
+
+#[test]
+fn a_time_keeps_its_offset_or_is_refused() -> Outcome {
+    #[derive(Debug, Serialize, Deserialize)]
+    struct Flat {
+        #[serde(flatten)]
+        one: One<Vec<chrono::DateTime<chrono::FixedOffset>>>,
+    }
+    let text = "2026-01-02T03:04:05-00:30";
+    let x = chrono::DateTime::parse_from_rfc3339(text).unwrap();
+    fails(same_rows(&[("x", "time")], &[One { x }]), Type, "offset");
+    fails(same_rows(&[("x", "list[time]")], &[Flat { one: One { x: vec![x] } }]), Type, "offset");
+    same_rows(&[("x", "str")], &[One { x }])?;
+    same_rows(&[("x", "time")], &[One { x: x.to_utc().fixed_offset() }])?;
+    let (_folder, space) = lab(offline())?;
+    assert_eq!(through::<Json>(&space, "time", json!(text))?, "2026-01-02T03:34:05Z");
+    Ok(())
+}
+
+#[test]
+fn skipped_fields_need_no_default() -> Outcome {
+    #[derive(Debug, Default, Serialize, Deserialize)]
+    struct Row {
+        #[serde(skip_serializing_if = "String::is_empty")]
+        a: String,
+        #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+        b: BTreeMap<String, u8>,
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        c: bool,
+        #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "some")]
+        d: Option<Option<u8>>,
+    }
+    fn some<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Option<Option<u8>>, D::Error> {
+        Deserialize::deserialize(from).map(Some)
+    }
+    let full = Row { a: "a".into(), b: [("b".into(), 1)].into(), c: true, d: Some(Some(1)) };
+    same_rows(&[("a", "str"), ("b", "json"), ("c", "bool"), ("d", "u1")], &[full, Row::default()])?;
+    let (_folder, space) = lab(offline())?;
+    fails(through::<String>(&space, "str", json!(null)), Type, "use an Option");
+    Ok(())
+}
+
+#[test]
+fn a_variant_never_reads_as_the_previous_one() -> Outcome {
+    macro_rules! check {
+        ($columns:expr, $fits:literal, $($attribute:tt)*) => {{
+            #[derive(Debug, PartialEq, Serialize, Deserialize)]
+            #[serde($($attribute)*)]
+            enum Row { A { a: i64 }, B { b: i64 } }
+            let (_folder, space) = lab(offline())?;
+            let (txn, bare) = (space.begin_write()?, TableDefinition::<String, Row>::new("t"));
+            txn.open_table(bare.columns(&$columns))?;
+            let mut table = txn.open_table(bare)?;
+            table.insert("k", &Row::A { a: 0 })?;
+            table.insert("k", &Row::A { a: 1 })?;
+            assert_eq!(table.insert("k", &Row::B { b: 2 }).is_ok(), $fits);
+            assert_eq!(table.get("k")?, Some(if $fits { Row::B { b: 2 } } else { Row::A { a: 1 } }));
+        }};
+    }
+    check!([("a", "json"), ("b", "json")], false, rename_all = "lowercase");
+    check!([("a", "i8"), ("b", "i8")], false, untagged);
+    check!([("a", "i8"), ("b", "i8"), ("t", "str")], true, tag = "t");
     Ok(())
 }
