@@ -535,15 +535,22 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         """Iterate over the keys that have unresolved concurrent values.
 
         Overlapping edits of texts are listed by text_conflicts().
+        This warns if a collection of texts has any.
         """
+        # Searching ordinary maps too would make this call as slow as a scan of them.
+        if count := sum(len(one.conflicts()) for one in self._as_texts() if one._starts_as_text()):
+            warn(f"conflicts() omits {counted(count, 'text')} with conflicting edits: "
+                 "call text_conflicts()")
         return self._unnamed_snapshot().conflicts()
 
     def text_conflicts(self) -> list[TextConflict]:
         """Return the texts of all collections in which concurrent edits overlap."""
-        return [conflict for name in self.tables()
+        return [conflict for texts in self._as_texts() for conflict in texts.conflicts()]
+
+    def _as_texts(self) -> list[Texts]:
+        return [Texts._make(self, name, None) for name in self.tables()
                 if (info := self._collection(name)) and info["type"] == _MAP
-                and not converter(self, name)._describe()[0].names
-                for conflict in Texts._make(self, name, None).conflicts()]
+                and not converter(self, name)._describe()[0].names]
 
     # Membership.
 
@@ -590,8 +597,8 @@ class Space(TxnMixin, PolicyMixin, _tags.TagsMixin, UndoMixin, CompactionMixin, 
         peers = [(peer["address"], peer["state"], "unknown" if peer["lag"] is None else peer["lag"])
                  for peer in self.node.peers()]
         return (f"<b>{escape(escaped(self.name))}</b>, digest {self.digest[:12]}, "
-                + counted(sum(1 for _ in self.conflicts()) + len(self.text_conflicts()),
-                          "conflict")
+                + counted(sum(1 for _ in self._unnamed_snapshot().conflicts())
+                          + len(self.text_conflicts()), "conflict")
                 + table(("table", "kind", "values", "digest", "columns"), tables)
                 + table(("peer", "state", "changes it lacks"), peers))
 

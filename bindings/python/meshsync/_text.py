@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, Self, SupportsIndex, TypeVar
 
 from . import _core
 from ._arguments import flag, warn
-from ._errors import Conflict, Invalid, Limit, WrongState
+from ._errors import Conflict, Invalid, Limit, WrongState, WrongType
 from ._escape import escaped
 from ._history import HistoryMixin
 from ._space_base import SnapshotBase
@@ -327,6 +327,13 @@ class Texts(_Sequences, MutableMapping[str, str]):
         if version is None and self._snapshot is not None:
             return self._snapshot.tag or self._snapshot.version
         return version
+
+    def _starts_as_text(self) -> bool:
+        try:
+            _core.text_read(self, next(iter(self)))
+        except (StopIteration, WrongType, Limit):
+            return False
+        return True
 
     def conflicts(self) -> list[TextConflict]:
         """Return the texts in which concurrent edits overlap, with the version of each side."""

@@ -109,6 +109,8 @@ def test_offline_edits_conflict_as_in_git(space, other, exchange, cases):
     diverge(space, other, exchange, cases)
     assert listed(space) == conflicting(cases)
     assert repr(space.text_conflicts()) == repr(other.text_conflicts())
+    with pytest.warns(Warning, match="call text_conflicts"):
+        space.conflicts()
     for one in other.text_conflicts():
         assert not one.partial
         one.resolve(cases[one.key][3])
@@ -232,3 +234,38 @@ def test_the_branch_removes_a_word_that_both_sides_added(space):
     space.texts("draft").update(dict.fromkeys("abcdef", "Do give advice"))
     assert space.merge("draft", prefer="branch").conflicts == list("abcdef")
     assert set(space.texts("t").values()) == {"Do give advice"}
+
+
+@pytest.mark.parametrize(("busy", "prefer", "column"), [("t", "target", 3), ("draft", "branch", 4)])
+def test_merges_equal_gits_after_notes_are_pruned(space, cases, busy, prefer, column):
+    cases = dict(list(cases.items())[-PAIRS // 4:])
+    base, ours, theirs, wanted = (
+        "".join(f"{line}\nend{key}.{n}\n" for key, case in cases.items()
+                for n, line in enumerate(case[at].splitlines())) + "run 0 ."
+        for at in (0, 1, 2, column))
+    (texts := space.texts("t"))["k"] = base
+    space.branch("t", "draft")
+    texts["k"], space.texts("draft")["k"] = ours, theirs
+    for n in range(130):
+        space.texts(busy)["k"] = space.texts(busy)["k"].replace(f"run {n}", f"run {n + 1}")
+    assert "k" in space.merge("draft", prefer=prefer).conflicts
+    assert texts["k"].split("\n") == wanted.replace("run 0", "run 130").split("\n")
+    assert listed(space) == {}
+    space.texts("draft")["k"] += " Bye"
+    assert space.merge("draft").conflicts == []
+    assert (texts["k"], listed(space)) == (wanted.replace("run 0", "run 130") + " Bye", {})
+
+
+def test_line_endings_merge_as_in_release_0_4(space, other, exchange, tmp_path):
+    """Nodes of both releases must show one text, even where its line endings could be better."""
+    def send(name):
+        other.create_bundle(tmp_path / name, encrypt=False)
+        space.node.apply_bundle(tmp_path / name, trust=True)
+
+    space.texts("t")["k"] = "a b c"
+    exchange(space, other)
+    space.texts("t")["k"], other.texts("t")["k"] = "x b c", "b c"
+    send("first")
+    space.texts("t")["k"], other.texts("t")["k"] = "x b c d", "top\nb c"
+    send("second")
+    assert space.texts("t")["k"] == "top\nx\nb c d"

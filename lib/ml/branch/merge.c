@@ -337,6 +337,9 @@ static meshsync_status merge_unit(struct merge *merge, const struct leaf *leaf)
     bool clashes = false, done = false, takes = false;
     meshsync_status status = merge_judge(
         merge, &merge->unit.path, merge->target.type == MESHSYNC_MAP ? NULL : leaf, &verdict);
+    if (verdict != VERDICT_WRITE) {
+        msy_texts_note_both(&merge->text, &merge->unit.path);
+    }
     if (status == MESHSYNC_OK && verdict == VERDICT_SKIP) {
         merge->report.skipped += 1;
         return MESHSYNC_OK;

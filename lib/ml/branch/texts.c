@@ -75,6 +75,120 @@ bool msy_texts_cover(struct msy_texts_merge *merge, const meshsync_path *path, b
     return true;
 }
 
+void msy_texts_note_both(struct msy_texts_merge *merge, const meshsync_path *path)
+{
+    if (merge->is_text && path->parts_count == 2 && !msy_is_text_note(path->parts[1])) {
+        const size_t above = msy_text_above(&merge->target, path->parts[1]);
+        *(above < merge->target.count ? &merge->target.tokens[above].after_loss
+                                      : &merge->ends_in_loss) = true;
+    }
+}
+
+static bool texts_is_common(const struct msy_texts_merge *merge, const struct msy_token *token)
+{
+    return texts_find(&merge->branch, token->position).state &&
+           texts_find(&merge->target, token->position).state;
+}
+
+/* Returns the index in a side that corresponds to the gap before a merged token. */
+static size_t texts_index(const struct msy_stored_text *side, const struct msy_stored_text *text,
+                          size_t at)
+{
+    return at == 0            ? 0
+           : at > text->count ? side->count
+                              : msy_text_above(side, text->tokens[at - 1].position);
+}
+
+/* Returns true if a side has the merged fields from `start` through `end`, and no others. */
+static bool texts_match(const struct msy_stored_text *side, const struct msy_stored_text *text,
+                        size_t start, size_t end)
+{
+    bool same = true;
+    for (size_t i = start; i < end && same; i++) {
+        same = !text->tokens[i].stored == !texts_find(side, text->tokens[i].position).stored;
+    }
+    const size_t stop = texts_index(side, text, end + 1);
+    for (size_t i = texts_index(side, text, start); i < stop && same; i++) {
+        const struct msy_token *token = &side->tokens[i];
+        same = !token->stored == !texts_find(text, token->position).stored;
+    }
+    return same;
+}
+
+/* Returns true if at most one side changed the fields between two common words. */
+static bool texts_is_one_sided(const struct msy_texts_merge *merge,
+                               const struct msy_stored_text *text, size_t start, size_t end)
+{
+    const struct msy_stored_text *target = &merge->target;
+    bool both = end == text->count && merge->ends_in_loss;
+    const size_t stop = texts_index(target, text, end + 1);
+    for (size_t i = texts_index(target, text, start); i < stop; i++) {
+        both |= target->tokens[i].after_loss;
+    }
+    return !both &&
+           (texts_match(target, text, start, end) || texts_match(&merge->branch, text, start, end));
+}
+
+/* Returns true if a side shows a word between two common words. */
+static bool texts_shows(const struct msy_stored_text *side, const struct msy_stored_text *text,
+                        size_t start, size_t end)
+{
+    const size_t stop = texts_index(side, text, end + 1) - (end < text->count);
+    for (size_t i = texts_index(side, text, start); i < stop; i++) {
+        if (side->tokens[i].state) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool texts_is_pruned(const struct msy_notes *notes)
+{
+    size_t ours = 0, theirs = 0;
+    for (size_t i = 0; i < notes->count; i++) {
+        ours += notes->at[i].sides == 1;
+        theirs += notes->at[i].sides == 2;
+    }
+    return ours >= MSY_NOTES_OWN_MAX || theirs >= MSY_NOTES_OWN_MAX;
+}
+
+/* Once a side's notes are pruned, a reader marks all new words of the other side, and misses its
+ * removals. A merge has a base, so it judges each range between two common words by its fields. */
+static void texts_judge_fields(const struct msy_texts_merge *merge, struct msy_stored_text *text)
+{
+    struct msy_token *tokens = text->tokens;
+    for (size_t start = 0, end = 0; start <= text->count; start = ++end) {
+        bool shown = false;
+        for (; end < text->count && !texts_is_common(merge, &tokens[end]); end++) {
+            shown |= tokens[end].state != MSY_TOKEN_ABSENT;
+        }
+        const bool one_sided = texts_is_one_sided(merge, text, start, end) ||
+                               !(texts_shows(&merge->target, text, start, end) ||
+                                 texts_shows(&merge->branch, text, start, end));
+        /* If no word remains, a neighbour stands for the conflict. */
+        const bool bare = !one_sided && !shown;
+        const size_t first = start - (bare && start > 0);
+        for (size_t i = first; i < end + (bare && end < text->count); i++) {
+            tokens[i].one_sided = one_sided;
+            tokens[i].state |= !one_sided && tokens[i].state ? MSY_TOKEN_CONFLICT : 0;
+        }
+    }
+}
+
+/* Returns true if the fields have ruled out the conflict of a passage. */
+static bool texts_is_cleared(const struct msy_texts_merge *merge, struct msy_stored_text *text,
+                             struct msy_passage passage)
+{
+    bool cleared = true;
+    for (size_t i = passage.first; i <= passage.last; i++) {
+        const struct msy_token *token = &text->tokens[i];
+        const int before = texts_find(&merge->target, token->position).state |
+                           texts_find(&merge->branch, token->position).state;
+        cleared &= !token->state || (token->one_sided && (before & MSY_TOKEN_CONFLICT) == 0);
+    }
+    return text->tokens[passage.first].one_sided = cleared;
+}
+
 /* Returns true if a side had a conflict before the merge. */
 static bool texts_had(const struct msy_stored_text *side, const struct msy_stored_text *merged,
                       struct msy_passage passage)
@@ -137,9 +251,15 @@ static void texts_find_conflicts(struct msy_texts_merge *merge, struct msy_store
 {
     merge->conflicts = merge->blocks = merge->is_whole;
     texts_flag_twins(&merge->target, text);
+    if (texts_is_pruned(&text->notes)) {
+        texts_judge_fields(merge, text);
+    }
     for (struct msy_passage passage = {0}; msy_passage_next(text, &passage);) {
-        if (!texts_had(&merge->target, text, passage) &&
-            !texts_had(&merge->branch, text, passage)) {
+        if (texts_had(&merge->target, text, passage) || texts_had(&merge->branch, text, passage)) {
+            text->tokens[passage.first].one_sided = false;
+        } else if (texts_is_cleared(merge, text, passage)) {
+            merge->accepts = true;
+        } else {
             merge->conflicts = text->tokens[passage.first].settled = true;
             merge->blocks |= !texts_is_orphan(merge, text, passage);
         }
@@ -189,8 +309,14 @@ static meshsync_status texts_prefer(const struct msy_texts_merge *merge, struct 
     meshsync_bytes wanted = msy_bytes(side->bytes.data + 1, side->bytes.len - 1);
     meshsync_status status = MESHSYNC_OK;
     if (!merge->is_whole) {
+        for (size_t i = 0; i < text->count; i++) {
+            text->tokens[i].settled &= prefer != MESHSYNC_PREFER_NONE;
+        }
         status = texts_choose(text, side, &chosen, error);
         status = status == MESHSYNC_OK ? msy_text_join(&chosen, &wanted, error) : status;
+    }
+    for (size_t i = 0; i < text->count; i++) {
+        text->tokens[i].settled |= text->tokens[i].one_sided;
     }
     status = status == MESHSYNC_OK ? msy_text_settle(edit, text, wanted) : status;
     msy_text_fini(&chosen);
@@ -229,7 +355,7 @@ meshsync_status msy_texts_settle(struct msy_texts_merge *merge, struct msy_branc
         merge->conflicts = merge->blocks = texts_diverge(merge);
         return status;
     }
-    struct msy_stored_text text = {.count = 0};
+    struct msy_stored_text text = {.may_rejoin = true};
     struct msy_edit edit = {.txn = batch->txn,
                             .sequence = {.collection = batch->name,
                                          .key = merge->key,
@@ -247,7 +373,7 @@ meshsync_status msy_texts_settle(struct msy_texts_merge *merge, struct msy_branc
                             : merge->conflicts && prefer != MESHSYNC_PREFER_NONE;
     merge->is_whole |= agree;
     merge->conflicts &= !agree;
-    if (status == MESHSYNC_OK && writes) {
+    if (status == MESHSYNC_OK && (writes || merge->accepts || text.rejoined)) {
         const meshsync_basis before = edit.sequence.basis;
         status = texts_prefer(merge, &edit, &text, prefer);
         batch->ops += (size_t)(edit.sequence.basis.writes - before.writes);

@@ -14,9 +14,11 @@ struct msy_texts_merge {
     uint8_t key_bytes[MESHSYNC_LIST_KEY_BYTES_MAX];
     meshsync_bytes key; /* Its data is NULL until the merge is opened. */
     struct msy_stored_text branch, target;
-    uint64_t flushes; /* Of the batch, before the first field. */
-    bool is_text;     /* True if both sides have a text at the key. */
-    bool is_whole;    /* True if the texts can only be compared whole. */
+    uint64_t flushes;  /* Of the batch, before the first field. */
+    bool is_text;      /* True if both sides have a text at the key. */
+    bool is_whole;     /* True if the texts can only be compared whole. */
+    bool ends_in_loss; /* Like `after_loss` of the target's tokens, for the end of the text. */
+    bool accepts;      /* True if a passage is `one_sided`. */
     bool conflicts;
     bool blocks; /* True if the conflict needs a preference. */
 };
@@ -28,6 +30,8 @@ meshsync_status msy_texts_open(struct msy_texts_merge *merge, const struct msy_s
 /* Returns true if the notes explain a field that both sides changed, so that it is no conflict of
  * its own. Sets `takes` if the target needs the branch's value. */
 bool msy_texts_cover(struct msy_texts_merge *merge, const meshsync_path *path, bool *takes);
+/* Records a field that both sides changed, whether or not they agree. */
+void msy_texts_note_both(struct msy_texts_merge *merge, const meshsync_path *path);
 /* After the last field, sets `conflicts` and `blocks`, and writes the preferred passages. */
 meshsync_status msy_texts_settle(struct msy_texts_merge *merge, struct msy_branch_batch *batch,
                                  int32_t prefer);

@@ -28,6 +28,7 @@ struct resolve {
     struct cell **added[BASE]; /* Space for the new tokens of each side. */
     uint8_t ending;
     bool local; /* True if the sides are transactions of one writer. */
+    struct msy_stored_text *text;
 };
 
 /* New tokens of one side. */
@@ -147,7 +148,7 @@ static void resolve_describe(struct resolve *merge, int side)
 {
     struct cell *cells = merge->cells;
     uint32_t low = 0;
-    bool begun = false; /* A new line before the first word splits no line. */
+    bool begun = !merge->text->may_rejoin;
     for (size_t start = 0, end = 0; start < merge->count; start = ++end) {
         uint32_t high = low;
         for (; end < merge->count && !(cells[end].in[BASE] && cells[end].in[side]); end++) {
@@ -163,8 +164,10 @@ static void resolve_describe(struct resolve *merge, int side)
             cuts[2] -= cells[i].in[BASE] && resolve_part(merge, start, i, end, BASE) == 2;
         }
         for (size_t i = start; i <= end && i < merge->count; i++) {
-            cells[i].split |= begun && !had && resolve_breaks(cells[i].in[side]) &&
-                              !resolve_breaks(cells[i].in[!side]);
+            const bool splits =
+                !had && resolve_breaks(cells[i].in[side]) && !resolve_breaks(cells[i].in[!side]);
+            cells[i].split |= splits && begun;
+            merge->text->rejoined |= splits && !begun;
             begun |= cells[i].in[BASE] && !cells[i].agreed;
             cells[i].joined[side] = had && !has && resolve_breaks(cells[i].in[BASE]);
             if (resolve_is_new(&cells[i], side)) {
@@ -724,8 +727,8 @@ meshsync_status msy_text_resolve(struct msy_stored_text *text, meshsync_error *e
     struct cell **added = calloc(2 * text->count + 1, sizeof(struct cell *));
     const bool allocated = cells != NULL && added != NULL;
     if (allocated) {
-        struct resolve merge = {cells,        text->count, 0, 0, {added, added + text->count},
-                                MSY_TOKEN_LF, false};
+        struct resolve merge = {cells,        text->count, 0,   0, {added, added + text->count},
+                                MSY_TOKEN_LF, false,       text};
         for (size_t i = 0; i < text->count; i++) {
             cells[i].token = &text->tokens[i];
         }

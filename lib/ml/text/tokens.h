@@ -17,6 +17,8 @@ struct msy_token {
     uint8_t stored, state; /* In its field, and after the merge. */
     uint8_t side;          /* Its state on one side of a conflict. */
     bool settled;          /* True if the write decides the conflict that starts here. */
+    bool one_sided;        /* True if a branch merge has ruled out that conflict. */
+    bool after_loss;       /* True if both sides of a branch merge removed a field before it. */
 };
 
 /* Initialize with zeros. */
@@ -29,6 +31,9 @@ struct msy_stored_text {
     struct msy_draft draft;
     const bool *conflicts; /* After a merge with a stale base, a flag for each byte of the text. */
     bool settles;          /* True if the write accepts only the `settled` conflicts. */
+    /* A new first line can split the next one, and readers must agree with release 0.4 on that. A
+     * caller that sets `may_rejoin` gets the line whole, and must write the text if `rejoined`. */
+    bool may_rejoin, rejoined;
 };
 
 /* Reads and merges a text. Unless it `edits`, it makes tokens only for a merge or a conflict. */
