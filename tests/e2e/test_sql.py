@@ -202,6 +202,24 @@ def partial_values(sql):
     sql.fails("SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY id) FROM parts", "(x, 0.5)")
 
 
+def dialect(sql):
+    for value, words in (
+            ("date(s)", "time '12abc'"), ("DATE(at, '+1 day', '+1 week')", "modifier '+1 week'"),
+            ("strftime(at, '%Y')", "format comes first"), ("strftime('%b', at)", "format '%b'"),
+            ("time(1782900000)", "'unixepoch'"), ("datetime(1e15, 'unixepoch')", "milliseconds"),
+            ("unixepoch(1782900000, 'unixepoch', s)", "modifier"), ("date(2026)", "4714 BC"),
+            ("avg(julianday(date(s)))", "date() gives NULL"), ("round(id, -2)", "hundreds"),
+            ("date(NULL), date(at, NULL), date(2460000), time(id, 'unixepoch')", None),
+            ("date(s) IS NULL, iif(date(s) NOTNULL, date(s), 0), strftime('%Y')", None),
+            ("(WITH time(x) AS (SELECT 1) SELECT x FROM time)", None)):
+        sql.warns(f"SELECT {value} FROM parts", words)
+    sql.warns("SELECT date(s) FROM parts WHERE date(s) IS NOT NULL GROUP BY 1", None)
+    for value, words in (("at + INTERVAL 1 DAY", "'+1 day'"), ("at - interval '1 day'", "'+1 day'"),
+                         ("extract(year FROM at)", "strftime"), ("at::date", "date(x)"),
+                         ("date_trunc('month', at)", "start of month")):
+        sql.fails(f"SELECT {value} FROM parts", words)
+
+
 def catalog(sql):
     sql.table("tables", "--key id:i8 --columns day:date", [{"id": 1}])
     names = [[json.loads(line)["name"]] for line in sql.do("collection list s --json").splitlines()]
@@ -214,6 +232,7 @@ def catalog(sql):
               [1, "value", "ANY", 0, None, 0])
     sql.gives("SELECT name FROM pragma_table_info('docs')", ["key"], ["n"], ["rare"])
     sql.fails("SELECT * FROM information_schema.tables i, tables t", "ambiguous")
+    sql.gives("SELECT name FROM sqlite_master WHERE type='table' ORDER BY name;", *names)
     sql.fails("DESCRIBE absent", "no such table", 404)
     sql.fails("DELETE FROM information_schema.tables", "read-only")
 
@@ -344,6 +363,7 @@ def tokens(sql):
 def hidden_rows(sql):
     sql.table("p", "--key id:i8 --columns n:i8", [{"id": i, "n": i} for i in range(5)])
     sql.do("tag s v1")
+    lists = {query: sql.post(query).json()["rows"] for query in ("SHOW TABLES", ".schema")}
     other = Sql(sql.checks, sql.place, "b", sql.node.json("space", "invite", "s").one()["ticket"],
                 [sql.node.address()])
     assert converged([sql.node, other.node], "s")
@@ -372,6 +392,8 @@ def hidden_rows(sql):
     for name in ("p", "e", "m"):
         sql.do(f"collection s {name} --drop")
         sql.fails(f"SELECT * FROM {name}", "no such table", 404)
+    for query, rows in lists.items():  # The library cannot list a dropped set.
+        sql.gives(query, *(row for row in rows if row[0] != "e"), options="?at=v1")
     sql.gives("SELECT n FROM p", [0], [1], [2], [4], options="?at=v1")
     sql.gives("SELECT * FROM e JOIN m USING (key)", ["k", "x", "a.b", 1], options="?at=v1")
     sql.gives("SELECT * FROM clash", *sql.get(C + "/clash/keys?at=v1").lines(), options="?at=v1")
@@ -411,8 +433,8 @@ def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
         sql = Sql(checks, place)
-        for step in (collections, types, literals, mistaken_types, partial_values, catalog, sums,
-                     formats, read_only, limits, tokens, hidden_rows, large):
+        for step in (collections, types, literals, mistaken_types, partial_values, dialect, catalog,
+                     sums, formats, read_only, limits, tokens, hidden_rows, large):
             step(sql)
         abandoned(sql)
 

@@ -13,6 +13,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int nonfinite = 0; nonfinite < 2 && text != NULL; nonfinite++) {
         struct sql_query query = {.text = text};
         struct sql_buffer out = {.data = NULL};
+        (void)sql_hint(text, nonfinite ? text : "syntax error");
         sql_catalog_translate(&query);
         if (sql_check_operands(text, nonfinite, &out) && strlen(out.data) != out.len) {
             abort();

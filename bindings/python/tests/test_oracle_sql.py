@@ -73,6 +73,9 @@ def test_same_answer(check, query):
     ("unixepoch(x)", ("avg(unixepoch(ended) - unixepoch(started))", "avg(epoch(ended - started))",
                       "avg(ended - started)")),
     ("'+1 day'", ("date(ended, '+1 day')", "(ended::DATE + 1)::TEXT", "date(ended) + 1")),
+    ("'+7 days'", ("date(ended, '+7 days')", "(ended::DATE + 7)::TEXT", "date(ended, '+1 week')")),
+    ("comes first", ("strftime('%m-%d', ended)", *["strftime(ended, '%m-%d')"] * 2)),
+    ("x / 100.0", ("round(id / 100.0) * 100", *["round(id, -2)"] * 2)),
     ("date(x)", ("date(ended)", "ended::DATE::TEXT", "CAST(ended AS DATE)"))])
 def test_remedies(check, function, forms):
     assert function in check(*(f"SELECT {form} FROM t" for form in forms))

@@ -3,6 +3,8 @@
  * commands of other databases, such as DESCRIBE, become queries of it. */
 #include <string.h>
 
+#include <meshsync/erase.h>
+
 #include "sql/sql.h"
 
 static const char catalog_tables[] = "SELECT table_name AS name FROM information_schema.tables";
@@ -55,6 +57,10 @@ void sql_catalog_translate(struct sql_query *query)
         {"\\d", catalog_tables},
         {"pragma table_list", catalog_tables},
         {"pragma show_tables", catalog_tables},
+        {"select name from sqlite_master where type = 'table'", catalog_tables},
+        {"select name from sqlite_master where type = 'table' order by name", catalog_tables},
+        {"select name from sqlite_schema where type = 'table'", catalog_tables},
+        {"select name from sqlite_schema where type = 'table' order by name", catalog_tables},
         {".schema", catalog_all},
         {"describe", catalog_all},
         {"describe ?", catalog_describe},
@@ -117,22 +123,41 @@ static bool catalog_add_columns(struct sql_query *query, const char *name, bool 
     return good;
 }
 
+static bool catalog_list(struct sql_query *query, const char *name, bool columns, bool earlier)
+{
+    bool used = true;
+    return (!earlier || sql_table_is_used(query, name, &used)) &&
+           (!used || (columns ? catalog_add_columns(query, name, true)
+                              : catalog_execute(query,
+                                                "INSERT INTO information_schema.tables "
+                                                "VALUES ('main', %Q, 'BASE TABLE')",
+                                                name)));
+}
+
+/* An earlier version has no list, so this merges the current and the dropped collections. */
 static bool catalog_fill(struct sql_query *query, bool columns)
 {
     struct reading *reading = &query->reading;
+    const bool earlier = cli_text(&reading->ctx->args, CLI_OPT_AT) != NULL;
     meshsync_collection_info info = {.size = sizeof info};
+    meshsync_erasable old = {.size = sizeof old};
+    meshsync_status olds = earlier ? MESHSYNC_OK : MESHSYNC_E_END;
     bool good = true;
     for (uint32_t i = 0; good && sql_alive(query); i++) {
         const meshsync_status status =
             meshsync_collection_at(reading->space, i, &info, &reading->error);
-        if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_END || sql_check(query, status);
+        const bool last = status == MESHSYNC_E_END;
+        good = last || sql_check(query, status);
+        while (good && olds == MESHSYNC_OK && (last || strcmp(old.name, info.name) < 0)) {
+            good = sql_alive(query) &&
+                   (old.dropped == 0 || catalog_list(query, old.name, columns, true));
+            olds = meshsync_erasable_next(reading->space, &old, &reading->error);
+            good = good && (olds == MESHSYNC_E_END || sql_check(query, olds));
         }
-        good = columns ? catalog_add_columns(query, info.name, true)
-                       : catalog_execute(query,
-                                         "INSERT INTO information_schema.tables "
-                                         "VALUES ('main', %Q, 'BASE TABLE')",
-                                         info.name);
+        if (last) {
+            return good;
+        }
+        good = good && catalog_list(query, info.name, columns, earlier);
     }
     return false;
 }

@@ -145,13 +145,13 @@ static void numbers_integer(sqlite3_context *context, int count, sqlite3_value *
     }
 }
 
-/* The date functions would turn NaN into NULL. */
-static void numbers_instant(sqlite3_context *context, int count, sqlite3_value **values)
+/* The second argument of round(). */
+static void numbers_places(sqlite3_context *context, int count, sqlite3_value **values)
 {
-    (void)count;
-    sqlite3_result_value(context, values[0]);
-    if (numbers_is_nan(values[0])) {
-        numbers_warn(sqlite3_user_data(context), values[0], false);
+    numbers_argument(context, count, values);
+    if (sqlite3_value_int64(values[0]) < 0) {
+        sql_warn(sqlite3_user_data(context),
+                 "round() counts negative places as 0; for hundreds, write round(x / 100.0) * 100");
     }
 }
 
@@ -239,7 +239,7 @@ int sql_add_checks(struct sql_query *query)
         void (*call)(sqlite3_context *context, int count, sqlite3_value **values);
     } checks[] = {{":operand", 1, numbers_operand},   {":cast", 1, numbers_operand},
                   {":argument", 1, numbers_argument}, {":whole", 1, numbers_whole},
-                  {":integer", 1, numbers_integer},   {":instant", 1, numbers_instant},
+                  {":integer", 1, numbers_integer},   {":places", 1, numbers_places},
                   {":apply", -1, numbers_apply},      {"isnan", 1, numbers_isnan},
                   {"isinf", 1, numbers_isinf},        {"isfinite", 1, numbers_isfinite}};
     int code = SQLITE_OK;

@@ -180,11 +180,27 @@ static const char *operands_argument_check(struct sql_token name, int place)
         (place == 1 && sql_token_is(name, "lag lead"))) {
         return "integer";
     }
-    if ((place == 0 && sql_token_is(name, "date time datetime julianday unixepoch")) ||
-        (place == 1 && sql_token_is(name, "strftime"))) {
-        return "instant";
-    }
     return sql_token_is(name, operands_math) ? "argument" : NULL;
+}
+
+/* Starts a call of times.c in place of a date function. A query that tests the result with IS
+ * expects NULL. */
+static bool operands_time(struct operands *in, struct sql_token name)
+{
+    const struct sql_token first = sql_token(sql_token(in->next.end).end);
+    const int len = (int)(name.end - name.start);
+    char call[32];
+    if (!sql_token_is(name, "date time datetime julianday unixepoch strftime") ||
+        sql_token_is(first, ") * distinct all") ||
+        sql_token_is(sql_token(operands_find(first, ")").end), "is isnull notnull")) {
+        return false;
+    }
+    operands_put(in, in->out,
+                 sqlite3_snprintf(sizeof call, call, " \":%.*s\"('%.*s',", len, name.start, len,
+                                  name.start));
+    operands_skip(in);
+    operands_skip(in);
+    return true;
 }
 
 static bool operands_call(struct operands *in)
@@ -195,13 +211,19 @@ static bool operands_call(struct operands *in)
     const size_t start = in->out->len;
     struct sql_buffer text = {.data = NULL};
     struct sql_buffer *formula = math ? &text : NULL;
+    if (operands_time(in, name)) {
+        (void)operands_sequence(in, ")");
+        operands_copy(in);
+        return false;
+    }
     operands_take(in, formula);
     for (int i = 0; operands_at(in, "( ,"); i++) {
         operands_take(in, formula);
         const size_t inner = in->out->len;
         const bool safe =
             (operands_sequence(in, ", )") && (math || !in->nonfinite)) || inner == in->out->len;
-        operands_end(in, inner, safe ? NULL : operands_argument_check(name, i), formula);
+        const char *check = safe ? NULL : operands_argument_check(name, i);
+        operands_end(in, inner, i == 1 && sql_token_is(name, "round") ? "places" : check, formula);
     }
     operands_take(in, formula);
     operands_apply(in, start, &text);

@@ -214,9 +214,10 @@ static struct review_value review_call(struct review *review)
         (review_is(name, "sum total abs") && (first.forms & FORM_DECIMAL) != 0)) {
         return first;
     }
+    name += name[0] == ':'; /* A checked function gives what the plain one gives. */
     return (struct review_value){
         .forms = review_is(name, "count sum total avg abs round length instr julianday unixepoch "
-                                 ":apply median stddev variance quantile_cont")
+                                 "apply median stddev variance quantile_cont")
                      ? FORM_NUMBER
                  : review_is(name, "datetime")  ? FORM_WORDS | FORM_TIME_SPACE
                  : review_is(name, "date time") ? FORM_WORDS

@@ -291,6 +291,31 @@ struct sql_table *sql_table_new(struct sql_query *query, const char *name, bool 
     return table;
 }
 
+bool sql_table_is_used(struct sql_query *query, const char *name, bool *used)
+{
+    struct reading *reading = &query->reading;
+    const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
+    meshsync_table_info info = {.size = sizeof info};
+    meshsync_table *table = NULL;
+    meshsync_scan *scan = NULL;
+    meshsync_entry entry;
+    meshsync_snapshot_release(reading->snapshot);
+    meshsync_status status =
+        meshsync_scan_open(reading->snapshot, name, NULL, &scan, &reading->error);
+    status = status == MESHSYNC_OK ? meshsync_scan_next(scan, &entry, &reading->error) : status;
+    meshsync_scan_close(scan);
+    *used = status == MESHSYNC_OK;
+    if (status == MESHSYNC_E_END) {
+        status = meshsync_table_open(reading->space, name, &options, &table, &reading->error);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_table_get_info(table, reading->snapshot, &info, &reading->error);
+        }
+        meshsync_table_close(table);
+        *used = info.key_count + info.columns_count > 0;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_TYPE || sql_check(query, status);
+}
+
 bool sql_is_hidden(const struct sql_table *table, int column)
 {
     return table->columns[column].source != column ||

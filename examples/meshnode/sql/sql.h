@@ -191,6 +191,8 @@ uint64_t sql_hash(struct sql_query *query, struct sql_value value, enum sql_clas
 /* ---- schema.c ---- */
 /* Finds a collection's columns. It has failed if the result is NULL or not `declared`. */
 struct sql_table *sql_table_new(struct sql_query *query, const char *name, bool exact);
+/* Finds out whether a collection has rows or declared columns in the snapshot. */
+bool sql_table_is_used(struct sql_query *query, const char *name, bool *used);
 bool sql_is_hidden(const struct sql_table *table, int column);
 /* Adds a collection to query->tables. */
 bool sql_table_add(struct sql_query *query, const char *name);
@@ -261,6 +263,13 @@ double sql_number(struct sql_query *query, sqlite3_value *value);
 void sql_expect_number(struct sql_query *query, sqlite3_value *value);
 void sql_return_real(sqlite3_context *context, double real);
 int sql_add_checks(struct sql_query *query);
+
+/* ---- times.c ---- */
+int sql_add_times(struct sql_query *query);
+
+/* ---- hints.c ---- */
+/* Returns a remedy for SQLite's message about a query, or NULL. */
+const char *sql_hint(const char *text, const char *message);
 
 /* ---- statistics.c ---- */
 int sql_add_statistics(struct sql_query *query);

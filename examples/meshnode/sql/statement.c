@@ -72,6 +72,7 @@ static bool statement_open(struct sql_query *query)
     code = code == SQLITE_OK ? sql_add_collations(query) : code;
     code = code == SQLITE_OK ? sql_add_sums(query) : code;
     code = code == SQLITE_OK ? sql_add_checks(query) : code;
+    code = code == SQLITE_OK ? sql_add_times(query) : code;
     code = code == SQLITE_OK ? sql_add_statistics(query) : code;
     code = code == SQLITE_OK ? sqlite3_set_authorizer(query->db, statement_authorize, query) : code;
     if (code == SQLITE_OK) {
@@ -134,13 +135,9 @@ static bool statement_fail(struct sql_query *query)
                         "a value or a sorted row exceeds %d MiB; select less at once",
                         SQL_VALUE_BYTES_MAX >> 20);
     }
-    return sql_fail(query, MESHSYNC_E_INVALID, "%.400s%s", message,
-                    statement_error_after(query, "no such column") != NULL
-                        ? "; SELECT * shows the columns, and text takes single quotes"
-                    : strstr(message, "syntax error") != NULL &&
-                            strcasestr(query->text, "within group") != NULL
-                        ? "; instead of WITHIN GROUP, write percentile_cont(x, 0.5)"
-                        : "");
+    const char *hint = sql_hint(query->text, message);
+    return sql_fail(query, MESHSYNC_E_INVALID, "%.400s%s%s", message, hint != NULL ? "; " : "",
+                    hint != NULL ? hint : "");
 }
 
 /* SQLite reports main.t and "main.t" alike. */
