@@ -41,6 +41,21 @@ def test_faults_and_their_reasons(shape, fault):
         [100 * test(x, float(value or 0)).mean() for x in (a, b)], abs=0.1)
 
 
+def test_chance_does_not_use_up_the_threshold():
+    """3,000 strings, whose true shares differ by a known total variation."""
+    rng = np.random.default_rng(1)
+
+    def sample(variation):
+        shares = np.tile([1 + 2 * variation, 1 - 2 * variation], 1500) / 3000
+        return of(f"N{i}" for i in rng.choice(3000, 60000, p=shares))
+
+    before = sample(0)
+    x = ms.drift(before, sample(0.095))["x"]
+    assert x.distance > x.margin and x.verdict == "too_few_rows" and "random split" in x.reason
+    assert ms.drift(before, sample(0.095), threshold=0).drifted
+    assert ms.drift(before, sample(0.25)).drifted
+
+
 def test_significance_is_the_g_test():
     def column(nulls, rows):
         return of([None] * nulls + [1] * (rows - nulls))

@@ -61,6 +61,8 @@ static void distance_variation(struct msy_walk walk, const struct msy_tolerance 
     /* The worst case, equally common categories, is too cautious if many are rare. */
     const double worst = sqrt(weight * categories) / 2;
     distance->margin += distance->margin + worst <= tolerance->threshold ? worst : expected;
+    /* If chance alone exceeds the threshold, the threshold would tolerate no difference at all. */
+    distance->chance = expected > MESHSYNC_DRIFT_THRESHOLD ? expected : 0;
     distance->high = distance->low;
 }
 

@@ -25,13 +25,15 @@ struct msy_distance {
     double low; /* The distance is from `low` to `high`. */
     double high;
     double margin;
+    double chance; /* That of a random split, if rare categories make it large. Otherwise 0. */
     struct msy_finding finding;
 };
 
 static inline bool msy_distance_exceeds(const struct msy_distance *distance,
                                         const struct msy_tolerance *tolerance)
 {
-    return distance->low > fmax(distance->margin, tolerance->threshold);
+    return distance->low > fmax(distance->margin, tolerance->threshold) &&
+           distance->low > distance->chance + fmin(tolerance->threshold, MESHSYNC_DRIFT_THRESHOLD);
 }
 
 /* Returns the difference between two shares, and the difference that sampling can explain. */

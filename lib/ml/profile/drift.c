@@ -246,6 +246,7 @@ static bool drift_measure(const struct drift *drift, struct drift_pair *pair,
         same += share * (1 - part.high);
         part.low *= share;
         part.margin *= share;
+        part.chance *= share;
         if (part.low > pair->distance.low && msy_distance_exceeds(&part, &drift->tolerance)) {
             pair->distance = part;
         }
@@ -349,6 +350,12 @@ static void drift_decide_unchanged(const struct drift *drift, struct drift_pair 
                        "a stored profile lacks the numbers that its strings spell");
     } else if (drift->profiles[0]->rows == 0 || drift->profiles[1]->rows == 0) {
         drift_conclude(result, false, "too_few_rows", "too few rows", "a side has no rows");
+    } else if (pair->distance.chance > 0 && result->distance > fmax(threshold, result->margin)) {
+        drift_conclude(result, false, "too_few_rows", "too few rows",
+                       drift_reason(pair,
+                                    "the distance is %.3f, but with rarely repeated strings a "
+                                    "random split has about %.3f",
+                                    result->distance, pair->distance.chance));
     } else if ((threshold > 0 && result->margin > threshold) || result->margin >= 1) {
         drift_conclude(result, false, "too_few_rows", "too few rows",
                        drift_reason(pair,
