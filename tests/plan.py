@@ -420,6 +420,7 @@ def connectors_sample():
                            MESHNODE=meshnode)]
     return [*(dataclasses.replace(job, targets=(), needs=[mixed]) for job in drivers),
             *connectors(others), *connectors(CONNECT_ASAN, "asan"),
+            *connectors(["test_postgres_stale"], label="more", MESHSYNC_PROFILE="long"),
             *connectors(["test_kills"], "tsan", arguments=CONNECT_TSAN)]
 
 

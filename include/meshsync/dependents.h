@@ -22,7 +22,8 @@ typedef struct meshsync_dependent {
     const char *collection; /**< Its collection. */
     meshsync_path path;     /**< The path to erase. It has no parts for a setting. */
     const char *reason;     /**< Why it is listed, as a sentence. */
-    const char *command;    /**< The command that removes it, quoted for a POSIX shell. */
+    const char *command;    /**< The command that removes it, quoted for a POSIX shell. It is
+                                 empty for a "source". */
 } meshsync_dependent;
 
 /** Receives a result. Returns 0 to continue, or else cancels the call. */
@@ -40,7 +41,8 @@ typedef struct meshsync_dependents_options {
 /**
  * List the copies that an erasure would leave. Call this before meshsync_erase(), which destroys
  * the values to compare. The kinds are "branch", "copy", "dropped", "profile", "letter",
- * "published" and, if the options name the folder, "damaged"; see docs/guides/erasure.md.
+ * "published", "source" and, if the options name the folder, "damaged"; see
+ * docs/guides/erasure.md.
  *
  * If the collection is NULL, this lists the results of meshsync_erasure_survivors() as "copy".
  *
@@ -56,7 +58,7 @@ meshsync_erasure_copies(meshsync_space *space, const meshsync_erasure *erasure,
 
 /**
  * List the state that refers to a collection by name, and stays when the collection is dropped. The
- * kinds are "branch", "rules", "policy", "folder" and "content_rule".
+ * kinds are "branch", "rules", "policy", "folder", "content_rule" and "source".
  *
  * @threads Any. Reads the store.
  * @since 0.4

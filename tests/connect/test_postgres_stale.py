@@ -177,10 +177,39 @@ def undo(checks, server, stopped):
                 "after a compaction")
 
 
+def erase_and_drop(checks, server, stopped):
+    db = start(checks, server, "removed", stopped,
+               "alter table a add n int, alter v set storage external;"
+               "insert into a values (2, repeat('x', 9000)), (3, 'x'), (4, 'x');" + ALL)
+    node = db.node
+    db.sql("delete from a where id = 4")
+    db.mirrors(checks, "the rows", "a")
+    checks.equal(node.run("erase", "s", "a", "4").err, "", "a row that is gone upstream")
+    with upheaval(db):
+        for words, remedy in ((("erase", "s", "a", "2", "3"), "upstream too"),
+                              (("collection", "s", "b", "--drop"), "resync")):
+            done = node.run(*words)
+            checks.that("source/pg wrote" in done.err and remedy in done.err, words[0], done)
+    db.sql("update a set n = 1 where id = 2; insert into b values (2)")
+    db.warns(checks, 'dropped "b"')
+    node.must("connector", "restart", "pg")
+    settled(checks, db)
+    checks.that('dropped "b"' in " ".join(node.run("doctor").out.split()), "doctor")
+    checks.equal((list(node.values("a")), node.values("b")), (["1"], {}), "nothing has returned")
+    node.must("connector", "resync", "pg")
+    healthy(checks, db, "the remedy")
+    db.sql("alter table b alter v type int using 1")
+    healthy(checks, db, "the source's own drop")
+    db.halt()
+
+
 def test(checks):
+    """In CI, a case runs either with a stopped or with a running source."""
+    sample = {restored_dump: False, replaced_tables: False, indirect_members: False,
+              maintenance: True, undo: False, erase_and_drop: False}
     cases = [functools.update_wrapper(functools.partial(case, stopped=stopped), case)
-             for case in (restored_dump, replaced_tables, indirect_members, maintenance, undo)
-             for stopped in (False, True)]
+             for case, chosen in sample.items()
+             for stopped in ((False, True) if SOAK else (chosen,))]
     for kind in (Postgres, VectorPostgres) if SOAK else (Postgres,):
         with Place("upheavals") as place:
             concurrently(checks, cases, kind(place, autovacuum="off").start())

@@ -24,7 +24,7 @@ class Dependent(NamedTuple):
     """A copy that an erasure does not reach."""
 
     kind: str
-    """One of "branch", "copy", "dropped", "profile", "letter", "published" and "damaged"."""
+    """Is "branch", "copy", "dropped", "profile", "letter", "published", "source" or "damaged"."""
     space: str
     """The name of its space."""
     table: str
@@ -32,7 +32,7 @@ class Dependent(NamedTuple):
     reason: str
     """Why it is listed."""
     command: str
-    """The shell command that removes it."""
+    """The shell command that removes it. It is empty for a source."""
 
 
 class _Progress(NamedTuple):
@@ -63,7 +63,8 @@ def dependents(space: Any, table: str | None,
     except Error as error:  # A failed search must not prevent an erasure.
         failure = [f"more may remain, because the search failed: {error}"]
     found = tuple(Dependent(*row) for row in rows)
-    notes = [f"{one.reason}; to remove that, run: {one.command}" for one in found]
+    notes = [f"{one.reason}; to remove that, run: {one.command}" if one.command else one.reason
+             for one in found]
     if keys and len(notes) > _WARNED_MAX:
         notes[_WARNED_MAX:] = [f"`copies` of the result lists all {len(found)} copies"]
     return found, notes + failure

@@ -474,6 +474,27 @@ static bool claims_decide(struct claims *claims, const meshsync_collection_info 
            claims_refuse(claims, name, "which holds data from other writers", "");
 }
 
+/* After a drop, single changes would create a table with only some rows, and without its types. */
+static bool claims_refuse_dropped(struct claims *claims, const meshsync_collection_info *info,
+                                  const json_t *claim)
+{
+    char key[CLAIMS_KEY_BYTES];
+    json_t *mark = NULL;
+    (void)snprintf(key, sizeof key, "%s/%s", claims_replaced, info->name);
+    if (!claims_get(claims, key, &mark)) {
+        return false;
+    }
+    const bool dropped = claim_is_own(claims, mark != NULL ? mark : claim) &&
+                         !claim_applies(mark, info) && !claim_applies(claim, info);
+    json_decref(mark);
+    if (dropped) {
+        claims->error->status = MESHSYNC_E_REFUSED;
+        (void)snprintf(claims->error->message, sizeof claims->error->message,
+                       CLAIMS_DROPPED "\"%s\"", info->name);
+    }
+    return !dropped;
+}
+
 static bool claims_examine(struct claims *claims, const char *name,
                            const meshsync_collection_info *info, enum claims_use use)
 {
@@ -487,6 +508,9 @@ static bool claims_examine(struct claims *claims, const char *name,
     (void)json_object_del(claims->joined, name);
     bool good = claims_get(claims, key, &claim) &&
                 (!exists || given || claims_decide(claims, info, claim, use, &stake));
+    if (good && claims->refills && !claims->dry && use != CLAIMS_REPLACE && (!exists || given)) {
+        good = claims_refuse_dropped(claims, info, claim);
+    }
     if (good && !given && use == CLAIMS_REPLACE) {
         good = claims_refuse_marked(claims, claims_guests, info, "which it shares with ");
     }

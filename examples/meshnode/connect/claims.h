@@ -12,6 +12,8 @@
 #define CLAIMS_COLLECTION MSY_SOURCE_CLAIMS
 /* How the message of a refusal begins. The collection's name follows in quotes. */
 #define CLAIMS_REFUSAL "the source is not the owner of "
+/* Likewise, for a collection that needs a snapshot first. */
+#define CLAIMS_DROPPED "someone has dropped "
 
 enum claims_use {
     CLAIMS_DELETE, /* Of single keys, which creates no collection. */

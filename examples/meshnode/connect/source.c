@@ -215,7 +215,12 @@ static bool declare_drop(struct source *source, const char *name, bool *dropped)
     }
     *dropped = row_check(&writer->error,
                          meshsync_table_drop(writer->space, name, &options, NULL, &error), &error);
-    return *dropped || source_recover(source, &writer->error);
+    if (!*dropped) {
+        return source_recover(source, &writer->error);
+    }
+    /* The drop has ended the claim. A new attempt would repeat the snapshot, which also claims. */
+    return claims_admit(&writer->claims, name, CLAIMS_REPLACE) ||
+           connector_retry(source->connector, "%s", writer->error.message);
 }
 
 static bool take_declare(struct source *source, const struct source_line *line)

@@ -161,8 +161,9 @@ static enum outcome build_refused(struct source *source, const struct batch *bat
                : build_error(source);
 }
 
-/* Whether the last change to the key that a patch starts from is an undo. Once compaction may have
- * discarded that change, any table row that the driver has sent before counts as undone. */
+/* Whether the last change to the key that a patch starts from is an undo or an erasure. Once
+ * compaction may have discarded that change, any table row that the driver has sent before counts
+ * as undone. */
 static bool build_base_was_undone(const struct source_writer *writer,
                                   const struct source_line *line)
 {
@@ -175,8 +176,9 @@ static bool build_base_was_undone(const struct source_writer *writer,
                   info.readable_ms != 0;
     if (meshsync_history_open(writer->space, writer->target->name, &path, &history, NULL) ==
             MESHSYNC_OK &&
-        meshsync_history_next(history, &change, NULL) == MESHSYNC_OK && change.lineage != NULL) {
-        for (size_t i = 0; i < change.lineage->notes_count; i++) {
+        meshsync_history_next(history, &change, NULL) == MESHSYNC_OK) {
+        undone = undone || change.erasure != 0;
+        for (size_t i = 0; change.lineage != NULL && i < change.lineage->notes_count; i++) {
             undone = undone || strcmp(change.lineage->notes[i].name, "undo") == 0;
         }
     }
@@ -193,10 +195,10 @@ static enum outcome build_failed(struct source *source, struct batch *batch,
         return BUILD_ENDED;
     }
     if (writer->no_base && build_base_was_undone(writer, &item->line)) {
-        /* A resync would revert the undo. */
-        (void)source_error(
-            writer, MESHSYNC_E_INVALID,
-            "an undo or a delete has removed the value to patch: resync to read it again");
+        /* A resync would revert the undo, or restore every erased row. */
+        (void)source_error(writer, MESHSYNC_E_INVALID,
+                           "an undo, an erasure or a delete has removed the value to patch: "
+                           "resync to read it again");
     } else if (writer->no_base && source_base_was_refused(source)) {
         /* A resync would refuse it again. */
         (void)source_error(writer, MESHSYNC_E_INVALID,

@@ -14,8 +14,17 @@ static bool pause_is_foreign(const char *reason)
     return strncmp(reason, CLAIMS_REFUSAL, strlen(CLAIMS_REFUSAL)) == 0;
 }
 
+static bool pause_is_dropped(const char *reason)
+{
+    return strncmp(reason, CLAIMS_DROPPED, strlen(CLAIMS_DROPPED)) == 0;
+}
+
 const char *source_remedy(const char *reason)
 {
+    if (pause_is_dropped(reason)) {
+        return "run 'meshnode connector resync' to fill it again; exclude the table first if it "
+               "should stay dropped";
+    }
     return pause_is_foreign(reason)
                ? "exclude the collection and resync, or let the source overwrite it: add its name "
                  "to 'owns' "
@@ -59,7 +68,8 @@ bool source_refused(struct source *source, const struct row_error *error)
     const char *first = strchr(reason, '"');
     const char *last = strrchr(reason, '"');
     if (first != NULL && last > first &&
-        (pause_is_foreign(reason) || strstr(last, "delete guard") != NULL)) {
+        (pause_is_foreign(reason) || pause_is_dropped(reason) ||
+         strstr(last, "delete guard") != NULL)) {
         (void)snprintf(name, sizeof name, "%.*s", (int)(last - first - 1), first + 1);
     }
     /* A guard forgets, so retries would get past it bit by bit. */
@@ -112,7 +122,7 @@ bool source_review_pauses(struct source *source)
                 ? claims_admit(claims, name, CLAIMS_REPLACE)
                 : pause_guard(source, name) != json_integer_value(json_object_get(pause, "guard"));
         claims->dry = false;
-        good = ended
+        good = ended && !pause_is_dropped(reason)
                    ? connector_resync(source->connector, "a paused collection can be filled again")
                    : pause_warn(source, name, reason);
     }

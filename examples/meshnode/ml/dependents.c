@@ -50,9 +50,9 @@ void dependents_warn(const struct dependents *found)
     struct cli_context *ctx = found->ctx;
     for (size_t i = 0; i < json_array_size(found->list); i++) {
         const json_t *one = json_array_get(found->list, i);
-        cli_warn(ctx, "%s; to remove that, run: %s",
-                 json_string_value(json_object_get(one, "reason")),
-                 json_string_value(json_object_get(one, "command")));
+        const char *command = json_string_value(json_object_get(one, "command"));
+        cli_warn(ctx, "%s%s%s", json_string_value(json_object_get(one, "reason")),
+                 command[0] != '\0' ? "; to remove that, run: " : "", command);
     }
     if (found->status != MESHSYNC_OK) {
         cli_warn(ctx, "more may remain, because the search failed: %s", found->error.message);

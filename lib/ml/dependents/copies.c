@@ -11,6 +11,7 @@
 
 #include "ml/dependents/letters.h"
 #include "ml/dependents/published.h"
+#include "ml/dependents/sources.h"
 #include "ml/dependents/versions.h"
 
 enum {
@@ -662,6 +663,9 @@ meshsync_status meshsync_erasure_copies(meshsync_space *space, const meshsync_er
         }
         if (status == MESHSYNC_OK) {
             status = msy_published_report(&search->call, space, full.collection);
+        }
+        if (status == MESHSYNC_OK && full.paths_count > 0) {
+            status = msy_sources_report(&search->call, space, full.collection, &full);
         }
     }
     msy_ml_arena_fini(&search->arena);

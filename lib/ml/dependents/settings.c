@@ -6,7 +6,7 @@
 #include <meshsync/branch.h>
 #include <meshsync/rules.h>
 
-#include "ml/dependents/command.h"
+#include "ml/dependents/sources.h"
 
 struct settings {
     struct msy_command command;
@@ -120,13 +120,18 @@ static meshsync_status settings_content_rules(struct settings *at)
     return status;
 }
 
+static meshsync_status settings_source(struct settings *at)
+{
+    return msy_sources_report(&at->command, at->space, at->name, NULL);
+}
+
 meshsync_status meshsync_collection_dependents(meshsync_space *space, const char *collection,
                                                const meshsync_dependents_options *options,
                                                meshsync_error *error)
 {
-    static meshsync_status (*const lists[])(struct settings *) = {settings_branches, settings_rules,
-                                                                  settings_policy, settings_folder,
-                                                                  settings_content_rules};
+    static meshsync_status (*const lists[])(struct settings *) = {
+        settings_branches, settings_rules,         settings_policy,
+        settings_folder,   settings_content_rules, settings_source};
     meshsync_space_info info = {.size = sizeof info};
     struct settings *at = calloc(1, sizeof *at);
     if (at == NULL) {
