@@ -10,6 +10,8 @@
 /* A wanted tip is requested from another peer when its stream has made no progress for this
  * long. */
 #define MSY_WANT_PROGRESS_MS 3000u
+/* Further time in the middle of a message. The peer has sent the rest, so the network is slow. */
+#define MSY_WANT_PARTIAL_MS 7000u
 /* Initial backoff for a wanted tip that was not delivered. It doubles with each failure. */
 #define MSY_WANT_BACKOFF_MS_MIN 50u
 

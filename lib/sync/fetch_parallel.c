@@ -693,7 +693,8 @@ static void parts_drive_planner(struct msy_mesh *mesh, struct msy_mesh_space *sp
     /* Streamed data counts as progress, because PART messages are queued behind it. */
     uint64_t told_ms = parts->any ? parts->planned_ms : channel->fetch->progress_ms;
     if (channel->fetching && msy_fetch_stall_ms(mesh, link, channel) > mesh->now_ms) {
-        told_ms = told_ms > link->moved_ms ? told_ms : link->moved_ms;
+        const uint64_t moved_ms = link->partial_ms != 0 ? mesh->now_ms : link->moved_ms;
+        told_ms = told_ms > moved_ms ? told_ms : moved_ms;
     }
     parts->moved_ms = told_ms > parts->moved_ms ? told_ms : parts->moved_ms;
     if (parts->expected > 0 && told_ms + MSY_WANT_PROGRESS_MS <= mesh->now_ms) {

@@ -14,6 +14,7 @@
 
 enum {
     SITE_LOCAL_MS = 15,      /* A local peer has answered faster than this, even over Wi-Fi. */
+    SITE_BUSY_MS = 60,       /* A slower one up to this time may only be busy. */
     SITE_DISTANT_MS = 10,    /* A distant peer needs this much longer than */
     SITE_DISTANT_TIMES = 4,  /* this many local round trips. */
     SITE_PING_MS = 1000,     /* Age at which an active link's round trip is measured again. */
@@ -34,12 +35,19 @@ static bool site_is_local(const struct msy_mesh_link *link)
     return (link->features & MSY_FEATURE_SITE) != 0 && link->fetch->rtt_min_ms < SITE_LOCAL_MS;
 }
 
+static bool site_may_be_local(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    return (link->features & MSY_FEATURE_SITE) != 0 && link->fetch->rtt_min_ms < SITE_BUSY_MS &&
+           !msy_link_is_metered(mesh, link);
+}
+
 bool msy_site_is_nearer(const struct msy_mesh_link *local, const struct msy_mesh_link *link)
 {
     const uint64_t rtt_ms = link->fetch->rtt_ms;
     return site_is_local(local) &&
            rtt_ms >= SITE_DISTANT_MS + SITE_DISTANT_TIMES * local->fetch->rtt_min_ms &&
-           (link->fetch->rtt_min_ms >= SITE_LOCAL_MS || rtt_ms > 2 * local->fetch->rtt_ms);
+           (link->fetch->rtt_min_ms >= SITE_LOCAL_MS ||
+            rtt_ms > SITE_BUSY_MS + 2 * local->fetch->rtt_ms);
 }
 
 bool msy_site_is_shared(const struct msy_channel *channel)
@@ -52,14 +60,14 @@ bool msy_site_withholds(const struct msy_channel *channel)
     return msy_site_is_shared(channel) && channel->fetch->pruned.count == 0;
 }
 
-/* Iterates over the local peers from which this node accepts changes. */
+/* Iterates over the peers that may be local, and from which this node accepts changes. */
 static struct msy_channel *site_next(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                                      uint32_t *at, struct msy_mesh_link **link)
 {
     struct msy_channel *channel = NULL;
     do {
         channel = msy_channel_next(mesh, space->number, MSY_DIR_IN, at, link);
-    } while (channel != NULL && (!site_is_local(*link) || msy_link_is_metered(mesh, *link)));
+    } while (channel != NULL && !site_may_be_local(mesh, *link));
     return channel;
 }
 
@@ -91,10 +99,12 @@ static void site_tell_shared(struct msy_mesh *mesh, const struct msy_mesh_space 
 {
     struct msy_site_channel *site = &channel->fetch->site;
     const bool stays = site->told_shared && site_nearest(mesh, space) != NULL &&
-                       link->fetch->rtt_ms >= SITE_DISTANT_MS / 2; /* Jitter changes nothing. */
+                       link->fetch->rtt_ms >= SITE_LOCAL_MS; /* Jitter changes nothing. */
     const bool shared = stays || site_is_uplink(mesh, space, link);
     if (shared != site->told_shared && (link->features & MSY_FEATURE_SITE) != 0) {
         site->told_shared = shared;
+        msy_mesh_log(mesh, MSY_LOG_DEBUG, link, space->number, "link %u: %s uplink of this site",
+                     link->number, shared ? "an" : "no longer an");
         site_send_uplink(mesh, link, channel, shared ? SITE_UPLINK_SHARED : SITE_UPLINK_OWN);
     }
 }
@@ -107,7 +117,10 @@ static void site_survey(struct msy_mesh *mesh, const struct msy_mesh_space *spac
     const struct msy_mesh_link *nearest = NULL;
     struct msy_channel *channel = NULL;
     while (site_next(mesh, space, &at, &link) != NULL) {
-        nearest = nearest == NULL || link->fetch->rtt_ms < nearest->fetch->rtt_ms ? link : nearest;
+        if (site_is_local(link) &&
+            (nearest == NULL || link->fetch->rtt_ms < nearest->fetch->rtt_ms)) {
+            nearest = link;
+        }
     }
     space->fetch->site.nearest = nearest != NULL ? nearest->number : 0;
     at = 0;
@@ -171,7 +184,8 @@ void msy_site_heard(struct msy_mesh *mesh, const struct msy_mesh_space *space,
         msy_session_ping(mesh, link);
     }
     /* A new local peer must hear of our claims before it makes its own. */
-    if (site->at_ms != MSY_NEVER && channel->fetch->site.told_ms == 0 && site_is_local(link)) {
+    if (site->at_ms != MSY_NEVER && channel->fetch->site.told_ms == 0 &&
+        site_may_be_local(mesh, link)) {
         msy_space_wake(mesh, space, &site->at_ms, mesh->now_ms);
     }
 }
@@ -248,7 +262,8 @@ static bool site_yields(struct msy_mesh *mesh, const struct msy_mesh_space *spac
            (channel = site_next(mesh, space, &at, &local)) != NULL) {
         const struct msy_site_channel *theirs = &channel->fetch->site;
         const struct msy_tip *claimed = msy_vector_get(&theirs->claims, &tip->actor);
-        if (local == link || claimed == NULL) {
+        if (local == link || claimed == NULL ||
+            2 * local->fetch->rtt_min_ms > link->fetch->rtt_ms) {
             continue;
         }
         /* A peer that has just stopped gets time to announce the result. After an outage it may
@@ -327,7 +342,9 @@ static bool site_review_image(struct msy_mesh *mesh, struct msy_mesh_space *spac
         download->link != 0 ? msy_mesh_link_find(mesh, download->link) : NULL;
     bool moves = download->state == MSY_DOWNLOAD_INSTALLING && site_holds(mesh, &download->claim);
     if (link != NULL && site_is_uplink(mesh, space, link)) {
-        moves = download->in_flight > 0 || link->moved_ms + SITE_LEASE_MS > mesh->now_ms;
+        const struct msy_channel *channel = msy_channel_find(link, space->number);
+        moves = download->in_flight > 0 ||
+                (channel != NULL && msy_fetch_stall_ms(mesh, link, channel) > mesh->now_ms);
         download->yields = site_yields(mesh, space, link, &download->claimed, &download->claim);
     }
     if (link != NULL && download->yields) {
@@ -410,7 +427,7 @@ static void site_tell_claims(struct msy_mesh *mesh, const struct msy_mesh_space 
     while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_OUT, &at, &link)) != NULL) {
         struct msy_site_channel *site = &channel->fetch->site;
         const bool renews = tips->count > 0 && mesh->now_ms - site->told_ms >= SITE_RENEW_MS;
-        if (!site_is_local(link) || msy_link_is_metered(mesh, link)) {
+        if (!site_may_be_local(mesh, link)) {
             continue;
         }
         if (sum != site->told_sum || renews) {
@@ -426,12 +443,35 @@ static void site_tell_claims(struct msy_mesh *mesh, const struct msy_mesh_space 
     }
 }
 
+/* A slow uplink can look local while it is idle. During a transfer, the age of an unanswered PING
+ * shows its queue. */
+static void site_probe(struct msy_mesh *mesh, const struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    const struct msy_channel *channel = NULL;
+    while (space->fetch->site.nearest != 0 && space->links_count > 1 &&
+           (channel = site_next(mesh, space, &at, &link)) != NULL) {
+        const uint64_t age_ms = mesh->now_ms - link->ping_ms;
+        if (age_ms < MSY_SITE_CHECK_MS ||
+            !(channel->fetching || link->number == space->fetch->download.link)) {
+            continue;
+        }
+        if (!link->ping_out) {
+            msy_session_ping(mesh, link);
+        } else if (age_ms > link->fetch->rtt_ms && link->moved_ms > link->ping_ms) {
+            msy_site_sample(mesh, link, age_ms);
+        }
+    }
+}
+
 void msy_site_due(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     struct msy_fetch_space *fetch = space->fetch;
     struct msy_vector tips;
     msy_vector_init(&tips, mesh->alloc);
     site_survey_if_lost(mesh, space);
+    site_probe(mesh, space);
     const meshsync_status status = site_list(mesh, space, &tips);
     if (status == MESHSYNC_OK) {
         site_tell_claims(mesh, space, &tips);

@@ -51,7 +51,8 @@ uint64_t msy_fetch_stall_ms(const struct msy_mesh *mesh, const struct msy_mesh_l
     /* While the replica is writing earlier batches, the peer may be waiting for credit. */
     const uint64_t moved_ms =
         channel->fetch->in_flight > 0 ? mesh->now_ms : channel->fetch->progress_ms;
-    const uint64_t bytes_ms = link->partial_ms != 0 ? link->heard_ms : link->moved_ms;
+    const uint64_t bytes_ms =
+        link->partial_ms != 0 ? link->heard_ms + MSY_WANT_PARTIAL_MS : link->moved_ms;
     return (moved_ms > bytes_ms ? moved_ms : bytes_ms) + MSY_WANT_PROGRESS_MS +
            msy_min_u64(2 * link->fetch->rtt_ms, MSY_WANT_BACKOFF_MS_MAX);
 }

@@ -199,7 +199,7 @@ static void test_the_fetching_node_fails(void **state)
         assert_int_equal(dies ? meshsync_sim_crash(sim, busiest(), MESHSYNC_SIM_POWER)
                               : meshsync_sim_cut(sim, (meshsync_sim_pair){FAR, busiest()}),
                          MESHSYNC_OK);
-        finish(TRANSFER_MS / 2 + 9000, 125);
+        finish(TRANSFER_MS / 2 + 11000, 125); /* A cut shows only after three heartbeats. */
     }
 }
 
