@@ -524,6 +524,7 @@ def compatibility(make):
                  with_release("program_interface", release, goals=["drivers", "python"]),
                  with_release("folders_with_release", release),
                  with_release("envelopes_with_release", release),
+                 with_release("pipeline_with_release", release),
                  with_release("tokens_with_release", release),
                  with_release("cold_with_release", release, goals=["drivers"]),
                  with_release("sharing_with_release", release, goals=["python"]),

@@ -257,7 +257,9 @@ static void shift_wait(struct shift *shift, bool metered)
     struct msy_courier *courier = &shift->courier;
     const struct msy_mailbox_position after = {courier->ledger.at.cursor, courier->ledger.at.mark};
     const bool guest = msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST;
-    if (metered && courier->complete) {
+    /* A wait that ends at once would only make the relay send the next page twice. */
+    if ((metered && courier->complete) ||
+        (courier->continues && courier->due_ms == 0 && msy_mailbox_connected(courier->client))) {
         return;
     }
     if (metered) { /* Disconnect soon if nobody asks any more. */

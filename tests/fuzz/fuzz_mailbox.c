@@ -130,7 +130,12 @@ static void fuzz_call(struct msy_mailbox *client, uint8_t choice, struct msy_mai
     switch (choice % 6) {
     case 0: (void)msy_mailbox_wait(client, &page->end, 0, NULL); break;
     case 1: (void)msy_mailbox_blobs_have(client, zeros, 3, three, NULL); break;
-    case 2: (void)msy_mailbox_blobs_get(client, zeros, 3, on_blob, three, NULL); break;
+    case 2:
+        (void)msy_mailbox_blobs_get(client, zeros, 3, on_blob, three, NULL);
+        if (msy_mailbox_blobs_ask(client, zeros, 3, choice, NULL) == MESHSYNC_OK) {
+            (void)msy_mailbox_blobs_take(client, 0, on_blob, three, NULL);
+        }
+        break;
     case 3: (void)msy_mailbox_blobs_list(client, zeros, &client->blobs, NULL); break;
     case 4:
         msy_mailbox_put_begin(client, 0);
