@@ -12,6 +12,7 @@ import threading
 import time
 
 from diagnosis import SECONDS, do, run_scenes
+from http_support import Api, C
 from support import main, until
 from test_relayed_files import MB, get, put
 from test_relayed_spaces import admit, sync, value
@@ -33,6 +34,7 @@ class Connection(socketserver.BaseRequestHandler):
         with contextlib.suppress(OSError):
             while data := source.recv(1 << 20 if link.delay else 4096):
                 with link.lock:
+                    link.bursts += way == DOWN and link.in_flight[way] < 500 < len(data)
                     link.in_flight[way] += len(data)
                     link.most[way] = max(link.most[way], link.in_flight[way])
                 line.put((time.monotonic() + link.delay, data))
@@ -64,7 +66,7 @@ class Link(socketserver.ThreadingTCPServer):
         super().__init__(("127.0.0.1", 0), Connection)
         self.target, self.lock = ("127.0.0.1", int(address.rpartition(":")[2])), threading.Lock()
         self.rate = self.cut_after = math.inf
-        self.delay = self.connections = self.silenced = 0
+        self.delay = self.bursts = self.connections = self.silenced = 0
         self.bytes, self.in_flight, self.most = [0, 0], [0, 0], [0, 0]
         threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()
 
@@ -106,6 +108,22 @@ def distant(scene, checks):
         checks.that(min(link.most) > 1.5 * MB, "requests for blobs overlap", link.most)
         checks.that(get(scene, b, "file") == data and max(link.bytes) < 17.5 * MB,
                     "each crosses once", link.bytes)
+        read_lazily(scene, checks, link, a, data)
+
+
+def read_lazily(scene, checks, link, a, data):
+    delay, link.delay = link.delay, 0
+    api = Api(checks, scene.place, "lazy", do(a, "space", "invite", "s")["ticket"])
+    do(api.node, "content", "want", "s", "ask")
+    assert a.start(listen=())
+    do(api.node, "wait", "s", "--relay", "--timeout", SECONDS, seconds=SECONDS)
+    link.delay, trips = delay, []
+    for at in range(15 * MB, 0, -3 * MB):
+        link.bursts = 0
+        reply = api.ask("GET", C + "/c/files/file", None, {"Range": f"bytes={at}-{at}"})
+        assert reply.body == data[at:at + 1], reply
+        trips.append(link.bursts)
+    checks.equal(trips[1:], [1] * 4, "each read after the first takes one round trip")
 
 
 def dropping(scene, checks):
