@@ -5,12 +5,13 @@ for a registry that does not answer."""
 import datetime
 import gzip
 import json
+import subprocess
 
 from broker_servers import Nats
 from debezium_capture import RECORDING, TEXT_RECORDING
 from format_cases import (CASES, Registry, b64, check_copy, decode, exact, record, run_decoder,
                           serializer, settle)
-from harness import Place, concurrently, free_port, main, section, wait
+from harness import MESHNODE, WAIT_SECONDS, Place, concurrently, free_port, main, section, wait
 
 
 def key_fields(checks, *_):
@@ -138,11 +139,28 @@ def debezium_as_text(checks, place, *_):
         checks.equal(node.dead_letters(name), [], "no row is refused")
 
 
+def debezium_across_batches(checks, *_):
+    """Each message is a batch. The input stays open, so only time releases the last delete."""
+    lines = [{"protocol": 1, "role": "source", "name": "in", "space": "00", "settings": {
+        "collection": "c", "envelope": "debezium", "key_field": "id", "unavailable_value": "?"}}]
+    for at, (op, key, lsn) in enumerate((("d", 1, 5), ("c", 2, 5), ("d", 3, 6), ("d", 4, 7))):
+        event = {"op": op, "before" if op == "d" else "after": {"id": key, "large": "?"},
+                 "source": {"lsn": lsn}}
+        lines += [{"message": json.dumps(event), "id": str(at)}, {"commit": at}, {"lag": 0}]
+    with subprocess.Popen(["timeout", str(WAIT_SECONDS), MESHNODE + "-decode"], text=True,
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE) as decoder:
+        print("\n".join(map(json.dumps, lines)), file=decoder.stdin, flush=True)
+        found = (line.get("commit") or (line.get("op"), line.get("from", line.get("key")))
+                 for line in map(json.loads, decoder.stdout) if "lag" not in line)
+        wanted = [("patch", "1"), ("del", "1"), 1, ("del", "3"), 2, ("del", "4"), 3]
+        checks.equal([next(found) for _ in wanted], wanted, "the new key starts from the old row")
+
+
 def test(checks):
     with Place("formats") as place:
         concurrently(checks, [*CASES, key_fields, envelopes, registry_logins_and_outages,
-                              through_a_broker, debezium_as_text], place, Registry().url,
-                     json.loads(gzip.decompress(RECORDING.read_bytes())))
+                              through_a_broker, debezium_as_text, debezium_across_batches], place,
+                     Registry().url, json.loads(gzip.decompress(RECORDING.read_bytes())))
 
 
 main(test)

@@ -45,6 +45,7 @@ static void take_messages(struct span rest)
         decoder_take(&decoder, text_span(&line));
     }
     decoder_take(&decoder, span_of("{\"commit\":1}"));
+    debezium_release(&decoder);
     for (const char *at = text_str(&driver.out); at < driver.out.data + driver.out.len;) {
         const struct span one = {at, strcspn(at, "\n")};
         if (!scan_valid(one) && one.len < 3500) { /* A longer one may be nested too deeply. */

@@ -152,10 +152,27 @@ void debezium_release(struct decoder *decoder)
 {
     text_add(&decoder->driver->out, decoder->held_line.data, decoder->held_line.len);
     decoder->held_line.len = 0;
+    decoder->held_ms = 0;
+}
+
+/* A broker's batch can end between the halves of a change of the key. If the second half follows,
+ * the held commit is discarded, because the next one covers it. */
+void debezium_pass(struct decoder *decoder, struct span line)
+{
+    struct text *to = &decoder->driver->out;
+    if (decoder->held_line.len > 0 && scan_member(line, "commit").data != NULL &&
+        scan_member(line, "keep").data == NULL) {
+        to = &decoder->held_line;
+        decoder->held_ms = decoder->held_ms != 0 ? decoder->held_ms : driver_now_ms();
+    } else if (scan_member(line, "lag").data == NULL) {
+        debezium_release(decoder);
+    }
+    text_add(to, line.data, line.len);
+    text_add_str(to, "\n");
 }
 
 /* A change of the primary key is a delete and a create with one LSN. The create may need the
- * unchanged values of the deleted row, so the delete waits for the transaction's next line. */
+ * unchanged values of the deleted row, so the delete waits for the next message. */
 static const char *debezium_delete(struct decoder *decoder, struct span before, struct span lsn)
 {
     struct text *out = &decoder->driver->out;
@@ -192,6 +209,7 @@ static const char *debezium_write(struct decoder *decoder, struct span after, st
     const struct span key = text_span(&decoder->key);
     const bool moves = from.data != NULL && !span_equals(from, key);
     decoder->held_line.len = 0;
+    decoder->held_ms = 0;
     /* A refused row deletes its key. A later patch would otherwise start from outdated values. */
     problem = decoder_begin(decoder, whole ? "put" : "patch", key, row);
     if (problem != NULL) {

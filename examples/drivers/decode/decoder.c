@@ -303,9 +303,7 @@ void decoder_take(struct decoder *decoder, struct span line)
     struct span members[MEMBERS];
     scan_members(line, names, MEMBERS, members);
     if (members[MESSAGE].data == NULL || members[ID].data == NULL) {
-        debezium_release(decoder);
-        text_add(&decoder->driver->out, line.data, line.len);
-        text_add_str(&decoder->driver->out, "\n");
+        debezium_pass(decoder, line);
         return;
     }
     decoder->body.raw = decoder_bytes(members[MESSAGE], &decoder->body.bytes);

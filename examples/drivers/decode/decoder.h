@@ -37,6 +37,7 @@ struct decoder {
     bool several_tables;
     /* A delete that may be the first half of a change of the key, and its place in the log. */
     struct text held_line, held_key, held_lsn;
+    int64_t held_ms; /* When a commit was appended to held_line, or 0. */
 };
 
 /* Appends the lines for one line of a broker's driver to driver->out. */
@@ -52,7 +53,9 @@ const char *decoder_begin(struct decoder *decoder, const char *op, struct span k
 void decoder_delete(struct decoder *decoder, struct span key);
 
 const char *debezium_take(struct decoder *decoder, struct span event);
-/* Writes the delete that is held back, if any. */
+/* Passes on a line that is not a message, or holds it back with a delete. */
+void debezium_pass(struct decoder *decoder, struct span line);
+/* Writes the lines that are held back, if any. */
 void debezium_release(struct decoder *decoder);
 
 #endif

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* meshnode-decode filters the output of a broker's driver, which is its child process. It replaces
  * each message with operations. See docs/internals/connectors.md. */
+#include <poll.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -9,6 +10,12 @@
 #include "drivers/decode/registry.h"
 
 enum { OUTPUT_BYTES_MAX = 64 << 10 }; /* The default capacity of a pipe. */
+
+enum {
+    HOLD_MS = 500, /* Debezium sends both halves of a change of the key at once. */
+    /* A broker may send nothing until it gets an acknowledgement, so futile waits must be rare. */
+    HOLD_PAUSE_MS = 10 * HOLD_MS
+};
 
 static void configure(struct decoder *decoder, struct driver *driver)
 {
@@ -43,6 +50,27 @@ static void configure(struct decoder *decoder, struct driver *driver)
     }
 }
 
+/* Like driver_read_line(), but releases a held commit if no message follows it soon. */
+static bool read_line(struct decoder *decoder, struct span *line)
+{
+    static int64_t paused_until_ms;
+    struct driver *driver = decoder->driver;
+    while (decoder->held_ms != 0) {
+        if (driver_next_line(driver, line)) {
+            return true;
+        }
+        driver_flush(driver);
+        const bool waits = decoder->held_ms >= paused_until_ms;
+        const int64_t left_ms = waits ? decoder->held_ms + HOLD_MS - driver_now_ms() : 0;
+        struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+        if (poll(&input, 1, left_ms > 0 ? (int)left_ms : 0) <= 0 || !driver_fill(driver)) {
+            paused_until_ms = waits ? driver_now_ms() + HOLD_PAUSE_MS : paused_until_ms;
+            debezium_release(decoder);
+        }
+    }
+    return driver_read_line(driver, line);
+}
+
 int main(void)
 {
     static struct driver driver;
@@ -54,7 +82,7 @@ int main(void)
         driver_finding(&driver, DRIVER_PROBLEM, "registry_url",
                        "start the registry, or correct the registry_* settings", "%s", failure);
     }
-    for (struct span line; driver_read_line(&driver, &line);) {
+    for (struct span line; read_line(&decoder, &line);) {
         decoder_take(&decoder, line);
         if (driver.out.len >= OUTPUT_BYTES_MAX) {
             driver_flush(&driver);
