@@ -66,6 +66,9 @@ static meshsync_status parcel_get(struct msy_bundle *bundle, uint8_t *out, size_
     if (n > 0) {
         memcpy(out, parcel->plain.data + at, n);
     }
+    if (parcel->spooled > 0) { /* Checking a large parcel must not look like a stall. */
+        msy_progress_moved(&parcel->space->node->progress);
+    }
     return n == len
                ? MESHSYNC_OK
                : meshsync_spool_read(bundle->file.fd,

@@ -155,6 +155,10 @@ meshsync_status msy_download_read(void *user, uint64_t offset, void *out, size_t
         status = download_prepare(download, offset + len);
     }
     download->status = status == MESHSYNC_OK ? download_copy(download, offset, out, len) : status;
+    if (download->status == MESHSYNC_OK &&
+        download->is_whole) { /* Verifying the file counts too. */
+        msy_progress_moved(&download->courier->node->progress);
+    }
     return download->status;
 }
 

@@ -5,6 +5,8 @@
 /* Growth of a mailbox, in bytes, below which an administrator does not rewrite it unless it is
  * nearly full. */
 #define MSY_LEDGER_TAIL_BYTES_MIN (1u << 20)
+/* Merging envelopes of a larger average size saves too little to upload them again. */
+enum { LEDGER_MERGED_BYTES_MAX = 16 << 10 };
 
 void msy_ledger_init(struct msy_ledger *ledger, struct msy_alloc *alloc)
 {
@@ -283,8 +285,10 @@ meshsync_status msy_ledger_settle(struct msy_ledger *ledger, struct msy_ledger_l
 bool msy_ledger_outgrown(const struct msy_ledger *ledger, uint64_t erasures, uint64_t seals)
 {
     const struct msy_ledger_numbers *at = &ledger->at;
+    const bool shrinks =
+        seals != ledger->root_seals || at->tail_bytes / LEDGER_MERGED_BYTES_MAX < ledger->envelopes;
     const bool doubled =
-        at->tail_bytes > at->root_bytes && at->tail_bytes > MSY_LEDGER_TAIL_BYTES_MIN;
+        shrinks && at->tail_bytes > at->root_bytes && at->tail_bytes > MSY_LEDGER_TAIL_BYTES_MIN;
     /* Compaction may have made the root smaller. */
     const bool stale =
         seals != 0 && seals != ledger->root_seals && at->root_bytes > at->quota_bytes / 8;

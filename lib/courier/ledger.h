@@ -84,6 +84,7 @@ struct msy_ledger {
     struct msy_relay_place place;
     struct msy_ledger_numbers at;
     uint64_t root_seals;       /* Fingerprint of the signed snapshots that the root has. */
+    uint64_t envelopes;        /* Their number in the mailbox at the last read. It is not stored. */
     struct msy_vector held;    /* What each of `members` gets by reading from the root. */
     struct msy_vector former;  /* `held` before a member was added. It is not stored. */
     struct msy_vector missing; /* What members have sent to this device, and it still lacks. */

@@ -277,6 +277,7 @@ static void reader_observe(struct reader *reader)
     }
     courier->run = state->run;
     courier->version = state->version;
+    courier->ledger.envelopes = state->envelopes;
     at->quota_bytes = state->quota_bytes;
     at->stored_bytes = state->envelope_bytes + state->blob_bytes;
 }

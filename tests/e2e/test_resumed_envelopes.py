@@ -81,15 +81,19 @@ def budgets(scene, checks):
         a = link.founder
         b = admit(scene, a, "b")
         write(scene, b)
-        for node, way in ((b, UP), (a, DOWN)):
+        late = scene.join(a, "late")
+        for node, way in ((b, UP), (a, DOWN), (a, UP), (late, DOWN)):
+            if (node, way) == (a, UP):
+                sync(late)
             rounds, more = [], True
             while more and len(rounds) < 9:
                 link.reset()
                 more = advance(node)
                 rounds.append(link.bytes[way])
             checks.that(len(rounds) <= 5 and max(rounds) < 0.36 * MB and sum(rounds) < 1.1 * MB,
-                        "one change advances by about the budget", rounds)
-        checks.that(converged([a, b], "s", 0) and not partial(a) + partial(b), "and arrives")
+                        "an envelope advances by about the budget", rounds)
+        checks.that(converged([a, late], "s", 0) and not partial(a) + partial(b), "and arrives")
+        sync(b)
         for key in range(9):
             do(b, "put", "s", "c", key, "--file", scene.place.write("value", bytes(400_000)))
         checks.that(not advance(b), "a budget counts compressed bytes")
@@ -146,7 +150,7 @@ def newcomer(scene, checks):
     with Link(scene) as link:
         a = link.founder
         write(scene, a, 3 * MB)
-        sync(a)
+        checks.that(sync(a)["out_bytes"] < 3.1 * MB, "an administrator uploads a load once")
         b = scene.join(a, "b")
         link.reset(2.2 * MB)
         assert a.start(listen=()) and b.start(listen=())

@@ -64,7 +64,8 @@ static meshsync_status reply(struct msy_mailbox *client, uint8_t needs, meshsync
                                                .first = fake.first,
                                                .last = fake.last,
                                                .quota_bytes = fake.quota,
-                                               .envelope_bytes = fake_bytes_from(0)};
+                                               .envelope_bytes = fake_bytes_from(0),
+                                               .envelopes = fake.last + 1 - fake.first};
     for (uint64_t seq = fake.first; seq <= fake.last; seq++) {
         const struct fake_item *item = &fake.items[seq];
         client->state.has_request |=

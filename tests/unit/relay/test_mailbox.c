@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "relay/partial.h"
 #include "relay/server.h"
 #include "unit/relay/mailbox_kit.h"
 
@@ -89,6 +90,45 @@ static void test_envelopes_of_any_size(void **state)
     API_OK(msy_mailbox_read(member, item.at, &page, &error));
     assert_true(page.skipped && !page.reset);
     SAME(post_read(admin, &at) + post_info(post).stored_bytes + post_file_bytes(post), 0);
+}
+
+/* Pauses an upload, lets the administrator connect much later, and returns what remains of it. */
+static uint64_t pause_upload(uint64_t id, meshsync_bytes bytes, uint64_t drop_before)
+{
+    const struct msy_mailbox_device list[] = {post_entry(post, 0, MSY_MAILBOX_ADMIN),
+                                              post_entry(post, 1, MSY_MAILBOX_LISTED)};
+    struct msy_buf uploads;
+    uint64_t arriving = 0;
+    msy_mailbox_put_begin(member, 0);
+    msy_mailbox_put_seek(member, id, 0);
+    API_OK(msy_mailbox_put_write(member, bytes, &error));
+    API_OK(msy_mailbox_put_pause(member, &error));
+    API_OK(msy_mailbox_drop(admin, drop_before, &error));
+    API_OK(execute((struct msy_relay_call){
+        .request = {.op = MSY_ALLOW_REPLACE, .data = msy_bytes(list, sizeof list)},
+        .device = list[0].key,
+        .unix_ms = UINT64_MAX / 2}));
+    msy_buf_init(&uploads, &post->alloc, POST_MIB);
+    SAME(msy_mailbox_uploads(guest, &uploads, &arriving, &error), MESHSYNC_E_REFUSED);
+    API_OK(msy_mailbox_uploads(member, &uploads, &arriving, &error));
+    const struct msy_mailbox_upload *upload = (const void *)uploads.data;
+    const uint64_t size = uploads.len > 0 && upload->id == id ? upload->size : 0;
+    msy_buf_fini(&uploads);
+    return size;
+}
+
+static void test_a_paused_upload_rests_until_a_rewrite(void **state)
+{
+    const meshsync_bytes bytes = post_bytes(200000);
+    struct msy_mailbox_position at = start, stored;
+    (void)state;
+    SAME(pause_upload(7, msy_bytes(bytes.data, 66000), 0), 66000);
+    msy_mailbox_put_begin(member, 0);
+    msy_mailbox_put_seek(member, 7, 50000); /* The next piece overlaps the stored one. */
+    API_OK(msy_mailbox_put_write(member, msy_bytes(bytes.data + 50000, 150000), &error));
+    API_OK(msy_mailbox_put_commit(member, &stored, &error));
+    SAME(post_read(admin, &at), bytes.len);
+    SAME(pause_upload(8, msy_bytes(bytes.data, 66000), stored.seq + 1), 0);
 }
 
 static void test_an_upload_resumes(void **state)
@@ -511,6 +551,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         CASE(test_envelopes_of_any_size),
         CASE(test_an_upload_resumes),
+        CASE(test_a_paused_upload_rests_until_a_rewrite),
         CASE(test_a_guest_gets_its_answer),
         CASE(test_roles),
         CASE(test_bars),
