@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "admission_warnings.h"
+#include "base/deadline.h"
 #include "durations.h"
 #include "files/bytes.h"
 #include "http/server.h"
@@ -54,7 +55,7 @@ int read_ack(struct cli_context *ctx, struct write_ack *ack)
                         "no node is running, so no peer can confirm the write; nothing was "
                         "written; start 'meshnode run' or omit --ack");
     }
-    return read_timeout(ctx, 30000, &ack->timeout_ms);
+    return read_timeout(ctx, MSY_DEFAULT_TIMEOUT, &ack->timeout_ms);
 }
 
 void read_lineage(struct cli_context *ctx, struct lineage_options *options)
@@ -105,10 +106,11 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
                                const meshsync_token *token, uint32_t peers, uint64_t timeout_ms,
                                meshsync_error *error)
 {
-    const uint64_t begin_ms = monotonic_ms();
+    struct msy_deadline deadline = msy_deadline_of(monotonic_ms(), timeout_ms);
     for (;;) {
-        uint64_t spent_ms = monotonic_ms() - begin_ms;
-        uint64_t left_ms = timeout_ms > spent_ms ? timeout_ms - spent_ms : 0;
+        meshsync_stats stats = {.size = sizeof stats};
+        const uint64_t now_ms = monotonic_ms();
+        uint64_t left_ms = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 0;
         uint64_t slice_ms = left_ms < WAIT_SLICE_MS ? left_ms : WAIT_SLICE_MS;
         meshsync_status status = cli_given(&ctx->args, CLI_OPT_AGREED)
                                      ? meshsync_wait_agreed(space, token, peers, slice_ms, error)
@@ -118,6 +120,9 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
         }
         if (!io_alive(&ctx->io)) {
             return MESHSYNC_E_CANCELLED;
+        }
+        if (deadline.stall_ms != 0 && meshsync_node_stats(ctx->node, &stats) == MESHSYNC_OK) {
+            msy_deadline_renew_for(&deadline, monotonic_ms(), &stats, peers);
         }
     }
 }

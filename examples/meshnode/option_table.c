@@ -98,7 +98,9 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                      "when to return: queued, durable (default), or the number of peers that must "
                      "store the write",
                      0},
-    [CLI_OPT_TIMEOUT] = {"timeout", "S", "seconds, or a duration such as 1h30min (default: 30)", 0},
+    [CLI_OPT_TIMEOUT] = {"timeout", "S",
+                         "seconds, or a duration such as 1h30min (default: 30 s without progress)",
+                         0},
     [CLI_OPT_PREFIX] = {"prefix", "P", "only keys that start with P", 0},
     [CLI_OPT_FROM_KEY] = {"from", "K", "start at key K", 0},
     [CLI_OPT_FROM_CURSOR] = {"from", "CURSOR",

@@ -132,7 +132,7 @@ class space
      */
     template <class Work>
     result<meshsync_token> transact(Work &&work, std::int32_t ack = MESHSYNC_ACK_DURABLE,
-                                    milliseconds timeout = milliseconds(30000))
+                                    milliseconds timeout = detail::default_timeout)
     {
         for (std::uint64_t attempt = 1;;) {
             result<transaction> txn = begin_checked(attempt);

@@ -29,6 +29,8 @@ inline std::uint64_t count(milliseconds time) noexcept
 {
     return time.count() > 0 ? static_cast<std::uint64_t>(time.count()) : 0;
 }
+/** 30 seconds without progress. */
+inline constexpr milliseconds default_timeout(MESHSYNC_WHILE_MOVING + 30000);
 } // namespace detail
 
 /** Makes a write succeed only if the path holds no data. */
@@ -164,7 +166,7 @@ class transaction
      * version.
      */
     result<meshsync_token> commit(std::int32_t ack = MESHSYNC_ACK_DURABLE,
-                                  milliseconds timeout = milliseconds(30000))
+                                  milliseconds timeout = detail::default_timeout)
     {
         const meshsync_commit_options options = how(ack, timeout);
         if (error_.status == MESHSYNC_OK &&
@@ -177,7 +179,7 @@ class transaction
     /** Starts the commit. @p done receives the result on a library thread and must not block. */
     result<void> commit_async(std::function<void(const result<meshsync_token> &)> done,
                               std::int32_t ack = MESHSYNC_ACK_DURABLE,
-                              milliseconds timeout = milliseconds(30000))
+                              milliseconds timeout = detail::default_timeout)
     {
         using function = decltype(done);
         const meshsync_commit_options options = how(ack, timeout);
@@ -195,7 +197,7 @@ class transaction
     /** Starts the commit. The result arrives in @p queue, with @p number in event->lsn. */
     result<void> commit_queued(meshsync_queue *queue, std::uint64_t number,
                                std::int32_t ack = MESHSYNC_ACK_DURABLE,
-                               milliseconds timeout = milliseconds(30000))
+                               milliseconds timeout = detail::default_timeout)
     {
         const meshsync_commit_options options = how(ack, timeout);
         if (error_.status == MESHSYNC_OK &&

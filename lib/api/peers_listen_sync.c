@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "base/deadline.h"
 
 meshsync_status meshsync_node_listen(meshsync_node *node, const char *address, char *bound,
                                      meshsync_error *error)
@@ -225,8 +226,8 @@ meshsync_status meshsync_node_sync(meshsync_node *node, uint64_t bytes_max, uint
 {
     meshsync_sync_report full = {.size = sizeof full};
     meshsync_status status = msy_check_node(node, &node, error);
-    if (status == MESHSYNC_OK &&
-        (bytes_max > MSY_PACE_ROUND_ALL || timeout_ms > MSY_SYNC_ROUND_MS_MAX)) {
+    if (status == MESHSYNC_OK && (bytes_max > MSY_PACE_ROUND_ALL ||
+                                  msy_deadline_of(0, timeout_ms).at_ms > MSY_SYNC_ROUND_MS_MAX)) {
         status = msy_fail(error, MESHSYNC_E_INVALID,
                           bytes_max > MSY_PACE_ROUND_ALL ? "bytes_max exceeds 1 TiB"
                                                          : "timeout_ms exceeds one day");

@@ -10,6 +10,7 @@
 
 #include "api/check_arguments.h"
 #include "api/feed.h"
+#include "base/deadline.h"
 #include "node/portable_version.h"
 #include "system/clock.h"
 
@@ -355,8 +356,9 @@ meshsync_status meshsync_wait_queued(meshsync_space *space, const meshsync_token
                                      uint64_t timeout_ms, meshsync_queue *queue, uint64_t number,
                                      meshsync_error *error)
 {
-    const struct msy_wait wait = {.k = k,
-                                  .deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms)};
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
+    const struct msy_wait wait = {
+        .k = k, .deadline_ms = deadline.at_ms, .stall_ms = deadline.stall_ms};
     return queue_expect_version(space, token, wait, queue, number, error);
 }
 
@@ -365,8 +367,9 @@ meshsync_status meshsync_wait_peer_queued(meshsync_space *space, const meshsync_
                                           uint64_t timeout_ms, meshsync_queue *queue,
                                           uint64_t number, meshsync_error *error)
 {
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
     const struct msy_wait wait = {
-        .k = 1, .peer = peer, .deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms)};
+        .k = 1, .peer = peer, .deadline_ms = deadline.at_ms, .stall_ms = deadline.stall_ms};
     meshsync_status status = msy_check_given(peer, "peer", error);
     return status == MESHSYNC_OK ? queue_expect_version(space, token, wait, queue, number, error)
                                  : status;

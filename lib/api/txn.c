@@ -5,10 +5,12 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "base/deadline.h"
 #include "node/files_hooks.h"
 #include "state/rules_filter.h"
 #include "system/clock.h"
 
+/* Programs pass the default of earlier releases with any ack, so it causes no warning. */
 enum { TXN_TIMEOUT_MS = 30000 };
 /* Minimum plausible expiry time, in Unix milliseconds. A smaller value was almost certainly given
  * in seconds or as a duration by mistake. */
@@ -473,9 +475,10 @@ static meshsync_status txn_options(const meshsync_txn *txn, const meshsync_commi
                         "cannot wait for peers: the node is not started");
     }
     if (full->timeout_ms == 0) {
-        full->timeout_ms = TXN_TIMEOUT_MS;
+        full->timeout_ms = MSY_DEFAULT_TIMEOUT;
     }
-    if (full->timeout_ms != TXN_TIMEOUT_MS && full->ack < 1) {
+    if (full->timeout_ms != MSY_DEFAULT_TIMEOUT && full->timeout_ms != TXN_TIMEOUT_MS &&
+        full->ack < 1) {
         msy_check_warn(node, MSY_WARN_TIMEOUT);
     }
     if (txn->ttl_missed && !txn->ttl_applied) {
@@ -496,7 +499,7 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
 {
     meshsync_space *space = txn->space;
     struct msy_answer answer;
-    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), options->timeout_ms);
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), options->timeout_ms);
     txn->work.ack = options->ack;
     txn->work.request.mass = options->mass != 0;
     msy_txn_prepare(txn);
@@ -515,7 +518,8 @@ static meshsync_status txn_call(meshsync_txn *txn, const meshsync_commit_options
         const struct msy_wait wait = {.tips = &answer.tip,
                                       .count = 1,
                                       .k = (uint32_t)options->ack,
-                                      .deadline_ms = deadline_ms};
+                                      .deadline_ms = deadline.at_ms,
+                                      .stall_ms = deadline.stall_ms};
         meshsync_error inner;
         status = msy_wait_for(space, &wait, &inner);
         if (status != MESHSYNC_OK) {
@@ -598,7 +602,9 @@ meshsync_status meshsync_txn_commit_async(meshsync_txn *txn, const meshsync_comm
     txn->work.request.mass = full.mass != 0;
     txn->work.callback = callback;
     txn->work.user = user;
-    txn->work.deadline_ms = msy_clock_after(msy_clock_mono_ms(), full.timeout_ms);
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), full.timeout_ms);
+    txn->work.deadline_ms = deadline.at_ms;
+    txn->work.stall_ms = deadline.stall_ms;
     msy_txn_prepare(txn);
     /* Submit the transaction even if it is empty, because the callback must always run later and on
      * another thread. */

@@ -37,7 +37,9 @@ static meshsync_status sync_wait(meshsync_space *space, const meshsync_token *to
         status = msy_node_may_wait(space->node, true, error);
     }
     wait.tips = tips;
-    wait.deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
+    const struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
+    wait.deadline_ms = deadline.at_ms;
+    wait.stall_ms = deadline.stall_ms;
     return status == MESHSYNC_OK ? msy_wait_for(space, &wait, error) : status;
 }
 
@@ -70,8 +72,24 @@ meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeo
     if (status == MESHSYNC_OK) {
         status = msy_node_may_wait(space->node, true, error);
     }
-    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), timeout_ms);
-    return status == MESHSYNC_OK ? msy_wait_synced(space, deadline_ms, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    meshsync_node *node = space->node;
+    if (msy_progress_enter(&node->progress) != MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
+    }
+    struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), timeout_ms);
+    meshsync_error why = {.status = MESHSYNC_OK};
+    do {
+        status = msy_wait_synced(space, deadline.at_ms, &why);
+    } while (status == MESHSYNC_E_TIMEOUT && deadline.stall_ms != 0 &&
+             !msy_node_is_late(node, &deadline));
+    msy_progress_leave(&node->progress);
+    if (status != MESHSYNC_OK && error != NULL) {
+        *error = why;
+    }
+    return status;
 }
 
 void meshsync_token_format(const meshsync_token *token, char *out)

@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 
+#include <meshsync/stats.h>
 #include <meshsync/sync.h>
 
 /* The timeout of a wait for which the user gave none. */
@@ -33,6 +34,13 @@ static inline void msy_deadline_renew(struct msy_deadline *deadline, uint64_t no
         now_ms + deadline->stall_ms - idle_ms > deadline->at_ms) {
         deadline->at_ms = now_ms + deadline->stall_ms - idle_ms;
     }
+}
+
+/* The same for a wait for `peers` peers, which no transfer helps while fewer are connected. */
+static inline void msy_deadline_renew_for(struct msy_deadline *deadline, uint64_t now_ms,
+                                          const meshsync_stats *stats, uint32_t peers)
+{
+    msy_deadline_renew(deadline, now_ms, stats->sessions >= peers ? stats->transfer_idle_ms : 0);
 }
 
 #endif

@@ -11,6 +11,7 @@
 #include "courier/worker.h"
 #include "node/control_write.h"
 #include "node/files_hooks.h"
+#include "node/node_stats.h"
 #include "node/share_client.h"
 
 enum relay_op { RELAY_ADD = 1, RELAY_REMOVE = 2, RELAY_GET = 3, RELAY_WAIT = 4, RELAY_FETCH = 5 };
@@ -420,7 +421,7 @@ meshsync_status meshsync_space_relay_get(meshsync_space *space, meshsync_space_r
                : status;
 }
 
-static meshsync_status relay_wait_until(meshsync_space *space, uint64_t deadline_ms,
+static meshsync_status relay_wait_until(meshsync_space *space, struct msy_deadline deadline,
                                         meshsync_error *error)
 {
     struct relay_reply reply = {.serial = 0};
@@ -429,7 +430,7 @@ static meshsync_status relay_wait_until(meshsync_space *space, uint64_t deadline
         const struct msy_share_message request = {.a = RELAY_WAIT, .b = reply.serial};
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? relay_call(space, request, &reply, error) : status;
-    } while (status == MESHSYNC_OK && reply.done == 0 && msy_clock_mono_ms() < deadline_ms);
+    } while (status == MESHSYNC_OK && reply.done == 0 && !msy_node_is_late(space->node, &deadline));
     if (status != MESHSYNC_OK || reply.done != 0) {
         return status;
     }
@@ -452,7 +453,7 @@ meshsync_status meshsync_space_relay_wait(meshsync_space *space, uint64_t timeou
     if (msy_progress_enter(&space->node->progress) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
-    status = relay_wait_until(space, msy_clock_after(msy_clock_mono_ms(), timeout_ms), error);
+    status = relay_wait_until(space, msy_deadline_of(msy_clock_mono_ms(), timeout_ms), error);
     msy_progress_leave(&space->node->progress);
     return status;
 }

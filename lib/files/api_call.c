@@ -14,6 +14,7 @@
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
+#include "node/node_stats.h"
 
 enum {
     CALL_STALL_MS = 30000,
@@ -286,6 +287,20 @@ static const char *call_stall_reason(const struct msy_content_call *call, int32_
                : msy_content_stall_text(stall);
 }
 
+/* The awaited bytes may be part of a message that is still arriving, or wait behind one. That does
+ * not apply once the peers have said that they will not send them. */
+static void call_count_link(struct msy_content_call *call, int32_t stall, uint64_t now_ms)
+{
+    if (now_ms >= call_deadline_ms(call) &&
+        (stall == MESHSYNC_STALL_NONE || stall == MESHSYNC_STALL_NO_PEER ||
+         stall == MESHSYNC_STALL_VERSION || stall == MESHSYNC_STALL_COPIES)) {
+        const uint64_t idle_ms = msy_node_transfer_idle_ms(call->space->node);
+        if (idle_ms != 0 && idle_ms < now_ms - call->advanced_ms) {
+            call->advanced_ms = now_ms - idle_ms;
+        }
+    }
+}
+
 meshsync_status msy_content_call_waited(struct msy_content_call *call,
                                         const struct msy_files_state *state)
 {
@@ -297,6 +312,7 @@ meshsync_status msy_content_call_waited(struct msy_content_call *call,
         call->progress.done_bytes + call->progress.done_count + (is_full ? 0 : state->activity);
     call->advanced_ms = activity != call->activity ? now_ms : call->advanced_ms;
     call->activity = activity;
+    call_count_link(call, state->stall, now_ms);
     call->progress.sources = state->sources;
     /* Peers report what they lack only now and then, so they get time before they count as idle. */
     call->progress.stall = state->stall == MESHSYNC_STALL_COPIES && state->left_bytes > 0 &&

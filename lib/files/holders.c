@@ -11,6 +11,7 @@
 #include "files/collect.h"
 #include "files/follower.h"
 #include "files/policy.h"
+#include "node/node_stats.h"
 
 enum {
     HOLDERS_BATCH = 256,
@@ -479,6 +480,9 @@ static meshsync_status holders_await_release(struct msy_handover_wait *wait, uin
         if (activity != counted) {
             counted = activity;
             advanced_ms = now_ms;
+        } else if (stall_ms == wait->request->wait_ms && now_ms - advanced_ms >= stall_ms) {
+            const uint64_t idle_ms = msy_node_transfer_idle_ms(own->files->node);
+            advanced_ms = idle_ms != 0 && idle_ms < stall_ms ? now_ms - idle_ms : advanced_ms;
         }
         if ((status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {
             return status;

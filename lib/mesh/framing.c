@@ -69,12 +69,13 @@ void msy_mesh_link_up(struct msy_mesh *mesh, const struct msy_mesh_event *event)
     }
     msy_mesh_link_touch(mesh, link);
     msy_mesh_link_move(link, MSY_LINK_GREETING);
+    const uint64_t connect_ms = msy_min_u64(mesh->now_ms - link->heard_ms, MSY_HANDSHAKE_MS_MAX);
     link->heard_ms = mesh->now_ms;
     size_t n = strlen(remote);
     if (n < sizeof link->remote) {
         memcpy(link->remote, remote, n + 1);
     }
-    link->greet_by_ms = mesh->now_ms + MSY_HANDSHAKE_MS_MAX;
+    link->greet_by_ms = mesh->now_ms + MSY_HANDSHAKE_MS_MAX + 3 * connect_ms;
     msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, link->greet_by_ms);
     meshsync_status status = msy_buf_append(&link->out, link_preamble, LINK_PREAMBLE_BYTES);
     if (status != MESHSYNC_OK) {
@@ -122,6 +123,8 @@ static void link_unit(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (link->state == MSY_LINK_LIVE) {
         msy_session_record(mesh, link, record);
     } else {
+        /* The answer to this record may wait in a slow link's queue, or be lost once. */
+        link->greet_by_ms = mesh->now_ms + (uint64_t)3 * MSY_HANDSHAKE_MS_MAX;
         msy_handshake_record(mesh, link, record);
     }
     msy_buf_reset(&link->in);
@@ -134,6 +137,7 @@ void msy_mesh_link_bytes(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
     msy_flow_count(&link->flow_in, bytes.len, mesh->now_ms);
     link->heard_ms = mesh->now_ms;
     link->heard_unix_ms = mesh->unix_ms;
+    link->probed_ms = bytes.len > 0 ? 0 : link->probed_ms;
     while (bytes.len > 0 && (link->state == MSY_LINK_GREETING || link->state == MSY_LINK_LIVE)) {
         size_t need = link_need(link);
         if (need == 0) {

@@ -58,7 +58,12 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
         msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, link->greet_by_ms);
         return;
     }
-    if (now_ms - link->heard_ms >= silent_ms) {
+    uint64_t dead_ms = link->heard_ms + silent_ms;
+    if (link->probed_ms != 0) { /* Even a peer whose own heartbeats are rare answers a PING. */
+        dead_ms =
+            msy_min_u64(dead_ms, link->probed_ms + mesh->keepalive_ms * MSY_SILENT_KEEPALIVES);
+    }
+    if (now_ms >= dead_ms) {
         msy_mesh_link_close(mesh, link, MESHSYNC_E_UNREACHABLE, "heartbeat timed out");
         return;
     }
@@ -76,8 +81,7 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_pack_expire(mesh, link);
     msy_clock_expire(mesh, link);
     if (link->state == MSY_LINK_LIVE) {
-        msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms,
-                           msy_min_u64(next_ms, link->heard_ms + silent_ms));
+        msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, msy_min_u64(next_ms, dead_ms));
     }
 }
 

@@ -197,6 +197,7 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
             msy_want_release(mesh, link, channel, mesh->now_ms);
         }
     }
+    msy_pace_round_on_lost(mesh, link);
     msy_presence_gone(mesh, link, status);
     if (!session_has_other(mesh, link)) {
         session_notice(mesh, link, status != MESHSYNC_OK ? status : MESHSYNC_E_CANCELLED);

@@ -73,17 +73,32 @@ void msy_pacing_adjust(struct msy_pacing *pacing, const struct msy_pacing_sample
     }
 }
 
+bool msy_tcp_info_get(int fd, struct msy_tcp_info *info)
+{
+    struct tcp_info raw = {0};
+    socklen_t len = sizeof raw;
+    const bool known = getsockopt(fd, IPPROTO_TCP, TCP_INFO, &raw, &len) == 0;
+    *info = (struct msy_tcp_info){.acked_bytes = raw.tcpi_bytes_acked,
+                                  .received_bytes = raw.tcpi_bytes_received,
+                                  .unsent_bytes = raw.tcpi_notsent_bytes,
+                                  .window_bytes = raw.tcpi_rcv_ssthresh,
+                                  .send_limited_us = raw.tcpi_sndbuf_limited,
+                                  .rtt_us = raw.tcpi_rtt,
+                                  .rtt_min_us = raw.tcpi_min_rtt,
+                                  .silent_ms = raw.tcpi_last_data_recv,
+                                  .segments_in = raw.tcpi_data_segs_in};
+    return known;
+}
+
 void msy_pacing_update(struct msy_pacing *pacing, int fd, uint64_t now_ms)
 {
     const uint64_t before = pacing->limit;
-    struct tcp_info info = {0};
-    socklen_t len = sizeof info;
+    struct msy_tcp_info info;
     if (now_ms >= pacing->until_ms) {
         *pacing = (struct msy_pacing){0};
-    } else if (now_ms >= pacing->next_ms &&
-               getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0) {
-        msy_pacing_adjust(pacing, &(struct msy_pacing_sample){now_ms, info.tcpi_bytes_acked,
-                                                              info.tcpi_rtt, info.tcpi_min_rtt});
+    } else if (now_ms >= pacing->next_ms && msy_tcp_info_get(fd, &info)) {
+        msy_pacing_adjust(pacing, &(struct msy_pacing_sample){now_ms, info.acked_bytes, info.rtt_us,
+                                                              info.rtt_min_us});
     }
     if (pacing->limit != before) {
         const uint32_t limit = pacing->limit > 0 ? (uint32_t)pacing->limit : UINT32_MAX;

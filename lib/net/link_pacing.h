@@ -27,4 +27,17 @@ void msy_pacing_adjust(struct msy_pacing *pacing, const struct msy_pacing_sample
 /* Samples a TCP socket if that is due, and applies the limit. Other sockets are left alone. */
 void msy_pacing_update(struct msy_pacing *pacing, int fd, uint64_t now_ms);
 
+/* The parts of the kernel's struct tcp_info, whose header conflicts with that of libuv. */
+struct msy_tcp_info {
+    uint64_t acked_bytes, received_bytes, unsent_bytes;
+    uint64_t window_bytes;    /* The largest receive window that the socket offers. */
+    uint64_t send_limited_us; /* Total time in which the send buffer was the limit. */
+    uint64_t rtt_us, rtt_min_us;
+    uint64_t silent_ms;   /* Time since data last arrived in order. */
+    uint32_t segments_in; /* Counts those with data, in any order. */
+};
+
+/* Returns false if `fd` is not a TCP socket. */
+bool msy_tcp_info_get(int fd, struct msy_tcp_info *info);
+
 #endif

@@ -459,6 +459,7 @@ static void link_flush(struct msy_link *link)
         }
         link->out_sent += (size_t)sent;
         link->sent_since += (uint64_t)sent;
+        msy_link_monitor_note(link, (size_t)sent);
     }
     if (link->out_sent == link->out.len) {
         /* A heartbeat after a catch-up frees the large buffer. */
@@ -502,6 +503,8 @@ bool msy_link_read(struct msy_link *link)
     if (link->closing) {
         return true; /* The state machine has closed the link, so discard the data. */
     }
+    link->monitor.has_read = true;
+    msy_link_monitor_note(link, (size_t)got);
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                    .link = link->number,
                                    .bytes = msy_bytes(net->read_buffer, (size_t)got)};
@@ -609,6 +612,12 @@ uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms)
         const bool pauses = link->tunnel != NULL && !link->resolving && link->refs == 0;
         if (link->deadline_ms <= now_ms && pauses) {
             link_dial_directly(link);
+        } else if (link->deadline_ms <= now_ms && link->state == MSY_LINK_CONNECTING &&
+                   !link->closing && link->target_next < link->targets_count) {
+            /* A name may have an address of a family that the network drops silently. */
+            link_set_deadline(link, now_ms + MSY_LINK_CONNECT_MS_MAX);
+            link_connect_failed(link, ETIMEDOUT);
+            next_ms = msy_min_u64(next_ms, link->deadline_ms);
         } else if (link->deadline_ms <= now_ms) {
             link_fail(link, MESHSYNC_E_UNREACHABLE,
                       link->resolving ? "DNS lookup failed: no name server answers" : "timed out");
@@ -617,6 +626,20 @@ uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms)
         }
     }
     return next_ms;
+}
+
+void msy_link_check_health(struct msy_network *net, uint64_t now_ms)
+{
+    net->monitor_at_ms = UINT64_MAX;
+    for (struct msy_link *link = net->links; link != NULL; link = link->next) {
+        const enum msy_link_health health = msy_link_monitor_look(link, now_ms);
+        if (health == MSY_LINK_ADDRESS_GONE) {
+            link_fail(link, MESHSYNC_E_TIMEOUT, "this machine's address has changed");
+        } else if (health == MSY_LINK_CONGESTED) {
+            struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES, .link = link->number};
+            msy_network_step(net, &event);
+        }
+    }
 }
 
 void msy_link_pause(struct msy_network *net, bool paused)

@@ -16,6 +16,7 @@
 #include "net/address.h"
 #include <netdb.h>
 
+#include "net/link_monitor.h"
 #include "net/link_pacing.h"
 #include "net/network.h"
 #include "net/tunnel.h"
@@ -75,6 +76,7 @@ struct msy_link {
     uv_poll_t poll;
     uint32_t refs; /* References from the libuv handle and from running functions. */
     struct msy_pacing pacing;
+    struct msy_link_monitor monitor;
     struct msy_buf out;
     size_t out_sent;      /* Number of leading bytes of `out` that have been sent. */
     uint64_t sent_since;  /* Bytes sent since the last LINK_DRAINED event. */
@@ -99,6 +101,8 @@ void msy_link_resolved(struct msy_network *net, const char *text, int result,
                        const struct addrinfo *found);
 void msy_link_send(struct msy_link *link, meshsync_bytes bytes);
 void msy_link_close(struct msy_link *link);
+/* Acts on what the kernel knows about the busy links. */
+void msy_link_check_health(struct msy_network *net, uint64_t now_ms);
 /* Ends a link silently, and returns its open socket. */
 int msy_link_take_socket(struct msy_link *link);
 /* Reads once and passes the data to the mesh state machine. Returns false if there is nothing more

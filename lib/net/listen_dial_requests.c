@@ -72,6 +72,23 @@ static meshsync_status listen_bind(struct msy_network *net, struct msy_address *
     return msy_listener_bind(address, fd, error);
 }
 
+/* Warns if `first`, the best address of a listener on 0.0.0.0, is useless to other machines
+ * although they could use IPv6. */
+static void listen_check_family(struct msy_network *net, const struct msy_address *address,
+                                const char *first)
+{
+    const struct sockaddr_in6 any = {.sin6_family = AF_INET6};
+    char best[1][MESHSYNC_ADDRESS_BYTES_MAX];
+    if (strcmp(address->host, "0.0.0.0") == 0 && strncmp(first, "127.", 4) == 0 &&
+        msy_address_expand((const struct sockaddr *)&any, sizeof any, best, 1) == 1 &&
+        best[0][0] == '[') {
+        msy_log_write(net->port.log, MSY_LOG_WARN, "network",
+                      "this machine has only IPv6 addresses, so no other can reach 0.0.0.0: listen "
+                      "on [::]:%u",
+                      (unsigned)address->port);
+    }
+}
+
 meshsync_status msy_network_listen(struct msy_network *net, const char *text, char *bound,
                                    meshsync_error *error)
 {
@@ -104,6 +121,7 @@ meshsync_status msy_network_listen(struct msy_network *net, const char *text, ch
     }
     uint32_t count = msy_address_expand((const struct sockaddr *)&name, name_len, texts,
                                         MSY_ADDRFILE_LISTENS_MAX);
+    listen_check_family(net, &address, count > 0 ? texts[0] : "");
     status = listen_post(net, fd, &name, texts, count);
     if (status != MESHSYNC_OK) {
         msy_inherit_close(fd);

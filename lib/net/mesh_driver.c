@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Opens, steps and closes the mesh state machine on the loop thread, and lets other threads query
  * it under a lock. */
+#include "net/link_monitor.h"
 #include "net/network.h"
 #include "system/clock.h"
 
@@ -168,6 +169,7 @@ void msy_network_get_stats(struct msy_network *net, struct msy_mesh_stats *stats
     }
     machine_add_stats(stats, &net->base);
     (void)pthread_mutex_unlock(&net->mesh_lock);
+    msy_link_monitor_get_stats(net, stats);
 }
 
 meshsync_status msy_network_get_round(struct msy_network *net, uint64_t id,

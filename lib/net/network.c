@@ -198,6 +198,10 @@ static void net_take_lookups(struct msy_network *net)
 static void net_timers(struct msy_network *net)
 {
     uint64_t now_ms = msy_clock_mono_ms();
+    if (net->monitor_at_ms <= now_ms) {
+        msy_link_check_health(net, now_ms);
+        net_perform(net);
+    }
     if (net->mesh_timer_ms <= now_ms) {
         struct msy_mesh_event event = {.type = MSY_MESH_TICK};
         if (net->mesh == NULL) {
@@ -238,6 +242,7 @@ static void net_arm_timer(struct msy_network *net)
     uint64_t listeners_ms = msy_listener_deadlines(net, now_ms);
     next_ms = links_ms < next_ms ? links_ms : next_ms;
     next_ms = listeners_ms < next_ms ? listeners_ms : next_ms;
+    next_ms = net->monitor_at_ms < next_ms ? net->monitor_at_ms : next_ms;
     next_ms = net->turn_at_ms < next_ms ? net->turn_at_ms : next_ms;
     if (net->phase == MSY_NET_OPEN && net->dns_at_ms < next_ms) {
         next_ms = net->dns_at_ms;

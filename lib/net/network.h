@@ -25,6 +25,8 @@
 /* Maximum number of passes over pending work before the event loop polls for other events. */
 #define MSY_SETTLE_ROUNDS_MAX 16
 
+enum msy_tcp_direction { MSY_TCP_SEND = 0, MSY_TCP_RECEIVE = 1, MSY_TCP_DIRECTIONS = 2 };
+
 struct msy_link;
 struct msy_listener;
 struct msy_lan;
@@ -51,6 +53,9 @@ struct msy_network {
     _Atomic(pthread_t) self; /* The thread that runs the loop, or 0 if none yet. */
     _Atomic bool started;
     _Atomic uint64_t metered; /* enum meshsync_metered. */
+    struct {
+        _Atomic uint64_t bytes, until_ms;
+    } tcp_limits[MSY_TCP_DIRECTIONS]; /* The buffer that last limited a transfer. */
 
     /* Only the loop thread uses the members from here to mesh_lock. */
     uv_async_t async;
@@ -70,6 +75,7 @@ struct msy_network {
     uint32_t listeners_count;
     struct msy_lan *lan;        /* Owned, or NULL if LAN discovery is off. */
     uint64_t local_at_ms;       /* When to check this machine's own addresses. */
+    uint64_t monitor_at_ms;     /* When to ask the kernel about busy links. */
     bool has_dns_names;         /* True if at least one peer is dialled by its host name. */
     uint64_t dns_at_ms;         /* When to resolve host names again. */
     uint64_t dns_last_ms;       /* When host names were last resolved. */

@@ -3,6 +3,7 @@
 #include "node/node_stats.h"
 
 #include "node/share_client.h"
+#include "system/clock.h"
 
 static uint64_t node_oldest_ms(meshsync_node *node)
 {
@@ -38,6 +39,15 @@ uint64_t msy_node_transfer_idle_ms(meshsync_node *node)
         msy_network_get_stats(node->network, &mesh);
     }
     return stats_idle_ms(node, &mesh);
+}
+
+bool msy_node_is_late(meshsync_node *node, struct msy_deadline *deadline)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    if (now_ms >= deadline->at_ms && deadline->stall_ms != 0) {
+        msy_deadline_renew(deadline, now_ms, msy_node_transfer_idle_ms(node));
+    }
+    return now_ms >= deadline->at_ms;
 }
 
 /* Sets the statistics that describe the calling process. */

@@ -149,8 +149,8 @@ static void sampler_run_round(meshsync_node *node)
     const bool joins = sampler->last.totals[MESHSYNC_SERIES_BACKLOG] == MESHSYNC_OUTLOOK_UNKNOWN;
     meshsync_sync_report report = {.size = sizeof report};
     meshsync_error error = {0};
-    const meshsync_status status =
-        msy_sync_round_run_timed(node, joins ? SAMPLER_JOIN_MS : SAMPLER_ROUND_MS, &report, &error);
+    const meshsync_status status = msy_sync_round_run_timed(
+        node, joins ? MESHSYNC_WHILE_MOVING + SAMPLER_JOIN_MS : SAMPLER_ROUND_MS, &report, &error);
     const bool failed = status != MESHSYNC_OK && !msy_progress_closing(&node->progress);
     sampler->rounds = atomic_load(&node->rounds);
     (void)pthread_mutex_lock(&sampler->lock);

@@ -4,6 +4,7 @@
 
 #include "node/courier_hooks.h"
 #include "node/files_hooks.h"
+#include "node/node_stats.h"
 #include "node/share_client.h"
 #include "node/wait_replication.h"
 #include "system/clock.h"
@@ -37,7 +38,8 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
 {
     /* Once the round has begun, the mesh state machine enforces its timeout. The deadline here is
      * needed in case the round never begins. */
-    uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event->lsn_last + ROUND_RETRY_MS);
+    uint64_t deadline_ms =
+        msy_deadline_of(msy_clock_mono_ms(), event->lsn_last).at_ms + ROUND_RETRY_MS;
     uint64_t end_at_ms = 0;
     bool begun = false;
     atomic_store(&node->writer.receive_refused, MESHSYNC_OK);
@@ -56,6 +58,8 @@ static meshsync_status round_wait(meshsync_node *node, const struct msy_mesh_eve
             return msy_fail(error, MESHSYNC_E_UNREACHABLE, "the network was restarted: sync again");
         }
         begun = status == MESHSYNC_OK;
+        deadline_ms =
+            begun && round->stall_ms != 0 ? round->ends_ms + round->stall_ms : deadline_ms;
         uint64_t now_ms = msy_clock_mono_ms();
         if (now_ms >= deadline_ms) {
             return msy_fail(error, MESHSYNC_E_TIMEOUT, "%s", round_no_peer);
@@ -92,10 +96,11 @@ static int32_t round_best_peer(meshsync_node *node)
 }
 
 /* Waits for the relays. If `peers` is set, returns true as soon as a peer is connected. */
-static bool round_await_relays(meshsync_node *node, uint64_t deadline_ms, bool peers)
+static bool round_await_relays(meshsync_node *node, struct msy_deadline *deadline, bool peers)
 {
     const uint64_t begin_ms = msy_clock_mono_ms();
-    for (uint64_t now_ms = begin_ms; now_ms < deadline_ms; now_ms = msy_clock_mono_ms()) {
+    for (uint64_t now_ms = begin_ms; !msy_node_is_late(node, deadline);
+         now_ms = msy_clock_mono_ms()) {
         const uint64_t version = msy_progress_version(&node->progress);
         const int32_t best = peers ? round_best_peer(node) : MESHSYNC_PEER_IDLE;
         const uint64_t dial_ms = best == MESHSYNC_PEER_DIALING ? ROUND_DIAL_MS : ROUND_LOOK_MS;
@@ -113,10 +118,10 @@ static bool round_await_relays(meshsync_node *node, uint64_t deadline_ms, bool p
     return false;
 }
 
-static void round_end_relays(meshsync_node *node, uint64_t deadline_ms,
+static void round_end_relays(meshsync_node *node, struct msy_deadline *deadline,
                              struct msy_pace_round *round, struct msy_relay_round *relays)
 {
-    (void)round_await_relays(node, deadline_ms, false);
+    (void)round_await_relays(node, deadline, false);
     msy_courier_hooks.round_get(node, true, relays);
     round->in_bytes += relays->report.in_bytes;
     round->out_bytes += relays->report.out_bytes;
@@ -126,7 +131,7 @@ static void round_end_relays(meshsync_node *node, uint64_t deadline_ms,
 static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event event,
                                  struct msy_pace_round *round, meshsync_error *error)
 {
-    const uint64_t deadline_ms = msy_clock_after(msy_clock_mono_ms(), event.lsn_last);
+    struct msy_deadline deadline = msy_deadline_of(msy_clock_mono_ms(), event.lsn_last);
     const uint64_t bytes_max = event.out_bytes != MSY_PACE_ROUND_ALL ? event.out_bytes : 0;
     struct msy_relay_round relays;
     meshsync_status status = MESHSYNC_OK;
@@ -135,16 +140,18 @@ static meshsync_status round_all(meshsync_node *node, struct msy_mesh_event even
     if (relays.relays == 0) {
         return round_wait(node, &event, round, error);
     }
-    if (round_await_relays(node, deadline_ms, true)) {
+    if (round_await_relays(node, &deadline, true)) {
         const uint64_t now_ms = msy_clock_mono_ms();
-        event.lsn_last = deadline_ms > now_ms ? deadline_ms - now_ms : 1;
+        if (deadline.stall_ms == 0) {
+            event.lsn_last = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 1;
+        }
         status = round_wait(node, &event, round, error);
     }
     const bool forwards = round->in_bytes > 0; /* The relays may lack what the peers have sent. */
-    round_end_relays(node, deadline_ms, round, &relays);
+    round_end_relays(node, &deadline, round, &relays);
     if (forwards && bytes_max == 0 && relays.report.peers > 0) {
         msy_courier_hooks.round_begin(node, 0);
-        round_end_relays(node, deadline_ms, round, &relays);
+        round_end_relays(node, &deadline, round, &relays);
     }
     round->peers += (uint32_t)relays.report.peers;
     round->more = round->more || relays.report.more != 0 || (forwards && bytes_max != 0);

@@ -158,7 +158,7 @@ static void txn_reset(meshsync_txn *txn)
     work->callback = NULL;
     work->user = NULL;
     work->ack = MESHSYNC_ACK_DURABLE;
-    work->deadline_ms = 0;
+    work->deadline_ms = work->stall_ms = 0;
 }
 
 void msy_txn_end(meshsync_txn *txn)

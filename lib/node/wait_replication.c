@@ -7,11 +7,14 @@
 
 #include "node/common.h"
 #include "node/device_keys.h"
+#include "node/node_stats.h"
 #include "node/share_client.h"
 #include "system/clock.h"
 
 /* Maximum number of asynchronous commits and waits that are waiting for peers. */
 #define MSY_WAITS_MAX 65536u
+/* Interval at which a wait looks for progress, because its peers may come and go. */
+#define MSY_WAIT_LOOK_MS 1000u
 
 /* ---- Wait conditions ---- */
 
@@ -169,6 +172,14 @@ static meshsync_status wait_held(meshsync_node *node, uint32_t space, const stru
     /* E_UNREACHABLE means that the mesh state machine is restarting. That is not an error: for now,
      * no peer counts as having the changes. */
     return status == MESHSYNC_E_UNREACHABLE ? MESHSYNC_OK : status;
+}
+
+/* Returns when to look for progress next. */
+static uint64_t wait_look_ms(struct msy_deadline deadline, uint64_t now_ms)
+{
+    return deadline.stall_ms != 0 && now_ms + MSY_WAIT_LOOK_MS < deadline.at_ms
+               ? now_ms + MSY_WAIT_LOOK_MS
+               : deadline.at_ms;
 }
 
 /* ---- Why a wait fails ---- */
@@ -331,19 +342,29 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
 {
     struct msy_waits *waits = &node->waits;
     struct msy_work *work = waits->works;
+    meshsync_stats stats = {.size = sizeof stats};
+    const bool looks = waits->at_ms <= now_ms;
+    const uint64_t look_ms = looks || work == NULL ? UINT64_MAX : waits->at_ms;
+    if (looks) {
+        (void)msy_node_get_stats(node, &stats); /* A failure shows no progress. */
+    }
     /* Detach the list, so that callbacks cannot modify it during the loop. If a callback starts a
      * commit, the writer thread adds that commit to the list later. */
     waits->works = NULL;
-    waits->at_ms = UINT64_MAX;
+    waits->at_ms = look_ms;
     waits->version = false;
     while (work != NULL) {
         struct msy_work *next = work->next;
+        struct msy_deadline deadline = {work->deadline_ms, work->stall_ms};
+        msy_deadline_renew_for(&deadline, now_ms, &stats, (uint32_t)work->ack);
+        work->deadline_ms = deadline.at_ms;
         if (wait_reached(node, work)) {
             wait_end(node, work, MESHSYNC_OK);
         } else if (now_ms >= work->deadline_ms) {
             wait_end(node, work, MESHSYNC_E_TIMEOUT);
         } else {
-            waits->at_ms = work->deadline_ms < waits->at_ms ? work->deadline_ms : waits->at_ms;
+            const uint64_t at_ms = wait_look_ms(deadline, now_ms);
+            waits->at_ms = at_ms < waits->at_ms ? at_ms : waits->at_ms;
             waits->version = waits->version || work->bytes.len > 0;
             work->next = waits->works;
             waits->works = work;
@@ -498,6 +519,32 @@ static meshsync_status wait_loop(meshsync_space *space, const struct msy_wait *w
     }
 }
 
+static meshsync_status wait_while_moving(meshsync_space *space, struct msy_wait wait,
+                                         meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct msy_deadline deadline = {wait.deadline_ms, wait.stall_ms};
+    meshsync_error why = {.status = MESHSYNC_OK};
+    meshsync_error *slice_error = error != NULL ? &why : NULL;
+    meshsync_status status = MESHSYNC_OK;
+    do {
+        meshsync_stats stats = {.size = sizeof stats};
+        wait.deadline_ms = wait_look_ms(deadline, msy_clock_mono_ms());
+        status = node->client != NULL && wait.k > 0
+                     ? wait_in_owner(node, space->number, &wait, slice_error)
+                     : wait_loop(space, &wait, slice_error);
+        if (status != MESHSYNC_E_TIMEOUT || deadline.stall_ms == 0) {
+            break;
+        }
+        (void)msy_node_get_stats(node, &stats); /* A failure shows no progress. */
+        msy_deadline_renew_for(&deadline, msy_clock_mono_ms(), &stats, wait.k);
+    } while (msy_clock_mono_ms() < deadline.at_ms);
+    if (status != MESHSYNC_OK && error != NULL) {
+        *error = why;
+    }
+    return status;
+}
+
 meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
                              meshsync_error *error)
 {
@@ -519,9 +566,7 @@ meshsync_status msy_wait_for(meshsync_space *space, const struct msy_wait *wait,
     msy_vector_init(&heads, &node->alloc);
     status = wait_default_to_heads(space, &full, &heads, error);
     if (status == MESHSYNC_OK) {
-        status = node->client != NULL && full.k > 0
-                     ? wait_in_owner(node, space->number, &full, error)
-                     : wait_loop(space, &full, error);
+        status = wait_while_moving(space, full, error);
     }
     msy_vector_fini(&heads);
     msy_progress_leave(&node->progress);
@@ -547,6 +592,7 @@ static meshsync_status wait_start(meshsync_space *space, const struct msy_wait *
     work->event.space = space->number;
     work->ack = (int32_t)wait->k;
     work->deadline_ms = wait->deadline_ms;
+    work->stall_ms = wait->stall_ms;
     work->callback = callback;
     work->user = user;
     size_t tips_bytes = wait->count * sizeof *wait->tips;

@@ -344,7 +344,13 @@ static meshsync_status address_receive(struct msy_mesh *mesh, struct msy_store_t
 static void address_mark_stale(struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     bool local = msy_mesh_address_is_local(link->remote);
-    bool alone = msy_session_with(mesh, link->device, link) == NULL;
+    bool alone = true; /* A node that has moved may still have its dead session. */
+    for (const struct msy_mesh_link *other = mesh->buckets[link->device[0]]; other != NULL;
+         other = other->bucket_next) {
+        alone = alone && (other->state != MSY_LINK_LIVE ||
+                          memcmp(other->device, link->device, sizeof link->device) != 0 ||
+                          memcmp(other->instance, link->instance, sizeof link->instance) == 0);
+    }
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         address->stale = alone && address->first_hand &&

@@ -29,6 +29,8 @@
 
 /* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
+/* Unanswered dials take 5 s each, so these outlast the default timeout of a wait. */
+enum { ADDRESS_PROMPT_DIALS = 5 };
 
 /* True if the address is dormant: the device itself advertised the address, but repeated dials have
  * failed. A dormant address is dialled only occasionally, unless this node has no session at
@@ -40,12 +42,16 @@ static bool address_is_dormant(const struct msy_mesh_address *address)
 
 /* Returns the failure count from which the backoff is computed. A device that is dead or has left
  * gets the longest backoff, but is still dialled. Without those dials, two halves of a mesh that
- * consider each other dead would never reconnect. */
+ * consider each other dead would never reconnect. The first dials after a lost connection are
+ * prompt even so, because a short outage or a new address also makes a peer seem dead. */
 static uint32_t address_failures(const struct msy_mesh *mesh,
                                  const struct msy_mesh_address *address)
 {
     bool gone = address->has_device && msy_swim_is_gone(&mesh->presence->swim, address->device);
-    return gone ? ADDRESS_SHIFT_MAX : address->failures;
+    const bool prompt = (address->last_error == MESHSYNC_E_UNREACHABLE ||
+                         address->last_error == MESHSYNC_E_TIMEOUT) &&
+                        address->heard_unix_ms != 0 && address->failures < ADDRESS_PROMPT_DIALS;
+    return gone && !prompt ? ADDRESS_SHIFT_MAX : address->failures;
 }
 
 /* Returns the delay before the next dial, using exponential backoff. Half of the delay is random,

@@ -110,8 +110,9 @@ static void pipeline_measure(struct msy_mailbox *client, const struct msy_pipeli
     const uint64_t now_ms = msy_clock_mono_ms();
     client->rtt_ms = msy_relay_min(client->rtt_ms, now_ms - request->departure.at_ms);
     /* A missing blob takes one byte of a reply. */
-    const uint64_t empty = request->op == MSY_READ_BLOBS ? client->reply.fields.number : 0;
-    if (request->window == &client->up ||
+    const uint64_t empty =
+        request->op == MSY_READ_BLOBS ? client->reply.fields.number : MSY_PIPELINE_MOVING_BYTES;
+    if ((request->window == &client->up && client->up.in_flight > MSY_PIPELINE_MOVING_BYTES) ||
         (request->op >> 8 == MSY_MAILBOX_READ && client->reply.data.len > empty)) {
         msy_relay_dial_moved(&client->dial);
     }
@@ -173,7 +174,7 @@ meshsync_status msy_pipeline_give_up(struct msy_mailbox *client, meshsync_status
 meshsync_status msy_pipeline_take(struct msy_mailbox *client, uint64_t until_ms)
 {
     struct msy_mailbox_reply *reply = &client->reply;
-    client->dial.is_uploading = client->up.in_flight > 0;
+    client->dial.is_uploading = client->up.in_flight > MSY_PIPELINE_MOVING_BYTES;
     const meshsync_status status = msy_relay_dial_receive(&client->dial, until_ms, reply);
     client->dial.is_uploading = false;
     if (status != MESHSYNC_OK) {

@@ -12,6 +12,8 @@
 /* How long a device tries to resume a transfer of envelopes or files. A relay can restart in it. */
 #define MSY_MAILBOX_RESUME_MS_MAX 60000u
 
+/* Smaller messages are no progress, so that routine writes do not prolong a wait that is stuck. */
+enum { MSY_PIPELINE_MOVING_BYTES = 4096 };
 enum { MSY_PIPELINE_WINDOW = 64 }; /* Unanswered requests. Their bytes have a limit too. */
 
 struct msy_pipeline_request {

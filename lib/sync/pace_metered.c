@@ -28,10 +28,12 @@ void msy_pace_metered_send_terms(struct msy_mesh *mesh, struct msy_mesh_link *li
                                  bool again)
 {
     uint64_t beat_ms = mesh->metered == MESHSYNC_METERED_NOT ? 0 : MSY_METERED_HEARTBEAT_MS;
+    const bool turn = msy_pace_metered_is_round(mesh, link); /* It must notice a lost link soon. */
+    beat_ms = turn ? msy_min_u64(beat_ms, mesh->keepalive_ms) : beat_ms;
     const uint64_t numbers[4] = {terms_ranks(mesh), bytes, beat_ms, again ? 1 : 0};
     if (terms_supported(link) && link->state == MSY_LINK_LIVE) {
         link->pace->terms.asked_ms = again ? mesh->now_ms : link->pace->terms.asked_ms;
-        link->heartbeat_announced = mesh->metered != MESHSYNC_METERED_NOT;
+        link->heartbeat_announced = mesh->metered != MESHSYNC_METERED_NOT && !turn;
         msy_session_numbers(mesh, link, MSY_MESSAGE_TERMS, numbers, 4);
     }
 }

@@ -6,10 +6,14 @@
  *
  * To start a peer's turn we send a TERMS message and then a PING. TERMS sets the peer's budget and
  * asks it to repeat its requests. The peer sends its NOTEs and WANTs before the PONG. After the
- * PONG, the turn ends as soon as no stream is active in either direction.
+ * PONG, the turn ends as soon as no stream is active in either direction, and the peer has
+ * answered a PING behind our data.
  */
 #include "sync/pace_metered_round.h"
 
+#include <string.h>
+
+#include "base/deadline.h"
 #include "peer/peer.h"
 #include "sync/compare_vector_advertise.h"
 #include "sync/fetch_missing.h"
@@ -34,6 +38,10 @@
 #define MSY_PACE_ROUND_CONTENT_IDLE_MS 500u
 /* The same while the peer decides on our second ticket. It may lack the right to admit us. */
 #define MSY_PACE_ROUND_ADMISSION_MS 10000u
+/* How long a round waits for a peer whose connection was lost. It exceeds the longest backoff. */
+#define MSY_PACE_ROUND_REJOIN_MS 20000u
+/* Critical changes that follow a confirmation prolong the turn only beyond this size. */
+#define MSY_PACE_ROUND_CRITICAL_BYTES 16384u
 
 static struct msy_mesh_link *round_link(struct msy_mesh *mesh)
 {
@@ -95,6 +103,16 @@ static uint64_t round_left(uint64_t most, uint64_t spent)
     return spent < most ? most - spent : 0;
 }
 
+/* True if the round waits for the peer of an ended session to reconnect. A round with a fixed time
+ * limit does not spend it on a peer that answered and then closed the connection. */
+static bool round_awaits_return(const struct msy_pace_round *round,
+                                const struct msy_mesh_link *link)
+{
+    const bool closed = link->lost && link->probed_ms == 0 && round->stall_ms == 0;
+    return !link->bye && (link->end_status == MESHSYNC_E_TIMEOUT ||
+                          (link->end_status == MESHSYNC_E_UNREACHABLE && !closed));
+}
+
 /* Ends the peer's turn. Adds up the bytes spent, and records whether changes remain unsynced. */
 static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -102,6 +120,21 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->in_bytes += link->pace->terms.got_bytes - round->in_before;
     round->out_bytes += link->pace->terms.sent_bytes - round->out_before;
     round->link = 0;
+    /* A peer counts once it has been heard, and only once if it has reconnected. */
+    const bool again = memcmp(round->device, link->device, sizeof round->device) == 0;
+    const bool counted = again && round->counted;
+    const bool heard = link->probed_ms == 0;
+    round->peers += heard && !counted ? 1 : 0;
+    if (link->state != MSY_LINK_LIVE) {
+        const bool returns = round_awaits_return(round, link);
+        round->more = round->more || !returns || round->rejoin_ms != 0;
+        round->rejoin_ms = returns ? mesh->now_ms + MSY_PACE_ROUND_REJOIN_MS : 0;
+        round->counted = heard || counted;
+        round->idle_ms = 0;
+        round->at_ms = mesh->now_ms;
+        memcpy(round->device, link->device, sizeof round->device);
+        return;
+    }
     round->more = round->more || link->pace->terms.cut || round_is_transferring(mesh) ||
                   round_awaits_grant(mesh, link);
     for (uint32_t i = 0; i < link->channels_count; i++) {
@@ -113,8 +146,13 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
                       (msy_channel_is(channel, MSY_DIR_IN) && !msy_want_is_synced(channel));
     }
     link->pace->terms.out_bytes = 0;
-    if (link->state == MSY_LINK_LIVE) {
-        msy_pace_metered_send_terms(mesh, link, 0, false);
+    msy_pace_metered_send_terms(mesh, link, 0, false);
+}
+
+void msy_pace_round_on_lost(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    if (link->number == mesh->pace->round.link) {
+        round_leave(mesh, link);
     }
 }
 
@@ -124,9 +162,16 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->link = link->number;
     round->idle_ms = 0;
     round->contents = false;
-    round->peers += 1;
+    if (memcmp(round->device, link->device, sizeof round->device) == 0) {
+        round->rejoin_ms = 0;
+    }
+    /* The connection may have died since the last of its rare heartbeats. */
+    link->probed_ms = link->probed_ms != 0 ? link->probed_ms : mesh->now_ms;
+    link->heard_ms = mesh->now_ms; /* The turn has a shorter silence timeout. */
+    msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, mesh->now_ms + mesh->keepalive_ms);
     round->in_before = link->pace->terms.got_bytes;
     round->out_before = link->pace->terms.sent_bytes;
+    mesh->pace->round_confirm_bytes = round->out_bytes + round->out_before;
     link->pace->terms.round = round->id;
     link->pace->terms.answered = false;
     link->pace->terms.paused_ms = 0;
@@ -192,12 +237,31 @@ void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *ev
     struct msy_pace_round *round = &mesh->pace->round;
     if (event->id == round->id && event->lsn_last == 0) {
         round->ends_ms = mesh->now_ms;
+        round->stall_ms = 0;
     }
     if (event->id == round->id || (round->id != 0 && !round->done)) {
         return; /* Ignore a duplicate. If another round is running, the caller will retry. */
     }
-    *round = (struct msy_pace_round){
-        .id = event->id, .bytes_max = event->out_bytes, .ends_ms = mesh->now_ms + event->lsn_last};
+    const struct msy_deadline deadline = msy_deadline_of(mesh->now_ms, event->lsn_last);
+    *round = (struct msy_pace_round){.id = event->id,
+                                     .bytes_max = event->out_bytes,
+                                     .ends_ms = deadline.at_ms,
+                                     .stall_ms = deadline.stall_ms};
+}
+
+/* Bytes that have left may still be queued or lost. Returns true if it has sent a PING behind them,
+ * whose answer the turn now needs. */
+static bool round_confirm(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    const uint64_t sent = mesh->pace->round.out_bytes + link->pace->terms.sent_bytes;
+    if (sent <= mesh->pace->round_confirm_bytes) {
+        return false;
+    }
+    mesh->pace->round_confirm_bytes =
+        sent + (mesh->metered == MESHSYNC_METERED_NOTES ? 0 : MSY_PACE_ROUND_CRITICAL_BYTES);
+    link->pace->terms.answered = false;
+    (void)msy_session_fence(mesh, link);
+    return true;
 }
 
 /* Ends the current peer's turn in the sync round if the turn is complete or `late` is true. Returns
@@ -207,11 +271,10 @@ static bool round_try_end_turn(struct msy_mesh *mesh, bool late)
     struct msy_pace_round *round = &mesh->pace->round;
     struct msy_mesh_link *link = round_link(mesh);
     if (link == NULL) {
-        round->more = round->more || round->link != 0; /* The peer disconnected. */
-        round->link = 0;
-        return true;
+        return round->link == 0; /* Otherwise msy_pace_round_on_lost() follows in this step. */
     }
-    const bool complete = round_turn_complete(mesh, link);
+    const bool complete = round_turn_complete(mesh, link) &&
+                          (round_is_transferring(mesh) || !round_confirm(mesh, link));
     round->contents = round->contents || complete;
     if (!complete || round_is_transferring(mesh)) {
         round->idle_ms = 0;
@@ -232,6 +295,9 @@ void msy_pace_round_advance(struct msy_mesh *mesh)
     if (round->id == 0 || round->done) {
         return;
     }
+    if (round->stall_ms != 0 && mesh->stats.moved_ms + round->stall_ms > round->ends_ms) {
+        round->ends_ms = mesh->stats.moved_ms + round->stall_ms;
+    }
     bool late = mesh->now_ms >= round->ends_ms;
     if (round_try_end_turn(mesh, late)) {
         bool spent = round->in_bytes >= round->bytes_max && round->out_bytes >= round->bytes_max;
@@ -242,7 +308,11 @@ void msy_pace_round_advance(struct msy_mesh *mesh)
         } else if (soon_ms != MSY_NEVER) {
             round->at_ms = soon_ms;
             return;
+        } else if (!late && !spent && mesh->now_ms < round->rejoin_ms) {
+            round->at_ms = msy_min_u64(round->rejoin_ms, round->ends_ms);
+            return;
         } else if (late || round->peers > 0) {
+            round->more = round->more || round->rejoin_ms != 0;
             round->done = true;
             round->at_ms = MSY_NEVER;
             mesh->acked = true; /* Wake waiting callers. */

@@ -31,6 +31,10 @@ RESTATED = {f"Space.add_folder has the default {name}={value}":
             f"Space.add_folder has the default {name}=None"
             for name, value in (("all_links", False), ("all_modes", False),
                                 ("receive_only", False), ("guard", True))}
+# None still ends a wait after 30 seconds, unless a transfer is moving.
+RESTATED.update({f"{name} has the default timeout=30": f"{name} has the default timeout=None"
+                 for name in ("ByColumn.to_dask", "Node.sync", "Space.catch_up", "Space.txn",
+                              "Space.wait", "Space.wait_relay", "Table.to_dask")})
 # The range includes the released type, with which generated Python clients could write no value.
 PUT_BODY = ("OpenAPI paths /v1/spaces/{space}/collections/{collection}/keys/{key} put requestBody "
             "content application/")

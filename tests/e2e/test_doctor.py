@@ -201,7 +201,7 @@ def documented(checks):
                                  "tests/connect/test_ownership.py", "tests/cold/test_hub.py",
                                  "bindings/python/tests/test_local_program.py",
                                  "tests/e2e/test_mailboxes.py", "tests/e2e/test_rotation.py",
-                                 "tests/e2e/test_git.py",
+                                 "tests/e2e/test_git.py", "tests/e2e/root_links.py",
                                  "tests/e2e/root_disk_full.py", "tests/compat/mixed_mesh.py")
     kinds = re.findall(r'\w\] =\s+\{"([a-z-]+)",[^"]*"([a-z-]+)"', source)
     checks.equal(re.findall(r"^\| `([a-z-]+)` .*\(([a-z-]+)\.md\)", index, re.M), kinds, "index")

@@ -24,7 +24,7 @@ PACKAGE_LAYERS = (
     ("_optional", "_s3_settings", "_values"),
     ("_cells", "_outlook", "_s3_errors", "_times"),
     ("_arguments",),
-    ("_secrets", "_temporary", "_directories"),
+    ("_deadline", "_secrets", "_temporary", "_directories"),
     ("_encryption", "_rotation"),
     ("_archives",),
     ("_buffers", "_file_paths", "_local_files", "_frozen_folders", "_options", "_policy",

@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 from . import _arguments
 from ._dask import Replica, to_dask
+from ._deadline import limit_of
 from ._load_file import choice
 from ._places import Url, place_of
 from ._publish import Published, publish
@@ -56,7 +57,7 @@ class ClusterMixin(QueryMixin):
 
     def to_dask(self, columns: Iterable[str] | None = None, *, tag: str | None = None,
                 replica: Replica | None = None, rows: int | None = None,
-                timeout: float = 30) -> Any:
+                timeout: float | None = None) -> Any:
         """Return the table at a tag as a Dask DataFrame that workers read from their own replicas.
 
         The call reads the selected columns once, to divide and hash the rows. A worker whose rows
@@ -68,11 +69,11 @@ class ClusterMixin(QueryMixin):
             replica: The folder of each worker's node, or a function that runs on the worker and
                 returns its folder or its open Node. The default is the folder of this node.
             rows: The number of rows in each partition. By default, a partition has about 64 MiB.
-            timeout: How many seconds a worker waits for the tag before it raises Timeout.
+            timeout: How long a worker waits for the tag, as in Space.wait().
         """
         if not (replica is None or callable(replica) or isinstance(replica, (str, os.PathLike))):
             raise TypeError(f"replica must be a folder or a function, not {replica!r}")
         rows = None if rows is None else _arguments.integer("rows", rows, 1, _BATCH_ROWS_MAX)
-        timeout = _arguments.timeout("timeout", timeout)
+        timeout = limit_of(timeout)
         with tagged(self, tag, _names("columns", columns), "to_dask()") as source:
             return to_dask(source, replica, rows, timeout)

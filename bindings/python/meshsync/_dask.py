@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from . import _tags
 from ._columns import Columns
+from ._deadline import Deadline
 from ._errors import Busy, Conflict, Error, NotFound, SecretError, Timeout
 from ._freeze import RowDigest
 from ._node_base import Merge, NodeBase
@@ -66,7 +67,7 @@ class _Reader:
     merge: Merge | None
     kinds: Schema
     schema: Any
-    timeout: float
+    timeout: float | None
 
     def _arrived(self, node: Any) -> Any:
         """Open the tag. Raises Busy as long as the replica lacks something."""
@@ -84,14 +85,14 @@ class _Reader:
         return space.at(self.tag.name)
 
     def _wait(self, node: Any) -> Any:
-        until = time.monotonic() + self.timeout
+        deadline = Deadline(node.stats, self.timeout)
         while True:
             try:
                 return self._arrived(node)
             except Busy as error:
-                if time.monotonic() >= until:
-                    raise Timeout(f"cannot read the tag {self.tag.name!r} after {self.timeout:g} "
-                                  f"s, because {error}: run its node, or raise timeout") from None
+                if not deadline.left():
+                    raise Timeout(f"cannot read the tag {self.tag.name!r} after {deadline}, "
+                                  f"because {error}: run its node, or raise timeout") from None
             time.sleep(_POLL_S)
 
     def _read(self, node: Any, part: _Range, names: Sequence[str]) -> Columns:
@@ -143,7 +144,8 @@ def _ranges(source: Tagged, rows: int | None) -> Iterator[_Range]:
     yield _Range(start, None, digest.column_digests())
 
 
-def to_dask(source: Tagged, replica: Replica | None, rows: int | None, timeout: float) -> Any:
+def to_dask(source: Tagged, replica: Replica | None, rows: int | None,
+            timeout: float | None) -> Any:
     """Return a Dask DataFrame with one partition for each range."""
     pyarrow = require("pyarrow", "to_dask()")
     frames = require("dask.dataframe", "to_dask()", '"dask[dataframe]"')

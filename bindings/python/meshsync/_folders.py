@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, cast
 from . import _arguments, _core
 from ._arguments import flag, text
 from ._contents import Contents, LocalPath, local_path
+from ._deadline import Deadline
 from ._errors import Invalid, Timeout, WrongState
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
@@ -24,7 +25,6 @@ _STATES = ("idle", "syncing", "waiting", "unmounted", "failed")
 _KINDS = ("conflict", "problem", "held", "pending", "absent", "renamed", "old")
 _GET, _RELEASE, _RESTORE, _APPROVE, _PUBLISH = range(5)
 _SLICE_MS = 200
-_STALL_S = 30
 
 
 class FolderStatus(NamedTuple):
@@ -104,7 +104,8 @@ class Folder:
         """
         peers = _arguments.integer("peers", peers, 0, _arguments.U32_MAX)
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
-        started = advanced = time.monotonic()
+        started = time.monotonic()
+        deadline = Deadline(self._space.node.stats, None if timeout is None else seconds)
         store, last = Contents(self._space), None
         done, before = 0, self._status()[0]
         first = store.status().received_bytes
@@ -114,10 +115,11 @@ class Folder:
                     _core.folder_sync(self._space, self.table, _SLICE_MS)
                     break
                 except Timeout as late:
-                    now, status, fetching = time.monotonic(), self._status()[0], store.status()
+                    status, fetching = self._status()[0], store.status()
                     reason = status.reason or (fetching.reason if status.pending_files else "")
-                    advanced = advanced if reason and status == last else now
-                    if now - started >= seconds or (timeout is None and now - advanced >= _STALL_S):
+                    if not reason or status != last:
+                        deadline.renew()
+                    if not deadline.left():
                         if reason not in str(late):
                             late.args = (f"{late}: {reason}",)
                         raise

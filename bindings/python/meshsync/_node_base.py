@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 from . import _archives, _arguments, _core, _options
 from ._arguments import U32_MAX, integer, warn
+from ._deadline import STALL_S, WHILE_MOVING
 from ._errors import Invalid, WrongState
 from ._outlook import Outlook, SyncReport, outlook_of
 from ._progress import Meter, Reporter
@@ -194,14 +195,17 @@ class NodeBase(_core.Node):
         if not self.client:
             (self._inner or self)._options["metered"] = str(number)
 
-    def sync(self, *, budget: int | str | None = None, timeout: float = 30) -> SyncReport:
+    def sync(self, *, budget: int | str | None = None, timeout: float | None = None) -> SyncReport:
         """Sync a metered node once with its peers and relays. The call cannot be interrupted.
 
         Args:
             budget: The limit for each direction, at least 1 kB, in bytes or such as "2MB".
-            timeout: When to stop, in seconds. This raises Timeout only if nobody was reached.
+            timeout: When to stop, in seconds. By default, after 30 seconds without progress.
+                This raises Timeout only if nobody was reached.
         """
         limit = 0 if budget is None else _arguments.size("budget", budget, 1000, 1 << 40)
+        if timeout is None:
+            return SyncReport(*self._sync(limit, WHILE_MOVING + int(STALL_S * 1000)))
         seconds = _arguments.timeout("timeout", timeout)
         if seconds > 86400:
             raise Invalid(f"timeout={timeout!r} is too long: a sync takes at most one day")

@@ -3,12 +3,12 @@
 
 from __future__ import annotations
 
-import contextlib
-import time
+import math
 from datetime import datetime
 from typing import NamedTuple
 
-from . import _arguments, _core
+from . import _core
+from ._deadline import Deadline, limit_of
 from ._errors import Timeout
 from ._space_base import SpaceBase
 from ._values import from_us
@@ -75,17 +75,24 @@ class RelayMixin(SpaceBase):
                      from_us(synced_ms * 1000) if synced_ms else None, faults, fault or None,
                      *found[-2:])
 
-    def wait_relay(self, timeout: float = 30) -> None:
+    def wait_relay(self, timeout: float | None = None) -> None:
         """Wait until this node has read the mailbox, and the relay has stored all its data.
 
         The device can then go offline. On a metered node, the call transfers the data.
 
         Raises:
             NotFound: The space has no relay.
-            Timeout: That took more than `timeout` seconds. The message gives the cause.
+            Timeout: That took more than `timeout` seconds or, by default, made no progress for 30
+                seconds. The message gives the cause.
         """
-        until = time.monotonic() + _arguments.timeout("timeout", timeout)
-        while until - time.monotonic() > 2 * _SLICE_S:
-            with contextlib.suppress(Timeout):
-                return _core.relay_wait(self, _SLICE_S * 1000)
-        return _core.relay_wait(self, int(max(0.0, until - time.monotonic()) * 1000))
+        self._wait_relay(Deadline(self.node.stats, limit_of(timeout)))
+
+    def _wait_relay(self, deadline: Deadline) -> None:
+        while True:
+            left = deadline.left()
+            seconds = _SLICE_S if left > 2 * _SLICE_S else left
+            try:
+                return _core.relay_wait(self, math.ceil(seconds * 1000))
+            except Timeout:
+                if not deadline.left():
+                    raise

@@ -11,13 +11,14 @@ from typing import Any, NamedTuple, Protocol, TypedDict, TypeVar, cast
 
 from . import _arguments, _core, _policy
 from ._arguments import U32_MAX, flag, integer, warn
+from ._deadline import limit_of
 from ._errors import Conflict, Error, Limit, Refused, WrongState
 from ._messages import counted
 from ._values import Content
 from ._wait import WaitMixin
 
 _T = TypeVar("_T")
-_TXN_TIMEOUT_S = 30
+_TXN_TIMEOUT_S = 30  # The default of earlier releases causes no warning.
 _OUTLIVED = ("a transaction ended while a task that it started was writing in a nested one. Await "
              "the task inside the block, or start it outside")
 
@@ -125,7 +126,7 @@ class Txn:
     is independent afterwards.
     """
 
-    def __init__(self, space: WaitMixin, peers: int, timeout: float) -> None:
+    def __init__(self, space: WaitMixin, peers: int, timeout: float | None) -> None:
         self._space = space
         self._peers = peers
         self._timeout = timeout
@@ -284,7 +285,7 @@ class Txn:
 class TxnMixin(WaitMixin):
     """Adds txn() and transact() to Space."""
 
-    def txn(self, *, peers: int = 0, timeout: float = _TXN_TIMEOUT_S, why: str | None = None,
+    def txn(self, *, peers: int = 0, timeout: float | None = None, why: str | None = None,
             job: str | None = None, run: str | None = None,
             inputs: Sequence[str | os.PathLike[str] | Input] = (),
             notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
@@ -296,7 +297,7 @@ class TxnMixin(WaitMixin):
 
         Args:
             peers: After committing, wait until this many peers have the commit on disk.
-            timeout: The maximum time to wait for `peers`, in seconds. After this time, Timeout is
+            timeout: How long to wait for `peers`, as in wait(). After this time, Timeout is
                 raised. The transaction stays committed, so do not repeat it.
             why: The reason for the commit.
             job: The job that made the commit.
@@ -311,8 +312,8 @@ class TxnMixin(WaitMixin):
         """
         peers = integer("peers", peers, 0, U32_MAX)
         if peers:
-            timeout = _arguments.timeout("timeout", timeout)
-        elif timeout != _TXN_TIMEOUT_S:
+            timeout = limit_of(timeout)
+        elif timeout not in (None, _TXN_TIMEOUT_S):
             warn("timeout has no effect without peers: it limits only the wait for them")
         txn = Txn(self, peers, timeout)
         txn._ttl_ms = None if ttl is None else _policy.ttl_ms(ttl)
@@ -324,7 +325,7 @@ class TxnMixin(WaitMixin):
         return txn
 
     def transact(self, function: Callable[[], _T], *, peers: int = 0,
-                 timeout: float = _TXN_TIMEOUT_S, why: str | None = None, job: str | None = None,
+                 timeout: float | None = None, why: str | None = None, job: str | None = None,
                  run: str | None = None, inputs: Sequence[str | os.PathLike[str] | Input] = (),
                  notes: Mapping[str, str] | None = None, ttl: _policy.Span | None = None,
                  mass: bool = False) -> _T:

@@ -9,8 +9,9 @@ from datetime import UTC, datetime
 from threading import Event
 from typing import NamedTuple
 
-from . import _arguments, _core
+from . import _core
 from ._arguments import U32_MAX, flag, integer
+from ._deadline import Deadline, limit_of
 from ._errors import Timeout
 from ._space_relay import RelayMixin
 
@@ -43,12 +44,11 @@ class CatchUp(NamedTuple):
 class WaitMixin(RelayMixin):
     """Adds wait() and catch_up() to Space."""
 
-    def _wait_for(self, ready: Callable[[int], bool], timeout: float, failure: str) -> None:
+    def _wait_for(self, ready: Callable[[int], bool], deadline: Deadline, failure: str) -> None:
         """Call `ready` until it returns true. Each call waits briefly, so that Ctrl-C works."""
-        until = time.monotonic() + timeout
         while True:
-            left = until - time.monotonic()
-            if ready(int(max(0.0, min(_SLICE_S, left)) * 1000)):
+            left = deadline.left()
+            if ready(int(min(_SLICE_S, left) * 1000)):
                 return
             if left <= 0:
                 refusal = self.refusal()
@@ -62,15 +62,16 @@ class WaitMixin(RelayMixin):
                 elif (peers := self.node.peers()) and not any(peer["spaces"] for peer in peers):
                     why += "".join(f"; {peer['address']}: {peer['error']}"
                                    for peer in peers[:4] if peer["error"])
-                raise Timeout(f"{failure} after {timeout:g} s: {why}")
+                raise Timeout(f"{failure} after {deadline}: {why}")
 
-    def wait(self, version: str | None = None, *, timeout: float = 30, peers: int = 0,
+    def wait(self, version: str | None = None, *, timeout: float | None = None, peers: int = 0,
              agreed: bool = False) -> None:
         """Wait until this node, and optionally some peers, have a version.
 
         Args:
             version: The version to wait for. The default is this node's current version.
-            timeout: The maximum time to wait, in seconds.
+            timeout: The maximum time to wait, in seconds. By default, the wait ends after 30
+                seconds without progress.
             peers: The number of peers that must also have the version.
             agreed: Also require those peers to report the same digest as this node. This waits for
                 at least one peer, even with `peers=0`. Peers compare digests after 2 seconds
@@ -79,13 +80,14 @@ class WaitMixin(RelayMixin):
         Raises:
             Timeout: The time ran out. The version stays valid, so the wait can be repeated.
         """
-        timeout = _arguments.timeout("timeout", timeout)
+        timeout = limit_of(timeout)
         peers, agreed = integer("peers", peers, 0, U32_MAX), flag("agreed", agreed)
         self._wait_version(version, timeout, peers, agreed, "version not reached")
 
-    def _wait_version(self, version: str | None, timeout: float, peers: int, agreed: bool,
+    def _wait_version(self, version: str | None, timeout: float | None, peers: int, agreed: bool,
                       failure: str, abandoned: Event | None = None) -> None:
         count = max(peers, 1) if agreed else peers
+        deadline = Deadline(self.node.stats, timeout, count)
         why: str | None = None
 
         def ready(wait_ms: int) -> bool:
@@ -93,12 +95,12 @@ class WaitMixin(RelayMixin):
             why = self._wait(version, count, agreed, wait_ms)
             return why is None or (abandoned is not None and abandoned.is_set())
         try:
-            self._wait_for(ready, timeout, failure)
+            self._wait_for(ready, deadline, failure)
         except Timeout as late:
             if agreed:
                 late.args = (why,)
             elif why is not None and why.startswith('space "'):  # The core knows what is missing.
-                late.args = (f"{failure} after {timeout:g} s: {why}",)
+                late.args = (f"{failure} after {deadline}: {why}",)
             late.version = version
             raise
 
@@ -113,24 +115,24 @@ class WaitMixin(RelayMixin):
         """Declare that this node has caught up, because the other members are gone forever."""
         _core.catch_up(self, True)
 
-    def catch_up(self, timeout: float = 30) -> None:
+    def catch_up(self, timeout: float | None = None) -> None:
         """Wait until this node is connected to peers and has received all their changes.
 
         If the space has a relay and no peer is connected, this is wait_relay(). Either way,
-        catch_up_state() must agree. Raises Timeout after `timeout` seconds.
+        catch_up_state() must agree. `timeout` works as in wait().
         """
-        timeout = _arguments.timeout("timeout", timeout)
-        relayed, until = self.relay() is not None, time.monotonic() + timeout
+        timeout = limit_of(timeout)
+        relayed, deadline = self.relay() is not None, Deadline(self.node.stats, timeout)
 
         def ready(wait_ms: int) -> bool:
             peers = [peer for peer in self.node.peers() if peer["spaces"]]
             synced = bool(peers) and all(peer["state"] == "live" and not peer["behind"]
                                          for peer in peers)
             if relayed and not peers and (relay := self.relay()) and relay.state in _RELAY_READY:
-                self.wait_relay(max(0.0, until - time.monotonic()))
+                self._wait_relay(deadline)
                 synced = True
             if synced and self.catch_up_state().caught_up:
                 return True
             time.sleep(min(wait_ms, 20) / 1000)
             return False
-        self._wait_for(ready, timeout, "not caught up with peers")
+        self._wait_for(ready, deadline, "not caught up with peers")

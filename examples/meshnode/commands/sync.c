@@ -9,6 +9,7 @@
 #include "admission_warnings.h"
 #include "alarms.h"
 #include "base/byte_size.h"
+#include "base/deadline.h"
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "commit.h"
@@ -19,7 +20,6 @@
 #include "values/values.h"
 
 enum {
-    SYNC_MS_DEFAULT = 30000,
     SYNC_FOLDER_STALL_MS = 2000 /* Long enough for a file that was just saved to settle. */
 };
 
@@ -228,9 +228,8 @@ static bool sync_folders(struct progress *progress, bool warns)
 static meshsync_status sync_exchange(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms,
                                      meshsync_sync_report *report, meshsync_error *error)
 {
-    const uint64_t begin_ms = monotonic_ms();
-    const uint64_t until_ms =
-        timeout_ms < UINT64_MAX - begin_ms ? begin_ms + timeout_ms : UINT64_MAX;
+    const struct msy_deadline deadline = msy_deadline_of(monotonic_ms(), timeout_ms);
+    const uint64_t until_ms = deadline.stall_ms != 0 ? UINT64_MAX : deadline.at_ms;
     uint64_t uploaded = 0;
     meshsync_status status = MESHSYNC_OK;
     for (bool repeats = true; repeats && status == MESHSYNC_OK;) {
@@ -280,7 +279,7 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
     if (budget_text != NULL && (!msy_byte_size_parse(budget_text, &budget) || budget == 0)) {
         return cli_usage(ctx, "--budget takes " MSY_BYTE_SIZE_EXPECTED ", not '%s'", budget_text);
     }
-    int code = read_timeout(ctx, SYNC_MS_DEFAULT, &timeout_ms);
+    int code = read_timeout(ctx, MSY_DEFAULT_TIMEOUT, &timeout_ms);
     if (code == CLI_EXIT_DONE && ctx->running && cli_given(&ctx->args, CLI_OPT_PEER)) {
         return cli_usage(
             ctx, "--peer applies only when no node is running; use 'meshnode peer add' instead");

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'wait' command, which blocks until a version has reached this node and enough peers. */
 #include "admission_warnings.h"
+#include "base/deadline.h"
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "commit.h"
@@ -31,7 +32,7 @@ static int wait_in_space(struct cli_context *ctx, const char *name)
     struct progress progress;
     uint32_t peers = agreed ? 1 : 0;
     const char *version_text = cli_text(&ctx->args, CLI_OPT_VERSION);
-    int code = read_timeout(ctx, 30000, &timeout_ms);
+    int code = read_timeout(ctx, MSY_DEFAULT_TIMEOUT, &timeout_ms);
     if (code == CLI_EXIT_DONE) {
         code = find_space(ctx, name, &space);
     }

@@ -192,10 +192,30 @@ static bool connection_is_sharer(const struct probe *probe)
            meshsync_collection_find(probe->space, SHARING_MANIFEST, &info, NULL) == MESHSYNC_OK;
 }
 
+static void connection_buffers(struct probe *probe)
+{
+    const uint64_t send_bytes = probe->stats.tcp_send_limit_bytes;
+    const uint64_t bytes = send_bytes != 0 ? send_bytes : probe->stats.tcp_receive_limit_bytes;
+    if (bytes == 0) {
+        return;
+    }
+    report_add(probe->report, &probe->origin, FINDING_TCP_BUFFERS, NULL,
+               "the kernel's TCP buffers have limited a transfer in the last 10 minutes");
+    report_evidence(probe->report,
+                    "the %s buffer was at its maximum of %" PRIu64
+                    " bytes, and the link showed no congestion",
+                    send_bytes != 0 ? "send" : "receive", bytes);
+    report_evidence(probe->report,
+                    "raise the third value of net.ipv4.tcp_wmem on the sender and of "
+                    "net.ipv4.tcp_rmem on the receiver, to at least %" PRIu64,
+                    4 * bytes);
+}
+
 void check_connections(struct probe *probe)
 {
     struct connections all = {.probe = probe};
     char label[PROBE_LABEL_BYTES];
+    connection_buffers(probe);
     const bool direct = !connection_relay(probe);
     const bool expects_members = direct && !connection_is_sharer(probe);
     for (size_t i = 0; i < probe->devices_count && expects_members; i++) {

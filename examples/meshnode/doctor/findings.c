@@ -73,6 +73,8 @@ static const struct kind {
     [FINDING_METERED] = {"metered", KIND_SPACE, "sending-limited", "M sync"},
     [FINDING_PEER_METERED] = {"peer-metered", KIND_SPACE, "sending-limited", "M peers"},
     [FINDING_RATE_LIMITED] = {"rate-limited", KIND_SPACE, "sending-limited", "M peers"},
+    [FINDING_TCP_BUFFERS] = {"tcp-buffers", 0, "sending-limited",
+                             "sysctl net.ipv4.tcp_wmem net.ipv4.tcp_rmem"},
     [FINDING_CATCHING_UP] = {"catching-up", KIND_SPACE, "peer-stuck", "M wait --agreed S"},
     [FINDING_PEER_BEHIND] = {"peer-behind", KIND_SPACE, "peer-stuck", "M survey S"},
     [FINDING_DIGESTS_DIFFER] = {"digests-differ", KIND_ERROR | KIND_SPACE, "diverged",

@@ -44,10 +44,19 @@ const meshsync_content_options *progress_options(struct progress *progress)
     return &progress->options;
 }
 
+bool progress_is_moving(struct cli_context *ctx)
+{
+    meshsync_stats stats = {.size = sizeof stats};
+    return meshsync_node_stats(ctx->node, &stats) == MESHSYNC_OK && stats.transfer_idle_ms != 0 &&
+           stats.transfer_idle_ms < PROGRESS_STALL_MS;
+}
+
 bool progress_is_late(const struct progress *progress, uint64_t moved_ms)
 {
-    return monotonic_ms() >= (progress->deadline_ms != UINT64_MAX ? progress->deadline_ms
-                                                                  : moved_ms + PROGRESS_STALL_MS);
+    const uint64_t now_ms = monotonic_ms();
+    return progress->deadline_ms != UINT64_MAX
+               ? now_ms >= progress->deadline_ms
+               : now_ms >= moved_ms + PROGRESS_STALL_MS && !progress_is_moving(progress->ctx);
 }
 
 void progress_estimate(const struct progress *progress, meshsync_content_progress *now)

@@ -26,6 +26,8 @@ int progress_begin(struct progress *progress, struct cli_context *ctx, const cha
 const meshsync_content_options *progress_options(struct progress *progress);
 /* Reports `now` if a report is due. Returns false if the command must stop. */
 bool progress_report(struct progress *progress, const meshsync_content_progress *now);
+/* Returns true if a transfer of the node has made progress within PROGRESS_STALL_MS. */
+bool progress_is_moving(struct cli_context *ctx);
 /* Returns true if --timeout has passed or, without it, nothing has moved for too long. */
 bool progress_is_late(const struct progress *progress, uint64_t moved_ms);
 /* Derives the rate and the time left from the bytes done since progress_begin(). */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/deadline.h"
 #include "commands.h"
 #include "commands/read_snapshot.h"
 #include "commit.h"
@@ -254,7 +255,8 @@ bool request_await_version(struct request *request)
 {
     struct cli_context *ctx = &request->ctx;
     uint64_t timeout_ms = 0;
-    if (!request_check(request, read_timeout(ctx, 30000, &timeout_ms)) || request->after == NULL) {
+    if (!request_check(request, read_timeout(ctx, MSY_DEFAULT_TIMEOUT, &timeout_ms)) ||
+        request->after == NULL) {
         return request->code == CLI_EXIT_DONE;
     }
     meshsync_error error = {.status = MESHSYNC_OK};

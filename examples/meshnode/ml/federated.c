@@ -10,6 +10,7 @@
 #include <meshsync/federated.h>
 
 #include "commit.h"
+#include "files/progress.h"
 #include "input.h"
 #include "lookup.h"
 #include "ml/npy.h"
@@ -84,7 +85,8 @@ static int task_pause(struct task_call *call)
 {
     struct cli_context *ctx = call->ctx;
     const struct timespec pause = {.tv_nsec = TASK_POLL_MS * 1000000L};
-    if (monotonic_ms() - call->started_ms >= call->timeout_ms) {
+    if (monotonic_ms() - call->started_ms >= call->timeout_ms &&
+        (cli_given(&ctx->args, CLI_OPT_TIMEOUT) || !progress_is_moving(ctx))) {
         return cli_fail(ctx, MESHSYNC_E_TIMEOUT,
                         "timed out in %s; try again, or increase --timeout",
                         call->progress.summary);

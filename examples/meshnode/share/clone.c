@@ -30,7 +30,8 @@ struct clone {
     uint64_t connected_ms;       /* When a source of the data was last connected. */
     uint64_t moved_ms, moved;    /* When the measure of progress last changed, and its value. */
     int code;
-    bool is_done; /* True once the copy has been complete. */
+    bool was_connected; /* A source that was reached once gets time to come back. */
+    bool is_done;       /* True once the copy has been complete. */
 };
 
 static bool clone_is_folder(const struct clone *clone)
@@ -146,7 +147,7 @@ static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_cont
                           clone->relay.state == MESHSYNC_SPACE_RELAY_WAITING);
     const bool connected =
         relayed || meshsync_space_peer_at(ctx->space, 0, &peer, NULL) == MESHSYNC_OK;
-    moved += clone->relay.in_bytes / IO_BUFFER_BYTES; /* Polling the mailbox is no progress. */
+    clone->was_connected = clone->was_connected || connected;
     clone->moved_ms = moved != clone->moved ? now_ms : clone->moved_ms;
     clone->connected_ms = connected || moved != clone->moved ? now_ms : clone->connected_ms;
     clone->moved = moved;
@@ -159,10 +160,11 @@ static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_cont
     }
     int code = sharing_report(sharing, connected ? "cloning" : "connecting", now);
     code = code == CLI_EXIT_DONE ? clone_check_access(sharing) : code;
-    const bool patient = cli_given(&ctx->args, CLI_OPT_TIMEOUT);
+    const bool patient = cli_given(&ctx->args, CLI_OPT_TIMEOUT) || clone->was_connected;
     if (code != CLI_EXIT_DONE ||
         !(progress_is_late(&sharing->progress, clone->moved_ms) ||
-          (!patient && now_ms - clone->connected_ms >= SHARING_CONNECT_MS))) {
+          (!patient && now_ms - clone->connected_ms >= SHARING_CONNECT_MS &&
+           !progress_is_moving(ctx)))) {
         return code;
     }
     progress_clear(&sharing->progress);

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Gives 'share' and 'clone' a node: the one that is running, or one in this process. */
 #include <errno.h>
+#include <ifaddrs.h>
+#include <net/if.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -228,6 +230,22 @@ static int host_as_client(struct host *host)
     return code;
 }
 
+/* True if other machines may need IPv6 to reach this one. An IPv6 listener accepts IPv4 too. */
+static bool host_has_ipv6(void)
+{
+    struct ifaddrs *all = NULL;
+    bool found = false;
+    if (getifaddrs(&all) != 0) {
+        return false;
+    }
+    for (const struct ifaddrs *at = all; at != NULL && !found; at = at->ifa_next) {
+        found = at->ifa_addr != NULL && at->ifa_addr->sa_family == AF_INET6 &&
+                (at->ifa_flags & IFF_LOOPBACK) == 0;
+    }
+    freeifaddrs(all);
+    return found;
+}
+
 /* A sharer listens by default: on the advertised port, or else on the one of its previous run. */
 static int host_as_owner(struct host *host)
 {
@@ -240,10 +258,11 @@ static int host_as_owner(struct host *host)
     sigset_t signals;
     if (host->sharing->stays && !cli_given(args, CLI_OPT_LISTEN) &&
         args->given_count < CLI_GIVEN_MAX) {
-        (void)snprintf(address, sizeof address, "%s:%u",
-                       colon != NULL && advertised[0] == '[' ? "[::]" : "0.0.0.0",
-                       colon != NULL && parse_u64(colon + 1, UINT16_MAX, &port) ? (unsigned)port
-                                                                                : 0);
+        (void)snprintf(
+            address, sizeof address, "%s:%u",
+            (colon != NULL && strchr(advertised, '[') != NULL) || host_has_ipv6() ? "[::]"
+                                                                                  : "0.0.0.0",
+            colon != NULL && parse_u64(colon + 1, UINT16_MAX, &port) ? (unsigned)port : 0);
         args->given[args->given_count++] =
             (struct cli_use){.option = CLI_OPT_LISTEN, .text = address};
     }

@@ -350,7 +350,7 @@ static int share_await_relay(struct sharing *sharing)
                           relay.state == MESHSYNC_SPACE_RELAY_CONNECTING
                       ? monotonic_ms()
                       : well_ms;
-        if (monotonic_ms() - well_ms >= SHARING_CONNECT_MS) {
+        if (monotonic_ms() - well_ms >= SHARING_CONNECT_MS && !progress_is_moving(sharing->ctx)) {
             progress_clear(&sharing->progress);
             return cli_fail(sharing->ctx, MESHSYNC_E_UNREACHABLE,
                             "cannot use the relay %s: %s; check the relay, and repeat the command",

@@ -155,8 +155,11 @@ bool cold_tier_flush(struct cli_context *ctx, uint64_t until_ms, uint64_t *uploa
     for (uint32_t i = 0;
          ctx->bucket != NULL && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
         const uint64_t now_ms = monotonic_ms();
-        const meshsync_content_options options = {
-            .size = sizeof options, .timeout_ms = until_ms > now_ms ? until_ms - now_ms : 1};
+        const meshsync_content_options options = {.size = sizeof options,
+                                                  .timeout_ms = until_ms == UINT64_MAX ? 0
+                                                                : until_ms > now_ms
+                                                                    ? until_ms - now_ms
+                                                                    : 1};
         meshsync_cold_status cold = {.size = sizeof cold};
         meshsync_error error = {.status = MESHSYNC_OK};
         const meshsync_status flushed = meshsync_cold_flush(space, &options, &error);

@@ -99,6 +99,47 @@ static void only_notes_go(void **state)
     rig_close(&rig);
 }
 
+static void a_round_replaces_a_silent_connection(void **state)
+{
+    (void)state;
+    for (uint32_t both = 0; both < 2; both++) {
+        pair(MESHSYNC_METERED_NOTES, 0);
+        struct msy_mesh_event meter = {.type = MSY_MESH_METER,
+                                       .id = both != 0 ? MESHSYNC_METERED_CRITICAL : 0};
+        rig_event(&rig, 0, &meter);
+        rig_run(&rig, 50000);
+        rig_stick(&rig, 0, 1);
+        rig_put(&rig, 1, "reading", "yes");
+        const uint32_t dialled = rig.nodes[1].dialled;
+        assert_int_equal(round_of(1, 1, ROUND_BYTES).peers, 1);
+        assert_int_equal(rig.nodes[1].dialled, dialled + 1);
+        assert_true(both != 0 || rig_lives(&rig, 0, "reading"));
+        rig_stick(&rig, 0, 1);
+        rig.cut[0][1] = rig.cut[1][0] = true;
+        assert_int_equal(round_of(1, 2, ROUND_BYTES).peers, 0);
+        rig_close(&rig);
+    }
+}
+
+static void a_round_continues_after_an_outage(void **state)
+{
+    (void)state;
+    for (uint32_t sender = 0; sender < 2; sender++) {
+        pair(MESHSYNC_METERED_NOTES, 0);
+        fill(sender);
+        rig.latency_ms = 100;
+        struct msy_mesh_event event = {
+            .type = MSY_MESH_ROUND, .id = 1, .out_bytes = MSY_PACE_ROUND_ALL, .lsn_last = ROUND_MS};
+        rig_event(&rig, 1, &event);
+        rig_run(&rig, 210);
+        assert_false(rig_same(&rig, 0, 1));
+        rig_stick(&rig, 0, 1);
+        const struct msy_pace_round round = round_of(1, 1, MSY_PACE_ROUND_ALL);
+        assert_true(round.peers == 1 && !round.more && rig_same(&rig, 0, 1));
+        rig_close(&rig);
+    }
+}
+
 static void critical_changes_go(void **state)
 {
     (void)state;
@@ -434,6 +475,8 @@ int main(void)
         cmocka_unit_test(a_round_installs_a_snapshot),
         cmocka_unit_test(rounds_continue_an_image),
         cmocka_unit_test(rounds_end),
+        cmocka_unit_test(a_round_replaces_a_silent_connection),
+        cmocka_unit_test(a_round_continues_after_an_outage),
         cmocka_unit_test(a_round_is_cut),
         cmocka_unit_test(who_paid_comes_back),
         cmocka_unit_test(a_link_is_measured),
