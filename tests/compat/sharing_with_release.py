@@ -41,6 +41,7 @@ def sent_structs(tree: str) -> set[str]:
     code = "".join(Path(tree, path).read_text() for path in SERVERS)
     names = set(re.findall(r"meshsync_\w+", code))
     names.discard("meshsync_folder_options")  # A client sends its members one by one.
+    names.discard("meshsync_stats")  # The owner cuts it to the client's size, as CLIENT shows.
     layout = Path(tree, "tests/abi/layout.golden").read_text().splitlines()
     return {line for line in layout if line.split()[1] in names}
 

@@ -28,7 +28,6 @@ from ._conflicts import Contested, Written
 from ._contents import Contents
 from ._counters_sets_maps import CountersBase, MapsBase, SetsBase
 from ._erasure import ErasureMixin, dependents, log_notes
-from ._deadline import Deadline
 from ._errors import (
     Exists,
     Invalid,
@@ -243,8 +242,7 @@ class Node(MailboxesMixin, BudgetMixin, NodeBase):
                  f"{space.name!r}")
         if seconds is not None:
             hint = "" if Ticket(ticket).addresses else " (the ticket has no address)"
-            space._wait_for(space._wait_synced, Deadline(self.stats, seconds),
-                            "first sync not finished" + hint)
+            space._wait_for(space._wait_synced, seconds, "first sync not finished" + hint)
         return space
 
     def _joined_with(self, ticket: str) -> Space | None:

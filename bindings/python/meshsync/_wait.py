@@ -44,8 +44,10 @@ class CatchUp(NamedTuple):
 class WaitMixin(RelayMixin):
     """Adds wait() and catch_up() to Space."""
 
-    def _wait_for(self, ready: Callable[[int], bool], deadline: Deadline, failure: str) -> None:
+    def _wait_for(self, ready: Callable[[int], bool], timeout: float | Deadline,
+                  failure: str) -> None:
         """Call `ready` until it returns true. Each call waits briefly, so that Ctrl-C works."""
+        deadline = timeout if isinstance(timeout, Deadline) else Deadline(self.node.stats, timeout)
         while True:
             left = deadline.left()
             if ready(int(min(_SLICE_S, left) * 1000)):
@@ -95,7 +97,7 @@ class WaitMixin(RelayMixin):
             why = self._wait(version, count, agreed, wait_ms)
             return why is None or (abandoned is not None and abandoned.is_set())
         try:
-            self._wait_for(ready, deadline, failure)
+            self._wait_for(ready, timeout or deadline, failure)
         except Timeout as late:
             if agreed:
                 late.args = (why,)
@@ -135,4 +137,4 @@ class WaitMixin(RelayMixin):
                 return True
             time.sleep(min(wait_ms, 20) / 1000)
             return False
-        self._wait_for(ready, deadline, "not caught up with peers")
+        self._wait_for(ready, timeout or deadline, "not caught up with peers")
