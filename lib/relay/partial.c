@@ -37,6 +37,9 @@ void msy_mailbox_put_seek(struct msy_mailbox *client, uint64_t id, uint64_t offs
 {
     client->upload.at.mark = id;
     client->upload.number = offset;
+    /* A file is read at once. An earlier transfer's window could overflow a router's queue, from
+     * which TCP takes many round trips to recover. */
+    client->up.bytes = msy_relay_min(client->up.bytes, MSY_MAILBOX_PIECE_BYTES_MAX);
 }
 
 meshsync_status msy_mailbox_put_pause(struct msy_mailbox *client, meshsync_error *error)
