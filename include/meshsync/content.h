@@ -323,6 +323,19 @@ meshsync_content_fetch(meshsync_space *space, const meshsync_value *values, size
  */
 MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_content_prefetch(
     meshsync_space *space, const meshsync_value *values, size_t count, meshsync_error *error);
+/**
+ * Start to fetch a range of a content into the cache, and return. Call it for several ranges before
+ * reading them, so that they share their round trips. It is a hint: a metered node keeps to its
+ * budget, and a range is shortened to the content and to a quarter of the cache.
+ *
+ * @retval MESHSYNC_OK
+ * @retval MESHSYNC_E_REFUSED  The rule for the content is none.
+ * @threads Any. Blocks on the disk.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_content_prefetch_range(meshsync_space *space, const meshsync_value *value, uint64_t offset,
+                                uint64_t len, meshsync_error *error);
 
 /**
  * Wait until this node has a version and all contents that its rules and pins want. If @p k is not

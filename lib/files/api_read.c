@@ -315,6 +315,36 @@ void meshsync_content_close(meshsync_content *content)
     (void)msy_content_call_end(&call, MESHSYNC_E_CANCELLED, "closing", NULL);
 }
 
+static meshsync_status read_prefetch(struct msy_content_call *call,
+                                     const struct msy_content_root *root, uint64_t offset,
+                                     uint64_t len)
+{
+    uint8_t encoded[MSY_ROOT_BYTES];
+    struct msy_files_state state;
+    struct msy_files_request request = {
+        .op = MSY_FILES_DEMAND, .flags = MSY_FILES_HINT, .data = msy_root_write(root, encoded)};
+    if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX || offset >= root->size || len == 0) {
+        return MESHSYNC_OK;
+    }
+    if (root->size > MSY_CSTORE_PACKED_BYTES_MAX) {
+        request.range =
+            (struct msy_cstore_range){offset, offset + msy_files_min(len, root->size - offset)};
+    }
+    return msy_requests_call(call->space, &request, &state, sizeof state, &call->error);
+}
+
+meshsync_status meshsync_content_prefetch_range(meshsync_space *space, const meshsync_value *value,
+                                                uint64_t offset, uint64_t len,
+                                                meshsync_error *error)
+{
+    struct msy_reference reference;
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status = status == MESHSYNC_OK ? msy_content_decode(value, &reference, &call.error) : status;
+    status = status == MESHSYNC_OK ? read_prefetch(&call, &reference.root, offset, len) : status;
+    return msy_content_call_end(&call, status, "prefetching the range", error);
+}
+
 /* ---- Saving ---- */
 
 struct save {

@@ -166,6 +166,7 @@ void msy_leases_explain(struct msy_files_space *own, const uint8_t *id,
     (void)msy_transfer_progress(own->files->transfer, own->space->number, id, &progress);
     state->sources = progress.sources;
     state->activity = progress.stored_bytes + (id != NULL ? progress.received_bytes : 0);
+    state->activity += progress.reason == MSY_TRANSFER_PROCEEDING ? progress.moved_us : 0;
     switch (progress.reason) {
     case MSY_TRANSFER_PROCEEDING: state->stall = MESHSYNC_STALL_NONE; break;
     case MSY_TRANSFER_NO_PEER: state->stall = MESHSYNC_STALL_NO_PEER; break;
@@ -261,7 +262,8 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
     struct msy_transfer_fetch fetch = {.root = *root,
                                        .first = demand->range.first,
                                        .count = demand->range.end - demand->range.first,
-                                       .priority = MSY_TRANSFER_WAITED};
+                                       .priority = demand->is_hint ? MSY_TRANSFER_CRITICAL
+                                                                   : MSY_TRANSFER_WAITED};
     struct msy_policy_verdict verdict;
     uint32_t at = 0;
     uint64_t bytes = 0;
@@ -283,7 +285,7 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
     }
     const bool is_missing = leases_measure(own, demand, root, &bytes) != MESHSYNC_OK;
     if (msy_files_is_full(lease->failure)) { /* So neither hold a base nor read ahead. */
-        return is_missing && leases_make_room(own, demand, &verdict.info, lease)
+        return is_missing && !demand->is_hint && leases_make_room(own, demand, &verdict.info, lease)
                    ? leases_fetch(own, &fetch)
                    : MESHSYNC_OK;
     }
@@ -372,6 +374,9 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
     }
     status = status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* The next request tries again. */
     msy_files_wake_space(own);
+    if (demand->is_hint) {
+        return status;
+    }
     for (msy_cursor_init(&in, demand->roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
         status = leases_await(own, demand, &root, deadline_ms, state);
         state->done_count += status == MESHSYNC_OK ? 1 : 0;

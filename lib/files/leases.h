@@ -12,6 +12,7 @@ struct msy_demand {
     struct msy_cstore_range range; /* Of the only root, or zeros for whole contents. */
     uint64_t ahead_bytes;          /* To prefetch after the range. */
     bool will_read;                /* Keep the leases until msy_leases_end(). */
+    bool is_hint;                  /* No caller waits yet. */
 };
 
 meshsync_status msy_leases_open(struct msy_files_space *own);

@@ -148,7 +148,8 @@ static meshsync_status call_demand(struct call *call)
     const struct msy_files_request *request = call->request;
     const struct msy_cstore_range *range = &request->range;
     const struct msy_demand demand = {request->data, *range, request->number,
-                                      (request->flags & MSY_FILES_LEASED) != 0};
+                                      (request->flags & MSY_FILES_LEASED) != 0,
+                                      (request->flags & MSY_FILES_HINT) != 0};
     struct msy_files_space *own = call->own;
     meshsync_status status = MESHSYNC_OK;
     uint64_t damaged = 0;

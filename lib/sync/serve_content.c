@@ -19,6 +19,8 @@ enum {
      * rate limit enough to delay a small write. */
     CONTENT_TOKEN_BYTES = 4096,
     CONTENT_RETRY_MS = 4,
+    CONTENT_PROGRESS_MS = 250, /* Shorter than any patience of a transfer. */
+    CONTENT_PIPELINES = 1,     /* A flag in READY. */
     /* While twice this is queued, the worker is woken only after this many sent bytes. */
     CONTENT_REPORT_BYTES = 256 << 10,
     /* Contents can save up their share of at most this many bytes of changes. */
@@ -45,6 +47,7 @@ static void content_report(struct msy_mesh *mesh, const struct msy_mesh_link *li
     content.link = link->number;
     content.space = channel->serve->content.space;
     content.rtt_us = link->rtt_us;
+    content.pipelines = channel->serve->content.pipelines;
     memcpy(content.device, link->device, sizeof content.device);
     content_emit(mesh, &content);
 }
@@ -115,7 +118,7 @@ static void content_review(struct msy_mesh *mesh, struct msy_mesh_link *link,
         state->announce = true;
     }
     if (state->announce && channel->has_ours) {
-        uint8_t body[8];
+        uint8_t body[9] = {[8] = CONTENT_PIPELINES};
         msy_put_be32(body, state->ours);
         msy_put_be32(body + 4, state->theirs);
         state->announce = false;
@@ -152,6 +155,7 @@ static meshsync_status content_on_ready(struct msy_mesh *mesh, struct msy_mesh_l
         state->theirs = msy_get_be32(body.data);
         state->announce = true;
     }
+    state->pipelines = body.len > 8 && (body.data[8] & CONTENT_PIPELINES) != 0;
     state->confirmed = msy_get_be32(body.data + 4);
     state->enabled = mesh->serve->content.active = true;
     content_review(mesh, link, channel);
@@ -178,6 +182,9 @@ meshsync_status msy_content_on_message(struct msy_mesh *mesh, struct msy_mesh_li
     }
     if (channel->serve->content.up) {
         msy_pace_metered_content(mesh, content.len, 0);
+        if (type == MSY_CONTENT_PIECE) {
+            channel->serve->content.moved_ms = mesh->now_ms;
+        }
         content_report(mesh, link, channel,
                        (struct msy_content_link){
                            .type = MSY_CONTENT_RECEIVED, .message = type, .bytes = body});
@@ -365,6 +372,19 @@ void msy_content_report_budget(struct msy_mesh *mesh)
     }
 }
 
+/* On a slow link, a piece or the changes before it may take minutes to arrive. */
+static void content_report_progress(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                                    struct msy_channel *channel)
+{
+    struct msy_content_channel *state = &channel->serve->content;
+    if (state->busy && link->moved_ms >= state->moved_ms + CONTENT_PROGRESS_MS) {
+        state->moved_ms = link->moved_ms;
+        content_report(
+            mesh, link, channel,
+            (struct msy_content_link){.type = MSY_CONTENT_RECEIVED, .message = MSY_CONTENT_PIECE});
+    }
+}
+
 /* The channel that has sent goes last the next time. Returns true if any has sent. */
 static bool content_link_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -376,6 +396,7 @@ static bool content_link_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
             continue;
         }
         content_review(mesh, link, link->channels[index]);
+        content_report_progress(mesh, link, link->channels[index]);
         if (content_send(mesh, link, link->channels[index])) {
             link->serve->content_turn = index + 1;
             sent = true;

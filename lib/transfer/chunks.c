@@ -45,6 +45,10 @@ static void chunks_write(struct xfer_fetch *fetch, uint64_t offset, meshsync_byt
     msy_xfer_exclude(fetch, &fetch->rare, span);
     fetch->stored_bytes += xfer_length(span);
     fetch->attempts = 0;
+    if (xfer_contains(span, fetch->remnant_span.end - 1)) {
+        msy_xfer_remnant_drop(fetch);
+    }
+    msy_xfer_jobs_release(fetch, span);
     space->stored_bytes += xfer_length(span);
     space->has_gained = true;
     space->sync_us = xfer_min(space->sync_us, transfer->now_us + CHUNKS_SYNC_US);
@@ -129,7 +133,7 @@ static bool chunks_store_whole(struct xfer_fetch *fetch, meshsync_bytes data)
     return true;
 }
 
-bool msy_xfer_part_store(const struct xfer_request *request)
+bool msy_xfer_part_store(struct xfer_request *request)
 {
     struct xfer_fetch *fetch = request->source->fetch;
     struct xfer_chunks chunks = {.range = request->range, .repeats = 1};
@@ -150,7 +154,9 @@ bool msy_xfer_part_store(const struct xfer_request *request)
     }
     uint64_t end =
         request->awaited.count > 0 ? request->awaited.items[0].first : request->range.end;
-    for (uint64_t at = request->range.first; at < end && chunks.count < XFER_PART_CHUNKS_MAX;) {
+    chunks.range.first += request->stored_bytes;
+    uint64_t at = chunks.range.first;
+    while (at < end && chunks.count < XFER_PART_CHUNKS_MAX) {
         struct msy_tree_item item;
         /* If the store has lost the list, the next plan requests it again. */
         if (msy_tree_find(&fetch->trees->tree.cursor, at, 0, &item) != MESHSYNC_OK ||
@@ -161,7 +167,11 @@ bool msy_xfer_part_store(const struct xfer_request *request)
         at += item.root.size;
     }
     chunks.repeats = xfer_length(request->claim) / xfer_length(request->range);
-    return msy_xfer_chunks_store(fetch, &chunks, request->data);
+    if (!msy_xfer_chunks_store(fetch, &chunks, request->data + request->stored_bytes)) {
+        return false;
+    }
+    request->stored_bytes = at - request->range.first;
+    return true;
 }
 
 bool msy_xfer_part_allocate(struct xfer_request *request)

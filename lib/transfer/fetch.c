@@ -83,6 +83,7 @@ static void fetch_activate(struct xfer_fetch *fetch)
     fetch->tried_us = space->transfer->now_us;
     XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
         want->stage = XFER_ASKED_NONE;
+        want->asked_us = 0;
         want->is_loaded = false;
     }
 }
@@ -145,6 +146,42 @@ static void fetch_settle(struct xfer_fetch *fetch)
         }
         if (want == NULL || !msy_spans_overlap(&fetch->missing, part->claim)) {
             msy_xfer_request_cancel(part);
+        } else if (msy_xfer_part_is_detour(part)) {
+            msy_xfer_part_salvage(part);
+            msy_xfer_request_cancel(part);
+        }
+    }
+}
+
+/* A fetch also advances while its peer sends the bytes that were requested before its own. */
+static void fetch_note_progress(struct xfer_fetch *fetch, const struct xfer_peer *peer)
+{
+    fetch->moved_us = xfer_max(fetch->moved_us, peer->moved_us);
+    fetch->space->moved_us = xfer_max(fetch->space->moved_us, peer->moved_us);
+}
+
+static void fetch_make_ready(struct xfer_source *source, uint8_t lane)
+{
+    if (source->in_lane.queue != &source->peer->ready[lane]) {
+        msy_xfer_append(&source->peer->ready[lane], &source->in_lane, source);
+    }
+}
+
+/* Lets the plan visit the sources and hubs of a fetch. */
+static void fetch_schedule(struct xfer_fetch *fetch, uint8_t lane)
+{
+    XFER_EACH (xfer_source, source, &fetch->sources, in_fetch) {
+        if (msy_xfer_source_is_usable(source)) {
+            fetch_note_progress(fetch, source->peer);
+            fetch_make_ready(source, lane);
+        }
+    }
+    XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
+        XFER_EACH (xfer_request, forward, &want->forwards, in_owner) {
+            fetch_note_progress(fetch, forward->peer);
+            if (msy_xfer_pipeline(forward->source, want) != NULL) {
+                fetch_make_ready(forward->source, lane);
+            }
         }
     }
 }
@@ -205,12 +242,7 @@ static void fetch_advance(struct xfer_fetch *fetch)
     } else if (!is_waiting) {
         fetch_stall(fetch);
     } else {
-        XFER_EACH (xfer_source, source, &fetch->sources, in_fetch) {
-            struct xfer_queue *lane = &source->peer->ready[xfer_lane(want->priority, &fetch->root)];
-            if (source->in_lane.queue != lane && msy_xfer_source_is_usable(source)) {
-                msy_xfer_append(lane, &source->in_lane, source);
-            }
-        }
+        fetch_schedule(fetch, xfer_lane(want->priority, &fetch->root));
     }
 }
 

@@ -114,9 +114,13 @@ struct xfer_fetch {
     struct xfer_queue wants; /* Most urgent first. */
     struct xfer_queue sources, watchers;
     struct xfer_queue parts;   /* Requests for bytes, lists and fine lists. */
+    struct xfer_queue held;    /* Jobs that wait for bytes which this node forwards. */
     struct xfer_spans missing; /* Wanted, and not stored. */
     struct xfer_spans claimed; /* Requested, or below a requested list node. */
     struct xfer_spans rare;    /* Missing, never requested, and at no partial source. */
+    struct msy_byte_span remnant_span;
+    uint8_t *remnant;  /* The unverified bytes of an interrupted request, or NULL. */
+    uint64_t moved_us; /* The latest moved_us of the peers that it has waited for. */
     struct xfer_trees *trees;
     struct xfer_family *family;
     uint64_t turn_us, turn_bytes; /* When stored_bytes last grew during its turn, and to what. */
@@ -157,6 +161,8 @@ struct xfer_request {
     struct msy_buf runs; /* struct xfer_match, used as an offset and the shift from there on. */
     uint8_t *data;       /* The bytes of `range`, allocated with the first of them. */
     uint64_t sent_us;
+    uint64_t stored_us;     /* When its first bytes arrived or its chunks were last stored, or 0. */
+    uint64_t stored_bytes;  /* The start of `range` that is verified and stored. */
     uint64_t left_bytes;    /* Of a BYTES. */
     uint64_t window_bytes;  /* Its share of peer->requested_bytes. */
     uint64_t charged_bytes; /* Taken from the budget, and not yet received. */
@@ -165,6 +171,10 @@ struct xfer_request {
     uint8_t lane;
     uint8_t distance; /* Of a FORWARD that the peer has confirmed, or else 0. */
     bool is_answered, is_guess, is_whole, is_edges, names_base, used_base;
+    bool used_remnant;
+    bool is_early;     /* It asks a hub for bytes that the hub has not offered yet. */
+    bool is_descent;   /* A LIST that continues as a BYTES. It keeps its number until a HAVE. */
+    bool is_clipped;   /* It may ask only for charged_bytes. */
     bool is_overtaken; /* It gave its claim to a request to another peer. */
     bool is_duplicate; /* It took over such a claim. */
 };
@@ -181,7 +191,7 @@ struct xfer_job {
     uint32_t span_count;       /* Its share of peer->job_spans. */
     uint8_t distance;          /* The largest that was reported for a FORWARD. */
     uint8_t window_bits;       /* Unless 0, a FORWARD covers only 2^window_bits bytes. */
-    bool is_checked, is_cached;
+    bool is_checked, is_cached, is_partial, is_descent;
 };
 
 /* Records of one type that will form a message. */
@@ -202,7 +212,7 @@ struct xfer_peer {
     struct xfer_output control, paced;
     uint64_t rtt_us, heard_us, summary_us, serial;
     uint32_t link;
-    bool has_failed, is_busy, needs_summary;
+    bool has_failed, is_busy, needs_summary, pipelines;
 
     /* Fetching from the peer. */
     struct xfer_slots requests;
@@ -215,6 +225,7 @@ struct xfer_peer {
     uint64_t piece_bytes_in, granted, granted_max;
     uint64_t retry_us;                          /* When it last sent RETRY. */
     uint64_t delegate_at_us, delegate_pause_us; /* After a delegation to it has failed. */
+    uint64_t moved_us; /* When bytes last arrived from it, or at it for this node. */
     uint64_t damaged_ids[2];
     uint32_t damaged_count, unanswered;
     bool is_silent;
@@ -231,6 +242,7 @@ struct xfer_peer {
     struct msy_codec_choice small_choice;
     int64_t small_lead_bytes; /* How far small contents are ahead of large ones. */
     uint64_t queued_bytes, piece_bytes_out, credit, report_us;
+    uint64_t served_us; /* When it was last sent a piece or MOVING. */
     uint32_t job_spans, compressed_samples, raw_streak, complaints_left;
     uint8_t retry_level; /* 1 more than the value of the latest RETRY since a refusal, or 0. */
     bool was_refused, was_refused_forward, is_fast, has_writes;
@@ -272,7 +284,7 @@ struct xfer_space {
     uint64_t stored_bytes, received_bytes, sent_bytes;
     uint64_t sync_us, retry_us, tick_us;         /* When these are due, or UINT64_MAX. */
     uint64_t recheck_us, scan_us, early_sync_us; /* The earliest time for the next one. */
-    uint64_t evicted_us;
+    uint64_t evicted_us, moved_us;
     uint64_t epoch; /* Changes with every event that could make a failed search succeed. */
     uint64_t news_epochs[MSY_CONTENT_HOPS_MAX + 1]; /* The latest such event, by its hops. */
     uint32_t evicted, evicted_attempts;
@@ -300,6 +312,8 @@ struct msy_transfer {
     struct msy_buf bytes, list, matches, spans; /* Scratch. */
     uint64_t now_us, due_us, salt, serial;
     uint64_t budget_bytes, serve_bytes; /* What may still be fetched and served. */
+    uint64_t round_bytes;               /* The budget at the start of the metered round. */
+    uint64_t remnant_bytes;
     int64_t work_bytes; /* What the current phase of a step may still read or hash. */
     uint32_t own_fetches, forwarded_fetches, sources, queries, sending_peers, next_encoding;
     bool has_refund; /* A request cost less of the budget than it reserved. */
@@ -330,6 +344,21 @@ static inline uint32_t xfer_room(const struct msy_transfer *transfer, uint32_t l
 static inline bool xfer_is_waited(const struct xfer_want *want)
 {
     return want->priority == MSY_TRANSFER_WAITED && want->job == NULL;
+}
+
+static inline bool xfer_is_metered(const struct xfer_fetch *fetch, const struct xfer_want *want)
+{
+    return fetch->space->transfer->budget_bytes != UINT64_MAX && !xfer_is_waited(want);
+}
+
+static inline bool xfer_has_one_route(const struct xfer_fetch *fetch, const struct xfer_want *want)
+{
+    return fetch->space->peers.count == (want->job != NULL ? 2u : 1u);
+}
+
+static inline bool xfer_has_all(const struct xfer_peer *peer)
+{
+    return peer->info.summary.wants_all && peer->info.summary.missing_contents == 0;
 }
 
 /* Notes that a peer did not get all that it asked for, and should hear of the next gain. */
@@ -409,8 +438,13 @@ void msy_xfer_request_send(struct xfer_request *request, uint8_t hops);
 void msy_xfer_request_cancel(struct xfer_request *request);
 void msy_xfer_request_free(struct xfer_request *request);
 struct xfer_job *msy_xfer_job_new(struct xfer_peer *peer, const struct msy_get_record *get);
+void msy_xfer_job_enqueue(struct xfer_job *job);
 void msy_xfer_job_free(struct xfer_job *job);
 void msy_xfer_job_end(struct xfer_job *job, enum msy_have_state state);
+bool msy_xfer_forwards_for(const struct xfer_fetch *fetch, const struct xfer_peer *peer);
+/* Queues the held jobs again that may need `span`. */
+void msy_xfer_jobs_release(struct xfer_fetch *fetch, struct msy_byte_span span);
+void msy_xfer_remnant_drop(struct xfer_fetch *fetch);
 
 /* chunks.c: verifying and storing. */
 
@@ -424,12 +458,37 @@ struct xfer_chunks {
 bool msy_xfer_chunks_store(struct xfer_fetch *fetch, const struct xfer_chunks *chunks,
                            const uint8_t *data);
 /* Does the same for the chunks of a request that have arrived completely. */
-bool msy_xfer_part_store(const struct xfer_request *request);
+bool msy_xfer_part_store(struct xfer_request *request);
 /* Allocates request->data if necessary. */
 bool msy_xfer_part_allocate(struct xfer_request *request);
 /* Reads a range of at most a few parts into transfer->bytes. */
 meshsync_status msy_xfer_read(struct xfer_space *space, const struct msy_content_root *root,
                               struct msy_byte_span range);
+
+/* remnant.c: continuing within a chunk. */
+
+/* Stores the whole chunks of a request that ends early, and keeps the bytes after them. */
+void msy_xfer_part_salvage(struct xfer_request *request);
+/* Returns the bytes of a part that need not be requested, which may be none. */
+struct msy_byte_span msy_xfer_remnant_within(const struct xfer_fetch *fetch,
+                                             struct msy_byte_span range);
+/* Copies those bytes into a new request. */
+void msy_xfer_remnant_use(struct xfer_request *request);
+
+/* pipeline.c: requests that do not wait for earlier answers. */
+
+/* Returns the source that should get a FORWARD before any peer has answered, or NULL. */
+struct xfer_source *msy_xfer_likely_hub(const struct xfer_fetch *fetch,
+                                        const struct xfer_want *want);
+/* Returns the FORWARD of a want if its range may already be requested from `source`, or NULL. */
+const struct xfer_request *msy_xfer_pipeline(const struct xfer_source *source,
+                                             const struct xfer_want *want);
+/* True if a hub holds a part although another peer offers bytes. The hub may wait for this node. */
+bool msy_xfer_part_is_detour(const struct xfer_request *part);
+/* Holds a job whose bytes are missing. Returns false unless its peer has an open FORWARD. */
+bool msy_xfer_job_hold(struct xfer_job *job);
+/* Replaces the span of a descent with the chunks that answer it. */
+meshsync_status msy_xfer_descent_chunks(struct msy_tree_cursor *cursor, struct msy_byte_span *span);
 
 /* base.c: reusing an earlier version. */
 

@@ -72,6 +72,23 @@ struct xfer_request *msy_xfer_request_new(struct xfer_peer *peer, struct xfer_so
     return request;
 }
 
+/* Encodes the awaited spans as far as the budget reaches, and counts them in left_bytes. */
+static meshsync_bytes request_ask_spans(struct xfer_request *request)
+{
+    const uint64_t limit = request->is_clipped ? xfer_max(request->charged_bytes, 1) : UINT64_MAX;
+    struct msy_byte_span *spans = request->awaited.items;
+    uint32_t count = 0;
+    do {
+        request->left_bytes += xfer_length(spans[count++]);
+    } while (count < request->awaited.count && request->left_bytes < limit);
+    const uint64_t excess = request->left_bytes - xfer_min(request->left_bytes, limit);
+    request->left_bytes -= excess;
+    spans[count - 1].end -= excess;
+    const meshsync_bytes encoded = msy_xfer_spans(request->peer, spans, count);
+    spans[count - 1].end += excess;
+    return encoded;
+}
+
 void msy_xfer_request_send(struct xfer_request *request, uint8_t hops)
 {
     struct xfer_peer *peer = request->peer;
@@ -86,10 +103,11 @@ void msy_xfer_request_send(struct xfer_request *request, uint8_t hops)
     memcpy(get.node, request->node.id, sizeof get.node);
     if (request->kind == MSY_GET_BYTES) {
         get.has_base = request->names_base = request->names_base && fetch->base.size > 0;
-        get.spans = msy_xfer_spans(peer, request->awaited.items, request->awaited.count);
-        for (uint32_t i = 0; i < request->awaited.count; i++) {
-            request->left_bytes += xfer_length(request->awaited.items[i]);
-        }
+        get.spans = request_ask_spans(request);
+    } else if (request->is_descent) {
+        get.kind = MSY_GET_BYTES;
+        get.lists = request->node.levels;
+        get.spans = msy_xfer_spans(peer, &request->range, 1);
     } else if (request->is_edges) {
         get.is_edges = true;
         get.spans = msy_xfer_spans(peer, request->awaited.items, request->awaited.count);
@@ -132,6 +150,9 @@ void msy_xfer_request_free(struct xfer_request *request)
     struct xfer_peer *peer = request->peer;
     struct msy_transfer *transfer = peer->space->transfer;
     request_detach(request);
+    if (request->is_descent && !peer->has_failed) {
+        return;
+    }
     peer->unanswered -= !request->is_answered;
     peer->requested_bytes[request->lane] -= request->window_bytes;
     peer->requested_total -= request->window_bytes;
@@ -260,10 +281,35 @@ struct xfer_want *msy_xfer_want_new(struct xfer_fetch *fetch, struct msy_byte_sp
     return want;
 }
 
+bool msy_xfer_forwards_for(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
+{
+    XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
+        if (want->job != NULL && want->job->peer == peer) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void msy_xfer_jobs_release(struct xfer_fetch *fetch, struct msy_byte_span span)
+{
+    struct msy_transfer *transfer = fetch->space->transfer;
+    XFER_EACH (xfer_job, job, &fetch->held, in_peer) {
+        if (job->get.kind == MSY_GET_LIST || xfer_overlap(job->get.hull, span)) {
+            msy_xfer_job_enqueue(job);
+            transfer->due_us = transfer->now_us;
+        }
+    }
+}
+
 static void want_free(struct xfer_fetch *fetch, struct xfer_want *want)
 {
     requests_cancel(&want->forwards, NULL);
     msy_xfer_unlink(&want->in_fetch);
+    if (want->job != NULL) {
+        const bool has_more = msy_xfer_forwards_for(fetch, want->job->peer);
+        msy_xfer_jobs_release(fetch, has_more ? want->range : xfer_span(0, fetch->root.size));
+    }
     msy_free(fetch->space->alloc, want, sizeof *want);
     msy_xfer_fetch_changed(fetch);
 }
@@ -279,9 +325,13 @@ void msy_xfer_want_end(struct xfer_fetch *fetch, struct xfer_want *want, enum ms
 
 bool msy_xfer_want_is_allowed(const struct xfer_fetch *fetch, const struct xfer_want *want)
 {
-    uint64_t needed =
-        xfer_min(fetch->root.size, fetch->is_chunked ? MSY_CHUNK_BYTES_MAX : UINT64_MAX);
-    return xfer_is_waited(want) || fetch->space->transfer->budget_bytes >= needed;
+    const struct msy_transfer *transfer = fetch->space->transfer;
+    uint64_t needed = fetch->root.size;
+    if (fetch->is_chunked || needed > transfer->round_bytes) {
+        /* It takes several rounds, and each may end with an eighth of its budget left. */
+        needed = xfer_min(xfer_min(needed, MSY_CHUNK_BYTES_MAX), transfer->round_bytes / 8 + 1);
+    }
+    return xfer_is_waited(want) || transfer->budget_bytes >= needed;
 }
 
 struct xfer_job *msy_xfer_job_new(struct xfer_peer *peer, const struct msy_get_record *get)
@@ -290,9 +340,17 @@ struct xfer_job *msy_xfer_job_new(struct xfer_peer *peer, const struct msy_get_r
     if (job != NULL) {
         job->peer = peer;
         job->get = *get;
+        job->is_descent = get->lists > 0;
         job->get.spans = msy_bytes(NULL, 0);
     }
     return job;
+}
+
+void msy_xfer_job_enqueue(struct xfer_job *job)
+{
+    struct xfer_queue *lane = &job->peer->serving[xfer_lane(job->get.priority, &job->get.root)];
+    job->is_checked = false;
+    msy_xfer_append(lane, &job->in_peer, job);
 }
 
 void msy_xfer_job_free(struct xfer_job *job)
@@ -455,11 +513,21 @@ static void fetch_deactivate(struct xfer_fetch *fetch)
     fetch_release_base(fetch);
 }
 
+void msy_xfer_remnant_drop(struct xfer_fetch *fetch)
+{
+    const size_t length = (size_t)xfer_length(fetch->remnant_span);
+    msy_free(fetch->space->alloc, fetch->remnant, length);
+    fetch->space->transfer->remnant_bytes -= length;
+    fetch->remnant = NULL;
+    fetch->remnant_span = xfer_span(0, 0);
+}
+
 static void fetch_reset(struct xfer_fetch *fetch)
 {
     XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
         msy_xfer_want_end(fetch, want, MSY_HAVE_NOTHING);
     }
+    msy_xfer_remnant_drop(fetch);
     if (fetch->is_held) {
         msy_cstore_release(fetch->space->store, &fetch->root);
     }

@@ -21,24 +21,32 @@ struct plan {
     struct xfer_source *source;
     const struct xfer_want *want;
     struct msy_byte_span range; /* Missing, unclaimed, and offered by the source. */
-    bool is_duplicate;
+    bool is_duplicate, is_early;
 };
+
+/* True if a peer's held requests wait for the bytes of a want in their order. */
+static bool plan_is_relayed(const struct xfer_want *want)
+{
+    return want != NULL && want->job != NULL && want->job->peer->pipelines;
+}
 
 /* True if other peers may be fetching the same content, so that little should be requested far
  * ahead. */
 static bool plan_is_shared(const struct xfer_source *source, unsigned lane)
 {
-    return lane % 2 == 1 && lane / 2 != MSY_TRANSFER_WAITED && source->fetch->sources.count > 1;
+    const struct xfer_want *want = msy_xfer_first(&source->fetch->wants);
+    return lane % 2 == 1 && lane / 2 != MSY_TRANSFER_WAITED && source->fetch->sources.count > 1 &&
+           !plan_is_relayed(want) && msy_xfer_pipeline(source, want) == NULL;
 }
 
-static bool plan_has_room(const struct xfer_source *source, unsigned lane)
+static uint64_t plan_window(const struct xfer_source *source, unsigned lane)
 {
     const struct xfer_peer *peer = source->peer;
     uint64_t window =
         peer->fetch_rate.bytes_per_s / 1000 * ((3 * peer->rtt_us + PLAN_AHEAD_US) / 1000);
     window = xfer_max(window,
                       plan_is_shared(source, lane) ? PLAN_SHARED_WINDOW_BYTES : PLAN_WINDOW_BYTES);
-    return peer->requested_bytes[lane] < xfer_min(window, msy_xfer_share(peer->space->transfer));
+    return xfer_min(window, msy_xfer_share(peer->space->transfer));
 }
 
 static uint64_t plan_part_bytes(const struct plan *plan)
@@ -107,6 +115,9 @@ static bool plan_is_overdue(const struct xfer_request *part, const struct xfer_p
     if (slow->is_silent) {
         return true;
     }
+    if (idle->requested_total > 0 && idle->fetch_rate.bytes_per_s == 0) {
+        return false; /* Nothing shows yet that it is faster. */
+    }
     /* If this node's own link is the bottleneck, further copies would only slow it down. */
     return !part->is_duplicate && transfer->budget_bytes == UINT64_MAX &&
            transfer->now_us - part->sent_us > patience_us &&
@@ -114,7 +125,8 @@ static bool plan_is_overdue(const struct xfer_request *part, const struct xfer_p
             rate > 2 * slow->fetch_rate.bytes_per_s);
 }
 
-/* Requests again what a slow peer owes. The first answer wins, and the other is cancelled. */
+/* Takes over what a slow peer owes. If that peer is sending, only the rest of the part moves.
+ * Otherwise the first answer wins, and the other request is cancelled. */
 static bool plan_find_overdue(struct plan *plan)
 {
     struct xfer_source *source = plan->source;
@@ -126,7 +138,12 @@ static bool plan_find_overdue(struct plan *plan)
             msy_spans_find(&fetch->missing, msy_xfer_source_spans(source), NULL, &plan->range)) {
             part->is_overtaken = plan->is_duplicate = true;
             msy_xfer_exclude(fetch, &fetch->claimed, part->claim);
-            return true;
+            if (part->peer->moved_us + XFER_SLOW_US > fetch->space->transfer->now_us) {
+                msy_xfer_part_salvage(part);
+                msy_xfer_request_cancel(part);
+                fetch->space->transfer->due_us = fetch->space->transfer->now_us;
+            }
+            return plan_find(plan, plan->range);
         }
     }
     return false;
@@ -137,14 +154,32 @@ static bool plan_choose(struct plan *plan)
     const struct xfer_source *source = plan->source;
     const struct xfer_fetch *fetch = source->fetch;
     const struct xfer_want *want = plan->want;
-    bool is_unordered = xfer_length(want->range) == fetch->root.size && fetch->sources.count > 1;
+    bool is_unordered = xfer_length(want->range) == fetch->root.size && fetch->sources.count > 1 &&
+                        !plan_is_relayed(want);
     if (is_unordered &&
-        (plan_find_rare(plan) || plan_find(plan, xfer_span(source->position, fetch->root.size)))) {
+        ((fetch->remnant != NULL && plan_find(plan, fetch->remnant_span)) || plan_find_rare(plan) ||
+         plan_find(plan, xfer_span(source->position, fetch->root.size)))) {
         return true;
     }
     return plan_find(plan, want->range) ||
            ((source->peer->requested_total == 0 || want->priority == MSY_TRANSFER_WAITED) &&
             plan_find_overdue(plan));
+}
+
+/* Chooses bytes that a hub has been asked to forward. It may get other bytes first, so half of the
+ * window stays free for its offers. */
+static bool plan_choose_early(struct plan *plan)
+{
+    const struct xfer_fetch *fetch = plan->source->fetch;
+    const struct xfer_request *forward = msy_xfer_pipeline(plan->source, plan->want);
+    if (forward == NULL || fetch->lists_open >= PLAN_LISTS_MAX / 2 ||
+        plan->source->peer->requested_bytes[forward->lane] >=
+            plan_window(plan->source, forward->lane) / 2) {
+        return false;
+    }
+    plan->range = forward->range;
+    plan->is_early = true;
+    return msy_spans_find(&fetch->missing, NULL, &fetch->claimed, &plan->range);
 }
 
 static struct xfer_request *plan_request(const struct plan *plan, enum msy_get_kind kind,
@@ -161,9 +196,11 @@ static struct xfer_request *plan_request(const struct plan *plan, enum msy_get_k
     request->claim = claim;
     request->lane = xfer_lane(plan->want->priority, &fetch->root);
     request->window_bytes = bytes;
-    request->is_guess = source->offer == XFER_UNKNOWN && source->watch != NULL;
+    request->is_guess = plan->is_early || (source->offer == XFER_UNKNOWN && source->watch != NULL);
+    request->is_early = plan->is_early;
     request->is_duplicate = plan->is_duplicate;
-    if (transfer->budget_bytes != UINT64_MAX && !xfer_is_waited(plan->want)) {
+    if (xfer_is_metered(fetch, plan->want)) {
+        request->is_clipped = bytes > transfer->budget_bytes;
         request->charged_bytes = xfer_min(bytes, transfer->budget_bytes);
         transfer->budget_bytes -= request->charged_bytes;
     }
@@ -183,7 +220,8 @@ static void plan_request_part(const struct plan *plan, struct msy_byte_span rang
 {
     struct xfer_fetch *fetch = plan->source->fetch;
     struct msy_byte_span claim = xfer_span(range.first, range.first + xfer_length(range) * repeats);
-    struct xfer_request *request = plan_request(plan, MSY_GET_BYTES, claim, xfer_length(range));
+    const uint64_t bytes = xfer_length(range) - xfer_length(msy_xfer_remnant_within(fetch, range));
+    struct xfer_request *request = plan_request(plan, MSY_GET_BYTES, claim, bytes);
     if (request == NULL) {
         return;
     }
@@ -191,12 +229,30 @@ static void plan_request_part(const struct plan *plan, struct msy_byte_span rang
     request->is_whole = !fetch->is_chunked;
     msy_xfer_exclude(fetch, &fetch->rare, claim);
     msy_xfer_include(fetch, &request->awaited, range);
+    msy_xfer_remnant_use(request);
     if (fetch->error != MESHSYNC_OK) {
         msy_xfer_request_free(request);
         return;
     }
-    request->kind = msy_xfer_base_anchor(request) ? MSY_GET_FINE : MSY_GET_BYTES;
+    request->kind =
+        msy_xfer_base_anchor(request) && !request->used_remnant ? MSY_GET_FINE : MSY_GET_BYTES;
     msy_xfer_request_send(request, 0);
+}
+
+/* Returns how many bytes to request together with a list node. That pays only for the start of a
+ * want, because later lists arrive while the link is busy. */
+static uint64_t plan_descent_bytes(const struct plan *plan)
+{
+    const struct xfer_fetch *fetch = plan->source->fetch;
+    const struct xfer_want *want = plan->want;
+    const bool is_range = xfer_length(want->range) < fetch->root.size;
+    if (!plan->source->peer->pipelines || fetch->base.size > 0 || fetch->remnant != NULL ||
+        xfer_is_metered(fetch, want) ||
+        plan->range.first >= want->range.first + MSY_CONTENT_DESCENT_BYTES_MAX ||
+        !(is_range || want->priority == MSY_TRANSFER_WAITED || xfer_has_one_route(fetch, want))) {
+        return 0;
+    }
+    return xfer_min(xfer_length(plan->range), MSY_CONTENT_DESCENT_BYTES_MAX);
 }
 
 static bool plan_request_list(const struct plan *plan, const struct msy_tree_item *node)
@@ -209,8 +265,12 @@ static bool plan_request_list(const struct plan *plan, const struct msy_tree_ite
         return false;
     }
     struct msy_byte_span claim = xfer_span(node->offset, node->offset + node->root.size);
-    struct xfer_request *request = plan_request(plan, MSY_GET_LIST, claim, MSY_LIST_NODE_BYTES_MAX);
+    const uint64_t bytes = plan_descent_bytes(plan);
+    struct xfer_request *request =
+        plan_request(plan, MSY_GET_LIST, claim, MSY_LIST_NODE_BYTES_MAX + bytes);
     if (request != NULL) {
+        request->is_descent = bytes > 0;
+        request->range = xfer_span(plan->range.first, plan->range.first + bytes);
         request->node = node->root;
         fetch->lists_open++;
         msy_xfer_request_send(request, 0);
@@ -247,6 +307,8 @@ static bool plan_start(const struct plan *plan)
     struct xfer_fetch *fetch = plan->source->fetch;
     struct msy_tree_item item;
     struct xfer_chunks chunks;
+    fetch->is_chunked |= xfer_is_metered(fetch, plan->want) && fetch->root.levels > 0 &&
+                         fetch->root.size > fetch->space->transfer->budget_bytes;
     if (!fetch->is_chunked) {
         plan_request_part(plan, xfer_span(0, fetch->root.size), 1);
         return true;
@@ -297,7 +359,7 @@ static void plan_source(struct xfer_source *source, unsigned lane)
     XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {
         struct plan plan = {.source = source, .want = want};
         uint8_t want_lane = xfer_lane(want->priority, &fetch->root);
-        if (fetch->error != MESHSYNC_OK || !msy_xfer_source_is_usable(source)) {
+        if (fetch->error != MESHSYNC_OK) {
             break;
         }
         if (want_lane > lane || plan_ends_turn(source)) {
@@ -306,7 +368,10 @@ static void plan_source(struct xfer_source *source, unsigned lane)
                             source);
             return;
         }
-        if (msy_xfer_want_is_allowed(fetch, want) && plan_choose(&plan) && plan_start(&plan)) {
+        if (msy_xfer_want_is_allowed(fetch, want) &&
+            ((msy_xfer_source_is_usable(source) && plan_choose(&plan)) ||
+             plan_choose_early(&plan)) &&
+            plan_start(&plan)) {
             return;
         }
     }
@@ -320,7 +385,7 @@ void msy_xfer_plan(struct xfer_peer *peer)
         struct xfer_source *source = msy_xfer_first(&peer->ready[lane]);
         if (source == NULL) {
             lane++;
-        } else if (!plan_has_room(source, lane)) {
+        } else if (peer->requested_bytes[lane] >= plan_window(source, lane)) {
             /* A limited budget goes to small and urgent contents first. */
             lane = transfer->budget_bytes == UINT64_MAX || lane == 0 ? lane + 1 : XFER_LANES;
         } else if (transfer->work_bytes <= 0) {

@@ -4,6 +4,7 @@
 
 enum {
     RECEIVE_SAMPLE_US = 10000, /* With one round trip, the least time over which a rate is taken. */
+    RECEIVE_STORE_US = 100000, /* A part that takes longer is stored, and passed on, in steps. */
     RECEIVE_SPANS_MAX = 2 * MSY_CONTENT_SPANS_MAX /* Spans that are remembered for one source. */
 };
 
@@ -42,13 +43,17 @@ static void receive_finish_part(struct xfer_request *request)
     struct xfer_peer *peer = request->peer;
     (void)msy_xfer_rate_add(&peer->fetch_rate, request->window_bytes, peer->space->transfer->now_us,
                             RECEIVE_SAMPLE_US + peer->rtt_us / 2);
-    if (msy_xfer_part_store(request)) {
+    if (request->awaited.count > 0) {
+        msy_xfer_part_salvage(request); /* The budget did not cover the rest. */
+    } else if (msy_xfer_part_store(request)) {
         peer->record = 1;
         peer->delegate_pause_us = 0;
         request->source->has_lost = false;
         if (request->used_base) {
             msy_xfer_base_has_helped(fetch);
         }
+    } else if (request->used_remnant) {
+        msy_xfer_remnant_drop(fetch); /* Another peer may have sent it. */
     } else if (request->used_base) {
         msy_xfer_base_drop(fetch); /* Either side's base may be at fault. */
     } else if (request->is_whole && fetch->root.levels > 0) {
@@ -58,6 +63,39 @@ static void receive_finish_part(struct xfer_request *request)
         return;
     }
     msy_xfer_request_free(request);
+}
+
+/* Narrows a descent to the next list node, or after the last one to its chunks. */
+static void receive_descend(struct xfer_request *request)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    struct msy_tree_cursor *cursor = &fetch->trees->tree.cursor;
+    const uint8_t level = request->node.levels - 1;
+    struct msy_tree_item item = {.offset = 0};
+    if (!msy_xfer_check(fetch, level > 0 ? msy_tree_find(cursor, request->range.first, level, &item)
+                                         : msy_xfer_descent_chunks(cursor, &request->range))) {
+        msy_xfer_request_cancel(request);
+        return;
+    }
+    const struct msy_byte_span claim =
+        level > 0 ? xfer_span(item.offset, item.offset + item.root.size) : request->range;
+    if (!request->is_overtaken) {
+        msy_xfer_exclude(fetch, &fetch->claimed, request->claim);
+        msy_xfer_include(fetch, &fetch->claimed, claim);
+    }
+    request->claim = claim;
+    request->node = item.root;
+    if (level == 0) {
+        fetch->lists_open--;
+        request->kind = MSY_GET_BYTES;
+        request->left_bytes = xfer_length(claim);
+        msy_xfer_exclude(fetch, &fetch->rare, claim);
+        msy_xfer_include(fetch, &request->awaited, claim);
+    }
+    msy_xfer_fetch_changed(fetch);
+    if (fetch->error != MESHSYNC_OK) {
+        msy_xfer_request_cancel(request);
+    }
 }
 
 static void receive_list(struct xfer_request *request, meshsync_bytes node)
@@ -75,7 +113,12 @@ static void receive_list(struct xfer_request *request, meshsync_bytes node)
             msy_xfer_request_cancel(other);
         }
     }
-    msy_xfer_request_free(request);
+    msy_xfer_jobs_release(fetch, request->claim);
+    if (request->is_descent) {
+        receive_descend(request);
+    } else {
+        msy_xfer_request_free(request);
+    }
 }
 
 static bool receive_fine_list(struct xfer_request *request, meshsync_bytes list)
@@ -131,8 +174,12 @@ static bool receive_bytes(struct xfer_request *request, const struct msy_piece_r
     }
     request->used_base |= is_delta;
     msy_xfer_exclude(fetch, &request->awaited, xfer_span(span.first, span.first + piece->length));
+    request->stored_us = request->stored_us > 0 ? request->stored_us : transfer->now_us;
     if (request->left_bytes == 0) {
         receive_finish_part(request);
+    } else if (!request->is_whole && transfer->now_us >= request->stored_us + RECEIVE_STORE_US) {
+        /* A damaged chunk is reported at the end of the part. */
+        request->stored_us = msy_xfer_part_store(request) ? transfer->now_us : UINT64_MAX / 2;
     }
     return true;
 }
@@ -146,6 +193,9 @@ bool msy_xfer_on_piece(struct xfer_peer *peer, struct msy_cursor *in)
     }
     peer->piece_bytes_in += left - msy_cursor_left(in);
     struct xfer_request *request = msy_xfer_slot(&peer->requests, piece.number);
+    if (request != NULL && request->is_descent && request->source == NULL) {
+        return true;
+    }
     if (request == NULL || request->kind > MSY_GET_FINE ||
         (request->kind == MSY_GET_BYTES ? piece.length > request->left_bytes
                                         : piece.coding.kind != MSY_CODEC_RAW)) {
@@ -224,7 +274,7 @@ static void receive_end(struct xfer_request *request, const struct msy_have_reco
     if (request->kind == MSY_GET_FORWARD) {
         source->peer->has_forwarded = !is_refusal;
     } else if (is_refusal) {
-        (void)msy_xfer_part_store(request);
+        msy_xfer_part_salvage(request);
         source->is_presumed = false;
         source->peer->record = -1;
     }
@@ -277,6 +327,10 @@ bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in)
     if (!msy_have_record_decode(in, &have)) {
         return false;
     }
+    if (have.state == MSY_HAVE_MOVING) {
+        peer->moved_us = peer->space->transfer->now_us;
+        return true;
+    }
     if (have.state == MSY_HAVE_RETRY) {
         return receive_retry(peer, have.value);
     }
@@ -286,6 +340,7 @@ bool msy_xfer_on_have(struct xfer_peer *peer, struct msy_cursor *in)
     }
     peer->unanswered -= !request->is_answered;
     request->is_answered = true;
+    request->is_descent = false;
     if (request->kind >= MSY_GET_HOLDS) {
         msy_xfer_on_holder(request, &have);
     }

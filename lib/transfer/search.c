@@ -16,6 +16,7 @@ enum {
     SEARCH_DETOUR_US = 50000,          /* How much further away than the source a rival may be. */
     SEARCH_PATIENCE_US = 250000,       /* The least wait for a rival, and its first pause. */
     SEARCH_PAUSE_US_MAX = 60000000,
+    SEARCH_MOVING_US = 500000,  /* How often a hub that has nothing to send reports progress. */
     SEARCH_DISTANCE_MAX = 16,   /* Nodes that want a content themselves use up no hops. */
     SEARCH_FAILURE_US = 2000000 /* A failed search is remembered while it floods the mesh. */
 };
@@ -43,10 +44,9 @@ static bool search_is_rival(const struct xfer_peer *peer)
 
 static int search_score(const struct xfer_fetch *fetch, const struct xfer_peer *peer)
 {
-    const struct msy_transfer_summary *summary = &peer->info.summary;
     bool is_sender =
         fetch->has_sender && memcmp(fetch->sender, peer->info.device, sizeof fetch->sender) == 0;
-    bool has_all = summary->wants_all && summary->missing_contents == 0;
+    bool has_all = xfer_has_all(peer);
     /* A summary may be older than the reference, so experience counts more. */
     if (peer->record < 0) {
         return is_sender ? 3 : has_all;
@@ -237,7 +237,9 @@ static bool search_should_widen(const struct xfer_fetch *fetch)
     const struct xfer_source *source = msy_xfer_first(&fetch->sources);
     const struct xfer_request *part = msy_xfer_first(&fetch->parts);
     const struct msy_transfer *transfer = fetch->space->transfer;
-    if (source == NULL || fetch->is_chunked || !msy_xfer_source_is_usable(source)) {
+    if (source == NULL || fetch->is_chunked ||
+        (!msy_xfer_source_is_usable(source) &&
+         msy_xfer_pipeline(source, msy_xfer_first(&fetch->wants)) == NULL)) {
         return true;
     }
     uint64_t since_us =
@@ -395,12 +397,30 @@ static unsigned search_share(struct xfer_fetch *fetch, const struct xfer_want *w
     return best;
 }
 
+/* Asks a likely hub at once, instead of first waiting for all peers to refuse. */
+static void search_ask_early(struct xfer_fetch *fetch, struct xfer_want *want)
+{
+    struct msy_byte_span missing = want->range;
+    struct xfer_source *hub = msy_xfer_likely_hub(fetch, want);
+    if (hub != NULL && msy_spans_find(&fetch->missing, NULL, &hub->has, &missing) &&
+        (want->job == NULL || search_share(fetch, want, missing.first) == 0)) {
+        hub->is_presumed = false;
+        want->stage = XFER_ASKED_BEST;
+        want->first_hub = hub;
+        search_ask_hub(want, hub, missing.first);
+    }
+}
+
 static unsigned search_want(struct xfer_fetch *fetch, struct xfer_want *want)
 {
     uint64_t now_us = fetch->space->transfer->now_us;
     struct msy_byte_span missing = want->range;
     if (!msy_xfer_want_is_allowed(fetch, want)) {
         return search_has_part(fetch, want) ? SEARCH_PENDING : SEARCH_FAILED;
+    }
+    if (want->asked_us == 0 && want->hops > 0) {
+        want->asked_us = now_us;
+        search_ask_early(fetch, want);
     }
     unsigned forwarded = search_forwards(want);
     unsigned direct = search_direct(fetch, want, now_us - xfer_min(now_us, XFER_SLOW_US));
@@ -410,7 +430,7 @@ static unsigned search_want(struct xfer_fetch *fetch, struct xfer_want *want)
     unsigned shared = want->job != NULL && want->stage == XFER_ASKED_NONE
                           ? search_share(fetch, want, missing.first)
                           : 0;
-    while (shared == 0 && want->hops > 0 && want->stage < XFER_ASKED_ALL &&
+    while (shared == 0 && fetch->is_wide && want->hops > 0 && want->stage < XFER_ASKED_ALL &&
            (forwarded == SEARCH_FAILED ||
             (forwarded == SEARCH_PENDING && now_us - want->asked_us > XFER_SLOW_US))) {
         search_next_stage(fetch, want, missing.first);
@@ -474,6 +494,10 @@ static void search_report(struct xfer_fetch *fetch, struct xfer_job *job, unsign
         msy_xfer_have(job->peer, job->get.number, MSY_HAVE_FETCHING, job->distance);
     }
     if (outcome < SEARCH_DISTANCE_MAX || outcome == SEARCH_PENDING) {
+        if (job->peer->pipelines && fetch->moved_us > job->peer->served_us + SEARCH_MOVING_US) {
+            job->peer->served_us = fetch->moved_us;
+            msy_xfer_have(job->peer, 0, MSY_HAVE_MOVING, 0);
+        }
         return;
     }
     /* News that arrived during the search may have overtaken a refusal, so it is passed on. */

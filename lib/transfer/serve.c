@@ -89,12 +89,6 @@ static bool serve_forward(struct xfer_job *job, const struct msy_cstore_info *in
     return job->want != NULL;
 }
 
-static void serve_enqueue(struct xfer_job *job)
-{
-    struct xfer_queue *lane = &job->peer->serving[xfer_lane(job->get.priority, &job->get.root)];
-    msy_xfer_append(lane, &job->in_peer, job);
-}
-
 static bool serve_accept_spans(struct xfer_job *job, meshsync_bytes spans)
 {
     struct msy_cursor in;
@@ -121,8 +115,7 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
     if (get.kind == MSY_GET_RAISE) {
         if (job != NULL && job->get.kind <= MSY_GET_FINE) {
             job->get.priority = get.priority;
-            job->is_checked = false;
-            serve_enqueue(job);
+            msy_xfer_job_enqueue(job);
         }
         return true;
     }
@@ -135,7 +128,7 @@ bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in)
     } else if (peer->space->transfer->serve_bytes == 0) {
         msy_xfer_job_end(job, MSY_HAVE_PAUSED);
     } else if (get.kind <= MSY_GET_FINE) {
-        serve_enqueue(job);
+        msy_xfer_job_enqueue(job);
         return serve_accept_spans(job, get.spans);
     } else {
         bool may_serve = msy_xfer_may_serve(peer->space, &get.root, &info);

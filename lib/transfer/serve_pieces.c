@@ -110,6 +110,7 @@ static void pieces_send(struct xfer_job *job, struct msy_piece_record *record)
         transfer->serve_bytes -= xfer_min(transfer->serve_bytes, (uint64_t)bytes);
         transfer->due_us = transfer->serve_bytes == 0 ? transfer->now_us : transfer->due_us;
     }
+    peer->served_us = transfer->now_us;
     peer->piece_bytes_out += (uint64_t)bytes;
     peer->small_lead_bytes += job->get.root.size > MSY_CONTENT_PART_BYTES_MAX ? -bytes : bytes;
     peer->complaints_left += peer->complaints_left < PIECES_COMPLAINTS_MAX;
@@ -145,6 +146,14 @@ static meshsync_status pieces_send_bytes(struct xfer_job *job)
     bool compresses = pieces_should_compress(job);
     span.end = xfer_min(
         span.end, span.first + xfer_min(transfer->serve_bytes, msy_xfer_piece_bytes(job->peer)));
+    if (job->is_partial) {
+        struct msy_cstore_range present = {0, 0};
+        meshsync_status found = msy_cstore_present(space->store, &get->root, span.first, &present);
+        if (found != MESHSYNC_OK || present.first > span.first) {
+            return found == MESHSYNC_E_NO_MEMORY ? found : MESHSYNC_E_NOT_FOUND;
+        }
+        span.end = xfer_min(span.end, present.end);
+    }
     if (compresses && (get->has_base || get->root.size > MSY_CONTENT_PART_BYTES_MAX / 4)) {
         struct xfer_encoding *encoding = pieces_encoding(space, get);
         choice = &encoding->choice;
@@ -183,7 +192,7 @@ static meshsync_status pieces_send_list(struct xfer_job *job)
     struct msy_buf *list = &space->transfer->list;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_reset(list);
-    if (job->get.kind == MSY_GET_LIST) {
+    if (job->get.kind != MSY_GET_FINE) {
         status = msy_cstore_list_get(space->store, &job->get.root, job->get.node, list);
     } else {
         status = msy_xfer_read(space, &job->get.root, job->get.hull);
@@ -200,16 +209,41 @@ static meshsync_status pieces_send_list(struct xfer_job *job)
     return status;
 }
 
+/* Sends the next list node of a descent. After the last one, the job is an ordinary BYTES. */
+static meshsync_status pieces_descend(struct xfer_job *job)
+{
+    struct msy_get_record *get = &job->get;
+    struct msy_byte_span span = get->hull;
+    struct msy_cstore_tree tree;
+    struct msy_tree_item node;
+    msy_cstore_tree_init(&tree, job->peer->space->store, &get->root);
+    meshsync_status status = msy_tree_find(&tree.cursor, span.first, get->lists, &node);
+    if (status == MESHSYNC_OK && get->lists == 1) {
+        status = msy_xfer_descent_chunks(&tree.cursor, &span);
+    }
+    msy_tree_cursor_fini(&tree.cursor);
+    memcpy(get->node, node.root.id, sizeof get->node);
+    /* A damaged node is sent too, because the peer's CORRUPT starts the repair. */
+    if ((status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT) &&
+        (status = pieces_send_list(job)) == MESHSYNC_OK) {
+        get->lists--;
+        get->hull = job->spans.items[0] = span;
+    }
+    return status;
+}
+
 /* Checks a job when its turn comes, by which time a new reference may have been indexed. */
 static bool pieces_check(struct xfer_job *job)
 {
     struct xfer_space *space = job->peer->space;
     struct msy_cstore_info info;
     if (!msy_xfer_may_serve(space, &job->get.root, &info) ||
-        (!info.is_complete && info.present_bytes == 0)) {
+        (!info.is_complete && info.present_bytes == 0 && job->get.kind != MSY_GET_LIST &&
+         job->get.lists == 0)) {
         return false;
     }
     job->is_checked = true;
+    job->is_partial = !info.is_complete;
     job->is_cached = (info.flags & MSY_CSTORE_KEEP) == 0;
     /* A delta reveals its base, so the peer must be allowed to read that too. */
     if (!msy_xfer_may_serve(space, &job->get.base, &info) || !info.is_local) {
@@ -224,7 +258,12 @@ static void pieces_serve_job(struct xfer_job *job)
     meshsync_status status = MESHSYNC_E_NOT_FOUND;
     space->transfer->work_bytes -= PIECES_JOB_WORK_BYTES;
     if (job->is_checked || pieces_check(job)) {
-        status = job->get.kind == MSY_GET_BYTES ? pieces_send_bytes(job) : pieces_send_list(job);
+        status = job->get.lists > 0               ? pieces_descend(job)
+                 : job->get.kind == MSY_GET_BYTES ? pieces_send_bytes(job)
+                                                  : pieces_send_list(job);
+    }
+    if (status == MESHSYNC_E_NOT_FOUND && msy_xfer_job_hold(job)) {
+        return;
     }
     if (status == MESHSYNC_E_TIMEOUT) {
         msy_xfer_append(&job->peer->parked, &job->in_peer, job);
@@ -234,6 +273,9 @@ static void pieces_serve_job(struct xfer_job *job)
     } else if (job->get.kind != MSY_GET_BYTES || job->spans.count == 0) {
         if (job->is_cached && job->get.kind == MSY_GET_BYTES) {
             (void)msy_cstore_touch(space->store, &job->get.root);
+        }
+        if (job->is_descent) {
+            msy_xfer_have(job->peer, job->get.number, MSY_HAVE_NOTHING, 0);
         }
         msy_xfer_job_free(job);
     }

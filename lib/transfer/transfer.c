@@ -55,6 +55,10 @@ static void transfer_peer_up(struct xfer_space *space, const struct msy_content_
     }
     peer->space = space;
     peer->link = event->link;
+    peer->pipelines = event->pipelines;
+    XFER_EACH (xfer_peer, other, &space->peers, in_space) {
+        other->has_forwarded = false; /* The new peer may be a shorter route. */
+    }
     peer->serial = ++space->transfer->serial;
     peer->rtt_us = xfer_min(event->rtt_us, TRANSFER_RTT_US_MAX);
     peer->needs_summary = true;
@@ -95,9 +99,9 @@ static void transfer_peer_down(struct xfer_peer *peer)
 {
     struct xfer_space *space = peer->space;
     for (uint32_t i = 0; i < peer->requests.end; i++) {
-        const struct xfer_request *request = peer->requests.items[i];
+        struct xfer_request *request = peer->requests.items[i];
         if (request != NULL && request->data != NULL) {
-            (void)msy_xfer_part_store(request); /* Its whole chunks are not lost. */
+            msy_xfer_part_salvage(request);
         }
     }
     transfer_peer_free(peer);
@@ -125,7 +129,7 @@ meshsync_status msy_transfer_new(struct msy_alloc *alloc, const struct msy_trans
     }
     made->alloc = alloc;
     made->port = *port;
-    made->budget_bytes = made->serve_bytes = UINT64_MAX;
+    made->budget_bytes = made->round_bytes = made->serve_bytes = UINT64_MAX;
     msy_prng_init(&made->prng, seed);
     made->salt = msy_prng_next(&made->prng) | 1;
     msy_buf_init(&made->bytes, alloc, TRANSFER_SCRATCH_BYTES_MAX);
@@ -230,18 +234,24 @@ static bool transfer_on_record(struct xfer_peer *peer, uint8_t message, struct m
     }
 }
 
+static void transfer_hear(struct xfer_peer *peer, bool has_moved)
+{
+    peer->heard_us = peer->space->transfer->now_us;
+    peer->moved_us = has_moved ? peer->heard_us : peer->moved_us;
+    if (peer->is_silent) {
+        peer->is_silent = false;
+        msy_xfer_fetches_wake(peer->space);
+        msy_xfer_announce(peer->space, MSY_CONTENT_HOPS_MAX - 1, peer);
+    }
+}
+
 static void transfer_on_message(struct xfer_peer *peer, const struct msy_content_link *event)
 {
     struct msy_cursor in;
     peer->info.received_bytes += event->bytes.len;
     peer->space->received_bytes += event->bytes.len;
     if (event->message == MSY_CONTENT_PIECE || event->message == MSY_CONTENT_HAVE) {
-        peer->heard_us = peer->space->transfer->now_us;
-        if (peer->is_silent) {
-            peer->is_silent = false;
-            msy_xfer_fetches_wake(peer->space);
-            msy_xfer_announce(peer->space, MSY_CONTENT_HOPS_MAX - 1, peer);
-        }
+        transfer_hear(peer, event->message == MSY_CONTENT_PIECE);
     }
     for (msy_cursor_init(&in, event->bytes); !peer->has_failed && msy_cursor_left(&in) > 0;) {
         if (!transfer_on_record(peer, event->message, &in)) {
@@ -261,7 +271,7 @@ static void transfer_apply_budget(struct xfer_peer *peer)
         request->charged_bytes = 0;
         if (transfer->budget_bytes == 0 && request->source != NULL &&
             request->kind <= MSY_GET_FINE && request->lane / 2 != MSY_TRANSFER_WAITED) {
-            (void)msy_xfer_part_store(request);
+            msy_xfer_part_salvage(request);
             msy_xfer_request_cancel(request);
         }
     }
@@ -271,7 +281,7 @@ static void transfer_on_budget(struct msy_transfer *transfer, const struct msy_c
 {
     bool has_grown = event->count > transfer->budget_bytes;
     bool has_resumed = transfer->serve_bytes == 0 && !event->paused;
-    transfer->budget_bytes = event->count;
+    transfer->budget_bytes = transfer->round_bytes = event->count;
     transfer->serve_bytes = event->paused ? 0 : event->serve_bytes;
     XFER_EACH (xfer_space, space, &transfer->spaces, in_transfer) {
         XFER_EACH (xfer_peer, peer, &space->peers, in_space) {
@@ -551,6 +561,7 @@ static void transfer_describe_space(const struct xfer_space *space,
     progress->stored_bytes = space->stored_bytes;
     progress->received_bytes = space->received_bytes;
     progress->sent_bytes = space->sent_bytes;
+    progress->moved_us = space->moved_us;
 }
 
 bool msy_transfer_progress(const struct msy_transfer *transfer, uint32_t space, const uint8_t *id,
@@ -575,6 +586,7 @@ bool msy_transfer_progress(const struct msy_transfer *transfer, uint32_t space, 
     }
     progress->reason = fetch->reason;
     progress->fetches = 1;
+    progress->moved_us = fetch->state == XFER_QUEUED ? found->moved_us : fetch->moved_us;
     progress->stored_bytes = fetch->stored_bytes;
     progress->received_bytes = fetch->received_bytes;
     XFER_EACH (xfer_source, source, &fetch->sources, in_fetch) {

@@ -65,6 +65,7 @@ struct msy_transfer_progress {
     uint64_t stored_bytes;   /* Verified and stored, including local copies from a base. */
     uint64_t received_bytes; /* Message bodies; for one content, only its encoded pieces. */
     uint64_t sent_bytes;     /* Message bodies; 0 for one content. */
+    uint64_t moved_us;       /* When bytes last arrived on a link that the fetch waits for. */
     uint64_t bytes_per_s;    /* Recent growth of stored_bytes in the space. */
 };
 

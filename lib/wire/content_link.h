@@ -27,7 +27,7 @@ enum msy_content_link_type {
     /* From the mesh. A peer is a pair of `link` and `space`. */
     MSY_CONTENT_PEER_UP = 1,   /* `device` is a current member, and supports contents. */
     MSY_CONTENT_PEER_DOWN = 2, /* Its queued output is dropped without MSY_CONTENT_SENT. */
-    MSY_CONTENT_RECEIVED = 3,  /* `message` arrived with the body `bytes`. */
+    MSY_CONTENT_RECEIVED = 3,  /* `message` has the body `bytes`. An empty PIECE is progress. */
     MSY_CONTENT_SENT = 4,      /* PIECE and HAVE bodies of `count` bytes have left the queue. */
     /* Applies to all peers. `count` is how many more bytes may be fetched without a waiting
      * caller: UINT64_MAX if not metered, the budget in a sync round, or else 0. `paused` is set
@@ -48,6 +48,7 @@ struct msy_content_link {
     uint32_t space; /* The first number of the space. */
     uint8_t message;
     bool paused;
+    bool pipelines;  /* In PEER_UP: the peer supports held requests, descents and MOVING. */
     bool has_writes; /* In SENT: new changes share the link, so its queues should stay short. */
     uint64_t count;
     uint64_t serve_bytes; /* In BUDGET: how many more bytes may be served, or UINT64_MAX. */

@@ -91,9 +91,9 @@ void msy_get_record_encode(const struct msy_get_record *get, struct msy_get_cont
 {
     bool new_root = get->kind != MSY_GET_RAISE && !msy_root_same(&get->root, &context->root);
     bool new_base = get->has_base && !msy_root_same(&get->base, &context->base);
-    int flags = (int)get->kind | get->priority << GET_PRIORITY_SHIFT |
-                (new_root ? GET_NEW_ROOT : 0) | (get->has_base ? GET_HAS_BASE : 0) |
-                (new_base ? GET_NEW_BASE : 0);
+    const enum msy_get_kind kind = get->lists > 0 ? MSY_GET_FINE : get->kind;
+    int flags = (int)kind | get->priority << GET_PRIORITY_SHIFT | (new_root ? GET_NEW_ROOT : 0) |
+                (get->has_base ? GET_HAS_BASE : 0) | (new_base ? GET_NEW_BASE : 0);
     (void)msy_buf_append_varint(out, get->number);
     (void)msy_buf_append_u8(out, (uint8_t)flags);
     if (new_root) {
@@ -112,8 +112,8 @@ void msy_get_record_encode(const struct msy_get_record *get, struct msy_get_cont
         (void)msy_buf_append(out, get->node, sizeof get->node);
     } else if (get->kind == MSY_GET_FORWARD) {
         (void)msy_buf_append_u8(out, get->hops);
-    } else if (get->kind == MSY_GET_FINE) {
-        (void)msy_buf_append_u8(out, get->is_edges);
+    } else if (kind == MSY_GET_FINE) {
+        (void)msy_buf_append_u8(out, (uint8_t)(get->lists > 0 ? 1 + get->lists : get->is_edges));
     }
     if (record_has_spans(get->kind)) {
         record_put_bytes(get->spans, out);
@@ -145,16 +145,20 @@ bool msy_get_record_decode(struct msy_cursor *in, struct msy_get_context *contex
     } else if (get->kind == MSY_GET_FORWARD) {
         get->hops = (uint8_t)record_number(in, MSY_CONTENT_HOPS_MAX - 1);
     } else if (get->kind == MSY_GET_FINE) {
-        get->is_edges = record_number(in, 1) != 0;
+        const uint64_t mode = record_number(in, 1u + get->root.levels);
+        get->is_edges = mode == 1;
+        get->lists = (uint8_t)(mode > 1 ? mode - 1 : 0);
     }
     if (!record_has_spans(get->kind)) {
         return !in->failed;
     }
     uint32_t count_max = get->kind == MSY_GET_BYTES || get->is_edges ? MSY_CONTENT_SPANS_MAX : 1;
+    get->kind = get->lists > 0 ? MSY_GET_BYTES : get->kind;
     return record_spans(in, count_max, &get->spans, &get->hull) && get->hull.end > 0 &&
            get->hull.end <= get->root.size &&
            (get->kind == MSY_GET_FORWARD ||
-            get->hull.end - get->hull.first <= MSY_CONTENT_PART_BYTES_MAX);
+            get->hull.end - get->hull.first <=
+                (get->lists > 0 ? MSY_CONTENT_DESCENT_BYTES_MAX : MSY_CONTENT_PART_BYTES_MAX));
 }
 
 void msy_piece_record_encode(const struct msy_piece_record *piece, struct msy_buf *out)
@@ -209,7 +213,7 @@ bool msy_have_record_decode(struct msy_cursor *in, struct msy_have_record *have)
     struct msy_byte_span hull;
     *have = (struct msy_have_record){0};
     have->number = (uint32_t)record_number(in, MSY_CONTENT_REQUESTS_MAX - 1);
-    uint64_t state = record_number(in, MSY_HAVE_BEYOND);
+    uint64_t state = record_number(in, MSY_HAVE_MOVING);
     have->state = (enum msy_have_state)state;
     return have->state == MSY_HAVE_SPANS
                ? record_spans(in, MSY_CONTENT_SPANS_MAX, &have->spans, &hull)

@@ -10,8 +10,10 @@
 enum {
     MSY_CONTENT_REQUESTS_MAX = 65536,     /* Open requests to one peer: a few for each fetch. */
     MSY_CONTENT_PART_BYTES_MAX = 1 << 20, /* The range that one request for bytes covers. */
-    MSY_CONTENT_SPANS_MAX = 4096,         /* Spans in one record: the fine blocks of a part. */
-    MSY_CONTENT_HOPS_MAX = 3              /* Hubs between a requester and a source. */
+    /* The span of a descent, which is still a part once it is widened to whole chunks. */
+    MSY_CONTENT_DESCENT_BYTES_MAX = MSY_CONTENT_PART_BYTES_MAX - 2 * MSY_CHUNK_BYTES_MAX,
+    MSY_CONTENT_SPANS_MAX = 4096, /* Spans in one record: the fine blocks of a part. */
+    MSY_CONTENT_HOPS_MAX = 3      /* Hubs between a requester and a source. */
 };
 
 struct msy_byte_span {
@@ -32,6 +34,7 @@ struct msy_get_record {
     uint32_t number;
     enum msy_get_kind kind;
     uint8_t priority, hops;
+    uint8_t lists; /* Makes a BYTES a descent: the list nodes from this level down come first. */
     bool has_base;
     bool is_edges; /* A FINE that asks for an edge list of its spans instead of a fine list. */
     struct msy_content_root root, base;
@@ -66,7 +69,8 @@ enum msy_have_state {
     MSY_HAVE_RETRY = 7,    /* Belongs to no request. `value` hubs may pass it on. */
     /* These answer only a HOLDS or TAKE_OVER with a base, which release 0.3 does not send. */
     MSY_HAVE_HOLDER = 8, /* `device` has the content. `value` is 1 for RETAINED, or 0 for ALL. */
-    MSY_HAVE_BEYOND = 9  /* One more hop would reach further devices. */
+    MSY_HAVE_BEYOND = 9, /* One more hop would reach further devices. */
+    MSY_HAVE_MOVING = 10 /* Belongs to no request. The hub is receiving bytes for a FORWARD. */
 };
 struct msy_have_record {
     uint32_t number;

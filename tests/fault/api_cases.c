@@ -935,7 +935,8 @@ const struct api_case api_cases[] = {
      api_case_content_manage},
     {"meshsync_spool_write meshsync_spool_read meshsync_local_read meshsync_folder_watch_text",
      api_case_spool},
-    {"meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
+    {"meshsync_content_prefetch_range "
+     "meshsync_content_prefetch meshsync_content_fetch meshsync_content_wait "
      "meshsync_content_ready",
      api_case_content_fetch},
     {"meshsync_bundle_create_with meshsync_bundle_apply_with meshsync_node_backup_with "

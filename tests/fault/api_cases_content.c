@@ -107,6 +107,7 @@ meshsync_status api_case_content_fetch(struct api_world *world)
     meshsync_token token;
     meshsync_status status = content_new(world, &reference);
     THEN(meshsync_put(world->spaces[0], "r", key, &reference.value, &token, error));
+    THEN(meshsync_content_prefetch_range(space, &reference.value, 1, 1, error));
     THEN(meshsync_content_prefetch(space, &reference.value, 1, error));
     THEN(meshsync_content_wait(space, &token, 0, &options, error));
     THEN(meshsync_content_fetch(space, &reference.value, 1, &options, error));

@@ -31,7 +31,7 @@ PACKAGE_LAYERS = (
      "_progress"),
     ("_file_links", "_node_base", "_places", "_portable"),
     ("_space_base", "_takeover"),
-    ("_profile", "_pydantic", "_space_relay"),
+    ("_parquet_ahead", "_profile", "_pydantic", "_space_relay"),
     ("_checkout_stamps", "_file_io", "_wait"),
     ("_contents", "_history", "_txn"),
     ("_checkout", "_folders", "_lineage", "_mailboxes", "_rules", "_schema", "_watch"),
@@ -53,7 +53,7 @@ PACKAGE_LAYERS = (
     ("_erasure",),
     ("_node", "_torch_files"),
     ("_file_batch", "_open"),
-    ("_feast_search", "_file_listing", "_fs_reader", "_old_pickles"),
+    ("_feast_search", "_file_listing", "_fs_ahead", "_fs_reader", "_old_pickles"),
     ("__init__", "_mlflow", "feast", "fs", "openlineage", "torch"),
     ("__main__",),
 )

@@ -257,6 +257,20 @@ static PyObject *content_read(PyObject *module, PyObject *args)
     return result;
 }
 
+/* content_prefetch_range(space, reference, offset, length) */
+static PyObject *content_prefetch_range(PyObject *module, PyObject *args)
+{
+    struct call call = {.space = NULL};
+    unsigned long long offset = 0;
+    unsigned long long len = 0;
+    meshsync_value value;
+    (void)module;
+    return none_if(PyArg_ParseTuple(args, "O!O&KK", core.space, &call.space, reference_from, &value,
+                                    &offset, &len) &&
+                   CALL(call, meshsync_content_prefetch_range(call.space->handle, &value, offset,
+                                                              len, &call.error)));
+}
+
 static PyObject *content_close(PyObject *module, PyObject *args)
 {
     struct call call = {.space = NULL};
@@ -707,6 +721,7 @@ static PyMethodDef content_methods[] = {
     {"content_store", content_store, METH_VARARGS, NULL},
     {"content_sync", content_sync, METH_VARARGS, NULL},
     {"content_open", content_open, METH_VARARGS, NULL},
+    {"content_prefetch_range", content_prefetch_range, METH_VARARGS, NULL},
     {"content_read", content_read, METH_VARARGS, NULL},
     {"content_close", content_close, METH_VARARGS, NULL},
     {"content_save", content_save, METH_VARARGS, NULL},

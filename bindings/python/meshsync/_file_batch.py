@@ -73,6 +73,7 @@ class Source(NamedTuple):
     """Whether it stays readable after its snapshot is closed."""
     added_to: Space | None = None
     """The space to which `content` was added for this write, if it was."""
+    reader: Reader | None = None
 
     def chunks(self) -> Iterator[bytes]:
         for start in range(0, self.size, COPY_BYTES):
@@ -85,8 +86,8 @@ class Source(NamedTuple):
 
 
 def of_content(space: Space, content: Content, timeout: float | None = None) -> Source:
-    return Source(content.size, Reader(space, content, Meter(timeout)).read_range, content,
-                  space.name, True)
+    reader = Reader(space, content, Meter(timeout))
+    return Source(content.size, reader.read_range, content, space.name, True, reader=reader)
 
 
 def of_bytes(data: bytes) -> Source:

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import dis
 import io
 import operator
@@ -15,6 +16,8 @@ from collections.abc import Callable, Iterator
 from typing import Any, Self, cast
 
 from . import _core
+from ._errors import Error
+from ._parquet_ahead import Scan, row_groups
 from ._progress import Meter
 from ._space_base import SpaceBase
 from ._temporary import describe, temporary_file
@@ -25,6 +28,7 @@ NO_METADATA, NO_SYNC, LINK, LOCAL, HOLDERS, DROP_CACHE, DROP_REPLACED = (1 << n 
 COPY_BYTES = 1 << 20
 _BLOCK_BYTES = 32 << 10  # The smallest chunk, so buffering fetches at most one more.
 _MEMORY_BYTES_MAX = 8 << 20
+_PREFETCH_BYTES_MAX = 64 << 20  # Twice what the library has in flight.
 
 
 class _Seekable(io.BufferedIOBase):
@@ -75,10 +79,48 @@ class Reader(_Seekable):
         self._handle = 0
         self._block: bytes = b""
         self._block_at = 0
+        self._scan: Scan | None = None
+        self._unseen: list[tuple[int, int]] | None = [] if self.size > COPY_BYTES else None
         meter.expect(self.size, 1)
 
     def readable(self) -> bool:
         return True
+
+    def prefetch_bytes(self) -> int:
+        """Return how far a prefetch may run ahead of the reads, or 0 if the file is here."""
+        with contextlib.suppress(Error):
+            if not _core.content_info(self._space, self._content._data, Meter().options())[1]:
+                cache: int = cast(Any, self._space).contents.status().bytes_max
+                return min(cache // 8 or _PREFETCH_BYTES_MAX, _PREFETCH_BYTES_MAX)
+        return 0
+
+    def prefetch(self, start: int, end: int) -> None:
+        with contextlib.suppress(Error):  # The read either works or reports the cause.
+            _core.content_prefetch_range(self._space, self._content._data, start,
+                                         max(end - start, _BLOCK_BYTES))
+
+    def _read_local(self, start: int, end: int) -> bytes:
+        handle = _core.content_open(self._space, self._content._data, Meter().options(LOCAL))
+        try:
+            return cast(bytes, _core.content_read(self._space, handle, start, end - start, None))
+        finally:
+            _core.content_close(self._space, handle)
+
+    def _predict(self, start: int, end: int) -> None:
+        """Prefetch Parquet columns. By its second read of data, a library has the footer here."""
+        reads = [(start, end)]
+        if self._unseen is not None and 0 < start < end < self.size - 8:
+            self._unseen += reads
+            if len(self._unseen) == 2:
+                reads, self._unseen = self._unseen, None
+                with contextlib.suppress(Error):
+                    if ((room := self.prefetch_bytes())
+                            and (groups := row_groups(self._read_local, self.size))):
+                        self._scan = Scan(groups, room)
+        if self._scan is not None:
+            for read in reads:
+                for expected in self._scan.after(*read):
+                    self.prefetch(*expected)
 
     def _load(self, start: int, into: int | memoryview) -> Any:
         if not self._handle:
@@ -98,6 +140,7 @@ class Reader(_Seekable):
         """Read a range within the file, without moving the position."""
         with self._lock:
             self._check_open()
+            self._predict(start, end)
             head = self._buffered(start, end)
             start += len(head)
             if start >= end:
@@ -119,6 +162,8 @@ class Reader(_Seekable):
             if not given.nbytes:
                 return 0
             view, start, end = given.cast("B"), self._at, self._end(given.nbytes)
+            if end - start >= _BLOCK_BYTES:
+                self._predict(start, end)
             head = (self.read_range if end - start < _BLOCK_BYTES else self._buffered)(start, end)
             view[:len(head)] = head
             if start + len(head) < end:

@@ -29,6 +29,7 @@ from ._file_batch import VALUE_BYTES_MAX, Batch, Path, Source, key_fits
 from ._file_io import SpooledFile
 from ._file_listing import Folder, name_of
 from ._file_parts import PARTS_PREFIX
+from ._fs_ahead import PlansReads
 from ._fs_reader import _Reader
 from ._local_files import open_local
 from ._node import Node, Snapshot, Space, Table
@@ -192,7 +193,7 @@ class _Pairs:
             self.found.append((self._fs._path(path1), self._fs._path(path2)))
 
 
-class MeshFileSystem(AbstractFileSystem):
+class MeshFileSystem(PlansReads):
     """Exposes spaces and tables as folders, and contents, bytes and str values as files.
 
     "lab@v7" is the space "lab" at the tag or alias "v7". Reads fetch only the ranges they need.
@@ -372,7 +373,7 @@ class MeshFileSystem(AbstractFileSystem):
             with self._reading(path) as folder:
                 if path.key and (content := folder.content(path)
                                  or folder.content(self._real(folder, path))) is not None:
-                    yield content
+                    yield self._meet(content)
                     return
                 if path.key:  # Zarr and fsspec's mappers expect this error for a subfolder too.
                     raise _missing(path)
@@ -540,6 +541,7 @@ class MeshFileSystem(AbstractFileSystem):
     def cat_file(self, path: str, start: SupportsIndex | None = None,
                  end: SupportsIndex | None = None, **options: Any) -> bytes:
         """Return a range of a file. Negative positions count from the end, as in a slice."""
+        self._begin_read()
         compression = options.pop("compression", None)
         _unused(options)
         if compression is not None:
@@ -649,6 +651,7 @@ class MeshFileSystem(AbstractFileSystem):
         """Copy a file to a local path, or to an open file."""
         if isinstance(lpath, (str, os.PathLike)):
             lpath = os.path.expanduser(lpath)
+        self._begin_read()
         super().get_file(rpath, lpath, callback=callback, outfile=outfile, **options)
 
     def mkdir(self, path: str, create_parents: bool = True, **options: Any) -> None:

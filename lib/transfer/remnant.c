@@ -1,0 +1,55 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Keeps the bytes of an interrupted request that cannot be verified yet, so that the next request
+ * asks only for the rest. They stay in memory, and end with their fetch. */
+#include "transfer/machine.h"
+
+enum { REMNANT_BYTES_MAX = 16 << 20 }; /* Of all fetches: at least 16 interrupted parts. */
+
+void msy_xfer_part_salvage(struct xfer_request *request)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    struct msy_transfer *transfer = fetch->space->transfer;
+    if (!msy_xfer_part_store(request)) {
+        msy_xfer_remnant_drop(fetch);
+        return;
+    }
+    if (request->stored_us == 0 || request->awaited.count == 0) {
+        return;
+    }
+    const struct msy_byte_span span =
+        xfer_span(request->range.first + request->stored_bytes, request->awaited.items[0].first);
+    const size_t length = (size_t)xfer_length(span);
+    if (length == 0) {
+        return;
+    }
+    msy_xfer_remnant_drop(fetch);
+    if (transfer->remnant_bytes + length <= xfer_room(transfer, REMNANT_BYTES_MAX)) {
+        fetch->remnant = msy_resize(transfer->alloc, NULL, 0, length);
+    }
+    if (fetch->remnant != NULL) {
+        memcpy(fetch->remnant, request->data + request->stored_bytes, length);
+        fetch->remnant_span = span;
+        transfer->remnant_bytes += length;
+    }
+}
+
+struct msy_byte_span msy_xfer_remnant_within(const struct xfer_fetch *fetch,
+                                             struct msy_byte_span range)
+{
+    /* The last byte is always requested, so that every part ends with an answer. */
+    const uint64_t first = xfer_max(range.first, fetch->remnant_span.first);
+    return xfer_span(first, xfer_max(first, xfer_min(range.end - 1, fetch->remnant_span.end)));
+}
+
+void msy_xfer_remnant_use(struct xfer_request *request)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    const struct msy_byte_span span = msy_xfer_remnant_within(fetch, request->range);
+    if (xfer_length(span) > 0 && msy_xfer_part_allocate(request)) {
+        memcpy(request->data + (span.first - request->range.first),
+               fetch->remnant + (span.first - fetch->remnant_span.first),
+               (size_t)xfer_length(span));
+        msy_xfer_exclude(fetch, &request->awaited, span);
+        request->used_remnant = true;
+    }
+}
