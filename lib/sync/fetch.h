@@ -15,6 +15,7 @@ struct msy_pull {
     uint64_t began_ms;         /* When the peer started to stream to us. */
     uint32_t limit;            /* Number of parts to request at a time; 0 means MSY_PULL_MIN. */
     uint64_t part_ms;          /* Moving average of the time per part. */
+    uint64_t part_bytes;       /* Moving average of their size. */
     uint64_t done_ms;          /* When the peer completed its last part. */
     uint64_t backoff_until_ms; /* If the peer was too slow, the time when it may be asked for parts
                                   again. */

@@ -244,6 +244,8 @@ static void parts_completed(struct msy_mesh *mesh, struct msy_mesh_space *space,
     uint64_t since_ms = part->asked_ms > pull->done_ms ? part->asked_ms : pull->done_ms;
     uint64_t took_ms = mesh->now_ms - since_ms + 1;
     pull->part_ms = pull->part_ms == 0 ? took_ms : (pull->part_ms + took_ms + 1) / 2;
+    pull->part_bytes =
+        pull->part_bytes == 0 ? part->bytes_max : (pull->part_bytes + part->bytes_max) / 2;
     pull->done_ms = mesh->now_ms;
     pull->limit = pull->limit == 0 ? MSY_PULL_MIN : pull->limit;
     if (pull->limit < MSY_PULL_MAX && pull->limit * pull->part_ms < MSY_PULL_MS) {
@@ -519,7 +521,7 @@ static bool parts_slow(struct msy_mesh *mesh, const struct msy_mesh_space *space
                             ? part->asked_ms
                             : channel->fetch->pull.done_ms;
     /* An arriving part stays with its peer, unless the other has proved to be much faster. */
-    const uint64_t sizes = 1 + part->bytes_max / (2 * MSY_PART_BYTES);
+    const uint64_t sizes = 1 + part->bytes_max / (2 * idle->fetch->pull.part_bytes + 1);
     uint64_t timeout_ms =
         idle->fetch->pull.part_ms == 0
             ? MSY_NEVER
