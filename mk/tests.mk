@@ -92,6 +92,7 @@ TESTS := \
     tests/sim/test_priority.c \
     tests/sim/test_refusals.c \
     tests/sim/test_residency.c \
+    tests/sim/test_resume.c \
     tests/sim/test_relays.c \
     tests/sim/test_rights_preview.c \
     tests/sim/test_repair.c \

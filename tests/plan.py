@@ -149,7 +149,7 @@ PYTHON_NEW_AGAIN = "columns integrations lineage load_* round_trip* rows sites"
 
 # Long scenarios of whole meshes. They reach the same code as the other simulations.
 SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "sim/test_scenarios",
-            "sim/test_parallel_fetch", "sim/test_message_storm")
+            "sim/test_parallel_fetch", "sim/test_resume", "sim/test_message_storm")
 # These run in the campaign instead of the check, which has a quicker test of each feature.
 SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/test_deltas",
         "e2e/test_fifty_nodes", "e2e/test_folder_kept", "e2e/test_folder_order",
@@ -508,7 +508,8 @@ def released_integrations(make, release):
 
 def compatibility(make):
     jobs = [with_release("files_with_release", "0.2"), released_tests("0.2", "python"),
-            released_integrations(make, "0.2"), with_release("branches_with_release", "0.3")]
+            released_integrations(make, "0.2"), with_release("branches_with_release", "0.3"),
+            with_release("fragments_with_release", "0.4")]
     for release in RELEASES:
         jobs += [*(with_release(name, release)
                    for name in ("mixed_mesh", "rolling_upgrade", "undo_with_release")),

@@ -169,6 +169,7 @@ bool msy_couple_to_replica(const struct msy_mesh_effect *effect, struct msy_repl
         [MSY_MESH_LOAD_LEASE] = MSY_REPLICA_LEASE,
         [MSY_MESH_LOAD_TAG] = MSY_REPLICA_TAG,
         [MSY_MESH_LOAD_CAUGHT_UP] = MSY_REPLICA_CAUGHT_UP,
+        [MSY_MESH_LOAD_PARTIAL] = MSY_REPLICA_PARTIAL,
     };
     bool submit = effect->type == MSY_MESH_SUBMIT;
     bool loaded = submit || effect->load != MSY_MESH_LOAD_CHANGES;

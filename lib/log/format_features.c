@@ -55,6 +55,9 @@ static const struct msy_format_row feature_rows[MSY_FORMAT_FEATURES] = {
     [MSY_USES_LINK_TARGETS] = {"erasing from a checkout of symbolic links", MSY_RELEASE_0_4,
                                MSY_FORMAT_KEPT_0_3,
                                .remedy = "remove it with 'meshnode content unpin SPACE NAME'"},
+    /* Earlier releases would not erase them. Every migration deletes them. */
+    [MSY_USES_PARTIAL_MESSAGES] = {"partly received messages", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
+                                   .remedy = NULL},
 };
 
 const struct msy_format_row *msy_format_row(enum msy_format_feature feature)

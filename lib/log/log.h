@@ -11,6 +11,7 @@
 #include "log/format_features.h"
 #include "log/history.h"
 #include "log/history_gap.h"
+#include "log/partial.h"
 #include "log/pins.h"
 #include "log/schema.h"
 #include "log/space_copy.h"

@@ -18,6 +18,8 @@
 
 /* Maximum plaintext size of a record: the most that Noise can encrypt in one message. */
 #define MSY_RECORD_PLAIN_BYTES_MAX 65519u
+/* Size of the records that carry changes. A lost connection wastes the incomplete record. */
+#define MSY_RECORD_CHANGES_BYTES 8192u
 
 enum { LINK_PREAMBLE_BYTES = 4 };
 
@@ -175,8 +177,9 @@ static meshsync_status link_encrypt(struct msy_mesh *mesh, struct msy_mesh_link 
                                     meshsync_bytes *output)
 {
     size_t at = 0;
-    const size_t records =
-        (link->plain.len + MSY_RECORD_PLAIN_BYTES_MAX - 1) / MSY_RECORD_PLAIN_BYTES_MAX;
+    const size_t most =
+        link->changes_end > 0 ? MSY_RECORD_CHANGES_BYTES : MSY_RECORD_PLAIN_BYTES_MAX;
+    const size_t records = (link->plain.len + most - 1) / most;
     const size_t len =
         link->out.len + link->plain.len + records * (MSY_LINK_LENGTH_BYTES + MSY_NOISE_TAG_BYTES);
     struct msy_buf out = {.data = msy_effect_alloc(mesh, len), .cap = len, .max = len};
@@ -184,7 +187,7 @@ static meshsync_status link_encrypt(struct msy_mesh *mesh, struct msy_mesh_link 
                                               : MESHSYNC_E_NO_MEMORY;
     while (at < link->plain.len && status == MESHSYNC_OK) {
         size_t n = link->plain.len - at;
-        n = n < MSY_RECORD_PLAIN_BYTES_MAX ? n : MSY_RECORD_PLAIN_BYTES_MAX;
+        n = n < most ? n : most;
         status = msy_buf_append_be16(&out, (uint16_t)(n + MSY_NOISE_TAG_BYTES));
         if (status == MESHSYNC_OK) {
             status =

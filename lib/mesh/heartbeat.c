@@ -79,6 +79,7 @@ void msy_heartbeat_due(struct msy_mesh *mesh, struct msy_mesh_link *link)
         next_ms = heartbeat_after(mesh, now_ms, beat_ms);
     }
     msy_pack_expire(mesh, link);
+    msy_fetch_fragments_save(mesh, link);
     msy_clock_expire(mesh, link);
     if (link->state == MSY_LINK_LIVE) {
         msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms, msy_min_u64(next_ms, dead_ms));

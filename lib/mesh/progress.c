@@ -81,6 +81,8 @@ static bool moving_is_requested(const struct msy_mesh_link *link, uint8_t type,
     switch (type) {
     case MSY_MESSAGE_CHANGES: return content.len > 0 && (content.data[0] & MSY_CHANGES_STREAM) != 0;
     case MSY_MESSAGE_PACKED: return moving_is_fetching(link); /* Its flags are compressed. */
+    case MSY_MESSAGE_FRAGMENT:
+        return content.len > 0 && (content.data[0] & MSY_FRAGMENT_PACED) != 0;
     case MSY_MESSAGE_IMAGE:
     case MSY_CONTENT_PIECE: return true;
     default: return false;

@@ -190,6 +190,7 @@ static bool session_has_other(const struct msy_mesh *mesh, const struct msy_mesh
 void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     meshsync_status status = link->end_status;
+    msy_fetch_fragments_save(mesh, link);
     for (uint32_t i = 0; i < link->channels_count; i++) {
         struct msy_channel *channel = link->channels[i];
         if (msy_channel_is(channel, MSY_DIR_IN)) {
@@ -295,7 +296,8 @@ static meshsync_status session_message(struct msy_mesh *mesh, struct msy_mesh_li
     if (!link->hello && type != MSY_MESSAGE_HELLO && type != MSY_MESSAGE_BYE) {
         return MESHSYNC_E_PROTOCOL;
     }
-    if (type == MSY_MESSAGE_CHANGES || type == MSY_MESSAGE_PACKED || type == MSY_MESSAGE_IMAGE) {
+    if (type == MSY_MESSAGE_CHANGES || type == MSY_MESSAGE_PACKED || type == MSY_MESSAGE_IMAGE ||
+        type == MSY_MESSAGE_FRAGMENT) {
         msy_pace_metered_got(link, content.len);
     }
     if (type == MSY_MESSAGE_MEMBERS || type == MSY_MESSAGE_SIGHT || type == MSY_MESSAGE_TALLY) {

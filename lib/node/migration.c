@@ -146,6 +146,19 @@ static meshsync_status migration_survey(struct msy_migration *migration, bool ro
     return status;
 }
 
+/* Earlier releases would keep partly received messages forever, even after an erasure. */
+static meshsync_status migration_drop_partials(struct msy_store_txn *txn)
+{
+    meshsync_bytes next = {NULL, 0};
+    meshsync_status status =
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_SPACE_NEXT), &next);
+    const uint64_t end = status == MESHSYNC_OK && next.len == 8 ? msy_get_be64(next.data) : 0;
+    for (uint32_t space = 1; space < end && status == MESHSYNC_OK; space++) {
+        status = msy_partial_clear(txn, space);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
 /* Sets the format, and applies `change`, if any, to the bit for which 0.3 refuses the store. */
 static meshsync_status migration_record(struct msy_migration *migration, enum msy_format format,
                                         meshsync_status (*change)(struct msy_store_txn *,
@@ -159,6 +172,7 @@ static meshsync_status migration_record(struct msy_migration *migration, enum ms
     msy_store_use_reserve(txn);
     msy_store_expect_many(txn); /* This needs no space for a journal. */
     status = msy_format_set(txn, format);
+    status = status == MESHSYNC_OK ? migration_drop_partials(txn) : status;
     msy_store_fail(txn, status == MESHSYNC_OK && change != NULL ? change(txn, MSY_NEED_BULK_ROWS)
                                                                 : status);
     status = msy_store_commit(txn);

@@ -31,8 +31,9 @@ static meshsync_status port_submit(void *user, const struct msy_mesh_effect *eff
     if (status == MESHSYNC_OK) {
         /* Changes received from peers are queued even if the writer's inbox is full. The inbox
          * still stays bounded, because backpressure stops the network from reading more. */
-        const bool needed =
-            effect->type == MSY_MESH_SUBMIT || effect->load == MSY_MESH_LOAD_CAUGHT_UP;
+        const bool needed = effect->type == MSY_MESH_SUBMIT ||
+                            effect->load == MSY_MESH_LOAD_CAUGHT_UP ||
+                            effect->load == MSY_MESH_LOAD_PARTIAL;
         status = msy_writer_put(&node->writer, work, needed ? MSY_WRITER_FORCE : MSY_WRITER_TRY);
     }
     if (status != MESHSYNC_OK) {

@@ -665,8 +665,9 @@ static void writer_cancel(struct msy_writer *writer)
         struct msy_work *next = work->next;
         if (work->event.type == MSY_REPLICA_SAVE_PEER && writer->replica != NULL) {
             msy_replica_save_peer(writer->replica, &work->event);
-        } else if (work->event.type == MSY_REPLICA_CAUGHT_UP && writer->replica != NULL &&
-                   writer->frozen == MESHSYNC_OK &&
+        } else if ((work->event.type == MSY_REPLICA_CAUGHT_UP ||
+                    work->event.type == MSY_REPLICA_PARTIAL) &&
+                   writer->replica != NULL && writer->frozen == MESHSYNC_OK &&
                    writer_step(writer, &work->event, 1, false) != MESHSYNC_OK) {
             writer_drop_machine(writer); /* The next sync repeats the report. */
         }

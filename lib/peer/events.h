@@ -236,13 +236,14 @@ enum msy_mesh_effect_type {
 
 /* The kind of payload that an effect passes to the replica state machine. */
 enum msy_mesh_load {
-    MSY_MESH_LOAD_CHANGES = 0,  /* Changes to apply. */
-    MSY_MESH_LOAD_OFFER = 1,    /* A certificate that a peer holds. */
-    MSY_MESH_LOAD_IMAGE = 2,    /* Rows of an image (struct msy_image_batch). */
-    MSY_MESH_LOAD_REFUSAL = 3,  /* For REMEMBER: the reason why peers refuse this device. */
-    MSY_MESH_LOAD_LEASE = 4,    /* For REMEMBER: which image a peer is downloading. */
-    MSY_MESH_LOAD_TAG = 5,      /* For REMEMBER: a page of a tag (wire/tag_item.h). */
-    MSY_MESH_LOAD_CAUGHT_UP = 6 /* For REMEMBER: a struct msy_gap_report. */
+    MSY_MESH_LOAD_CHANGES = 0,   /* Changes to apply. */
+    MSY_MESH_LOAD_OFFER = 1,     /* A certificate that a peer holds. */
+    MSY_MESH_LOAD_IMAGE = 2,     /* Rows of an image (struct msy_image_batch). */
+    MSY_MESH_LOAD_REFUSAL = 3,   /* For REMEMBER: the reason why peers refuse this device. */
+    MSY_MESH_LOAD_LEASE = 4,     /* For REMEMBER: which image a peer is downloading. */
+    MSY_MESH_LOAD_TAG = 5,       /* For REMEMBER: a page of a tag (wire/tag_item.h). */
+    MSY_MESH_LOAD_CAUGHT_UP = 6, /* For REMEMBER: a struct msy_gap_report. */
+    MSY_MESH_LOAD_PARTIAL = 7    /* For REMEMBER: a struct msy_partial_event and its bytes. */
 };
 
 /* One effect. `bytes` and `text` belong to the effect list and are valid until it is reset. */

@@ -441,7 +441,8 @@ static meshsync_status erasure_finish(struct msy_erasure *job)
         status = msy_apply_flags(job->replica, job->lsns[i - 1], MSY_RECORD_ERASED, 0);
     }
     job->space->erasure_controls = 0; /* Force a new search for unfinished erasures. */
-    return status;
+    /* An incomplete message cannot be searched for the values. */
+    return status == MESHSYNC_OK ? msy_partial_clear(job->replica->txn, job->number) : status;
 }
 
 /* Does a limited amount of erasure work in one space. Returns E_BUSY or E_STORE_CORRUPT if the

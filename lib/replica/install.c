@@ -361,6 +361,7 @@ meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_
     struct msy_staging list[MSY_STAGING_IMAGES_MAX];
     uint32_t count = 0;
     meshsync_status status = msy_install_abandon(replica, space->number);
+    status = status == MESHSYNC_OK ? msy_partial_clear(replica->txn, space->number) : status;
     if (status == MESHSYNC_OK) {
         status = msy_staging_list(replica->txn, space->number, list, &count);
     }

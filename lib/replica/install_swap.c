@@ -347,6 +347,7 @@ static meshsync_status swap_retire(struct msy_install_job *job, struct msy_space
     struct msy_install_note note;
     uint8_t key[5];
     meshsync_status status = keep ? msy_install_drop_kept(replica, old) : MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? msy_partial_clear(replica->txn, job->old) : status;
     if (status == MESHSYNC_OK) {
         status = msy_install_note_get(replica->txn, job->old, &note);
     }

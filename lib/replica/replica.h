@@ -91,7 +91,9 @@ enum msy_replica_event_type {
     MSY_REPLICA_CAUGHT_UP = 23,
     /* Store a local row about the relay of `space`. `bytes` is its enum msy_relay_row and its value
      * (access/relay_record.h). With no bytes, admit the waiting guests now. Answered by DONE. */
-    MSY_REPLICA_RELAY = 24
+    MSY_REPLICA_RELAY = 24,
+    /* `bytes` is a struct msy_partial_event of `space`, and its bytes. Not answered. */
+    MSY_REPLICA_PARTIAL = 25
 };
 
 /* The result of an OFFER event. */

@@ -28,6 +28,7 @@
 #include "replica/refusal_note.h"
 #include "replica/relay_event.h"
 #include "replica/repair_state.h"
+#include "replica/save_partial.h"
 #include "replica/save_peer_state.h"
 #include "replica/snapshot_seal.h"
 #include "replica/space_create_join_leave.h"
@@ -327,6 +328,7 @@ static meshsync_status replica_event(struct msy_replica *replica,
         return open && !space->row.left ? msy_install_stage(replica, space, &events[0])
                                         : replica_no_space(replica, events, 1);
     case MSY_REPLICA_TAG: return msy_tags_event(replica, space, &events[0]);
+    case MSY_REPLICA_PARTIAL: return msy_replica_save_partial(replica, space, events[0].bytes);
     case MSY_REPLICA_RELAY:
         return open ? msy_relay_event(replica, space, &events[0])
                     : replica_no_space(replica, events, 1);
@@ -377,6 +379,8 @@ bool msy_replica_frees_space(const struct msy_replica_event *events, uint32_t co
             events[i].type == MSY_REPLICA_SWEEP || events[i].type == MSY_REPLICA_COMPACT ||
             events[i].type == MSY_REPLICA_ERASURE || events[i].type == MSY_REPLICA_OFFER ||
             events[i].type == MSY_REPLICA_CAUGHT_UP ||
+            (events[i].type == MSY_REPLICA_PARTIAL &&
+             events[i].bytes.len == sizeof(struct msy_partial_event)) ||
             (events[i].type == MSY_REPLICA_LEAVE && events[i].erase != 0) ||
             (events[i].type == MSY_REPLICA_CHANGES && replica_only_control(events[i].bytes)) ||
             (events[i].type == MSY_REPLICA_COMMIT && replica_commit_frees_space(events[i].request));

@@ -62,7 +62,8 @@ struct msy_fetch_channel {
     uint32_t in_flight;   /* Number of streamed batches that the replica is still processing. */
     uint32_t wants_count; /* Number of wanted tips that are assigned to this peer. */
     uint64_t progress_ms;
-    uint64_t failed_ms; /* When the peer last failed to deliver a wanted tip, or 0 if never. */
+    uint64_t offered_sum; /* Checksum of our last RESUME. */
+    uint64_t failed_ms;   /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */
     struct msy_gap gap;
@@ -87,6 +88,9 @@ struct msy_fetch_link {
     uint64_t rtt_ms;       /* The lower of the last two samples, which hides a single delay. */
     uint64_t next_push_ms; /* After a slow push, the time by which the next one shows. */
     uint64_t changes_ms;   /* When the last CHANGES message was complete. */
+    /* The unpaced and the paced message that are arriving in fragments. Owned, or NULL. */
+    struct msy_incoming *incoming[2];
+    uint64_t fragment_ms;          /* When the last fragment of a reply arrived. */
     uint64_t push_in_flight_bytes; /* Pushed bytes that the replica is still processing. */
     bool repairing;                /* True if a repair request (MEND) to the peer is outstanding. */
     bool overdue;                  /* See msy_fetch_take_overdue(). */
@@ -155,6 +159,9 @@ struct msy_fetch_space {
     uint32_t offers_cap;
     struct msy_download download;
     struct msy_tags_space tags;
+    /* The last prefix that went to the replica, and until when the store may still lack it. */
+    struct msy_resume_mark saving;
+    uint64_t saving_until_ms;
     bool unreconciled;           /* See log/unreconciled.h. */
     struct msy_vector in_flight; /* Tips of the changes that the replica is still processing. */
     uint32_t in_flight_count;

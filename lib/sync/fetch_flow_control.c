@@ -37,6 +37,20 @@ static void want_grow_window(struct msy_channel *channel, uint64_t bytes)
     }
 }
 
+void msy_want_widen_window(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                           struct msy_channel *channel, uint64_t bytes)
+{
+    const struct msy_fetch_channel *fetch = channel->fetch;
+    const uint64_t wanted = msy_min_u64(2 * bytes, MSY_STREAM_CREDIT_BYTES_MAX);
+    if (fetch->window == 0 || fetch->window >= wanted) {
+        return;
+    }
+    while (fetch->window < wanted) {
+        want_grow_window(channel, fetch->window);
+    }
+    msy_session_wrote(mesh, link, msy_want_put_credit(link, channel));
+}
+
 void msy_want_batch_done(struct msy_mesh *mesh, struct msy_mesh_link *link,
                          struct msy_channel *channel, uint64_t bytes)
 {

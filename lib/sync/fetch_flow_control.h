@@ -13,6 +13,9 @@
 
 /* Sends the initial credit, unless an earlier request on the channel has done so. */
 meshsync_status msy_want_open_window(struct msy_mesh_link *link, struct msy_channel *channel);
+/* Call this when a large message begins. Lets the peer continue while the message is processed. */
+void msy_want_widen_window(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                           struct msy_channel *channel, uint64_t bytes);
 /* Sends the peer the credit that is due. */
 meshsync_status msy_want_put_credit(struct msy_mesh_link *link, struct msy_channel *channel);
 /* Call this when a streamed batch has been processed. Returns its credit to the peer. */

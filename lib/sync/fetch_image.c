@@ -17,6 +17,7 @@
 #include "log/log.h"
 #include "sync/fetch.h"
 #include "sync/fetch_flow_control.h"
+#include "sync/fetch_fragments.h"
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
@@ -288,6 +289,7 @@ static meshsync_status download_start(struct msy_mesh *mesh, struct msy_mesh_spa
                  plan->progress != NULL ? "resuming" : "downloading", space->first,
                  (unsigned long long)cert.image_bytes);
     msy_flow_begin(&plan->link->flow_in, mesh->now_ms);
+    msy_fetch_offer_resume(mesh, plan->link, plan->channel);
     status = msy_want_open_window(plan->link, plan->channel);
     msy_session_wrote(mesh, plan->link,
                       status == MESHSYNC_OK ? msy_message_put_get_image(&plan->link->plain, &get)
@@ -310,6 +312,9 @@ static void download_check(struct msy_mesh *mesh, struct msy_mesh_space *space)
     if (download->yields) {
         download_stop(mesh, space, MSY_DOWNLOAD_IDLE);
         return;
+    }
+    if (channel != NULL && msy_fetch_arrived_ms(link) > download->moved_ms) {
+        download->moved_ms = msy_fetch_arrived_ms(link);
     }
     if (channel != NULL && download->ended) { /* Its last rows did not complete the image. */
         download_back_off(mesh, channel);

@@ -14,6 +14,7 @@
 #include "sync/fetch.h"
 #include "sync/fetch_choose.h"
 #include "sync/fetch_flow_control.h"
+#include "sync/fetch_fragments.h"
 #include "sync/fetch_gaps.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_offers.h"
@@ -495,6 +496,7 @@ meshsync_status msy_want_put(struct msy_mesh *mesh, struct msy_mesh_link *link,
                              const struct msy_tip *tips, uint32_t count)
 {
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
+    msy_fetch_offer_resume(mesh, link, channel);
     meshsync_status status = msy_want_open_window(link, channel);
     const size_t start = link->plain.len;
     msy_mesh_link_touch(mesh, link);

@@ -13,8 +13,10 @@
 #include "peer/peer.h"
 #include "secure/crypto.h"
 #include "sync/fetch.h"
+#include "sync/fetch_fragments.h"
 #include "sync/fetch_submit.h"
 #include "sync/serve_catch_up.h"
+#include "sync/serve_fragments.h"
 #include "sync/serve_push.h"
 
 /* Maximum number of index rows that one step scans to identify a damaged log record. */
@@ -273,6 +275,7 @@ static void repair_request(struct msy_mesh *mesh, struct msy_log_repair *repair)
         repair->waits = true;
         return;
     }
+    msy_fetch_offer_resume(mesh, link, channel);
     meshsync_status status =
         msy_message_put_tips(&link->plain, MSY_MESSAGE_MEND, channel->ours, 0, &repair->tip, 1);
     if (repair_is_unproven(mesh, repair)) {
@@ -301,6 +304,17 @@ static void repair_recheck_access(struct msy_mesh *mesh, uint32_t number)
     }
 }
 
+/* If the session has ended while the reply was arriving, the next attempt needs no long backoff. */
+static bool repair_is_arriving(struct msy_mesh *mesh, struct msy_log_repair *repair)
+{
+    const struct msy_mesh_link *link = msy_mesh_link_find(mesh, repair->link);
+    if (link == NULL && repair->link != 0) {
+        repair->tries = 0;
+    }
+    return link != NULL && link->fetch->repairing &&
+           msy_fetch_arrived_ms(link) + MSY_LOG_REPAIR_REPLY_MS > mesh->now_ms;
+}
+
 void msy_fetch_repair_due(struct msy_mesh *mesh)
 {
     struct msy_store_txn *txn = NULL;
@@ -321,6 +335,8 @@ void msy_fetch_repair_due(struct msy_mesh *mesh)
                 msy_store_repaired(mesh->store, repair->lsn);
                 repair->at_ms = mesh->now_ms;
                 repair_recheck_access(mesh, repair->space);
+            } else if (status == MESHSYNC_OK && repair_is_arriving(mesh, repair)) {
+                repair->at_ms = mesh->now_ms + MSY_LOG_REPAIR_REPLY_MS;
             } else if (status == MESHSYNC_OK && repair->link != 0) {
                 repair_back_off(mesh,
                                 repair); /* The request timed out, or the reply did not help. */
@@ -397,7 +413,12 @@ meshsync_status msy_fetch_repair_on_request(struct msy_mesh *mesh, struct msy_me
         }
         if (found == MESHSYNC_OK && repair_peer_takes(link, &record)) {
             status = msy_message_put_change(&link->plain, start, record.change);
-            msy_serve_spend(mesh, link, record.change.len + 4);
+            uint64_t bytes = record.change.len;
+            if (status == MESHSYNC_OK &&
+                msy_fragments_needed(link, record.change.len, UINT64_MAX)) {
+                status = msy_fragments_split(link, channel, start, UINT64_MAX, &bytes);
+            }
+            msy_serve_spend(mesh, link, bytes + 4);
             mesh->stats.changes_out += 1;
         }
         msy_store_abort(txn);

@@ -4,9 +4,11 @@
 #include "sync/fetch_tags.h"
 
 #include "sync/fetch.h"
+#include "sync/fetch_fragments.h"
 #include "sync/fetch_image.h"
 #include "sync/fetch_missing.h"
 #include "sync/pace_metered.h"
+#include "sync/serve_fragments.h"
 #include "sync/serve_tags.h"
 
 #define MSY_TAG_ANSWER_MS 10000u /* Doubles each time that a peer does not answer. */
@@ -181,6 +183,7 @@ static void tags_request(struct msy_mesh *mesh, struct msy_mesh_space *space,
         mesh->now_ms + msy_backoff_ms(MSY_TAG_ANSWER_MS, plan->channel->fetch->tags.delays,
                                       MSY_TAG_BACKOFF_MS_MAX);
     msy_space_wake(mesh, space, &space->offers_at_ms, tags->until_ms);
+    msy_fetch_offer_resume(mesh, plan->link, plan->channel);
     msy_session_wrote(mesh, plan->link,
                       msy_message_put_tag(&plan->link->plain, plan->channel->ours, &page));
 }
@@ -237,7 +240,9 @@ static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
     tags->submitted = tags->submitted && fetch->pages == tags->pages;
     tags->asked = tags->asked && channel != NULL && msy_channel_is(channel, MSY_DIR_IN);
-    if ((tags->asked || tags->submitted) && tags->until_ms > mesh->now_ms) {
+    const bool arriving =
+        tags->asked && msy_fetch_arrived_ms(link) + MSY_TAG_ANSWER_MS > mesh->now_ms;
+    if (arriving || ((tags->asked || tags->submitted) && tags->until_ms > mesh->now_ms)) {
         /* Nothing reports that the peer has gone, so look again soon. */
         msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
         return true;
@@ -322,7 +327,9 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
     }
     struct msy_tags_channel *peer = &channel->fetch->tags;
     tags->asked = false;
-    msy_pace_metered_got(link, page.rows.len);
+    if (!msy_fragments_needed(link, page.rows.len, 0)) { /* Fragments count as they arrive. */
+        msy_pace_metered_got(link, page.rows.len);
+    }
     peer->metered = page.type == MSY_PAGE_METERED;
     if (peer->metered) {
         peer->again_ms = mesh->now_ms + MSY_TAG_BACKOFF_MS_MAX;

@@ -8,6 +8,7 @@
 #include "sync/pace_priority.h"
 #include "sync/pace_rate_limit.h"
 #include "sync/serve_content.h"
+#include "sync/serve_fragments.h"
 #include "wire/compress.h"
 #include "wire/image_row.h"
 
@@ -33,6 +34,9 @@ struct msy_serve_image {
 
 struct msy_serve_channel {
     struct msy_serve_image image;
+    struct msy_outgoing *outgoing;  /* Owned message that is being sent in fragments, or NULL. */
+    struct msy_buf marks;           /* From the peer's last RESUME. */
+    struct msy_resume_mark stopped; /* What we sent of the last interrupted message. */
     struct msy_content_channel content;
     bool introduced;                  /* True if we have sent the change by which this device
                                          joined. */
@@ -64,6 +68,8 @@ struct msy_serve_channel {
 };
 
 struct msy_serve_link {
+    /* The only channel that may have an `outgoing` message, or NULL. */
+    struct msy_channel *fragmenting;
     bool serves;                /* True if some channel may have an active stream. */
     bool plans_parts;           /* True if some channel may have parts to announce. */
     bool orders;                /* True if some channel may need a priority scan. */

@@ -299,6 +299,7 @@ static void serve_end(struct msy_mesh *mesh, struct msy_mesh_link *link,
 {
     const uint64_t numbers[3] = {channel->ours, channel->serve->heard_want, MSY_END_GAP};
     const bool gap = channel->serve->stream.gap.seq != 0;
+    msy_fragments_stop(mesh, link, channel, MSY_MESSAGE_CHANGES);
     if (gap) {
         msy_serve_gap_ended(mesh, link, channel);
     }
@@ -396,15 +397,77 @@ static enum msy_rate_class serve_class(enum msy_rank rank)
 }
 
 static void serve_account(struct msy_mesh *mesh, struct msy_mesh_link *link,
-                          struct msy_channel *channel, enum msy_rank rank, uint64_t bytes)
+                          struct msy_channel *channel, enum msy_rank rank, uint64_t bytes,
+                          bool continues)
 {
-    channel->serve->credit -= (int64_t)bytes;
     msy_serve_spend(mesh, link, bytes);
+    if (continues) { /* A message is one turn, so the others keep the share that they wait for. */
+        channel->serve->turns.bytes[rank] += bytes;
+        link->serve->turns.bytes[rank] += bytes;
+        return;
+    }
     msy_turns_spend(&link->serve->turns_all, &channel->serve->turns, rank, bytes);
     msy_turns_spend(&mesh->serve->turns_all, &link->serve->turns, rank, bytes);
 }
 
-/* Sends the stream's next record and advances the stream. */
+/* Advances the stream past a change that has been sent. `hash` is NULL if the peer may have had to
+ * drop the change, which must then still be announced. */
+static meshsync_status serve_advance(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                     struct msy_channel *channel, const uint8_t *hash, size_t len)
+{
+    struct msy_stream *stream = &channel->serve->stream;
+    struct msy_tip tip = {.actor = stream->segments[0].actor, .seq = stream->segments[0].next_seq};
+    meshsync_status status = MESHSYNC_OK;
+    if (hash != NULL) {
+        memcpy(tip.hash, hash, sizeof tip.hash);
+        status = msy_acks_raise(txn, channel->space, &channel->sent, &tip);
+    }
+    channel->serve->credit -= (int64_t)len + 4;
+    mesh->stats.changes_out += 1;
+    return status == MESHSYNC_OK ? msy_stream_advance(stream, txn) : status;
+}
+
+static meshsync_status serve_fragment(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                      struct msy_mesh_link *link, struct msy_channel *channel,
+                                      uint64_t *bytes)
+{
+    const struct msy_outgoing *out = channel->serve->outgoing;
+    const enum msy_rank rank = serve_rank(mesh, channel);
+    const bool continues = !out->next.first;
+    meshsync_status status =
+        msy_fragments_next(link, channel, msy_serve_batch_bytes(mesh, link, rank), bytes);
+    serve_account(mesh, link, channel, rank, *bytes, continues);
+    if (status == MESHSYNC_E_END) {
+        const bool resumed = msy_get_be32(out->next.skipped.len) > 0;
+        status =
+            serve_advance(mesh, txn, channel, resumed ? NULL : out->hash, out->next.payload_len);
+        msy_fragments_free(mesh, channel);
+    }
+    return status;
+}
+
+/* Makes the stream's next record the channel's outgoing message. */
+static meshsync_status serve_start_fragments(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                             struct msy_channel *channel, uint32_t flags,
+                                             const struct msy_record *record)
+{
+    const size_t start = link->plain.len;
+    meshsync_status status = msy_message_begin_changes(&link->plain, channel->ours, flags);
+    status = status == MESHSYNC_OK ? msy_message_put_change(&link->plain, start, record->change)
+                                   : status;
+    if (status != MESHSYNC_OK) {
+        link->plain.len = start;
+        return status;
+    }
+    status = msy_fragments_start(mesh, link, channel, start, record->change.len);
+    if (status == MESHSYNC_OK) {
+        channel->serve->outgoing->lsn = channel->serve->stream.segments[0].next_lsn;
+        memcpy(channel->serve->outgoing->hash, record->hash, MSY_CHANGE_HASH_BYTES);
+    }
+    return status;
+}
+
+/* Sends the stream's next record, or a fragment of it. */
 static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                     struct msy_mesh_link *link, struct msy_channel *channel,
                                     uint64_t *bytes)
@@ -413,6 +476,10 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     uint64_t lsn = 0;
     struct msy_record record;
     struct msy_tip tip;
+    if (channel->serve->outgoing != NULL &&
+        channel->serve->outgoing->lsn == channel->serve->stream.segments[0].next_lsn) {
+        return serve_fragment(mesh, txn, link, channel, bytes);
+    }
     meshsync_status status = msy_stream_peek(&channel->serve->stream, txn, &lsn, &record);
     if (status != MESHSYNC_OK && status != MESHSYNC_E_FORGOTTEN) {
         return status;
@@ -435,15 +502,16 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = msy_session_change(link, channel, MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE | trimmed,
-                                record.change);
-    if (status == MESHSYNC_OK) {
-        status = msy_acks_raise(txn, channel->space, &channel->sent, &tip);
+    const uint32_t flags = MSY_CHANGES_STREAM | MSY_CHANGES_DURABLE | trimmed;
+    if (msy_fragments_needed(link, record.change.len, msy_pace_metered_room(mesh, link, rank)) ||
+        msy_fragments_begun(channel, MSY_MESSAGE_CHANGES, record.change)) {
+        status = serve_start_fragments(mesh, link, channel, flags, &record);
+        return status == MESHSYNC_OK ? serve_fragment(mesh, txn, link, channel, bytes) : status;
     }
+    status = msy_session_change(link, channel, flags, record.change);
     if (status == MESHSYNC_OK) {
-        serve_account(mesh, link, channel, rank, *bytes);
-        mesh->stats.changes_out += 1;
-        status = msy_stream_advance(&channel->serve->stream, txn);
+        serve_account(mesh, link, channel, rank, *bytes, false);
+        status = serve_advance(mesh, txn, channel, record.hash, record.change.len);
     }
     return status;
 }
@@ -470,8 +538,9 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
     enum msy_rank rank = serve_rank(mesh, channel);
     meshsync_status status = MESHSYNC_OK;
     if (!serve_stream_ready(channel)) {
+        const bool continues = channel->serve->outgoing != NULL;
         status = msy_serve_image_rows(mesh, txn, link, channel, rank, &sent_bytes);
-        serve_account(mesh, link, channel, rank, sent_bytes);
+        serve_account(mesh, link, channel, rank, sent_bytes, continues);
         *left -= msy_min_u64(sent_bytes, *left);
         return status;
     }
@@ -497,6 +566,8 @@ static meshsync_status serve_channel(struct msy_mesh *mesh, struct msy_store_txn
             !msy_serve_may(mesh, link, serve_class(rank))) {
             return MESHSYNC_OK;
         }
+        /* The next change must not begin in the turn of a fragmented one. */
+        sent_bytes = channel->serve->outgoing != NULL ? MSY_CHANGES_BYTES_TARGET : sent_bytes;
         status = serve_record(mesh, txn, link, channel, &bytes);
         sent_bytes += bytes;
         *left -= bytes < *left ? bytes : *left;
@@ -519,6 +590,7 @@ static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_lin
     struct msy_channel *best = NULL;
     uint64_t best_got = 0;
     uint32_t best_at = 0;
+    struct msy_channel *begun = link->serve->fragmenting;
     for (uint32_t i = 0; i < link->channels_count; i++) {
         uint32_t at = (link->serve->serve_next + i) % link->channels_count;
         struct msy_channel *channel = link->channels[at];
@@ -536,6 +608,10 @@ static struct msy_channel *serve_next(struct msy_mesh *mesh, struct msy_mesh_lin
         if (!mesh->serve->ranked && got == link->serve->turns_all.bytes[channel_rank]) {
             break; /* No other channel has sent less or has a higher priority. */
         }
+    }
+    if (begun != NULL && begun->serve->outgoing != NULL && serve_ready(begun) &&
+        serve_rank(mesh, begun) == *rank) {
+        return begun; /* Only a higher priority interrupts a message. */
     }
     link->serve->serve_next = best_at + 1;
     return best;
@@ -642,6 +718,17 @@ static void serve_over_budget(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
 }
 
+/* A change that is nearly sent is finished, so that its successors can be pushed. */
+static bool serve_has_room(const struct msy_mesh_link *link)
+{
+    const struct msy_channel *begun = link->serve->fragmenting;
+    const struct msy_outgoing *out = begun != NULL ? begun->serve->outgoing : NULL;
+    const uint64_t backlog = msy_session_backlog(link);
+    return backlog < MSY_SERVE_OUT_BYTES_LOW ||
+           (out != NULL &&
+            backlog + out->next.payload_len - out->at < 2ull * MSY_SERVE_OUT_BYTES_LOW);
+}
+
 void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     struct msy_store_txn *txn = NULL;
@@ -658,7 +745,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_serve_parallel_turn(mesh, link);
     msy_serve_gaps_turn(mesh, link);
     while (left > 0 && link->serve->serves && link->state == MSY_LINK_LIVE &&
-           msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
+           serve_has_room(link)) {
         struct msy_channel *channel = serve_next(mesh, link, &rank);
         if (channel != NULL && serve_has_data(channel) && !msy_pace_metered_may(mesh, link, rank)) {
             if (serve_packs(link)) {
@@ -682,8 +769,7 @@ void msy_serve_turn(struct msy_mesh *mesh, struct msy_mesh_link *link)
         }
     }
     msy_store_abort(txn);
-    if (link->state == MSY_LINK_LIVE && left == 0 &&
-        msy_session_backlog(link) < MSY_SERVE_OUT_BYTES_LOW) {
+    if (link->state == MSY_LINK_LIVE && left == 0 && serve_has_room(link)) {
         msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
     }
 }

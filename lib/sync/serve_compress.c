@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Compresses outgoing changes and decompresses incoming ones (docs/internals/protocol.md, section
- * 12). Before the output of a step is encrypted, each sufficiently large CHANGES or IMAGE message
+ * 12). Before the output of a step is encrypted, each large message with changes or rows
  * is replaced by a PACKED message. A channel allocates a compressor for its first large message and
  * frees it when idle. An idle session therefore uses no memory for compression.
  */
@@ -41,14 +41,15 @@ static struct msy_channel *pack_channel(const struct msy_mesh_link *link, uint32
 static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link *link, uint8_t type,
                                     meshsync_bytes content)
 {
-    if ((type != MSY_MESSAGE_CHANGES && type != MSY_MESSAGE_IMAGE) ||
+    if ((type != MSY_MESSAGE_CHANGES && type != MSY_MESSAGE_IMAGE &&
+         type != MSY_MESSAGE_FRAGMENT) ||
         content.len < MSY_PACK_BYTES_MIN || content.len > MSY_COMPRESS_PLAIN_BYTES_MAX ||
         (content.data[0] & MSY_CHANGES_INTRODUCTION) != 0) {
         return NULL;
     }
     struct msy_channel *channel = pack_channel(link, msy_get_be32(content.data + 1));
     if (channel == NULL || channel->serve->compressor != NULL ||
-        content.len < MSY_PACK_START_BYTES ||
+        (content.len < MSY_PACK_START_BYTES && type != MSY_MESSAGE_FRAGMENT) ||
         link->serve->compressors_count >= MSY_PACK_STREAMS_MAX) {
         return channel != NULL && channel->serve->compressor != NULL ? channel : NULL;
     }
@@ -130,6 +131,9 @@ static void pack_drop(struct msy_mesh_link *link, struct msy_channel *channel)
 
 void msy_pack_expire(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
+    if (link->changes_end > 0) {
+        return; /* This step's changes would start a new stream ahead of the old one's end. */
+    }
     for (uint32_t i = 0; i < link->channels_count && link->serve->compressors_count > 0; i++) {
         struct msy_channel *channel = link->channels[i];
         if (channel->serve->compressor == NULL ||
@@ -152,8 +156,8 @@ static void pack_drop_in(struct msy_mesh_link *link, struct msy_channel *channel
     }
 }
 
-/* Decompresses the payload of one PACKED message. The result must be a CHANGES or IMAGE message for
- * the same channel, without the INTRODUCTION flag. */
+/* Decompresses the payload of one PACKED message. The result must be CHANGES, IMAGE or FRAGMENT
+ * for the same channel, without the INTRODUCTION flag. */
 static meshsync_status pack_unit(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  struct msy_channel *channel, meshsync_bytes unit,
                                  meshsync_bytes *changes)

@@ -58,6 +58,7 @@ meshsync_status msy_serve_on_get_image(struct msy_mesh *mesh, struct msy_mesh_li
         return msy_serve_certificate(mesh, link, channel, get.name);
     }
     struct msy_serve_image *image = &channel->serve->image;
+    msy_fragments_stop(mesh, link, channel, MSY_MESSAGE_IMAGE);
     image->active = get.kind == MSY_GET_ROWS;
     if (image->active) {
         image->serial = get.serial;
@@ -78,12 +79,12 @@ void msy_serve_image_abort(struct msy_mesh *mesh, struct msy_mesh_link *link,
     const struct msy_image_message message = {
         .channel = channel->ours, .serial = channel->serve->image.serial, .status = why};
     channel->serve->image.active = false;
+    msy_fragments_stop(mesh, link, channel, MSY_MESSAGE_IMAGE);
     msy_session_wrote(mesh, link, msy_message_put_image(&link->plain, &message));
 }
 
-/* Returns the size of the next message. A large one would overdraw a small limit by far. */
-static uint64_t image_budget(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                             enum msy_rank rank)
+uint64_t msy_serve_batch_bytes(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               enum msy_rank rank)
 {
     const uint64_t rates[2] = {link->serve->rate.bytes_per_s, mesh->serve->rate.bytes_per_s};
     uint64_t bytes = msy_min_u64(MSY_CHANGES_BYTES_TARGET, msy_pace_metered_room(mesh, link, rank));
@@ -93,18 +94,26 @@ static uint64_t image_budget(const struct msy_mesh *mesh, const struct msy_mesh_
     return bytes > MSY_IMAGE_BATCH_BYTES_MIN ? bytes : MSY_IMAGE_BATCH_BYTES_MIN;
 }
 
-meshsync_status msy_serve_image_rows(struct msy_mesh *mesh, struct msy_store_txn *txn,
-                                     struct msy_mesh_link *link, struct msy_channel *channel,
-                                     enum msy_rank rank, uint64_t *bytes)
+static void image_advance(struct msy_serve_channel *serve,
+                          const struct msy_image_position *position, size_t rows_len)
+{
+    serve->image.position = *position;
+    serve->image.active = !msy_image_at_end(position);
+    serve->credit -= (int64_t)rows_len;
+}
+
+/* Sends the next rows, or makes them the channel's outgoing message. */
+static meshsync_status image_next_batch(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                        struct msy_mesh_link *link, struct msy_channel *channel,
+                                        enum msy_rank rank, uint64_t *bytes)
 {
     struct msy_serve_image *image = &channel->serve->image;
-    const struct msy_image_position after = image->position;
+    struct msy_image_position next = image->position;
     struct msy_buf *rows = &mesh->serve->packing; /* Unused until the step's output is flushed. */
     const size_t start = link->plain.len;
-    *bytes = 0;
     msy_buf_reset(rows);
-    meshsync_status status = mesh->ports.image_read(
-        txn, channel->space, image->digest, &image->position, image_budget(mesh, link, rank), rows);
+    meshsync_status status = mesh->ports.image_read(txn, channel->space, image->digest, &next,
+                                                    msy_serve_batch_bytes(mesh, link, rank), rows);
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         msy_effect_alarm(mesh, link, channel->space,
                          "cannot send a damaged snapshot to a peer until it is repaired");
@@ -113,26 +122,55 @@ meshsync_status msy_serve_image_rows(struct msy_mesh *mesh, struct msy_store_txn
         msy_serve_image_abort(mesh, link, channel, MSY_IMAGE_STATUS_UNAVAILABLE);
         return MESHSYNC_OK;
     }
-    image->active = !msy_image_at_end(&image->position);
-    const struct msy_image_message message = {.channel = channel->ours,
-                                              .serial = image->serial,
-                                              .status = image->active ? MSY_IMAGE_STATUS_MORE
-                                                                      : MSY_IMAGE_STATUS_LAST,
-                                              .after = msy_bytes(after.key, after.len),
-                                              .rows = msy_buf_bytes(rows)};
+    const struct msy_image_message message = {
+        .channel = channel->ours,
+        .serial = image->serial,
+        .status = !msy_image_at_end(&next) ? MSY_IMAGE_STATUS_MORE : MSY_IMAGE_STATUS_LAST,
+        .after = msy_bytes(image->position.key, image->position.len),
+        .rows = msy_buf_bytes(rows)};
     if (status == MESHSYNC_OK) {
         status = msy_message_put_image(&link->plain, &message);
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (msy_fragments_needed(link, rows->len, msy_pace_metered_room(mesh, link, rank)) ||
+        msy_fragments_begun(channel, MSY_MESSAGE_IMAGE, message.rows)) {
+        status = msy_fragments_start(mesh, link, channel, start, rows->len);
+        if (status == MESHSYNC_OK) {
+            channel->serve->outgoing->position = next;
+        }
+        return status;
+    }
+    image_advance(channel->serve, &next, rows->len);
     *bytes = rows->len;
     link->changes_start = start; /* Has the message compressed. */
     link->changes_end = link->plain.len;
-    if (image->renew_ms <= mesh->now_ms) {
+    return MESHSYNC_OK;
+}
+
+meshsync_status msy_serve_image_rows(struct msy_mesh *mesh, struct msy_store_txn *txn,
+                                     struct msy_mesh_link *link, struct msy_channel *channel,
+                                     enum msy_rank rank, uint64_t *bytes)
+{
+    struct msy_serve_channel *serve = channel->serve;
+    *bytes = 0;
+    msy_fragments_stop(mesh, link, channel, MSY_MESSAGE_CHANGES);
+    meshsync_status status = serve->outgoing == NULL
+                                 ? image_next_batch(mesh, txn, link, channel, rank, bytes)
+                                 : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && serve->outgoing != NULL) {
+        status = msy_fragments_next(link, channel, msy_serve_batch_bytes(mesh, link, rank), bytes);
+        if (status == MESHSYNC_E_END) {
+            image_advance(serve, &serve->outgoing->position, serve->outgoing->next.payload_len);
+            msy_fragments_free(mesh, channel);
+            status = MESHSYNC_OK;
+        }
+    }
+    if (*bytes > 0 && serve->image.renew_ms <= mesh->now_ms) {
         image_lease(mesh, link, channel, true);
     }
-    return MESHSYNC_OK;
+    return status;
 }
 
 bool msy_serve_image_is_active(const struct msy_channel *channel)

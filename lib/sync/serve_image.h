@@ -22,5 +22,8 @@ bool msy_serve_image_is_active(const struct msy_channel *channel);
  * true if a stream to the peer has just ended without gaps. */
 void msy_serve_image_settle(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                             struct msy_channel *channel, bool streamed);
+/* Returns the size of the next message. A large one would overdraw a small limit by far. */
+uint64_t msy_serve_batch_bytes(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                               enum msy_rank rank);
 
 #endif

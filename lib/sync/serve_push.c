@@ -82,7 +82,10 @@ static bool push_fits(struct msy_mesh *mesh, struct msy_mesh_link *link,
         [MSY_RANK_NORMAL] = {MSY_PUSH_OUT_BYTES_MAX, MSY_RATE_LIVE},
         [MSY_RANK_BULK] = {MSY_SERVE_OUT_BYTES_LOW, MSY_RATE_BULK},
     };
-    return msy_pace_metered_may(mesh, link, item->rank) &&
+    const uint64_t room = msy_pace_metered_room(mesh, link, item->rank);
+    /* Only a stream can stop in the middle of a change. */
+    return room > 0 &&
+           (item->change.len <= room || !msy_fragments_needed(link, item->change.len, room)) &&
            msy_session_backlog(link) + item->change.len <= limits[item->rank].bytes_max &&
            msy_serve_may(mesh, link, limits[item->rank].rate_class);
 }
@@ -120,12 +123,17 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
     }
     uint32_t flags = item->early ? 0 : MSY_CHANGES_DURABLE;
     meshsync_bytes change = item->change;
-    if ((link->features & MSY_FEATURE_SHORT) != 0 && msy_change_has_prefix(change)) {
+    const bool large = msy_fragments_needed(link, change.len, UINT64_MAX);
+    if (!large && (link->features & MSY_FEATURE_SHORT) != 0 && msy_change_has_prefix(change)) {
         flags |= MSY_CHANGES_SHORT;
         change.data += MSY_CHANGE_PREFIX_BYTES;
         change.len -= MSY_CHANGE_PREFIX_BYTES;
     }
+    uint64_t bytes = change.len;
     meshsync_status status = msy_session_change(link, channel, flags, change);
+    if (status == MESHSYNC_OK && large) {
+        status = msy_fragments_split(link, channel, link->changes_start, UINT64_MAX, &bytes);
+    }
     if (status == MESHSYNC_OK && item->early) {
         msy_early_add(channel, &item->tip);
         mesh->stats.changes_early += 1;
@@ -133,7 +141,7 @@ void msy_push_to(struct msy_mesh *mesh, struct msy_store_txn *txn, struct msy_me
         status = msy_acks_raise(txn, channel->space, &channel->sent, &item->tip);
     }
     if (status == MESHSYNC_OK) {
-        msy_serve_spend(mesh, link, change.len + 4);
+        msy_serve_spend(mesh, link, bytes + 4);
         mesh->stats.changes_out += 1;
         link->serve->pushed_ms[1] = link->serve->pushed_ms[0];
         link->serve->pushed_ms[0] = mesh->now_ms;

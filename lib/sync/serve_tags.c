@@ -4,10 +4,31 @@
 
 #include "sync/pace_metered.h"
 #include "sync/serve_catch_up.h"
+#include "sync/serve_fragments.h"
 #include "sync/serve_push.h"
 
 /* The receiver stores a page of this size in a few milliseconds. */
 #define MSY_TAG_PAGE_BYTES 32768u
+
+/* Even a page of ordinary size goes in fragments, because only those are compressed. */
+static meshsync_status tag_put_page(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                    struct msy_channel *channel, struct msy_tag_page *page)
+{
+    const size_t start = link->plain.len;
+    uint64_t bytes = page->rows.len;
+    meshsync_status status = msy_message_put_tag(&link->plain, channel->ours, page);
+    if (status == MESHSYNC_OK && msy_fragments_needed(link, page->rows.len, 0)) {
+        status = msy_fragments_split(link, channel, start,
+                                     msy_pace_metered_room(mesh, link, MSY_RANK_BULK), &bytes);
+    }
+    msy_serve_spend(mesh, link, bytes);
+    if (status == MESHSYNC_E_BUSY) { /* Compression may yet leave some of the budget. */
+        page->type = MSY_PAGE_LIMITED;
+        page->rows.len = page->next.len = 0;
+        status = msy_message_put_tag(&link->plain, channel->ours, page);
+    }
+    return status;
+}
 
 meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link, uint32_t number,
                               struct msy_tag_page *page)
@@ -33,8 +54,7 @@ meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
-        msy_serve_spend(mesh, link, page->rows.len);
-        status = msy_message_put_tag(&link->plain, channel->ours, page);
+        status = tag_put_page(mesh, link, channel, page);
     }
     msy_buf_fini(&rows);
     return status;

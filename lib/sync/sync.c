@@ -196,6 +196,8 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     msy_vector_init(&made->compare.early, mesh->alloc);
     msy_vector_init(&made->compare.pending, mesh->alloc);
     msy_vector_init(&made->serve.served, mesh->alloc);
+    msy_buf_init(&made->serve.marks, mesh->alloc,
+                 MSY_RESUME_MARKS_MAX * sizeof(struct msy_resume_mark));
     msy_stream_init(&made->serve.stream, mesh->alloc);
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     made->serve.content.space = space != NULL ? space->first : channel->space;
@@ -214,6 +216,12 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     }
     msy_content_channel_down(mesh, link, channel);
     msy_pack_free(link, channel);
+    msy_fetch_fragments_free(mesh, link, channel);
+    msy_fragments_free(mesh, channel);
+    msy_buf_fini(&made->serve.marks);
+    if (link->serve->fragmenting == channel) {
+        link->serve->fragmenting = NULL;
+    }
     msy_serve_parallel_free(mesh, channel);
     msy_serve_order_free(mesh, channel);
     msy_vector_fini(&made->fetch.site.claims);
@@ -237,6 +245,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
     struct msy_compare_channel *compare = channel->compare;
     msy_acks_cache(mesh, link, channel);
     msy_want_release(mesh, link, channel, mesh->now_ms);
+    msy_fetch_fragments_free(mesh, link, channel);
     msy_vector_reset(&channel->durable);
     channel->vector_known = false;
     channel->fetching = false;
@@ -277,6 +286,8 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     msy_stream_fini(&serve->stream);
     msy_stream_init(&serve->stream, mesh->alloc);
     msy_pruned_fini(mesh, &serve->pruned);
+    msy_fragments_free(mesh, channel);
+    msy_buf_fini(&serve->marks);
     serve->credit = 0;
     serve->image.active = false;
 }
@@ -369,6 +380,12 @@ static uint64_t sync_next_ms(const struct msy_mesh *mesh)
 
 /* --- messages -------------------------------------------------------------------------------- */
 
+static meshsync_status sync_on_fragment(struct msy_mesh *mesh, struct msy_mesh_link *link,
+                                        meshsync_bytes content)
+{
+    return msy_fetch_on_fragment(mesh, link, content, msy_sync_subsystem.message);
+}
+
 static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                       meshsync_bytes content)
 {
@@ -376,6 +393,10 @@ static meshsync_status sync_on_packed(struct msy_mesh *mesh, struct msy_mesh_lin
     meshsync_status status = msy_pack_open(mesh, link, content, &changes);
     if (status != MESHSYNC_OK || changes.len == 0) {
         return status;
+    }
+    if ((changes.data[0] & MSY_FRAGMENT_FLAG) != 0 &&
+        (link->features & MSY_FEATURE_FRAGMENTS) != 0) {
+        return sync_on_fragment(mesh, link, changes);
     }
     const bool image =
         (changes.data[0] & MSY_CHANGES_IMAGE) != 0 && (link->features & MSY_FEATURE_SNAPSHOTS) != 0;
@@ -428,6 +449,8 @@ const struct msy_subsystem msy_sync_subsystem = {
             [MSY_MESSAGE_IMAGE] = msy_fetch_on_image,
             [MSY_MESSAGE_TAG] = msy_fetch_on_tag,
             [MSY_MESSAGE_INCOMPLETE] = msy_catch_up_on_incomplete,
+            [MSY_MESSAGE_FRAGMENT] = sync_on_fragment,
+            [MSY_MESSAGE_RESUME] = msy_serve_on_resume,
             [MSY_MESSAGE_MEND] = msy_fetch_repair_on_request,
             [MSY_MESSAGE_MENDED] = msy_fetch_repair_on_reply,
             [MSY_MESSAGE_TERMS] = msy_pace_round_on_terms,

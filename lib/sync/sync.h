@@ -12,6 +12,7 @@
 #include "sync/compare_start.h"
 #include "sync/compare_vector_advertise.h"
 #include "sync/compare_vector_delta.h"
+#include "sync/fetch_fragments.h"
 #include "sync/fetch_missing.h"
 #include "sync/fetch_offers.h"
 #include "sync/fetch_receive.h"

@@ -48,6 +48,8 @@ enum msy_message_type {
     /* Release 0.2 used 43 to 45, with feature bit 17. */
     MSY_MESSAGE_GET_IMAGE = 46,
     MSY_MESSAGE_IMAGE = 47,
+    MSY_MESSAGE_FRAGMENT = 48,
+    MSY_MESSAGE_RESUME = 49,
     MSY_MESSAGE_CLAIM = 53,
     MSY_MESSAGE_UPLINK = 54,
     MSY_MESSAGE_SNAPSHOT = 128,
@@ -76,8 +78,9 @@ enum msy_feature {
     MSY_FEATURE_SHARE = 4096, /* SHARE, PART and FETCH. */
     MSY_FEATURE_SHORT = 8192, /* A shorter handshake payload, and pushed changes that omit the space
                                  id. */
-    MSY_FEATURE_SPACE_V2 = 16384,  /* Spaces of version 2. */
-    MSY_FEATURE_CONTENTS = 32768,  /* The messages of wire/content_link.h. */
+    MSY_FEATURE_FRAGMENTS = 16777216, /* FRAGMENT and RESUME. */
+    MSY_FEATURE_SPACE_V2 = 16384,     /* Spaces of version 2. */
+    MSY_FEATURE_CONTENTS = 32768,     /* The messages of wire/content_link.h. */
     MSY_FEATURE_TOTALS = 65536,    /* Spaces whose state digest hashes the total of each counter. */
     MSY_FEATURE_TRIMMED = 262144,  /* Redacted changes, and trimmed ones in MENDED. */
     MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "wire/message.h"
+#include "wire/message_fragment.h"
 #include "wire/message_sketch.h"
 #include "wire/message_snapshot.h"
 #include "wire/message_swim.h"
@@ -326,6 +327,19 @@ static bool again_snapshot(struct msy_buf *out, uint8_t type, meshsync_bytes con
     return out->len > 0;
 }
 
+static bool again_fragment(struct msy_buf *out, uint8_t type, meshsync_bytes content)
+{
+    struct msy_fragment fragment;
+    struct msy_resume resume;
+    if (type == MSY_MESSAGE_FRAGMENT && msy_message_get_fragment(content, &fragment)) {
+        must(fragment.head.len + fragment.payload_len <= MSY_MESSAGE_BYTES_MAX);
+        must(msy_message_put_fragment(out, &fragment) == MESHSYNC_OK);
+    } else if (type == MSY_MESSAGE_RESUME && msy_message_get_resume(content, &resume)) {
+        must(msy_message_put_resume(out, &resume) == MESHSYNC_OK);
+    }
+    return out->len > 0;
+}
+
 static bool again(struct msy_buf *out, uint8_t type, meshsync_bytes content)
 {
     switch (type) {
@@ -334,6 +348,8 @@ static bool again(struct msy_buf *out, uint8_t type, meshsync_bytes content)
     case MSY_MESSAGE_SNAPSHOT:
     case MSY_MESSAGE_GET_IMAGE:
     case MSY_MESSAGE_IMAGE: return again_snapshot(out, type, content);
+    case MSY_MESSAGE_FRAGMENT:
+    case MSY_MESSAGE_RESUME: return again_fragment(out, type, content);
     case MSY_MESSAGE_TALLY: return again_tally(out, content);
     case MSY_MESSAGE_SPACES: return again_spaces(out, content);
     case MSY_MESSAGE_OPEN: return again_open(out, content);
@@ -399,7 +415,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     }
     /* The first types by their remainder; those that came later by themselves. */
-    uint8_t type = (data[0] > MSY_MESSAGE_PACKED && data[0] <= MSY_MESSAGE_IMAGE) ||
+    uint8_t type = (data[0] > MSY_MESSAGE_PACKED && data[0] <= MSY_MESSAGE_RESUME) ||
                            data[0] == MSY_MESSAGE_SNAPSHOT
                        ? data[0]
                        : data[0] % 18;

@@ -1,0 +1,82 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that separate `sync --budget` processes continue a change from a kept store, that a release
+can take such a store over, and that large changes pass between the releases. With --keep, this
+build first writes the store into tests/vectors.
+usage: fragments_with_release.py RELEASE [--keep]"""
+
+import hashlib
+import sys
+import tarfile
+from pathlib import Path
+
+import releases
+
+sys.path.insert(0, f"{releases.ROOT}/tests/e2e")
+from support import Place, converged, main  # noqa: E402
+
+KEPT = f"{releases.ROOT}/tests/vectors/partial-change-0.5.tar.xz"
+VALUE = hashlib.shake_128(b"value").hexdigest(20_000)
+BUDGET = 16_000
+
+
+def sync(node, source):
+    return node.json("sync", "--budget", str(BUDGET), "--peer", source.address()).one()["in_bytes"]
+
+
+def keep():
+    with Place("fragments") as place:
+        source, node = place.node("source"), place.node("node")
+        source.run("space", "create", "s")
+        source.run("collection", "s", "c", "--type", "register")
+        node.run("space", "join", source.run("space", "invite", "s").out.strip())
+        source.start()
+        sync(node, source)
+        source.run("put", "s", "c", "k", VALUE)
+        sync(node, source)
+        source.stop()
+        with tarfile.open(KEPT, "w:xz") as archive:
+            for folder in map(Path, (source.folder, node.folder)):
+                for name in ("data.mdb", "identity.key", "writer.lock"):
+                    archive.add(folder / name, f"{folder.name}/{name}")
+
+
+def restore(place):
+    source, node = place.node("source"), place.node("node")
+    with tarfile.open(KEPT) as archive:
+        for member in archive:
+            path = Path(node.folder).parent / member.name
+            path.parent.mkdir(mode=0o700, exist_ok=True)
+            path.touch(mode=0o600)
+            path.write_bytes(archive.extractfile(member).read())
+    source.start()
+    return source, node
+
+
+def test(checks):
+    if "--keep" in sys.argv:
+        keep()
+    for migrates in (False, True):
+        with Place("fragments") as place:
+            source, node = restore(place)
+            if migrates:
+                node.run("migrate", "0.4")
+            for _ in range(1 + migrates):
+                checks.that(abs(sync(node, source) - BUDGET) < 1500, "a sync spends its budget")
+                checks.equal(node.run("get", "s", "c", "k").code, 1, "a part is invisible")
+            sync(node, source)
+            checks.that(node.run("get", "s", "c", "k").out.strip() == VALUE, "the value is whole")
+    with Place("fragments") as place:
+        source, node = restore(place)
+        if sys.argv[1] == "0.3":
+            node.run("migrate", "0.3")
+        node.program = releases.meshnode(sys.argv[1])
+        checks.equal(node.run("verify", "s").code, 0, "the release accepts the store")
+        node.start(peers=(source.address(),))
+        for writer in (node, source):
+            checks.equal(writer.run("put", "s", "c", "more", VALUE).code, 0, "a large write")
+            checks.that(converged([source, node], "s"), "both have it")
+
+
+if __name__ == "__main__":
+    main(test)
