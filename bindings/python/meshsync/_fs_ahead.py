@@ -13,6 +13,7 @@ from typing import Any
 from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.spec import AbstractFileSystem
 
+from ._arguments import flag, integer
 from ._errors import Error
 from ._file_batch import Source
 
@@ -86,18 +87,23 @@ class PlansReads(AbstractFileSystem):
                 for one in self.expand_path(path, recursive, options.get("maxdepth")))):
             return super().cat(path, recursive, on_error, **options)
 
-    def cat_ranges(self, paths: list[str], starts: Any, ends: Any, *args: Any,
-                   **options: Any) -> Any:
+    def cat_ranges(self, paths: list[str], starts: Any, ends: Any, max_gap: None = None,
+                   on_error: str = "return", **options: Any) -> Any:
         """Return ranges of files. The missing ones are requested together."""
+        if not isinstance(max_gap, int | None) or not isinstance(on_error, str):
+            raise TypeError('max_gap must be None, and on_error must be "return" or "raise"')
+
         def each(limits: Any) -> Iterable[Any]:
             return limits if isinstance(limits, list) else itertools.repeat(limits)
 
         with self._planning(lambda: zip(paths, each(starts), each(ends), strict=False)):
-            return super().cat_ranges(paths, starts, ends, *args, **options)
+            return super().cat_ranges(paths, starts, ends, max_gap, on_error, **options)
 
     def get(self, rpath: Any, lpath: Any, recursive: bool = False, callback: Any = DEFAULT_CALLBACK,
             maxdepth: int | None = None, **options: Any) -> None:
         """Copy files to local paths. The missing ones are requested together."""
+        recursive = flag("recursive", recursive)
+        maxdepth = None if maxdepth is None else integer("maxdepth", maxdepth, 1)
         are_pairs = isinstance(rpath, list) and isinstance(lpath, list)
         with self._planning(lambda: ((one, None, None) for one in (
                 rpath if are_pairs else self.expand_path(rpath, recursive, maxdepth)))):
