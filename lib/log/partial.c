@@ -85,7 +85,9 @@ static meshsync_status partial_delete(struct msy_store_txn *txn, uint32_t space,
         if (status != MESHSYNC_OK) {
             return status;
         }
-        status = partial_tolerate(msy_store_seek(iter, last, &found, &value));
+        status = msy_store_seek(iter, last, &found, &value);
+        /* A damaged row can be deleted, but an erasure must not skip rows that it cannot find. */
+        status = found.len > 0 ? partial_tolerate(status) : status;
         if (status == MESHSYNC_OK && found.len >= prefix.len && found.len <= sizeof key &&
             memcmp(found.data, key, prefix.len) == 0) {
             last = msy_bytes(memmove(key, found.data, found.len), found.len);
