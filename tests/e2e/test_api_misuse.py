@@ -264,6 +264,8 @@ class Guest:
             return struct.pack("NPPN", 32, ctypes.addressof(self.text), ctypes.addressof(one), 1)
         if (function, name) == ("cache_expiries", "key"):
             return None
+        if (function, name) == ("text_next_conflict", "text"):
+            return ctypes.pointer(ctypes.c_void_p())
         if (function, name) == ("cache_select", "columns"):
             return (ctypes.c_char_p * 1)(b"n")
         if kind.endswith("meshsync_task *"):

@@ -12,7 +12,6 @@ from meshsync import _core, _parquet_ahead
 
 fsspec = pytest.importorskip("fsspec")
 fsspec.register_implementation("meshsync", "meshsync.fs.MeshFileSystem", clobber=True)
-pytestmark = pytest.mark.optional
 
 
 def lazily(pair, files):
