@@ -20,6 +20,23 @@ bool msy_compression_is_unannounced(const struct msy_courier *courier)
     return false;
 }
 
+void msy_compression_settle(struct msy_courier *courier)
+{
+    for (uint32_t i = 0; i < courier->ledger.members_count; i++) {
+        const uint8_t *device = courier->ledger.members[i].device;
+        if (msy_ids_have(&courier->decompressors, device)) {
+            msy_compression_set(courier, device, true);
+        }
+    }
+}
+
+bool msy_compression_bars_rollback(struct msy_courier *courier)
+{
+    const struct msy_ledger_member *self = msy_ledger_member(&courier->ledger, courier->node->id);
+    return courier->view.admin && courier->ledger.members_count > 1 && self != NULL &&
+           self->decompresses;
+}
+
 int msy_compression_offer(struct msy_courier *courier, uint8_t bits[MSY_COMPRESSION_BITS_BYTES])
 {
     const struct msy_relay_view *view = &courier->view;

@@ -3,6 +3,7 @@
 #include "courier/courier.h"
 
 #include "courier/blob_state.h"
+#include "courier/compression.h"
 #include "secure/envelope.h"
 
 enum {
@@ -101,6 +102,8 @@ meshsync_status msy_courier_save(struct msy_courier *courier, meshsync_error *er
     if (courier->only_reads) {
         return MESHSYNC_OK;
     }
+    msy_compression_settle(courier);
+    courier->ledger.bars_rollback = msy_compression_bars_rollback(courier);
     msy_buf_init(&row, &courier->node->alloc, UINT32_MAX);
     meshsync_status status = msy_buf_append_u8(&row, MSY_RELAY_ROW_LEDGER);
     if (status == MESHSYNC_OK && courier->ledger.place.address[0] != '\0') {

@@ -89,6 +89,7 @@ struct msy_courier {
     bool forwarded;     /* The relay has got the ledger's predecessors. */
     bool only_reads;    /* It runs beside the space's own courier, and stores no ledger. */
     bool has_no_files;  /* The space is known to have no node/envelope_file.h. */
+    bool started_over;  /* An erasure has ended the last upload. */
     bool cannot_follow; /* The disk has no space for an upload to this joining device. */
     bool was_guest;
     uint64_t arriving;      /* From the last msy_mailbox_uploads() of a joining device. */

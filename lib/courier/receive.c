@@ -67,7 +67,7 @@ static meshsync_status reader_commit(struct reader *reader)
     return status;
 }
 
-/* Sets *skips if a full envelope has nothing new for this node. Otherwise every member would
+/* Sets *skips if a large envelope has nothing new for this node. Otherwise every member would
  * download the whole space after each admission. */
 static meshsync_status reader_may_skip(struct reader *reader, bool *skips)
 {

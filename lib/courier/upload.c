@@ -2,6 +2,7 @@
 /* Writes an envelope to memory, to a file or, if the disk is full, straight to the relay. */
 #include "courier/upload.h"
 
+#include "courier/compression.h"
 #include "node/envelope_file.h"
 #include "presence/address_book.h"
 #include "relay/partial.h"
@@ -54,9 +55,12 @@ static void upload_fini(struct upload *upload)
 /* Hashes all that must be unchanged for the file to be used again. */
 static void upload_context(const struct upload *upload, uint8_t hash[MSY_HASH_BYTES])
 {
-    const struct msy_courier *courier = upload->courier;
+    struct msy_courier *courier = upload->courier;
+    uint8_t bits[MSY_COMPRESSION_BITS_BYTES] = {0};
+    const bool compresses = msy_compression_offer(courier, bits) != 0;
+    const uint64_t flags = (courier->view.admin ? 1u : 0u) | (compresses ? 0u : 2u);
     const uint64_t values[] = {upload->id, upload->replace_before, upload->size,
-                               courier->view.erasures, courier->view.admin ? 1 : 0};
+                               courier->view.erasures, flags};
     uint8_t numbers[sizeof values];
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         msy_put_be64(numbers + i * sizeof *values, values[i]);
@@ -75,7 +79,8 @@ static meshsync_status upload_check(struct upload *upload)
     const struct msy_relay_view *view = &upload->courier->view;
     const meshsync_status status = msy_relay_view_open(&upload->now, upload->error);
     msy_relay_view_close(&upload->now);
-    bool holds = true;
+    /* The second attempt goes on, or frequent erasures would keep all changes from arriving. */
+    bool holds = upload->now.erasures == view->erasures || upload->courier->started_over;
     for (size_t at = 0; at < view->members.len && holds; at += 32) {
         holds = msy_relay_view_may(&upload->now, view->members.data + at, 0);
     }
@@ -141,6 +146,7 @@ static meshsync_status upload_end(struct upload *upload, meshsync_status status,
         status = pauses ? msy_mailbox_put_pause(courier->client, upload->error)
                         : msy_mailbox_put_commit(courier->client, &receipt->at, upload->error);
     }
+    courier->started_over = status == MESHSYNC_E_CONFLICT && upload->now.erasures != view->erasures;
     const bool is_cut = status == MESHSYNC_E_UNREACHABLE || status == MESHSYNC_E_CANCELLED;
     if (is_cut && upload->file.fd >= 0) {
         msy_mailbox_disconnect(courier->client); /* The abort must not reach the relay. */
@@ -244,8 +250,15 @@ static meshsync_status upload_seal(struct upload *upload, const struct msy_parce
     upload->size_max = plan->level != 0 ? upload_plain_max(upload->courier, plan) : UINT64_MAX;
     meshsync_status status = upload_write(upload, *plan, 0, upload_store);
     if (upload->overflows && plan->level != 0) {
-        upload->size_max = UINT64_MAX;
+        upload->size_max = MSY_RELAY_WHOLE_BYTES_MAX;
         status = upload_write(upload, *plan, plan->level, upload_store);
+    }
+    if (upload->overflows && plan->level != 0) {
+        /* A member that got the changes from a peer or a bundle can then skip the download. */
+        struct msy_parcel_plan large = *plan;
+        large.signs_preface = true;
+        upload->size_max = UINT64_MAX;
+        status = upload_write(upload, large, plan->level, upload_store);
     }
     if (status == MESHSYNC_OK && !upload->overflows && upload->file.fd >= 0) {
         upload->id = 1 + msy_courier_random(upload->courier, UINT64_MAX);

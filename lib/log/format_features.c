@@ -55,9 +55,16 @@ static const struct msy_format_row feature_rows[MSY_FORMAT_FEATURES] = {
     [MSY_USES_LINK_TARGETS] = {"erasing from a checkout of symbolic links", MSY_RELEASE_0_4,
                                MSY_FORMAT_KEPT_0_3,
                                .remedy = "remove it with 'meshnode content unpin SPACE NAME'"},
-    /* Earlier releases would not erase them. Every migration deletes them. */
+    /* Earlier releases would not erase these two. */
     [MSY_USES_PARTIAL_MESSAGES] = {"partly received messages", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
                                    .remedy = NULL},
+    [MSY_USES_PARTIAL_ENVELOPES] = {"partly transferred envelopes", MSY_RELEASE_0_5,
+                                    MSY_FORMAT_KEPT_0_3, .remedy = NULL},
+    /* An administrator of an earlier release would drop them from the mailbox, unread. */
+    [MSY_USES_COMPRESSED_ENVELOPES] =
+        {"compressed envelopes", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
+         .remedy = "run 'meshnode migrate' while the space's relay is reachable, or remove the "
+                   "relay and sync; to upgrade, migrate to 0.5"},
 };
 
 const struct msy_format_row *msy_format_row(enum msy_format_feature feature)

@@ -12,6 +12,7 @@
 #include "fs/kernel.h"
 #include "fs/tree.h"
 #include "node/cold_record.h"
+#include "node/envelope_file.h"
 #include "node/format_mark.h"
 
 #define MIGRATION_ROSTER "mailboxes/roster"
@@ -143,7 +144,8 @@ static meshsync_status migration_survey(struct msy_migration *migration, bool ro
         status = msy_migration_reserve(migration, migration->folder,
                                        stats.used_bytes + MIGRATION_LEAF_COPIES * leaf_bytes, 0);
     }
-    return status;
+    /* This comes last, so that meshnode contacts a relay only if nothing else is in the way. */
+    return status == MESHSYNC_OK ? msy_migration_of_relays(migration) : status;
 }
 
 /* Earlier releases would keep partly received messages forever, even after an erasure. */
@@ -189,6 +191,16 @@ static meshsync_status migration_remove_roster(const struct msy_migration *migra
     return result == 0
                ? MESHSYNC_OK
                : msy_fs_fail(MIGRATION_ROSTER, result, "cannot delete the file", migration->error);
+}
+
+static meshsync_status migration_remove_envelopes(const struct msy_migration *migration)
+{
+    const int result = migration->release < msy_format_row(MSY_USES_PARTIAL_ENVELOPES)->since
+                           ? msy_envelope_files_clear(migration->folder_fd)
+                           : 0;
+    return result == 0 ? MESHSYNC_OK
+                       : msy_fs_fail(migration->folder, result,
+                                     "cannot delete the files envelope-*", migration->error);
 }
 
 /* Release 0.3 refuses the store until the last step, so it never runs on half a rollback. */
@@ -251,6 +263,7 @@ static meshsync_status migration_edit(void *user, struct msy_store *store)
     }
     msy_error_clear(migration->error);
     meshsync_status status = migration_survey(migration, rolls_back);
+    status = status == MESHSYNC_OK ? migration_remove_envelopes(migration) : status;
     if (status == MESHSYNC_OK) {
         migration->step = rolls_back ? MSY_MIGRATION_ROLL_BACK : MSY_MIGRATION_UPGRADE;
         status = rolls_back ? migration_roll_back(migration) : migration_upgrade(migration);

@@ -44,5 +44,7 @@ meshsync_status msy_migration_reserve(struct msy_migration *migration, const cha
 
 /* lib/files takes the current step for the contents and the synced folders. */
 extern meshsync_status (*const msy_migration_of_files)(struct msy_migration *migration);
+/* lib/courier surveys the spaces that have a relay. */
+extern meshsync_status (*const msy_migration_of_relays)(struct msy_migration *migration);
 
 #endif

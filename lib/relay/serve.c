@@ -235,6 +235,9 @@ static meshsync_status serve_piece(struct msy_relay_call *call)
     }
     upload.time_ms = call->unix_ms;
     msy_relay_put(call->storage, &key, &upload);
+    if (is_last && call->box.upload_bytes > 0) { /* The allow list may not be sent for months. */
+        serve_sweep_uploads(call, false);
+    }
     return MESHSYNC_OK;
 }
 

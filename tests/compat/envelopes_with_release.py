@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Tests that a member of an earlier release gets only envelopes that it can read, also after an
-unannounced rollback, and that a relay of that release still carries large ones.
+unannounced rollback, and that a relay of that release still carries large ones. After
+'migrate', an administrator of that release loses nothing, and no partial envelope remains.
 
 usage: envelopes_with_release.py RELEASE"""
 
 import os
 import sys
+from pathlib import Path
 
 import releases
 
@@ -14,7 +16,8 @@ sys.path.insert(0, os.path.join(releases.ROOT, "tests", "e2e"))
 from diagnosis import do, run_scenes  # noqa: E402
 from support import MESHNODE, converged, main  # noqa: E402
 from test_compressed_envelopes import TEXT, sends_compressed  # noqa: E402
-from test_relayed_spaces import admit, sync, value  # noqa: E402
+from test_relayed_spaces import admit, begin, status, sync, value  # noqa: E402
+from test_resumed_envelopes import advance, partial, write  # noqa: E402
 
 
 def mixed(scene, checks):
@@ -46,5 +49,27 @@ def mixed(scene, checks):
                 "it names the format of a compressed bundle")
 
 
+def rolled_back(scene, checks):
+    _, admin = begin(scene)
+    gone, slow = admit(scene, admin, "gone"), admit(scene, admin, "slow")
+    assert sends_compressed(scene, gone, "only")
+    write(scene, slow)
+    assert advance(slow)
+    do(admin, "migrate", sys.argv[1])
+    admin.program = releases.meshnode(sys.argv[1])
+    sync(slow, admin)
+    checks.that(value(admin, "only") == TEXT and converged([admin, slow], "s", 0)
+                and status(admin)["faults"] == 0, "unread and unfinished envelopes arrive")
+    write(scene, slow)
+    for node in (gone, slow):
+        assert advance(node)
+        do(node, "migrate", "0.5")
+        checks.that(partial(node), "an upgrade keeps the part")
+        own = Path(node.folder, "envelope-design.in")
+        own.touch()
+        do(node, "migrate", sys.argv[1])
+        checks.equal(partial(node), [own], "a rollback deletes only the part")
+
+
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, mixed))
+    main(lambda checks: run_scenes(checks, mixed, rolled_back))

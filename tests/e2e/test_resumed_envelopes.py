@@ -3,6 +3,7 @@
 erasure and revocation, and a newcomer downloads its envelope during the upload."""
 
 import contextlib
+import glob
 import os
 import select
 import socket
@@ -146,6 +147,49 @@ def withdrawn(scene, checks):
         checks.equal(partial(node), [], "erasing removes the part")
 
 
+def needless(scene, checks):
+    with Link(scene) as link:
+        a = link.founder
+        b = admit(scene, a, "b")
+        write(scene, a)
+        sync(a)
+        assert advance(b)
+        do(a, "bundle", "create", "s", scene.place.path("bundle"))
+        do(b, "bundle", "apply", scene.place.path("bundle"))
+        link.reset()
+        sync(b)
+        checks.that(sum(link.bytes) < 0.2 * MB and not partial(b),
+                    "changes that a bundle has brought are not downloaded", link.bytes)
+        write(scene, a, 4 * MB)
+        link.reset(0.05 * MB)
+        assert a.start(listen=()) and until(lambda: link.bytes[UP] >= 0.05 * MB, SECONDS)
+        do(a, "erase", "s", "c", "k")
+        link.limits[:] = 99 * MB, 99 * MB
+        do(a, "wait", "s", "--relay")
+        checks.that(link.bytes[UP] < 2 * MB, "an erasure ends a running upload", link.bytes)
+
+
+def abandoned(scene, checks):
+    hub, a = begin(scene)
+    gone, other = admit(scene, a, "gone"), admit(scene, a, "other")
+    write(scene, a, 10)
+    sync(a)
+    write(scene, gone)
+    assert advance(gone)
+    (upload,) = Path(hub.folder).glob("mailboxes/*.bin")
+    do(a, "erase", "s", "c", "k")
+    sync(a)
+    address = hub.address()
+    hub.stop()
+    (library,) = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    hub.within = ["env", f"LD_PRELOAD={library}", "FAKETIME=+11m", "FAKETIME_DONT_FAKE_MONOTONIC=1",
+                  "ASAN_OPTIONS=verify_asan_link_order=0"]
+    assert hub.start(listen=(address,))
+    write(scene, other, 10)
+    sync(other)
+    checks.that(not upload.exists(), "the relay deletes an idle upload from before an erasure")
+
+
 def newcomer(scene, checks):
     with Link(scene) as link:
         a = link.founder
@@ -162,4 +206,5 @@ def newcomer(scene, checks):
 
 
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, budgets, killed, damaged, withdrawn, newcomer))
+    main(lambda checks: run_scenes(checks, budgets, killed, damaged, withdrawn, needless,
+                                   abandoned, newcomer))

@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'migrate' command. The library checks all records but meshnode's API tokens. */
 #include <meshsync/compact.h>
+#include <meshsync/relay.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "audit/tokens.h"
+#include "base/deadline.h"
 #include "commands.h"
 #include "durations.h"
 #include "lookup.h"
@@ -41,6 +43,30 @@ static int migrate_check_tokens(struct cli_context *ctx, meshsync_options option
     return code;
 }
 
+/* Reads each mailbox to its end, and tells the members there to stop compressing. A failure is only
+ * a warning, because the migration decides whether that space matters. */
+static meshsync_status migrate_end_compression(struct cli_context *ctx, meshsync_options options,
+                                               meshsync_error *error)
+{
+    meshsync_node *node = NULL;
+    meshsync_space *space = NULL;
+    options.compression = MESHSYNC_COMPRESS_NONE;
+    options.metered = MESHSYNC_METERED_NOTES;
+    meshsync_status status = cli_node_open(&options, &node, error);
+    status = status == MESHSYNC_OK ? meshsync_node_start(node, error) : status;
+    for (uint32_t i = 0; status == MESHSYNC_OK && meshsync_space_at(node, i, &space) == MESHSYNC_OK;
+         i++) {
+        const meshsync_status result = meshsync_space_relay_wait(space, MSY_DEFAULT_TIMEOUT, error);
+        if (result != MESHSYNC_OK && result != MESHSYNC_E_NOT_FOUND) {
+            cli_warn(ctx, "space '%s': %s", meshsync_space_name(space), error->message);
+        }
+    }
+    if (node != NULL) {
+        (void)meshsync_node_close(node);
+    }
+    return status;
+}
+
 int cmd_migrate(struct cli_context *ctx, int argc, char **argv)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -52,7 +78,12 @@ int cmd_migrate(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    const meshsync_status status = meshsync_migrate(&options, argv[0], &error);
+    meshsync_status status = meshsync_migrate(&options, argv[0], &error);
+    if (status == MESHSYNC_E_STATE &&
+        strstr(error.message, "support compressed envelopes") != NULL) {
+        status = migrate_end_compression(ctx, options, &error);
+        status = status == MESHSYNC_OK ? meshsync_migrate(&options, argv[0], &error) : status;
+    }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
