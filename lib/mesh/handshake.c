@@ -15,19 +15,19 @@
 /* Minimum number of tips for comparing a version vector by sketch. A smaller vector is sent in
  * full, because a sketch would save little and take longer. */
 #define MSY_SKETCH_TIPS_MIN 64u
-/* Maximum number of sessions that may use compression at the same time. */
+/* Maximum number of sessions that may keep compression streams at the same time. */
 #define MSY_PACK_SESSIONS_MAX 16u
 
 enum {
     HANDSHAKE_VERSION_MIN = 1,
     HANDSHAKE_VERSION_MAX = 1,
-    HANDSHAKE_FEATURES = MSY_FEATURE_CLOCK | MSY_FEATURE_PACKED | MSY_FEATURE_NEAR |
-                         MSY_FEATURE_MEMBERS | MSY_FEATURE_SKETCH | MSY_FEATURE_SINCE |
-                         MSY_FEATURE_MEND | MSY_FEATURE_TERMS | MSY_FEATURE_EARLY |
-                         MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
-                         MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS | MSY_FEATURE_TRIMMED |
-                         MSY_FEATURE_SNAPSHOTS | MSY_FEATURE_REASONS | MSY_FEATURE_CONTENTS |
-                         MSY_FEATURE_LABELS | MSY_FEATURE_SITE | MSY_FEATURE_FRAGMENTS
+    HANDSHAKE_FEATURES =
+        MSY_FEATURE_CLOCK | MSY_FEATURE_PACKED | MSY_FEATURE_NEAR | MSY_FEATURE_MEMBERS |
+        MSY_FEATURE_SKETCH | MSY_FEATURE_SINCE | MSY_FEATURE_MEND | MSY_FEATURE_TERMS |
+        MSY_FEATURE_EARLY | MSY_FEATURE_BRIEF | MSY_FEATURE_SHARE | MSY_FEATURE_SHORT |
+        MSY_FEATURE_SPACE_V2 | MSY_FEATURE_TOTALS | MSY_FEATURE_TRIMMED | MSY_FEATURE_SNAPSHOTS |
+        MSY_FEATURE_REASONS | MSY_FEATURE_CONTENTS | MSY_FEATURE_LABELS | MSY_FEATURE_SITE |
+        MSY_FEATURE_FRAGMENTS | MSY_FEATURE_FRAMES
 };
 
 /* Returns MSY_FEATURE_ALONE if we have no session. The flag asks our first peer to push the changes
@@ -99,19 +99,22 @@ void msy_handshake_offer(struct msy_mesh *mesh, const struct msy_mesh_offer *off
 }
 
 /* Returns the features to offer on the link. Compression streams use much memory, so only a limited
- * number of sessions are offered compression. */
+ * number of sessions may keep them. The others compress each message separately. */
 static uint64_t handshake_offered(const struct msy_mesh *mesh, const struct msy_mesh_link *link)
 {
     uint32_t packed = 0;
-    bool none = mesh->compression == MESHSYNC_COMPRESS_NONE ||
+    bool none = (mesh->offer.features & MSY_FEATURE_PACKED) == 0 ||
+                mesh->compression == MESHSYNC_COMPRESS_NONE ||
                 (mesh->compression == MESHSYNC_COMPRESS_AUTO &&
                  mesh->metered == MESHSYNC_METERED_NOT && msy_mesh_address_is_local(link->remote));
     for (uint32_t i = 0; i < mesh->links_count; i++) {
         packed += (mesh->links[i]->offered & MSY_FEATURE_PACKED) != 0 ? 1 : 0;
     }
-    return !none && packed < MSY_PACK_SESSIONS_MAX
-               ? mesh->offer.features
-               : mesh->offer.features & ~(uint64_t)MSY_FEATURE_PACKED;
+    if (none) {
+        return mesh->offer.features & ~(uint64_t)(MSY_FEATURE_PACKED | MSY_FEATURE_FRAMES);
+    }
+    return packed < MSY_PACK_SESSIONS_MAX ? mesh->offer.features
+                                          : mesh->offer.features & ~(uint64_t)MSY_FEATURE_PACKED;
 }
 
 void msy_handshake_start(struct msy_mesh *mesh, struct msy_mesh_link *link)

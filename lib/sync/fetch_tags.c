@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Asks peers for the wanted tags. One request is outstanding at a time, and the next one is sent
- * once the replica has stored the reply, so no credit is needed. */
+/* Asks peers for the wanted tags. A window limits the pages that are requested but not yet stored,
+ * so no credit is needed. */
 #include "sync/fetch_tags.h"
 
 #include "sync/fetch.h"
@@ -20,6 +20,10 @@
 /* A peer that puts a request off this often counts as lacking the tag for that round. Two nodes
  * that both want a tag would otherwise wait for each other. */
 enum { MSY_TAG_DELAYS_MAX = 6 };
+/* The limits of the window. Unexpectedly large pages end the run at four times these bytes. */
+enum { TAGS_WINDOW_PAGES = 256, TAGS_WINDOW_BYTES = 8 << 20 };
+/* The window also covers this time, in which the replica stores a page. */
+#define MSY_TAG_STORE_MS 50u
 
 /* Orders the tags from the oldest to the newest. Never 0. */
 static uint64_t tags_order(const struct msy_pinned_tag *entry)
@@ -105,6 +109,7 @@ static void tags_submit(struct msy_mesh *mesh, struct msy_mesh_space *space, mes
         effect->space = space->number;
         effect->bytes = msy_bytes(memcpy(copy, page.data, page.len), page.len);
     }
+    space->fetch->tags.run.given += 1;
     space->fetch->tags.submitted = true;
     space->fetch->tags.until_ms = mesh->now_ms + MSY_TAG_ANSWER_MS;
     msy_space_wake(mesh, space, &space->offers_at_ms, space->fetch->tags.until_ms);
@@ -177,6 +182,7 @@ static void tags_request(struct msy_mesh *mesh, struct msy_mesh_space *space,
         tags_choose_base(plan->table, &plan->wanted, &page);
     }
     tags->asked = true;
+    tags->run.owed = 1;
     tags->link = plan->link->number;
     tags->order = tags_order(&plan->wanted);
     tags->until_ms =
@@ -186,6 +192,29 @@ static void tags_request(struct msy_mesh *mesh, struct msy_mesh_space *space,
     msy_fetch_offer_resume(mesh, plan->link, plan->channel);
     msy_session_wrote(mesh, plan->link,
                       msy_message_put_tag(&plan->link->plain, plan->channel->ours, &page));
+}
+
+/* Requests further pages of the run: one more than arrive in two round trips. That fills a fast
+ * link, and queues little on a slow one. */
+static void tags_continue(struct msy_mesh *mesh, struct msy_tags_space *tags,
+                          struct msy_mesh_link *link, const struct msy_channel *channel,
+                          const struct msy_tag_fetch *fetch)
+{
+    struct msy_tags_run *run = &tags->run;
+    struct msy_tag_page page = {.type = MSY_PAGE_REQUEST,
+                                .base = fetch->base,
+                                .serial = tags->serial,
+                                .next = msy_bytes(fetch->position, fetch->position_len)};
+    memcpy(page.tag, fetch->tag, sizeof page.tag);
+    memcpy(page.base_tag, fetch->base_tag, sizeof page.base_tag);
+    uint64_t window = run->arrived[0] > run->arrived[1] ? run->arrived[0] : run->arrived[1];
+    window = msy_min_u64(window, TAGS_WINDOW_BYTES / (run->largest + 1));
+    window = msy_min_u64(window + 1, TAGS_WINDOW_PAGES);
+    while (run->owed + run->given - run->stored < window && link->state == MSY_LINK_LIVE) {
+        run->owed += 1;
+        tags->until_ms = mesh->now_ms + MSY_TAG_ANSWER_MS;
+        msy_session_wrote(mesh, link, msy_message_put_tag(&link->plain, channel->ours, &page));
+    }
 }
 
 static void tags_end_round(const struct msy_mesh *mesh, struct msy_tags_channel *peer)
@@ -238,21 +267,29 @@ static bool tags_waits(struct msy_mesh *mesh, struct msy_mesh_space *space,
     struct msy_tags_space *tags = &space->fetch->tags;
     struct msy_mesh_link *link = msy_mesh_link_find(mesh, tags->link);
     struct msy_channel *channel = link != NULL ? msy_channel_find(link, space->number) : NULL;
-    tags->submitted = tags->submitted && fetch->pages == tags->pages;
+    tags->run.stored = (uint32_t)msy_min_u64(fetch->pages - tags->pages, tags->run.given);
+    tags->submitted = tags->submitted && tags->run.stored < tags->run.given;
     tags->asked = tags->asked && channel != NULL && msy_channel_is(channel, MSY_DIR_IN);
-    const bool arriving =
-        tags->asked && msy_fetch_arrived_ms(link) + MSY_TAG_ANSWER_MS > mesh->now_ms;
+    if (tags->asked && tags->run.stored > 0) {
+        tags->asked = fetch->phase == MSY_TAG_FETCH_RECEIVING;
+        if (tags->asked) {
+            tags_continue(mesh, tags, link, channel, fetch);
+        }
+    }
+    const bool owed = tags->asked && tags->run.owed > 0 && link->state == MSY_LINK_LIVE;
+    const bool arriving = owed && msy_fetch_arrived_ms(link) + MSY_TAG_ANSWER_MS > mesh->now_ms;
     if (arriving || ((tags->asked || tags->submitted) && tags->until_ms > mesh->now_ms)) {
         /* Nothing reports that the peer has gone, so look again soon. */
         msy_space_wake(mesh, space, &space->offers_at_ms, mesh->now_ms + MSY_WANT_PROGRESS_MS);
         return true;
     }
-    if (tags->asked) {
+    if (owed) {
         tags_delay(mesh, tags, &channel->fetch->tags);
     }
     tags->asked = false;
     tags->submitted = false;
     tags->pages = fetch->pages;
+    tags->run = (struct msy_tags_run){.period_ms = mesh->now_ms};
     if (tags->unfinished && fetch->phase != MSY_TAG_FETCH_RECEIVING) {
         /* Another tag, an erasure or a full store has displaced the download. */
         tags->retry_ms = mesh->now_ms + msy_backoff_ms(MSY_TAG_BACKOFF_MS_MIN, tags->drops++,
@@ -300,6 +337,23 @@ meshsync_status msy_fetch_tags_due(struct msy_mesh *mesh, struct msy_store_txn *
 
 /* ---- Replies ---- */
 
+/* Counts a reply. Returns true if the run continues. */
+static bool tags_count(const struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                       struct msy_tags_run *run, const struct msy_tag_page *page)
+{
+    const uint64_t queued = run->given - run->stored;
+    if (mesh->now_ms - run->period_ms > 2 * link->fetch->rtt_min_ms + MSY_TAG_STORE_MS) {
+        run->period_ms = mesh->now_ms;
+        run->arrived[1] = run->arrived[0];
+        run->arrived[0] = 0;
+    }
+    run->owed -= 1;
+    run->arrived[0] += msy_bytes_equal(page->after, page->next) ? 0 : 1;
+    run->largest = queued == 0 || page->rows.len > run->largest ? page->rows.len : run->largest;
+    return page->type == MSY_PAGE_MORE && (link->features & MSY_FEATURE_FRAGMENTS) != 0 &&
+           queued * run->largest / 4 < TAGS_WINDOW_BYTES;
+}
+
 meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                  meshsync_bytes content)
 {
@@ -322,11 +376,12 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
     }
     struct msy_mesh_space *space = channel != NULL ? msy_space_find(mesh, channel->space) : NULL;
     struct msy_tags_space *tags = space != NULL ? &space->fetch->tags : NULL;
-    if (tags == NULL || !tags->asked || tags->link != link->number || tags->serial != page.serial) {
+    if (tags == NULL || !tags->asked || tags->run.owed == 0 || tags->link != link->number ||
+        tags->serial != page.serial) {
         return status;
     }
     struct msy_tags_channel *peer = &channel->fetch->tags;
-    tags->asked = false;
+    tags->asked = tags_count(mesh, link, &tags->run, &page);
     if (!msy_fragments_needed(link, page.rows.len, 0)) { /* Fragments count as they arrive. */
         msy_pace_metered_got(link, page.rows.len);
     }

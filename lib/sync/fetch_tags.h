@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fetches the tags that this node cannot compute, one page at a time
+/* Fetches the tags that this node cannot compute, page by page
  * (docs/internals/pinned-tags.md). */
 #ifndef MSY_SYNC_FETCH_TAGS_H
 #define MSY_SYNC_FETCH_TAGS_H
@@ -19,16 +19,27 @@ struct msy_tags_channel {
     bool metered;      /* True if metering held back the last reply. */
 };
 
+/* The pages that answer one request and its continuations. */
+struct msy_tags_run {
+    uint32_t owed;       /* Pages that were requested and have not arrived. */
+    uint32_t given;      /* Pages that went to the replica. */
+    uint32_t stored;     /* Of those, the pages that it has handled. */
+    size_t largest;      /* No page that it has yet to handle has more bytes. */
+    uint32_t arrived[2]; /* Pages of this period of two round trips, and of the one before. */
+    uint64_t period_ms;  /* When this period began. */
+};
+
 struct msy_tags_space {
+    struct msy_tags_run run;
     bool fetches;   /* True if some tag is WANTED or MISSING. */
     bool proves;    /* True if the replica has yet to find out whether it needs a peer for one. */
     uint32_t wants; /* As in struct msy_tag_fetch. */
     uint32_t link;  /* The link of the last request. */
     uint64_t serial, order; /* Of the last request and its tag. */
-    bool asked;             /* True while that request is not answered. */
+    bool asked;             /* True while pages may follow for that request. */
     bool submitted;         /* True while the replica has not handled the last page. */
-    uint32_t pages;         /* msy_tag_fetch.pages before that page. */
-    bool unfinished;        /* True if more rows follow that page. */
+    uint32_t pages;         /* msy_tag_fetch.pages before the run. */
+    bool unfinished;        /* True if more rows follow the last page. */
     uint32_t drops;         /* Consecutive downloads that the replica dropped half way. */
     uint64_t retry_ms;      /* No peer is asked before this time, after such a download. */
     uint64_t until_ms;      /* When either wait ends. */

@@ -37,6 +37,8 @@ struct msy_serve_channel {
     struct msy_outgoing *outgoing;  /* Owned message that is being sent in fragments, or NULL. */
     struct msy_buf marks;           /* From the peer's last RESUME. */
     struct msy_resume_mark stopped; /* What we sent of the last interrupted message. */
+    struct msy_buf tag_next;        /* Where the next page of a tag begins, if one may follow. */
+    uint64_t tag_serial;            /* The serial number of the request for that tag. */
     struct msy_content_channel content;
     bool introduced;                  /* True if we have sent the change by which this device
                                          joined. */

@@ -13,6 +13,7 @@
 #include "sync/pace_metered.h"
 #include "sync/pace_rate_limit.h"
 #include "sync/serve.h"
+#include "sync/serve_compress.h"
 #include "sync/serve_gaps.h"
 #include "sync/serve_image.h"
 #include "sync/serve_parallel.h"
@@ -703,7 +704,7 @@ static bool serve_may_send(struct msy_mesh *mesh, struct msy_mesh_link *link, en
  * refunded to the metering budget. */
 static bool serve_packs(const struct msy_mesh_link *link)
 {
-    return (link->features & MSY_FEATURE_PACKED) != 0 && link->changes_end > 0;
+    return msy_pack_is_enabled(link) && link->changes_end > 0;
 }
 
 /* Ends the stream or download. The peer asks again when it has a new budget. */

@@ -24,6 +24,17 @@
 
 enum { PACK_CHANNEL_BYTES = 4 };
 
+bool msy_pack_is_enabled(const struct msy_mesh_link *link)
+{
+    return (link->features & (MSY_FEATURE_PACKED | MSY_FEATURE_FRAMES)) != 0;
+}
+
+/* Returns false if each stream ends with its first message. */
+static bool pack_keeps_streams(const struct msy_mesh_link *link)
+{
+    return (link->features & MSY_FEATURE_PACKED) != 0;
+}
+
 /* --- compression ------------------------------------------------------------------------------ */
 
 static struct msy_channel *pack_channel(const struct msy_mesh_link *link, uint32_t number)
@@ -62,6 +73,15 @@ static struct msy_channel *pack_for(struct msy_mesh *mesh, struct msy_mesh_link 
     return channel;
 }
 
+static void pack_drop(struct msy_mesh_link *link, struct msy_channel *channel)
+{
+    if (channel->serve->compressor != NULL) {
+        msy_compress_free(channel->serve->compressor);
+        channel->serve->compressor = NULL;
+        link->serve->compressors_count -= 1;
+    }
+}
+
 /* Appends one message to mesh->serve->packing, compressed if that is worthwhile. */
 static meshsync_status pack_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                     meshsync_bytes message)
@@ -78,6 +98,9 @@ static meshsync_status pack_message(struct msy_mesh *mesh, struct msy_mesh_link 
     size_t unit_at = out->len;
     if (status == MESHSYNC_OK) {
         status = msy_compress_put(channel->serve->compressor, content, out);
+    }
+    if (!pack_keeps_streams(link)) {
+        pack_drop(link, channel);
     }
     if (status == MESHSYNC_OK && msy_compress_is_packed(out->data + unit_at)) {
         msy_message_end(out, start);
@@ -100,7 +123,7 @@ meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
     size_t at = 0;
     meshsync_status status = MESHSYNC_OK;
-    if ((link->features & MSY_FEATURE_PACKED) == 0 || link->changes_end == 0) {
+    if (!msy_pack_is_enabled(link) || link->changes_end == 0) {
         return MESHSYNC_OK;
     }
     msy_buf_reset(&mesh->serve->packing);
@@ -118,15 +141,6 @@ meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link)
         link->plain = packed;
     }
     return status;
-}
-
-static void pack_drop(struct msy_mesh_link *link, struct msy_channel *channel)
-{
-    if (channel->serve->compressor != NULL) {
-        msy_compress_free(channel->serve->compressor);
-        channel->serve->compressor = NULL;
-        link->serve->compressors_count -= 1;
-    }
 }
 
 void msy_pack_expire(struct msy_mesh *mesh, struct msy_mesh_link *link)
@@ -174,6 +188,9 @@ static meshsync_status pack_unit(struct msy_mesh *mesh, struct msy_mesh_link *li
     if (status == MESHSYNC_OK) {
         status = msy_decompress_take(channel->serve->decompressor, unit, &mesh->serve->packing);
     }
+    if (!pack_keeps_streams(link)) {
+        pack_drop_in(link, channel);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -190,7 +207,7 @@ meshsync_status msy_pack_open(struct msy_mesh *mesh, struct msy_mesh_link *link,
                               meshsync_bytes content, meshsync_bytes *changes)
 {
     *changes = (meshsync_bytes){NULL, 0};
-    if ((link->features & MSY_FEATURE_PACKED) == 0 || content.len < PACK_CHANNEL_BYTES) {
+    if (!msy_pack_is_enabled(link) || content.len < PACK_CHANNEL_BYTES) {
         return MESHSYNC_E_PROTOCOL;
     }
     uint32_t number = msy_get_be32(content.data);

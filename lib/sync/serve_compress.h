@@ -9,6 +9,8 @@
 /* Maximum number of compression streams per session and direction. */
 #define MSY_PACK_STREAMS_MAX 4u
 
+/* Returns true if the session may carry PACKED. */
+bool msy_pack_is_enabled(const struct msy_mesh_link *link);
 /* Compresses the messages written in this step. On failure the caller must close the session,
  * because the compressors have already advanced. */
 meshsync_status msy_pack_link(struct msy_mesh *mesh, struct msy_mesh_link *link);

@@ -1,14 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Sends a page of a tag, within the limits for bulk traffic. No state outlives the request. */
+/* Sends a page of a tag, within the limits for bulk traffic. Only its end is remembered. */
 #include "sync/serve_tags.h"
 
 #include "sync/pace_metered.h"
+#include "sync/serve.h"
 #include "sync/serve_catch_up.h"
 #include "sync/serve_fragments.h"
 #include "sync/serve_push.h"
 
 /* The receiver stores a page of this size in a few milliseconds. */
 #define MSY_TAG_PAGE_BYTES 32768u
+/* No download causes this backlog, unless the peer has stopped reading. */
+#define MSY_TAG_BACKLOG_BYTES (4 * MSY_PUSH_OUT_BYTES_MAX + MSY_ITEM_BYTES_MAX)
 
 /* Even a page of ordinary size goes in fragments, because only those are compressed. */
 static meshsync_status tag_put_page(struct msy_mesh *mesh, struct msy_mesh_link *link,
@@ -37,9 +40,24 @@ meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
     struct msy_store_txn *txn = NULL;
     struct msy_buf rows;
     meshsync_status status = msy_channel_slot(link, number, MSY_DIR_OUT, &channel);
-    if (status != MESHSYNC_OK || channel == NULL ||
-        msy_session_backlog(link) > MSY_PUSH_OUT_BYTES_MAX) {
-        return status; /* The peer asks again. */
+    if (status != MESHSYNC_OK || channel == NULL) {
+        return status;
+    }
+    struct msy_serve_channel *serve = channel->serve;
+    const bool continues = (link->features & MSY_FEATURE_FRAGMENTS) != 0 && page->next.len > 0;
+    const uint64_t backlog = msy_session_backlog(link);
+    if (backlog > (continues ? MSY_TAG_BACKLOG_BYTES : MSY_PUSH_OUT_BYTES_MAX)) {
+        return MESHSYNC_OK; /* The peer asks again. */
+    }
+    if (continues) {
+        if (serve->tag_serial != page->serial || serve->tag_next.len == 0) {
+            return MESHSYNC_OK; /* An earlier reply has ended the run of pages. */
+        }
+        page->after = page->next = msy_buf_bytes(&serve->tag_next);
+    }
+    if (backlog > MSY_PUSH_OUT_BYTES_MAX) {
+        page->type = MSY_PAGE_MORE; /* An empty page returns the request to the peer's window. */
+        return msy_message_put_tag(&link->plain, channel->ours, page);
     }
     msy_buf_init(&rows, mesh->alloc, MSY_ITEM_BYTES_MAX + 2 * MSY_TAG_PAGE_BYTES);
     page->type = MSY_PAGE_LIMITED;
@@ -55,6 +73,11 @@ meshsync_status msy_serve_tag(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_store_abort(txn);
     if (status == MESHSYNC_OK) {
         status = tag_put_page(mesh, link, channel, page);
+    }
+    serve->tag_serial = page->serial;
+    msy_buf_fini(&serve->tag_next);
+    if (status == MESHSYNC_OK && page->type == MSY_PAGE_MORE) {
+        status = msy_buf_append(&serve->tag_next, page->next.data, page->next.len);
     }
     msy_buf_fini(&rows);
     return status;

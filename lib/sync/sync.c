@@ -198,6 +198,7 @@ meshsync_status msy_sync_open_channel(struct msy_mesh *mesh, struct msy_channel 
     msy_vector_init(&made->serve.served, mesh->alloc);
     msy_buf_init(&made->serve.marks, mesh->alloc,
                  MSY_RESUME_MARKS_MAX * sizeof(struct msy_resume_mark));
+    msy_buf_init(&made->serve.tag_next, mesh->alloc, MSY_TAG_POSITION_BYTES_MAX);
     msy_stream_init(&made->serve.stream, mesh->alloc);
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     made->serve.content.space = space != NULL ? space->first : channel->space;
@@ -219,6 +220,7 @@ void msy_sync_close_channel(struct msy_mesh *mesh, struct msy_mesh_link *link,
     msy_fetch_fragments_free(mesh, link, channel);
     msy_fragments_free(mesh, channel);
     msy_buf_fini(&made->serve.marks);
+    msy_buf_fini(&made->serve.tag_next);
     if (link->serve->fragmenting == channel) {
         link->serve->fragmenting = NULL;
     }
@@ -288,6 +290,7 @@ void msy_sync_close_out(struct msy_mesh *mesh, struct msy_channel *channel)
     msy_pruned_fini(mesh, &serve->pruned);
     msy_fragments_free(mesh, channel);
     msy_buf_fini(&serve->marks);
+    msy_buf_fini(&serve->tag_next);
     serve->credit = 0;
     serve->image.active = false;
 }

@@ -86,6 +86,7 @@ enum msy_feature {
     MSY_FEATURE_MAILBOX = 1048576, /* A responder serves mailboxes; an initiator wants one. */
     MSY_FEATURE_SNAPSHOTS = 524288, /* SNAPSHOT, GET_IMAGE, IMAGE and TAG. */
     MSY_FEATURE_LABELS = 2097152,   /* Spaces that require a label. */
+    MSY_FEATURE_FRAMES = 33554432,  /* PACKED without a lasting stream. */
     MSY_FEATURE_SITE = 134217728,   /* CLAIM and UPLINK. */
     MSY_FEATURE_MANY =
         8388608, /* The sender has many spaces, and wants to list only shared ones. */

@@ -122,6 +122,15 @@ static void finish(uint32_t node, uint64_t payload, uint64_t percent)
     end();
 }
 
+static void compact(void)
+{
+    for (uint32_t i = 0; i < 2; i++) {
+        put(0, "other", "value");
+        run(2000);
+        OK(msy_sim_compact(sim, 0, UINT64_MAX, NULL));
+    }
+}
+
 enum form { CHANGE, SNAPSHOT, TAG, FORMS };
 
 /* Writes the value while the last node is down. */
@@ -135,10 +144,8 @@ static void prepare(uint32_t nodes, enum form form)
         OK(meshsync_tag_create(space_of(0), "v1", NULL, NULL, NULL, NULL));
         put(0, "large", "new");
     }
-    for (uint32_t i = 0; i < 2 && form != CHANGE; i++) {
-        put(0, "other", "value");
-        run(2000);
-        OK(msy_sim_compact(sim, 0, UINT64_MAX, NULL));
+    if (form != CHANGE) {
+        compact();
     }
 }
 
@@ -164,6 +171,34 @@ static void each_form_crosses_a_slow_link_once(void **state)
         start(1);
         await(form == TAG ? has_tag : has_large, 1);
         finish(1, LARGE, 108);
+    }
+}
+
+static void a_tag_of_many_pages_fills_the_link(void **state)
+{
+    enum { ROWS = 200, ROW_BYTES = 33000, FAST = 2500000 };
+    char key[8];
+    (void)state;
+    for (uint64_t drop_bytes = 0; drop_bytes <= FAST; drop_bytes += FAST) {
+        begin(2);
+        stop(1);
+        for (size_t i = 0; i < 2 * (size_t)ROWS; i++) {
+            const meshsync_value value = {
+                .type = MESHSYNC_VALUE_BYTES,
+                .bytes = {noise + i % 16 * ROW_BYTES, i < ROWS ? ROW_BYTES : 1}};
+            if (i == ROWS) {
+                OK(meshsync_tag_create(space_of(0), "v1", NULL, NULL, NULL, NULL));
+            }
+            (void)snprintf(key, sizeof key, "k%03zu", i % ROWS);
+            OK(meshsync_sim_put(sim, 0, "reg", key, &value));
+            run(20);
+        }
+        compact();
+        shape(0, 1, FAST, drop_bytes);
+        start(1);
+        run(drop_bytes > 0 ? 15000 : 6000); /* One page per round trip would take 23 seconds. */
+        assert_true(installed(1) && has_tag(1));
+        finish(1, (uint64_t)ROWS * ROW_BYTES, drop_bytes > 0 ? 120 : 104);
     }
 }
 
@@ -418,6 +453,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_form_crosses_a_dropping_link),
         cmocka_unit_test(each_form_crosses_a_slow_link_once),
+        cmocka_unit_test(a_tag_of_many_pages_fills_the_link),
         cmocka_unit_test(a_push_resumes_on_both_links_of_a_hub),
         cmocka_unit_test(several_peers_supply_large_changes),
         cmocka_unit_test(another_peer_continues_after_a_crash),
