@@ -161,7 +161,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "history/test_history", "unit/api/test_store_full", "unit/files/test_peers",
         "unit/content_store/test_content_store", "e2e/test_port_mapping", "e2e/test_start",
         "python/test_federated", "python/test_ctrl_c", "python/test_fleet_guide",
-        "python/test_idle", "python/test_slow_links",
+        "python/test_idle", "python/test_slow_links", "python/test_bulk_transfer",
         "e2e/test_relayed_spaces", "e2e/test_untrusted_relay",
         "e2e/test_blob_secrets", "e2e/test_bundle_snapshots", "e2e/test_import_formats",
         "unit/folder/test_folder_lifecycle", "python/test_files", "python/test_processes",
@@ -509,7 +509,8 @@ def released_integrations(make, release):
 def compatibility(make):
     jobs = [with_release("files_with_release", "0.2"), released_tests("0.2", "python"),
             released_integrations(make, "0.2"), with_release("branches_with_release", "0.3"),
-            with_release("fragments_with_release", "0.4")]
+            with_release("fragments_with_release", "0.4"),
+            with_release("slow_upload_to_release", "0.4")]
     for release in RELEASES:
         jobs += [*(with_release(name, release)
                    for name in ("mixed_mesh", "rolling_upgrade", "undo_with_release")),

@@ -108,7 +108,6 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
 {
     struct msy_deadline deadline = msy_deadline_of(monotonic_ms(), timeout_ms);
     for (;;) {
-        meshsync_stats stats = {.size = sizeof stats};
         const uint64_t now_ms = monotonic_ms();
         uint64_t left_ms = deadline.at_ms > now_ms ? deadline.at_ms - now_ms : 0;
         uint64_t slice_ms = left_ms < WAIT_SLICE_MS ? left_ms : WAIT_SLICE_MS;
@@ -121,8 +120,10 @@ meshsync_status wait_in_slices(struct cli_context *ctx, meshsync_space *space,
         if (!io_alive(&ctx->io)) {
             return MESHSYNC_E_CANCELLED;
         }
-        if (deadline.stall_ms != 0 && meshsync_node_stats(ctx->node, &stats) == MESHSYNC_OK) {
-            msy_deadline_renew_for(&deadline, monotonic_ms(), &stats, peers);
+        uint64_t idle_ms = 0;
+        if (deadline.stall_ms != 0 &&
+            meshsync_space_transfer_idle(space, peers, &idle_ms, NULL) == MESHSYNC_OK) {
+            msy_deadline_renew(&deadline, monotonic_ms(), idle_ms);
         }
     }
 }

@@ -21,8 +21,8 @@ MESHSYNC_BEGIN_DECLS
 
 /**
  * Add this to a timeout of less than 2^32 ms to limit only the time without progress. For example,
- * a wait for `MESHSYNC_WHILE_MOVING + 30000` ends when no transfer of the node has moved for 30
- * seconds (see meshsync_stats.transfer_idle_ms). It applies to the waits in this header and their
+ * a wait for `MESHSYNC_WHILE_MOVING + 30000` ends when no transfer with its peers has moved for 30
+ * seconds (see meshsync_space_transfer_idle()). It applies to the waits in this header and their
  * forms in queue.h, commits, meshsync_node_sync() and meshsync_space_relay_wait(). Since 0.5.
  */
 #define MESHSYNC_WHILE_MOVING UINT64_C(4611686018427387904)
@@ -236,6 +236,21 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_peer_at(meshsync_
                                                                        uint32_t index,
                                                                        meshsync_space_peer *peer,
                                                                        meshsync_error *error);
+
+/**
+ * Get the time since a transfer with a relay, or with a peer of the space, last made progress. A
+ * program that waits in short slices can use it to end as MESHSYNC_WHILE_MOVING does.
+ *
+ * @param peers  The number of peers that the wait needs, or 0.
+ * @param[out] idle_ms  0 if no progress is known, or fewer peers of the space are connected.
+ *
+ * @threads Any. Does not block.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_space_transfer_idle(meshsync_space *space,
+                                                                             uint32_t peers,
+                                                                             uint64_t *idle_ms,
+                                                                             meshsync_error *error);
 
 /** The reason why a device is refused the data of a space. Later releases may add reasons. */
 typedef enum meshsync_refusal_reason {

@@ -84,10 +84,23 @@ meshsync_status meshsync_space_wait_synced(meshsync_space *space, uint64_t timeo
     do {
         status = msy_wait_synced(space, deadline.at_ms, &why);
     } while (status == MESHSYNC_E_TIMEOUT && deadline.stall_ms != 0 &&
-             !msy_node_is_late(node, &deadline));
+             !msy_node_is_late(node, space->number, &deadline));
     msy_progress_leave(&node->progress);
     if (status != MESHSYNC_OK && error != NULL) {
         *error = why;
+    }
+    return status;
+}
+
+meshsync_status meshsync_space_transfer_idle(meshsync_space *space, uint32_t peers,
+                                             uint64_t *idle_ms, meshsync_error *error)
+{
+    meshsync_status status = msy_check_space(space, &space, error);
+    if (status == MESHSYNC_OK) {
+        status = msy_check_given(idle_ms, "idle_ms", error);
+    }
+    if (status == MESHSYNC_OK) {
+        *idle_ms = msy_node_transfer_idle_ms(space->node, space->number, peers);
     }
     return status;
 }

@@ -36,11 +36,4 @@ static inline void msy_deadline_renew(struct msy_deadline *deadline, uint64_t no
     }
 }
 
-/* The same for a wait for `peers` peers, which no transfer helps while fewer are connected. */
-static inline void msy_deadline_renew_for(struct msy_deadline *deadline, uint64_t now_ms,
-                                          const meshsync_stats *stats, uint32_t peers)
-{
-    msy_deadline_renew(deadline, now_ms, stats->sessions >= peers ? stats->transfer_idle_ms : 0);
-}
-
 #endif

@@ -430,7 +430,8 @@ static meshsync_status relay_wait_until(meshsync_space *space, struct msy_deadli
         const struct msy_share_message request = {.a = RELAY_WAIT, .b = reply.serial};
         status = msy_interrupt_poll(error);
         status = status == MESHSYNC_OK ? relay_call(space, request, &reply, error) : status;
-    } while (status == MESHSYNC_OK && reply.done == 0 && !msy_node_is_late(space->node, &deadline));
+    } while (status == MESHSYNC_OK && reply.done == 0 &&
+             !msy_node_is_late(space->node, space->number, &deadline));
     if (status != MESHSYNC_OK || reply.done != 0) {
         return status;
     }

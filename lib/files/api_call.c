@@ -294,7 +294,8 @@ static void call_count_link(struct msy_content_call *call, int32_t stall, uint64
     if (now_ms >= call_deadline_ms(call) &&
         (stall == MESHSYNC_STALL_NONE || stall == MESHSYNC_STALL_NO_PEER ||
          stall == MESHSYNC_STALL_VERSION || stall == MESHSYNC_STALL_COPIES)) {
-        const uint64_t idle_ms = msy_node_transfer_idle_ms(call->space->node);
+        const uint64_t idle_ms =
+            msy_node_transfer_idle_ms(call->space->node, call->space->number, 0);
         if (idle_ms != 0 && idle_ms < now_ms - call->advanced_ms) {
             call->advanced_ms = now_ms - idle_ms;
         }

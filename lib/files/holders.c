@@ -481,7 +481,8 @@ static meshsync_status holders_await_release(struct msy_handover_wait *wait, uin
             counted = activity;
             advanced_ms = now_ms;
         } else if (stall_ms == wait->request->wait_ms && now_ms - advanced_ms >= stall_ms) {
-            const uint64_t idle_ms = msy_node_transfer_idle_ms(own->files->node);
+            const uint64_t idle_ms =
+                msy_node_transfer_idle_ms(own->files->node, own->space->number, 0);
             advanced_ms = idle_ms != 0 && idle_ms < stall_ms ? now_ms - idle_ms : advanced_ms;
         }
         if ((status = msy_cstore_totals(own->store, &totals)) != MESHSYNC_OK) {

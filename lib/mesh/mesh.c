@@ -152,7 +152,7 @@ static void mesh_link_drained(struct msy_mesh *mesh, struct msy_mesh_link *link,
     uint64_t sent = link->out_bytes - msy_min_u64(out_bytes, link->out_bytes);
     msy_flow_count(&link->flow_out, sent, mesh->now_ms);
     link->out_bytes = out_bytes;
-    msy_moving_on_sent(mesh, link);
+    msy_moving_on_sent(mesh, link, out_bytes);
     if (link->state != MSY_LINK_LIVE || out_bytes >= MSY_SERVE_OUT_BYTES_LOW) {
         return;
     }
@@ -179,6 +179,7 @@ static void mesh_link_event(struct msy_mesh *mesh, const struct msy_mesh_event *
     }
     msy_mesh_link_touch(mesh, link);
     if (event->type == MSY_MESH_LINK_BYTES) {
+        msy_moving_on_sent(mesh, link, event->out_bytes);
         msy_mesh_link_bytes(mesh, link, event->bytes);
     } else if (event->type == MSY_MESH_LINK_DRAINED) {
         mesh_link_drained(mesh, link, event->out_bytes);

@@ -67,5 +67,7 @@ void msy_mesh_get_stats(const struct msy_mesh *mesh, struct msy_mesh_stats *stat
 bool msy_mesh_quiet(const struct msy_mesh *mesh);
 /* The protocol is specified in docs/internals/protocol.md. Its limits are in base/limits.h and
  * peer/limits.h. */
+/* Sets *moved_ms to the last progress with a peer of the space. Returns the number of its peers. */
+uint32_t msy_mesh_space_moved(struct msy_mesh *mesh, uint32_t space, uint64_t *moved_ms);
 
 #endif

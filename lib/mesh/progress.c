@@ -43,7 +43,8 @@ static void moving_received(struct msy_mesh *mesh, struct msy_mesh_link *link)
     if (link->moved_ms == 0 || mesh->now_ms - link->moved_ms > MOVING_PAUSE_MS) {
         link->moving_ms = mesh->now_ms;
     }
-    mesh->stats.moved_ms = link->moved_ms = mesh->now_ms;
+    msy_channels_moved(mesh, link);
+    link->moved_ms = mesh->now_ms;
     if (mesh->now_ms - link->moving_ms >= MOVING_REPORT_MS) {
         link->moving_ms = mesh->now_ms;
         moving_tell_others(mesh, link);
@@ -99,16 +100,16 @@ void msy_moving_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link, ui
     if (moving_is_requested(link, type, content)) {
         moving_received(mesh, link);
     } else if (type == MSY_MESSAGE_MOVING && msy_message_get_numbers(content, &where, 1)) {
-        mesh->stats.moved_ms = mesh->now_ms;
+        msy_channels_moved(mesh, link);
         if (where == MOVING_FROM_YOU) {
             moving_tell_others(mesh, link);
         }
     }
 }
 
-void msy_moving_on_sent(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+void msy_moving_on_sent(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t unsent_bytes)
 {
-    if (link->out_bytes > 0 && link->opened) {
-        mesh->stats.moved_ms = mesh->now_ms;
+    if (unsent_bytes > 0 && link->opened) {
+        msy_channels_moved(mesh, link);
     }
 }

@@ -12,7 +12,7 @@ void msy_moving_on_bytes(struct msy_mesh *mesh, struct msy_mesh_link *link);
 /* Call this after each message is handled. It is also the handler of MOVING. */
 void msy_moving_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link, uint8_t type,
                            meshsync_bytes content);
-/* Call this when the host has sent bytes, and link->out_bytes remain. */
-void msy_moving_on_sent(struct msy_mesh *mesh, const struct msy_mesh_link *link);
+/* Call this when the host or its kernel has sent bytes, and `unsent_bytes` remain there. */
+void msy_moving_on_sent(struct msy_mesh *mesh, struct msy_mesh_link *link, uint64_t unsent_bytes);
 
 #endif

@@ -111,6 +111,19 @@ meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, ui
     return MESHSYNC_E_END;
 }
 
+uint32_t msy_mesh_space_moved(struct msy_mesh *mesh, uint32_t space, uint64_t *moved_ms)
+{
+    const struct msy_mesh_space *own = msy_space_find(mesh, msy_space_current(mesh, space));
+    struct msy_mesh_link *link = NULL;
+    uint32_t at = 0;
+    uint32_t peers = 0;
+    *moved_ms = own != NULL ? own->moved_ms : 0;
+    while (own != NULL && msy_channel_next(mesh, own->number, MSY_DIR_BOTH, &at, &link) != NULL) {
+        peers += 1;
+    }
+    return peers;
+}
+
 meshsync_status msy_mesh_backlog_next(struct msy_mesh *mesh, uint32_t space, uint32_t *at,
                                       meshsync_space_peer *peer)
 {

@@ -54,13 +54,12 @@ static bool monitor_address_is_gone(const struct msy_link *link)
     return gone;
 }
 
-/* True if segments arrive behind a lost one, a backlog is being acknowledged, or a retransmission
- * cannot be here yet. The kernel of a frozen peer acknowledges heartbeats, so they do not count. */
+/* True if segments arrive behind a lost one, or a retransmission cannot be here yet. */
 static bool monitor_is_alive(const struct msy_link_monitor *monitor,
                              const struct msy_tcp_info *info)
 {
     return info->segments_in != monitor->segments_in ||
-           (info->acked_bytes != monitor->acked_bytes && info->unsent_bytes > 0) ||
+
            info->silent_ms < info->rtt_us / 1000 * 2;
 }
 
@@ -149,9 +148,13 @@ enum msy_link_health msy_link_monitor_look(struct msy_link *link, uint64_t now_m
         !msy_tcp_info_get(link->fd, &info)) {
         return health;
     }
+    /* Peers of release 0.4 report no progress, but their kernel does. It also acknowledges the
+     * heartbeats to a frozen peer, so only a backlog counts. */
+    monitor->draining_bytes = info.acked_bytes != monitor->acked_bytes ? info.unsent_bytes : 0;
     if (info.silent_ms >= MONITOR_LOOK_MS / 2 && monitor_address_is_gone(link)) {
         health = MSY_LINK_ADDRESS_GONE;
-    } else if (!monitor->has_read && !link->net->paused && monitor_is_alive(monitor, &info)) {
+    } else if (!link->net->paused && (monitor->draining_bytes > 0 ||
+                                      (!monitor->has_read && monitor_is_alive(monitor, &info)))) {
         health = MSY_LINK_CONGESTED;
     } else {
         monitor->looks_left -= 1;

@@ -8,7 +8,7 @@
 
 enum msy_link_health {
     MSY_LINK_NO_NEWS = 0,
-    MSY_LINK_CONGESTED = 1, /* It is alive, although there was nothing to read. */
+    MSY_LINK_CONGESTED = 1, /* It is alive but silent, or delivers a backlog. */
     MSY_LINK_ADDRESS_GONE = 2
 };
 
@@ -22,6 +22,7 @@ struct msy_link_monitor {
     bool has_read;                        /* Since the last look. */
     uint32_t segments_in;                 /* At the last look. */
     uint64_t acked_bytes;                 /* At the last look. */
+    uint64_t draining_bytes;              /* The unsent bytes, if others were just acknowledged. */
     struct msy_tcp_sample first;          /* The start of the current measurement of speed. */
     uint32_t limited[MSY_TCP_DIRECTIONS]; /* Consecutive measurements that a buffer has limited. */
 };

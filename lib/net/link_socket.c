@@ -636,7 +636,9 @@ void msy_link_check_health(struct msy_network *net, uint64_t now_ms)
         if (health == MSY_LINK_ADDRESS_GONE) {
             link_fail(link, MESHSYNC_E_TIMEOUT, "this machine's address has changed");
         } else if (health == MSY_LINK_CONGESTED) {
-            struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES, .link = link->number};
+            struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
+                                           .link = link->number,
+                                           .out_bytes = link->monitor.draining_bytes};
             msy_network_step(net, &event);
         }
     }

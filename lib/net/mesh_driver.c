@@ -123,6 +123,15 @@ meshsync_status msy_network_space_peer_at(struct msy_network *net, uint32_t spac
     return status;
 }
 
+uint32_t msy_network_space_moved(struct msy_network *net, uint32_t space, uint64_t *moved_ms)
+{
+    *moved_ms = 0;
+    (void)pthread_mutex_lock(&net->mesh_lock);
+    const uint32_t peers = net->mesh == NULL ? 0 : msy_mesh_space_moved(net->mesh, space, moved_ms);
+    (void)pthread_mutex_unlock(&net->mesh_lock);
+    return peers;
+}
+
 meshsync_status msy_network_backlog_next(struct msy_network *net, uint32_t space, uint32_t *at,
                                          meshsync_space_peer *peer)
 {

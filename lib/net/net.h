@@ -151,5 +151,7 @@ int msy_network_fd(const struct msy_network *net);
 int msy_network_timeout_ms(const struct msy_network *net);
 /* Runs pending work without blocking. The network may be freed during the call. */
 void msy_network_process(struct msy_network *net);
+/* See msy_mesh_space_moved(). */
+uint32_t msy_network_space_moved(struct msy_network *net, uint32_t space, uint64_t *moved_ms);
 
 #endif

@@ -28,24 +28,31 @@ static uint64_t stats_idle_ms(meshsync_node *node, const struct msy_mesh_stats *
     return moved_ms == 0 ? 0 : now_ms > moved_ms ? now_ms - moved_ms : 1;
 }
 
-uint64_t msy_node_transfer_idle_ms(meshsync_node *node)
+uint64_t msy_node_transfer_idle_ms(meshsync_node *node, uint32_t space, uint32_t peers)
 {
     struct msy_mesh_stats mesh = {0};
     if (node->client != NULL) {
         meshsync_stats stats = {.size = sizeof stats};
-        return msy_node_get_stats(node, &stats) == MESHSYNC_OK ? stats.transfer_idle_ms : 0;
+        struct msy_client_call call = {
+            .request = {.code = MSY_SHARE_STATS, .space = space, .a = sizeof stats, .b = peers},
+            .result = &stats,
+            .result_size = sizeof stats};
+        return msy_client_call(node, &call, NULL) == MESHSYNC_OK ? stats.transfer_idle_ms : 0;
     }
-    if (!node->read_only) {
+    if (!node->read_only && space == 0) {
         msy_network_get_stats(node->network, &mesh);
+    } else if (!node->read_only &&
+               msy_network_space_moved(node->network, space, &mesh.moved_ms) < peers) {
+        return 0;
     }
     return stats_idle_ms(node, &mesh);
 }
 
-bool msy_node_is_late(meshsync_node *node, struct msy_deadline *deadline)
+bool msy_node_is_late(meshsync_node *node, uint32_t space, struct msy_deadline *deadline)
 {
     const uint64_t now_ms = msy_clock_mono_ms();
     if (now_ms >= deadline->at_ms && deadline->stall_ms != 0) {
-        msy_deadline_renew(deadline, now_ms, msy_node_transfer_idle_ms(node));
+        msy_deadline_renew(deadline, now_ms, msy_node_transfer_idle_ms(node, space, 0));
     }
     return now_ms >= deadline->at_ms;
 }

@@ -8,9 +8,9 @@
 
 /* The caller sets stats->size to the full size, and zeroes the rest. */
 meshsync_status msy_node_get_stats(meshsync_node *node, meshsync_stats *stats);
-/* Returns meshsync_stats.transfer_idle_ms, the measure of progress for every wait. */
-uint64_t msy_node_transfer_idle_ms(meshsync_node *node);
+/* The progress of every wait: see meshsync_space_transfer_idle(). Space 0 is the whole node. */
+uint64_t msy_node_transfer_idle_ms(meshsync_node *node, uint32_t space, uint32_t peers);
 /* True if the deadline has passed, and no progress postpones it. */
-bool msy_node_is_late(meshsync_node *node, struct msy_deadline *deadline);
+bool msy_node_is_late(meshsync_node *node, uint32_t space, struct msy_deadline *deadline);
 
 #endif

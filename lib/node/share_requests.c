@@ -378,8 +378,12 @@ static meshsync_status call_query(struct call *call)
     switch (call->request->code) {
     case MSY_SHARE_OWNER:
         return call_return(call, msy_node_owner(node, &as.owner, NULL), &as, sizeof as.owner);
-    case MSY_SHARE_STATS:
-        return call_return(call, msy_node_get_stats(node, &as.stats), &as, call_stats_bytes(call));
+    case MSY_SHARE_STATS: {
+        const meshsync_status status = msy_node_get_stats(node, &as.stats);
+        as.stats.transfer_idle_ms =
+            msy_node_transfer_idle_ms(node, call->request->space, (uint32_t)call->request->b);
+        return call_return(call, status, &as, call_stats_bytes(call));
+    }
     case MSY_SHARE_OUTLOOK:
         return call_return(call, msy_node_outlook(node, &as.outlook, &call->error), &as,
                            sizeof as.outlook);

@@ -99,7 +99,7 @@ static int32_t round_best_peer(meshsync_node *node)
 static bool round_await_relays(meshsync_node *node, struct msy_deadline *deadline, bool peers)
 {
     const uint64_t begin_ms = msy_clock_mono_ms();
-    for (uint64_t now_ms = begin_ms; !msy_node_is_late(node, deadline);
+    for (uint64_t now_ms = begin_ms; !msy_node_is_late(node, 0, deadline);
          now_ms = msy_clock_mono_ms()) {
         const uint64_t version = msy_progress_version(&node->progress);
         const int32_t best = peers ? round_best_peer(node) : MESHSYNC_PEER_IDLE;

@@ -342,12 +342,8 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
 {
     struct msy_waits *waits = &node->waits;
     struct msy_work *work = waits->works;
-    meshsync_stats stats = {.size = sizeof stats};
     const bool looks = waits->at_ms <= now_ms;
     const uint64_t look_ms = looks || work == NULL ? UINT64_MAX : waits->at_ms;
-    if (looks) {
-        (void)msy_node_get_stats(node, &stats); /* A failure shows no progress. */
-    }
     /* Detach the list, so that callbacks cannot modify it during the loop. If a callback starts a
      * commit, the writer thread adds that commit to the list later. */
     waits->works = NULL;
@@ -356,7 +352,11 @@ static void waits_check(meshsync_node *node, uint64_t now_ms)
     while (work != NULL) {
         struct msy_work *next = work->next;
         struct msy_deadline deadline = {work->deadline_ms, work->stall_ms};
-        msy_deadline_renew_for(&deadline, now_ms, &stats, (uint32_t)work->ack);
+        if (looks && deadline.stall_ms != 0) {
+            msy_deadline_renew(
+                &deadline, now_ms,
+                msy_node_transfer_idle_ms(node, work->event.space, (uint32_t)work->ack));
+        }
         work->deadline_ms = deadline.at_ms;
         if (wait_reached(node, work)) {
             wait_end(node, work, MESHSYNC_OK);
@@ -528,7 +528,6 @@ static meshsync_status wait_while_moving(meshsync_space *space, struct msy_wait 
     meshsync_error *slice_error = error != NULL ? &why : NULL;
     meshsync_status status = MESHSYNC_OK;
     do {
-        meshsync_stats stats = {.size = sizeof stats};
         wait.deadline_ms = wait_look_ms(deadline, msy_clock_mono_ms());
         status = node->client != NULL && wait.k > 0
                      ? wait_in_owner(node, space->number, &wait, slice_error)
@@ -536,8 +535,8 @@ static meshsync_status wait_while_moving(meshsync_space *space, struct msy_wait 
         if (status != MESHSYNC_E_TIMEOUT || deadline.stall_ms == 0) {
             break;
         }
-        (void)msy_node_get_stats(node, &stats); /* A failure shows no progress. */
-        msy_deadline_renew_for(&deadline, msy_clock_mono_ms(), &stats, wait.k);
+        msy_deadline_renew(&deadline, msy_clock_mono_ms(),
+                           msy_node_transfer_idle_ms(node, space->number, wait.k));
     } while (msy_clock_mono_ms() < deadline.at_ms);
     if (status != MESHSYNC_OK && error != NULL) {
         *error = why;

@@ -261,3 +261,19 @@ struct msy_channel *msy_channel_next(struct msy_mesh *mesh, uint32_t space,
     }
     return NULL;
 }
+
+void msy_channels_moved(struct msy_mesh *mesh, struct msy_mesh_link *link)
+{
+    enum { NOTE_MS = 50 }; /* A link may have thousands of channels. */
+    mesh->stats.moved_ms = mesh->now_ms;
+    if (mesh->now_ms - link->noted_ms < NOTE_MS) {
+        return;
+    }
+    link->noted_ms = mesh->now_ms;
+    for (uint32_t i = 0; i < link->channels_count; i++) {
+        struct msy_mesh_space *space = msy_space_find(mesh, link->channels[i]->space);
+        if (space != NULL && link->channels[i]->state == MSY_CHANNEL_OPEN) {
+            space->moved_ms = mesh->now_ms;
+        }
+    }
+}

@@ -41,5 +41,8 @@ uint64_t msy_channel_peer_seq(const struct msy_channel *channel, const struct ms
 struct msy_channel *msy_channel_next(struct msy_mesh *mesh, uint32_t space,
                                      enum msy_channel_dir ways, uint32_t *at,
                                      struct msy_mesh_link **link);
+/* Notes that a transfer on the link has made progress (mesh/progress.h). It counts for each space
+ * of the link, whose data may be queued behind it. */
+void msy_channels_moved(struct msy_mesh *mesh, struct msy_mesh_link *link);
 
 #endif

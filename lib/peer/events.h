@@ -120,7 +120,8 @@ enum msy_mesh_event_type {
     MSY_MESH_TICK = 1,         /* The timer that the last step returned has expired. */
     MSY_MESH_LINK_UP = 2,      /* `link` is connected. `accepted` is 0 if it came from a DIAL. */
     MSY_MESH_LINK_DOWN = 3,    /* `link` closed or failed to connect; see `status` and `text`. */
-    MSY_MESH_LINK_BYTES = 4,   /* `bytes` arrived on `link`; none if they wait behind a loss. */
+    MSY_MESH_LINK_BYTES = 4,   /* `bytes` arrived on `link`; none if they wait behind a loss.
+                                  `out_bytes` is set while the kernel delivers a backlog. */
     MSY_MESH_LINK_DRAINED = 5, /* `link` sent data; `out_bytes` are still unsent. */
     MSY_MESH_COMMITTED = 6,    /* Log records `lsn_first` to `lsn_last` are durable. */
     MSY_MESH_RECEIVED = 7,     /* The replica has processed the SUBMIT with this `id`. */

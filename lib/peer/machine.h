@@ -126,6 +126,7 @@ struct msy_mesh_link {
     uint64_t heard_unix_ms;
     uint64_t sent_ms;
     uint64_t partial_ms;      /* Since when the input has always ended inside a message, or 0. */
+    uint64_t noted_ms;        /* When its progress was last noted in its spaces. */
     uint64_t moved_ms;        /* When a transfer on this link last made progress, or 0. */
     uint64_t moving_ms;       /* Start of the progress that no MOVING has reported. */
     uint64_t told_moving_ms;  /* When the peer was last told of progress on another link. */
@@ -237,6 +238,7 @@ struct msy_mesh_space {
     struct msy_fetch_space *fetch;
     struct msy_serve_space *serve;
     struct msy_pace_space *pace;
+    uint64_t moved_ms; /* When a transfer with any of its peers last made progress, or 0. */
 };
 
 struct msy_mesh {

@@ -272,7 +272,8 @@ meshsync_status msy_fetch_on_fragment(struct msy_mesh *mesh, struct msy_mesh_lin
     in->at += fragment.bytes.len;
     in->stopped = fragment.bytes.len == 0;
     if (fragment.paced || in->type != MSY_MESSAGE_CHANGES) { /* A push answers no request. */
-        link->fetch->fragment_ms = mesh->stats.moved_ms = mesh->now_ms;
+        link->fetch->fragment_ms = mesh->now_ms;
+        msy_channels_moved(mesh, link);
         in->channel->fetch->progress_ms = mesh->now_ms;
     }
     if (in->at == in->payload_len) {

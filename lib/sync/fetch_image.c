@@ -408,7 +408,7 @@ static meshsync_status download_submit(struct msy_mesh *mesh, struct msy_mesh_li
     if (status == MESHSYNC_OK) {
         channel->fetch->in_flight += 1;
         download->in_flight += 1;
-        mesh->stats.moved_ms = download->moved_ms = mesh->now_ms;
+        mesh->stats.moved_ms = space->moved_ms = download->moved_ms = mesh->now_ms;
     }
     return status;
 }

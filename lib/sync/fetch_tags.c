@@ -398,7 +398,7 @@ meshsync_status msy_fetch_on_tag(struct msy_mesh *mesh, struct msy_mesh_link *li
         peer->sent = peer->sent || page.type == MSY_PAGE_LAST;
     }
     if (page.type <= MSY_PAGE_LAST) {
-        mesh->stats.moved_ms = mesh->now_ms;
+        msy_channels_moved(mesh, link);
         tags->unfinished = page.type == MSY_PAGE_MORE;
         tags->drops = tags->unfinished ? tags->drops : 0;
         tags_submit(mesh, space, msy_bytes(content.data + 4, content.len - 4));

@@ -67,6 +67,11 @@ def test(checks):
             sync(node, source)
             checks.that(node.run("get", "s", "c", "k").out.strip() == VALUE, "the value is whole")
     with Place("fragments") as place:
+        source, new = restore(place)[0], place.node("new")
+        new.run("space", "join", source.run("space", "invite", "s").out.strip())
+        done = new.run("sync", "--budget", str(BUDGET), "--peer", source.address())
+        checks.that("remain" in done.out and not done.err, "a first part is no fault", done.err)
+    with Place("fragments") as place:
         source, node = restore(place)
         if sys.argv[1] == "0.3":
             node.run("migrate", "0.3")

@@ -699,6 +699,12 @@ static meshsync_status case_space_peer_at(struct api_world *world)
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+static meshsync_status case_space_transfer_idle(struct api_world *world)
+{
+    uint64_t idle_ms = 0;
+    return meshsync_space_transfer_idle(world->spaces[0], 1, &idle_ms, &world->error);
+}
+
 static meshsync_status case_member_at(struct api_world *world)
 {
     meshsync_member_info info = {.size = sizeof info};
@@ -914,6 +920,7 @@ const struct api_case api_cases[] = {
     {"meshsync_peer_add", case_dial},
     {"meshsync_peer_at meshsync_peer_refusal_at meshsync_space_refusal meshsync_refusal_name",
      case_peer_at},
+    {"meshsync_space_transfer_idle", case_space_transfer_idle},
     {"meshsync_space_peer_at", case_space_peer_at},
     {"meshsync_member_at", case_member_at},
     /* This wait comes first, so that the peer catches up before each failure would restart it. */

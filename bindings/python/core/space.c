@@ -160,6 +160,22 @@ static PyObject *space_peer_at(struct core_space *self, PyObject *args)
         "metered", PyBool_FromLong(peer.metered));
 }
 
+static PyObject *space_idle_ms(struct core_space *self, PyObject *args)
+{
+    meshsync_error error = {.status = 0};
+    uint64_t idle_ms = 0;
+    unsigned peers = 0;
+    if (!PyArg_ParseTuple(args, "I", &peers) || core_check(self->node) != 0) {
+        return NULL;
+    }
+    PyThreadState *state = core_release_gil(self->node);
+    const meshsync_status status =
+        meshsync_space_transfer_idle(self->handle, peers, &idle_ms, &error);
+    core_acquire_gil(self->node, state);
+    return status == MESHSYNC_OK ? PyLong_FromUnsignedLongLong(idle_ms)
+                                 : core_raise(status, &error);
+}
+
 static PyObject *space_digest(struct core_space *self, PyObject *args)
 {
     meshsync_digest digest = {.size = sizeof digest};
@@ -409,6 +425,7 @@ static PyObject *space_count_txn(struct core_space *self, PyObject *args)
 
 static PyMethodDef space_methods[] = {
     {"info", (PyCFunction)space_info, METH_NOARGS, NULL},
+    {"_idle_ms", (PyCFunction)space_idle_ms, METH_VARARGS, NULL},
     {"_peer_at", (PyCFunction)space_peer_at, METH_VARARGS, NULL},
     {"_refusal", (PyCFunction)space_refusal, METH_NOARGS, NULL},
     {"_digest", (PyCFunction)space_digest, METH_NOARGS, NULL},

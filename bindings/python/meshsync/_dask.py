@@ -85,7 +85,7 @@ class _Reader:
         return space.at(self.tag.name)
 
     def _wait(self, node: Any) -> Any:
-        deadline = Deadline(node.stats, self.timeout)
+        deadline = Deadline(lambda _: node.stats()["transfer_idle_ms"], self.timeout)
         while True:
             try:
                 return self._arrived(node)

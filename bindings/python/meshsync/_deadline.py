@@ -18,11 +18,10 @@ def limit_of(timeout: float | None) -> float | None:
 
 
 class Deadline:
-    """Tracks the time that a wait for `peers` peers has left. `stats` is Node.stats."""
+    """Tracks the time that a wait for `peers` peers has left. `idle_ms` is Space._idle_ms."""
 
-    def __init__(self, stats: Callable[[], dict[str, int]], limit: float | None,
-                 peers: int = 0) -> None:
-        self._stats, self._limit, self._peers = stats, limit, peers
+    def __init__(self, idle_ms: Callable[[int], int], limit: float | None, peers: int = 0) -> None:
+        self._idle_ms, self._limit, self._peers = idle_ms, limit, peers
         self._looked = time.monotonic()
         self._until = self._looked + (STALL_S if limit is None else limit)
 
@@ -38,7 +37,7 @@ class Deadline:
         """Return the remaining seconds, or 0."""
         now = time.monotonic()
         if self._limit is None and now >= min(self._looked + 1, self._until):
-            self._looked, stats = now, self._stats()
-            if stats["transfer_idle_ms"] and stats["sessions"] >= self._peers:
-                self.renew(stats["transfer_idle_ms"] / 1000)
+            self._looked = now
+            if idle_ms := self._idle_ms(self._peers):
+                self.renew(idle_ms / 1000)
         return max(0.0, self._until - now)

@@ -105,7 +105,7 @@ class Folder:
         peers = _arguments.integer("peers", peers, 0, _arguments.U32_MAX)
         seconds = math.inf if timeout is None else _arguments.timeout("timeout", timeout)
         started = time.monotonic()
-        deadline = Deadline(self._space.node.stats, None if timeout is None else seconds)
+        deadline = Deadline(self._space._idle_ms, None if timeout is None else seconds)
         store, last = Contents(self._space), None
         done, before = 0, self._status()[0]
         first = store.status().received_bytes

@@ -85,7 +85,7 @@ class RelayMixin(SpaceBase):
             Timeout: That took more than `timeout` seconds or, by default, made no progress for 30
                 seconds. The message gives the cause.
         """
-        self._wait_relay(Deadline(self.node.stats, limit_of(timeout)))
+        self._wait_relay(Deadline(self._idle_ms, limit_of(timeout)))
 
     def _wait_relay(self, deadline: Deadline) -> None:
         while True:

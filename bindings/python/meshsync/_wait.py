@@ -47,7 +47,7 @@ class WaitMixin(RelayMixin):
     def _wait_for(self, ready: Callable[[int], bool], timeout: float | Deadline,
                   failure: str) -> None:
         """Call `ready` until it returns true. Each call waits briefly, so that Ctrl-C works."""
-        deadline = timeout if isinstance(timeout, Deadline) else Deadline(self.node.stats, timeout)
+        deadline = timeout if isinstance(timeout, Deadline) else Deadline(self._idle_ms, timeout)
         while True:
             left = deadline.left()
             if ready(int(min(_SLICE_S, left) * 1000)):
@@ -89,7 +89,7 @@ class WaitMixin(RelayMixin):
     def _wait_version(self, version: str | None, timeout: float | None, peers: int, agreed: bool,
                       failure: str, abandoned: Event | None = None) -> None:
         count = max(peers, 1) if agreed else peers
-        deadline = Deadline(self.node.stats, timeout, count)
+        deadline = Deadline(self._idle_ms, timeout, count)
         why: str | None = None
 
         def ready(wait_ms: int) -> bool:
@@ -124,7 +124,7 @@ class WaitMixin(RelayMixin):
         catch_up_state() must agree. `timeout` works as in wait().
         """
         timeout = limit_of(timeout)
-        relayed, deadline = self.relay() is not None, Deadline(self.node.stats, timeout)
+        relayed, deadline = self.relay() is not None, Deadline(self._idle_ms, timeout)
 
         def ready(wait_ms: int) -> bool:
             peers = [peer for peer in self.node.peers() if peer["spaces"]]

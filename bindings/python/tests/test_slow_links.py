@@ -133,11 +133,29 @@ def a_stall_among_small_writes(site):
         assert waits.result(0) == [None, 1]
 
 
+def a_stall_beside_another_space(site):
+    other = site.hub.node.space("other")
+    ticket = other.invite()
+    with ms.open(site.folder / "gone") as node:
+        node.join(ticket, wait=30)
+    with ms.open(site.folder / "gone", network=False) as node:
+        version = write(node.space("other"))
+    site.open("near").join(ticket, wait=30)
+    far = site.join("far", site.slow_address())
+    far.table("t")["long"] = os.urandom(90 * BYTES_PER_S)
+    assert together(
+        lambda: times_out(lambda: other.wait(version), "30 s without progress"),
+        lambda: not other._wait(version, 0, False, WHILE_MOVING + 5000),
+        lambda: site.command("hub", "wait", "other", "--version", version)) == [None, False, 1]
+    assert "long" not in site.hub.table("t")
+
+
 def test_waits_follow_progress(tmp_path):
     def run(case):
         (tmp_path / case.__name__).mkdir()
         with Site(tmp_path / case.__name__) as site:
             case(site)
-    cases = an_upload_through_a_hub, a_first_sync, a_metered_upload, a_stall_among_small_writes
+    cases = (an_upload_through_a_hub, a_first_sync, a_metered_upload, a_stall_among_small_writes,
+             a_stall_beside_another_space)
     with ThreadPoolExecutor(len(cases)) as pool:
         list(pool.map(run, cases))

@@ -247,6 +247,23 @@ static meshsync_status sync_exchange(struct cli_context *ctx, uint64_t budget, u
     return status;
 }
 
+/* A first sync that needs further rounds is no reason for a warning. */
+static void sync_warn_of_admission(struct cli_context *ctx, bool continues)
+{
+    meshsync_space *space = NULL;
+    for (uint32_t i = 0; meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        meshsync_space_info info = {.size = sizeof info};
+        meshsync_refusal refusal = {.size = sizeof refusal};
+        const bool joins = continues &&
+                           meshsync_space_refusal(space, &refusal, NULL) == MESHSYNC_OK &&
+                           refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED;
+        if (!joins && meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK &&
+            info.left == 0) {
+            warn_if_not_admitted(ctx, space);
+        }
+    }
+}
+
 /* Runs a round. Folders commit their changes before it, and install what arrived after it. */
 static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms)
 {
@@ -265,6 +282,7 @@ static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
+    sync_warn_of_admission(ctx, budget != 0 && report.more != 0 && report.in_bytes > 0);
     report.more = !sync_folders(&progress, true) || report.more != 0;
     return sync_print_result(ctx, &report);
 }
@@ -291,14 +309,6 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
     }
     if (code == CLI_EXIT_DONE) {
         code = sync_round(ctx, budget, timeout_ms);
-    }
-    meshsync_space *space = NULL;
-    for (uint32_t i = 0;
-         code == CLI_EXIT_DONE && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
-        meshsync_space_info info = {.size = sizeof info};
-        if (meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0) {
-            warn_if_not_admitted(ctx, space);
-        }
     }
     return alarms_end(ctx, alarms, code);
 }

@@ -47,7 +47,11 @@ const meshsync_content_options *progress_options(struct progress *progress)
 bool progress_is_moving(struct cli_context *ctx)
 {
     meshsync_stats stats = {.size = sizeof stats};
-    return meshsync_node_stats(ctx->node, &stats) == MESHSYNC_OK && stats.transfer_idle_ms != 0 &&
+    const meshsync_status status =
+        ctx->space != NULL
+            ? meshsync_space_transfer_idle(ctx->space, 0, &stats.transfer_idle_ms, NULL)
+            : meshsync_node_stats(ctx->node, &stats);
+    return status == MESHSYNC_OK && stats.transfer_idle_ms != 0 &&
            stats.transfer_idle_ms < PROGRESS_STALL_MS;
 }
 

@@ -4004,6 +4004,8 @@ unsafe extern "C" {
     pub fn meshsync_peer_at(node: *mut meshsync_node, index: u32, info: *mut meshsync_peer_info) -> meshsync_status;
     /// Get a connected peer that syncs a space with this node, by its zero-based index. Each device is listed once. Refused peers are not listed. The list may change between calls.
     pub fn meshsync_space_peer_at(space: *mut meshsync_space, index: u32, peer: *mut meshsync_space_peer, error: *mut meshsync_error) -> meshsync_status;
+    /// Get the time since a transfer with a relay, or with a peer of the space, last made progress. A program that waits in short slices can use it to end as MESHSYNC_WHILE_MOVING does.
+    pub fn meshsync_space_transfer_idle(space: *mut meshsync_space, peers: u32, idle_ms: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Get a refusal in the session with a peer, by its zero-based index. Each common space has at most two refusals, one in each direction. Both nodes re-evaluate the refusals whenever their control records change.
     pub fn meshsync_peer_refusal_at(node: *mut meshsync_node, peer: *const u8, index: u32, refusal: *mut meshsync_refusal) -> meshsync_status;
     /// Get the reason why this device is not admitted to a space. If it is admitted, the reason is MESHSYNC_REFUSAL_NONE and the message is empty. The node need not be started, because the last reason that a peer gave is saved across restarts. A wait that times out reports the same message.
