@@ -162,7 +162,7 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_shrink(const char *fold
  * be repeated.
  *
  * @param[in] options  The node's folder, and its secret if it is encrypted.
- * @param[in] release  "0.5", "0.4" or "0.3".
+ * @param[in] release  "0.5" or "0.4" for an upgrade; "0.4-rollback" or "0.3" for a rollback.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_INVALID        The release is another one.

@@ -64,7 +64,7 @@ static const struct msy_format_row feature_rows[MSY_FORMAT_FEATURES] = {
     [MSY_USES_COMPRESSED_ENVELOPES] =
         {"compressed envelopes", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
          .remedy = "run 'meshnode migrate' while the space's relay is reachable, or remove the "
-                   "relay and sync; to upgrade, migrate to 0.5"},
+                   "relay and sync"},
 };
 
 const struct msy_format_row *msy_format_row(enum msy_format_feature feature)

@@ -24,14 +24,17 @@ enum {
     MIGRATION_PLACE_BYTES_MAX = 72   /* Leaves space for the remedy in a message. */
 };
 
-meshsync_status msy_migration_parse(const char *text, enum msy_release *release,
+meshsync_status msy_migration_parse(const char *text, enum msy_release *release, bool *is_rollback,
                                     meshsync_error *error)
 {
-    const int minor = strlen(text) == 3 && strncmp(text, "0.", 2) == 0 ? text[2] - '0' : 0;
+    /* Programs of release 0.4 upgrade with "0.4", so the rollback needs another name. */
+    *is_rollback = strcmp(text, "0.4-rollback") == 0 || strcmp(text, "0.3") == 0;
+    const bool is_number = strlen(text) == 3 && strncmp(text, "0.", 2) == 0;
+    const int minor = is_number || *is_rollback ? text[2] - '0' : 0;
     if (minor < 1 || minor > MSY_RELEASE_0_5) {
-        return msy_fail(
-            error, MESHSYNC_E_INVALID,
-            "unknown release: give 0.5 or 0.4 for the current format, or 0.3 for a rollback");
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "unknown release: give 0.5 or 0.4 for the current format, or 0.4-rollback "
+                        "or 0.3 for a rollback");
     }
     if (minor < MSY_RELEASE_0_3) {
         return msy_fail(error, MESHSYNC_E_INVALID,
@@ -125,7 +128,7 @@ static meshsync_status migration_survey_store(struct msy_migration *migration,
     return status;
 }
 
-static meshsync_status migration_survey(struct msy_migration *migration, bool rolls_back)
+static meshsync_status migration_survey(struct msy_migration *migration, bool to_0_3)
 {
     struct msy_store_txn *txn = NULL;
     struct msy_store_stats stats = {.used_bytes = 0};
@@ -139,13 +142,14 @@ static meshsync_status migration_survey(struct msy_migration *migration, bool ro
         status = msy_bulk_measure(migration->alloc, txn, &leaf_bytes);
     }
     msy_store_abort(txn);
-    status = status == MESHSYNC_OK && rolls_back ? msy_migration_of_files(migration) : status;
+    status = status == MESHSYNC_OK && to_0_3 ? msy_migration_of_files(migration) : status;
     if (status == MESHSYNC_OK && copies) {
         status = msy_migration_reserve(migration, migration->folder,
                                        stats.used_bytes + MIGRATION_LEAF_COPIES * leaf_bytes, 0);
     }
     /* This comes last, so that meshnode contacts a relay only if nothing else is in the way. */
-    return status == MESHSYNC_OK ? msy_migration_of_relays(migration) : status;
+    return status == MESHSYNC_OK && migration->is_rollback ? msy_migration_of_relays(migration)
+                                                           : status;
 }
 
 /* Earlier releases would keep partly received messages forever, even after an erasure. */
@@ -255,18 +259,18 @@ static meshsync_status migration_explain(const struct msy_migration *migration,
 static meshsync_status migration_edit(void *user, struct msy_store *store)
 {
     struct msy_migration *migration = user;
-    const bool rolls_back = migration->release == MSY_RELEASE_0_3;
+    const bool to_0_3 = migration->release == MSY_RELEASE_0_3;
     migration->store = store;
     migration->folder_fd = open(migration->folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (migration->folder_fd < 0) {
         return msy_fs_fail(migration->folder, errno, "cannot open the folder", migration->error);
     }
     msy_error_clear(migration->error);
-    meshsync_status status = migration_survey(migration, rolls_back);
+    meshsync_status status = migration_survey(migration, to_0_3);
     status = status == MESHSYNC_OK ? migration_remove_envelopes(migration) : status;
     if (status == MESHSYNC_OK) {
-        migration->step = rolls_back ? MSY_MIGRATION_ROLL_BACK : MSY_MIGRATION_UPGRADE;
-        status = rolls_back ? migration_roll_back(migration) : migration_upgrade(migration);
+        migration->step = to_0_3 ? MSY_MIGRATION_ROLL_BACK : MSY_MIGRATION_UPGRADE;
+        status = to_0_3 ? migration_roll_back(migration) : migration_upgrade(migration);
     }
     (void)close(migration->folder_fd);
     return status == MESHSYNC_OK || status == MESHSYNC_E_END ? status

@@ -17,6 +17,7 @@ struct msy_migration {
     const char *folder;
     const uint8_t *key; /* NULL for a plain node. */
     enum msy_release release;
+    bool is_rollback; /* The node will run with that earlier release. */
     meshsync_error *error;
 
     /* Set by msy_migration_run(). */
@@ -30,7 +31,7 @@ struct msy_migration {
     } disks[MSY_MIGRATION_DISKS_MAX];
 };
 
-meshsync_status msy_migration_parse(const char *text, enum msy_release *release,
+meshsync_status msy_migration_parse(const char *text, enum msy_release *release, bool *is_rollback,
                                     meshsync_error *error);
 meshsync_status msy_migration_run(struct msy_migration *migration);
 

@@ -264,6 +264,7 @@ static meshsync_status protection_migrate(struct msy_protection_call *call, cons
                                       .folder = call->options.path,
                                       .key = key,
                                       .release = call->release,
+                                      .is_rollback = call->is_rollback,
                                       .error = &call->error};
     return msy_migration_run(&migration);
 }

@@ -19,6 +19,7 @@ struct msy_protection_call {
     meshsync_options options;
     struct msy_alloc *alloc;
     enum msy_release release; /* The target of a migration. */
+    bool is_rollback;
     uint64_t freed_bytes;
     uint32_t peers_count;
     meshsync_journal_damage damage;

@@ -353,7 +353,8 @@ def migrate(folder: str | os.PathLike[str], release: str, *, secret: Secret = No
     """Convert a node's store to the format of a release, which the node then keeps writing.
 
     Args:
-        release: "0.5" or "0.4", whose format needs less disk space, or "0.3" for a rollback.
+        release: "0.5" or "0.4", whose format needs less disk space. For a rollback,
+            "0.4-rollback" or "0.3".
 
     Raises:
         WrongState: A feature in use, such as a cold tier, has no way back. Nothing was changed.

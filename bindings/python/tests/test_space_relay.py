@@ -113,10 +113,11 @@ def test_an_administrator_ends_compression_before_a_rollback(tmp_path, hub):
         b.join(here.invite(), wait=60)
         here.wait_relay(60)
     ms.migrate(tmp_path / "a", "0.5")
-    for release in ("0.4", "0.3"):
+    ms.migrate(tmp_path / "a", "0.4")  # Programs of that release upgrade in this way.
+    for release in ("0.4-rollback", "0.3"):
         ms.migrate(tmp_path / "b", release)
-        with pytest.raises(ms.Error, match=r"compressed envelopes \(lab\).*migrate to 0\.5"):
+        with pytest.raises(ms.Error, match=r"compressed envelopes \(lab\).*meshnode migrate"):
             ms.migrate(tmp_path / "a", release)
     with ms.open(tmp_path / "a", compression=4) as a:
         a.space("lab").wait_relay(60)
-    ms.migrate(tmp_path / "a", "0.4")
+    ms.migrate(tmp_path / "a", "0.4-rollback")

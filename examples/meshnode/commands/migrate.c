@@ -78,17 +78,23 @@ int cmd_migrate(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    meshsync_status status = meshsync_migrate(&options, argv[0], &error);
+    const bool is_ambiguous = strcmp(argv[0], "0.4") == 0; /* An upgrade, or a rollback. */
+    meshsync_status status =
+        meshsync_migrate(&options, is_ambiguous ? "0.4-rollback" : argv[0], &error);
     if (status == MESHSYNC_E_STATE &&
         strstr(error.message, "support compressed envelopes") != NULL) {
-        status = migrate_end_compression(ctx, options, &error);
+        if (is_ambiguous) {
+            cli_warn(ctx, "release 0.4 would drop compressed envelopes from the relay; before you "
+                          "return to it, run 'meshnode migrate 0.4-rollback'");
+        }
+        status = is_ambiguous ? MESHSYNC_OK : migrate_end_compression(ctx, options, &error);
         status = status == MESHSYNC_OK ? meshsync_migrate(&options, argv[0], &error) : status;
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
     if (!ctx->json) {
-        io_printf(&ctx->io, "the store has the format of release %s\n", argv[0]);
+        io_printf(&ctx->io, "the store has the format of release %.3s\n", argv[0]);
         return CLI_EXIT_DONE;
     }
     return json_line(ctx, json_pack("{s:s}", "release", argv[0])) ? CLI_EXIT_DONE : no_memory(ctx);
