@@ -19,12 +19,12 @@ PIECE_BYTES = 4096  # Larger messages arrive in several reads.
 class Condition:
     name: str
     bytes_per_s: float = math.inf
-    drop_bytes: float = math.inf  # Until the first drop. Later gaps grow, as each drop costs time.
+    drop_bytes: tuple[int, int] | None = None  # The range of the bytes between two drops.
 
 
 GOOD = Condition("good link")
 CONDITIONS = (GOOD, Condition("slow link", bytes_per_s=1e6),
-              Condition("dropping link", drop_bytes=20_000))
+              Condition("dropping link", drop_bytes=(20_000, 200_000)))
 
 
 class Proxy:
@@ -34,7 +34,7 @@ class Proxy:
                  took_effect: Callable[[], None]) -> None:
         self._port, self._condition = int(target.split(":")[1]), condition
         self._random, self._took_effect = Random(seed), took_effect
-        self._left = self._gap = condition.drop_bytes
+        self._left = condition.drop_bytes[0] if condition.drop_bytes else math.inf
         self._listener = shell.enter_context(socket.create_server(("127.0.0.1", 0)))
         self.address = f"127.0.0.1:{self._listener.getsockname()[1]}"
         shell.note(f"# {self.address} is a {condition.name} to {target}")
@@ -56,12 +56,13 @@ class Proxy:
             back.join()
 
     def _forward(self, source: socket.socket, sink: socket.socket) -> None:
+        drops = self._condition.drop_bytes
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(PIECE_BYTES):
                 self._left -= len(data)
-                if self._left < 0:
-                    self._left = self._gap = self._gap * self._random.uniform(1.5, 2.5)
+                if drops and self._left < 0:
+                    self._left = self._random.randint(*drops)
                     self._took_effect()
                     sink.sendall(data[:len(data) // 2])
                     break
