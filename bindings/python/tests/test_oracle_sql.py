@@ -4,10 +4,9 @@
 import json
 import random
 
+import duckdb
 import pytest
 from test_load_keys import meshnode
-
-pytestmark = pytest.mark.optional
 
 QUANTILES = ["median(@)", "quantile_cont(@, 0.9)", "quantile_disc(@, 0.25)", "quantile(@, 1)"]
 SPREADS = ["stddev(@)", "stddev_samp(@)", "stddev_pop(@)", "variance(@)", "var_samp(@)",
@@ -16,7 +15,7 @@ SPREADS = ["stddev(@)", "stddev_samp(@)", "stddev_pop(@)", "variance(@)", "var_s
 
 @pytest.fixture(scope="module")
 def check(tmp_path_factory):
-    db = pytest.importorskip("duckdb").connect(config={"autoinstall_known_extensions": False})
+    db = duckdb.connect(config={"autoinstall_known_extensions": False})
     folder, chance = tmp_path_factory.mktemp("sql"), random.Random(1)
     file, node = folder / "t.csv", folder / "node"
     file.write_text("id,g,x,loss,started,ended\n" + "".join(
