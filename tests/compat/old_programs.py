@@ -158,8 +158,9 @@ REWORDED = {
         ('there.info()["space_version"] == 2', 'there.info()["space_version"] == 3'),
         ('version=1).info()["space_version"] == 2', 'version=1).info()["space_version"] == 3')],
     # New statistics follow the released ones.
-    ("0.2", "bindings/python/tests/test_mesh.py"): [
-        ("stats()] == members", "stats()][:len(members)] == members")],
+    **{(release, "bindings/python/tests/test_mesh.py"): [
+        ("stats()] == members", "stats()][:len(members)] == members")]
+       for release in ("0.2", "0.3", "0.4")},
     # A schema with other columns now adds them. Changing a column's type is still refused.
     ("0.2", "bindings/python/tests/test_tables.py"): [
         ("5 is no str", "5 is not a valid str"), ('match="added"', 'match="count"'),
