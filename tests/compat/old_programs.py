@@ -51,6 +51,8 @@ PYTHON_CORRECTED = (
 # The tests of release 0.3 that need MESHSYNC_COMPAT=0.3, for a drift report that judged nothing.
 # All others run without it.
 NEED_SWITCH = {"e2e": ("cli",), "python": ("profile",)}
+# The server's routes are documented in the server's own manual.
+CURRENT_HTTP_MANUAL = ('ROOT, "docs/reference/http.md"', f'{ROOT!r}, "docs/reference/http.md"')
 # test_signatures.py demands a value for every parameter, also for one that was added later.
 ONLY_RELEASED_PARAMETERS = [
     ("sorted(FUNCTIONS)", "sorted(FUNCTIONS.keys() & CALLS.keys())"),
@@ -102,8 +104,9 @@ REWORDED = {
          """sql.fails(query.format(table), '"v:text"')""")],
     ("0.4", "tests/e2e/test_options.py"): [ONLY_RELEASED_OPTIONS],
     # The test tries every route, also one that was added later.
+    ("0.4", "tests/e2e/test_http.py"): [CURRENT_HTTP_MANUAL],
     ("0.3", "tests/e2e/test_http.py"): [
-        ('|" in manual,', '|" in manual or "/skip" in pattern or "/sql" in pattern,'),
+        CURRENT_HTTP_MANUAL,
         ('elif path.startswith("/v1/spaces"):',
          'elif "/sql" in path: pass\n            elif path.startswith("/v1/spaces"):')],
     # A note about discarded reads, which has no key, may follow the last write, in the release too.
