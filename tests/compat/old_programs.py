@@ -160,6 +160,9 @@ REWORDED = {
         ("has ended: it let in 1 of 1, to read,", "is closed: admitted 1 of 1, allowed to read,"),
         ('there.info()["space_version"] == 2', 'there.info()["space_version"] == 3'),
         ('version=1).info()["space_version"] == 2', 'version=1).info()["space_version"] == 3')],
+    # The test's own reader takes the secret from the end of a note, where a new field now follows.
+    **{(release, "tests/e2e/blob_reader.py"): [("rest[-32:]", "rest[-33:-1]")]
+       for release in ("0.3", "0.4")},
     # New statistics follow the released ones.
     **{(release, "bindings/python/tests/test_mesh.py"): [
         ("stats()] == members", "stats()][:len(members)] == members")]

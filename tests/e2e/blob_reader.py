@@ -23,13 +23,18 @@ def secret_in(envelope, seed):
     note.read(17)
     *_, tags = (varint(note) for _ in range(3))
     note.read(33 * tags)
+    counts = []
     for _vector in range(2):
-        for _tip in range(varint(note)):
+        counts.append(varint(note))
+        for _tip in range(counts[-1]):
             note.read(16)
             varint(note)
             note.read(8)
-    rest = note.read()  # A proof alone has 32 bytes.
-    return rest[-32:] if len(rest) > 32 else b""
+    note.read(0 if counts[0] else 32)  # The proof of a full envelope.
+    if note.tell() == len(note.getvalue()):
+        return b""
+    varint(note)
+    return note.read(64)[32:]
 
 
 def name_and_key(secret, mailbox, part):
