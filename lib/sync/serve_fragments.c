@@ -17,8 +17,10 @@
 
 bool msy_fragments_needed(const struct msy_mesh_link *link, size_t payload_len, uint64_t room)
 {
+    /* A small change of about the budget's size still arrives in one round. */
+    const uint64_t limit = room < MSY_CHANGES_BYTES_TARGET ? room + room / 2 : room;
     return (link->features & MSY_FEATURE_FRAGMENTS) != 0 &&
-           payload_len > msy_min_u64(room, MSY_CHANGES_BYTES_TARGET) + MSY_FRAGMENT_SLACK_BYTES;
+           payload_len > msy_min_u64(limit, MSY_CHANGES_BYTES_TARGET) + MSY_FRAGMENT_SLACK_BYTES;
 }
 
 /* Returns the mark of none of the payload's bytes. */
