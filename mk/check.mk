@@ -68,7 +68,8 @@ bench-peers: PARTS = writes peers
 bench bench-large bench-page bench-peers:
 	@$(BENCH)
 	@$(PYTHON) bench/run.py --build $(O) $(PARTS)
-bench-links: meshnode
+bench-links:
+	@$(MAKE) meshnode
 	@$(PYTHON) bench/run.py --build $(O) links
 bench-features:
 	@sh mk/deps.sh peers
