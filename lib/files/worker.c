@@ -13,7 +13,6 @@
 #include "files/leases.h"
 #include "files/policy.h"
 #include "files/relayed.h"
-#include "files/remnants.h"
 #include "files/series.h"
 #include "files/settings.h"
 #include "files/spaces.h"
@@ -185,24 +184,6 @@ static void worker_note_budget(struct msy_files *files, const struct msy_content
     }
 }
 
-static void worker_load_remnant(void *user, uint32_t space, const struct msy_content_root *root,
-                                struct msy_transfer_moment *now, struct msy_buf *record)
-{
-    struct msy_files_space *own = worker_space(user, space);
-    if (own != NULL) {
-        msy_remnant_load(own, root, now, record);
-    }
-}
-
-static void worker_save_remnant(void *user, uint32_t space, const struct msy_content_root *root,
-                                const struct msy_transfer_moment *began, meshsync_bytes record)
-{
-    struct msy_files_space *own = worker_space(user, space);
-    if (own != NULL) {
-        msy_remnant_save(own, root, began, record);
-    }
-}
-
 static meshsync_status worker_prepare(struct msy_files *files)
 {
     struct msy_transfer_port port = {.user = files,
@@ -216,8 +197,6 @@ static meshsync_status worker_prepare(struct msy_files *files)
                                      .retry = worker_retry,
                                      .damaged = worker_damaged,
                                      .is_member = worker_is_member,
-                                     .load_remnant = worker_load_remnant,
-                                     .save_remnant = worker_save_remnant,
                                      .holders = worker_holders};
     uint64_t seed = 0;
     if (files->transfer != NULL) {

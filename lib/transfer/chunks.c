@@ -46,7 +46,7 @@ static void chunks_write(struct xfer_fetch *fetch, uint64_t offset, meshsync_byt
     fetch->stored_bytes += xfer_length(span);
     fetch->attempts = 0;
     if (xfer_contains(span, fetch->remnant_span.end - 1)) {
-        msy_xfer_remnant_delete(fetch);
+        msy_xfer_remnant_drop(fetch);
     }
     msy_xfer_jobs_release(fetch, span);
     space->stored_bytes += xfer_length(span);

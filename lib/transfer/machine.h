@@ -113,13 +113,11 @@ struct xfer_fetch {
     uint8_t sender[32];
     struct xfer_queue wants; /* Most urgent first. */
     struct xfer_queue sources, watchers;
-    struct xfer_queue parts;          /* Requests for bytes, lists and fine lists. */
-    struct xfer_queue held;           /* Jobs that wait for bytes which this node forwards. */
-    struct xfer_spans missing;        /* Wanted, and not stored. */
-    struct xfer_spans claimed;        /* Requested, or below a requested list node. */
-    struct xfer_spans rare;           /* Missing, never requested, and at no partial source. */
-    struct msy_transfer_moment began; /* Set with is_remnant_loaded. */
-    bool is_remnant_loaded, is_remnant_saved;
+    struct xfer_queue parts;   /* Requests for bytes, lists and fine lists. */
+    struct xfer_queue held;    /* Jobs that wait for bytes which this node forwards. */
+    struct xfer_spans missing; /* Wanted, and not stored. */
+    struct xfer_spans claimed; /* Requested, or below a requested list node. */
+    struct xfer_spans rare;    /* Missing, never requested, and at no partial source. */
     struct msy_byte_span remnant_span;
     uint8_t *remnant;  /* The unverified bytes of an interrupted request, or NULL. */
     uint64_t moved_us; /* The latest moved_us of the peers that it has waited for. */
@@ -447,8 +445,6 @@ bool msy_xfer_forwards_for(const struct xfer_fetch *fetch, const struct xfer_pee
 /* Queues the held jobs again that may need `span`. */
 void msy_xfer_jobs_release(struct xfer_fetch *fetch, struct msy_byte_span span);
 void msy_xfer_remnant_drop(struct xfer_fetch *fetch);
-/* Also deletes the saved copy, because its chunk is complete or has failed verification. */
-void msy_xfer_remnant_delete(struct xfer_fetch *fetch);
 
 /* chunks.c: verifying and storing. */
 
@@ -473,9 +469,6 @@ meshsync_status msy_xfer_read(struct xfer_space *space, const struct msy_content
 
 /* Stores the whole chunks of a request that ends early, and keeps the bytes after them. */
 void msy_xfer_part_salvage(struct xfer_request *request);
-/* A metered fetch loads its remnant before its first request, and saves it when a budget ends. */
-void msy_xfer_remnant_load(struct xfer_fetch *fetch);
-void msy_xfer_remnant_save(struct xfer_fetch *fetch);
 /* Returns the bytes of a part that need not be requested, which may be none. */
 struct msy_byte_span msy_xfer_remnant_within(const struct xfer_fetch *fetch,
                                              struct msy_byte_span range);

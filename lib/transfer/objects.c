@@ -522,17 +522,6 @@ void msy_xfer_remnant_drop(struct xfer_fetch *fetch)
     fetch->remnant_span = xfer_span(0, 0);
 }
 
-void msy_xfer_remnant_delete(struct xfer_fetch *fetch)
-{
-    const struct msy_transfer_port *port = &fetch->space->transfer->port;
-    msy_xfer_remnant_drop(fetch);
-    if (fetch->is_remnant_saved) {
-        fetch->is_remnant_saved = false;
-        port->save_remnant(port->user, fetch->space->number, &fetch->root, &fetch->began,
-                           msy_bytes(NULL, 0));
-    }
-}
-
 static void fetch_reset(struct xfer_fetch *fetch)
 {
     XFER_EACH (xfer_want, want, &fetch->wants, in_fetch) {

@@ -1,13 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the bytes of an interrupted request that cannot be verified yet, so that the next request
- * asks only for the rest. They stay in memory, and a metered fetch also saves them. */
+ * asks only for the rest. They stay in memory, and end with their fetch. */
 #include "transfer/machine.h"
 
 enum { REMNANT_BYTES_MAX = 16 << 20 }; /* Of all fetches: at least 16 interrupted parts. */
 
-static void remnant_set(struct xfer_fetch *fetch, struct msy_byte_span span, const uint8_t *bytes)
+void msy_xfer_part_salvage(struct xfer_request *request)
 {
+    struct xfer_fetch *fetch = request->source->fetch;
     struct msy_transfer *transfer = fetch->space->transfer;
+    if (!msy_xfer_part_store(request)) {
+        msy_xfer_remnant_drop(fetch);
+        return;
+    }
+    if (request->stored_us == 0 || request->awaited.count == 0) {
+        return;
+    }
+    const struct msy_byte_span span =
+        xfer_span(request->range.first + request->stored_bytes, request->awaited.items[0].first);
     const size_t length = (size_t)xfer_length(span);
     if (length == 0) {
         return;
@@ -17,63 +27,10 @@ static void remnant_set(struct xfer_fetch *fetch, struct msy_byte_span span, con
         fetch->remnant = msy_resize(transfer->alloc, NULL, 0, length);
     }
     if (fetch->remnant != NULL) {
-        memcpy(fetch->remnant, bytes, length);
+        memcpy(fetch->remnant, request->data + request->stored_bytes, length);
         fetch->remnant_span = span;
         transfer->remnant_bytes += length;
     }
-}
-
-void msy_xfer_part_salvage(struct xfer_request *request)
-{
-    struct xfer_fetch *fetch = request->source->fetch;
-    if (!msy_xfer_part_store(request)) {
-        msy_xfer_remnant_delete(fetch);
-        return;
-    }
-    if (request->stored_us == 0 || request->awaited.count == 0) {
-        return;
-    }
-    const struct msy_byte_span span =
-        xfer_span(request->range.first + request->stored_bytes, request->awaited.items[0].first);
-    remnant_set(fetch, span, request->data + request->stored_bytes);
-}
-
-/* The record is the be64 offset of the bytes, and the bytes. */
-void msy_xfer_remnant_load(struct xfer_fetch *fetch)
-{
-    const struct msy_transfer_port *port = &fetch->space->transfer->port;
-    struct msy_buf record;
-    struct msy_cursor in;
-    uint64_t first = 0;
-    if (fetch->is_remnant_loaded || port->load_remnant == NULL) {
-        return;
-    }
-    fetch->is_remnant_loaded = true;
-    msy_buf_init(&record, fetch->space->alloc, REMNANT_BYTES_MAX);
-    port->load_remnant(port->user, fetch->space->number, &fetch->root, &fetch->began, &record);
-    msy_cursor_init(&in, msy_buf_bytes(&record));
-    fetch->is_remnant_saved = msy_cursor_be64(&in, &first);
-    if (fetch->is_remnant_saved && fetch->remnant == NULL && first < fetch->root.size) {
-        remnant_set(fetch, xfer_span(first, first + msy_cursor_left(&in)),
-                    record.data + sizeof first);
-    }
-    msy_buf_fini(&record);
-}
-
-void msy_xfer_remnant_save(struct xfer_fetch *fetch)
-{
-    const struct msy_transfer_port *port = &fetch->space->transfer->port;
-    const struct msy_byte_span span = fetch->remnant_span;
-    struct msy_buf record;
-    msy_buf_init(&record, fetch->space->alloc, REMNANT_BYTES_MAX);
-    if (fetch->is_remnant_loaded && fetch->remnant != NULL &&
-        msy_buf_append_be64(&record, span.first) == MESHSYNC_OK &&
-        msy_buf_append(&record, fetch->remnant, (size_t)xfer_length(span)) == MESHSYNC_OK) {
-        fetch->is_remnant_saved = true;
-        port->save_remnant(port->user, fetch->space->number, &fetch->root, &fetch->began,
-                           msy_buf_bytes(&record));
-    }
-    msy_buf_fini(&record);
 }
 
 struct msy_byte_span msy_xfer_remnant_within(const struct xfer_fetch *fetch,

@@ -115,14 +115,7 @@ struct msy_transfer_query {
     uint32_t wanted; /* The query ends once this many devices say yes. 0 lists all holders. */
 };
 
-/* A position in the owner's log, by which it recognizes bytes that an erasure has overtaken. */
-struct msy_transfer_moment {
-    uint64_t lsn;
-    uint32_t copy;
-};
-
-/* Only `vouch` and the pair for remnants may be NULL. All may use the content store, but must
- * not call msy_transfer_*. */
+/* Only `vouch` may be NULL. All may use the content store, but must not call msy_transfer_*. */
 struct msy_transfer_port {
     void *user;
     /* Passes SEND, CLOSE or BUSY to the mesh. If SEND fails, the peer is closed. */
@@ -156,11 +149,6 @@ struct msy_transfer_port {
     uint32_t (*family)(void *user, uint32_t space, const struct msy_content_root *root);
     /* A hub may name a holder of whose revocation it has not heard. */
     bool (*is_member)(void *user, uint32_t space, const uint8_t *device);
-    /* These keep one opaque record for a content across restarts. An empty record deletes it. */
-    void (*load_remnant)(void *user, uint32_t space, const struct msy_content_root *root,
-                         struct msy_transfer_moment *now, struct msy_buf *record);
-    void (*save_remnant)(void *user, uint32_t space, const struct msy_content_root *root,
-                         const struct msy_transfer_moment *began, meshsync_bytes record);
     uint8_t device[32]; /* Of this node. */
 };
 

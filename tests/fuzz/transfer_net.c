@@ -149,10 +149,9 @@ static void node_open(struct tnet_node *node, uint64_t bytes_max)
 {
     struct msy_cstore_options options = {
         .alloc = &tnet.alloc, .disk = node->disk, .bytes_max = bytes_max};
-    struct msy_transfer_port port = {node,        on_send,     on_policy,     NULL,
-                                     on_readable, on_finished, on_retry,      on_damaged,
-                                     on_holders,  on_guess,    on_family,     on_is_member,
-                                     NULL,        NULL,        {node->device}};
+    struct msy_transfer_port port = {
+        node,       on_send,    on_policy, NULL,      on_readable,  on_finished,   on_retry,
+        on_damaged, on_holders, on_guess,  on_family, on_is_member, {node->device}};
     msy_alloc_init(&node->alloc, NULL, NULL, 0);
     MUST(msy_cstore_open(&options, &node->store, NULL) == MESHSYNC_OK);
     MUST(msy_transfer_new(&node->alloc, &port, msy_prng_next(&tnet.prng), &node->transfer) ==
