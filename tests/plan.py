@@ -117,7 +117,8 @@ ENCRYPTED_EXCLUDED = ("unit/api/test_encrypted_memory", "unit/api/test_encrypted
                       "unit/api/test_protection")
 # Existing tests that also run on encrypted nodes: a sample in a campaign, and all in a soak.
 E2E_ENCRYPTED_SAMPLE = ("test_files", "test_http", "test_signers", "test_sql", "test_tables")
-E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo")
+E2E_ENCRYPTED = (*E2E_ENCRYPTED_SAMPLE, "test_folder_use", "test_ttl", "test_undo",
+                 "test_metered_files")
 # The tests of formats and cryptography, which also run on an emulated Arm processor.
 ARM_PROGRAMS = ("unit/base/", "unit/clock/", "unit/content/", "unit/leaf/", "unit/secure/",
                 "unit/wire/", "unit/store/test_journal", "unit/table/test_cells",
@@ -165,7 +166,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_relayed_spaces", "e2e/test_untrusted_relay",
         "e2e/test_blob_secrets", "e2e/test_bundle_snapshots", "e2e/test_import_formats",
         "unit/folder/test_folder_lifecycle", "python/test_files", "python/test_processes",
-        "python/test_transact",
+        "python/test_transact", "e2e/test_metered_files",
         "e2e/test_relayed_files", "e2e/test_outlook", "e2e/test_repair_state", "e2e/test_rotation",
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",

@@ -225,6 +225,15 @@ void msy_cstore_tree_init(struct msy_cstore_tree *tree, struct msy_cstore *store
 meshsync_status msy_cstore_write(struct msy_cstore *store, const struct msy_content_root *root,
                                  uint64_t offset, meshsync_bytes chunks, uint64_t repeats,
                                  bool *is_complete);
+/* Keeps a content's one remnant: the unverified start of the absent chunks in `chunks`. It does not
+ * count as present, and goes when those chunks arrive. Empty `bytes` only forget the last one. */
+meshsync_status msy_cstore_remnant_put(struct msy_cstore *store,
+                                       const struct msy_content_root *root,
+                                       struct msy_cstore_range chunks, meshsync_bytes bytes);
+/* Replaces what `bytes` holds, or returns E_NOT_FOUND. */
+meshsync_status msy_cstore_remnant_get(struct msy_cstore *store,
+                                       const struct msy_content_root *root, uint64_t *offset,
+                                       struct msy_buf *bytes);
 /* Gets the first maximal range of present bytes that ends after `offset`, or returns E_END. */
 meshsync_status msy_cstore_present(struct msy_cstore *store, const struct msy_content_root *root,
                                    uint64_t offset, struct msy_cstore_range *range);

@@ -36,6 +36,7 @@ enum msy_cs_table {
     MSY_CS_EVICTION = 'O',
     MSY_CS_OWNERS = 'P',
     MSY_CS_QUEUE = 'Q',
+    MSY_CS_REMNANTS = 'R',
     MSY_CS_SEGMENTS = 'S',
     MSY_CS_UNFINISHED = 'T',
     MSY_CS_PLACES = 'U',

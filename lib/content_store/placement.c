@@ -231,6 +231,7 @@ void msy_cs_drop_pieces(struct msy_cstore *store, struct msy_cs_record *record)
 void msy_cs_drop_bytes(struct msy_cstore *store, struct msy_cs_record *record)
 {
     if (msy_cs_has_bytes(&record->is)) {
+        msy_cs_remnant_set(store, record, (struct msy_cstore_range){0});
         (void)msy_cs_range_set(store, record, (struct msy_cstore_range){0, record->root.size},
                                false);
         record->is.flags &=
@@ -337,4 +338,33 @@ uint64_t msy_cs_range_set(struct msy_cstore *store, struct msy_cs_record *record
     range_put(store, record, range.end, merged.end);
     record->is.stored_bytes -= overlap;
     return overlap;
+}
+
+bool msy_cs_remnant_find(struct msy_cstore *store, const struct msy_cs_record *record,
+                         struct msy_cstore_range *range)
+{
+    struct msy_cs_key key;
+    return (record->is.flags & MSY_CS_DAMAGED) != 0 && record->is.file != 0 &&
+           msy_cs_get_numbers(store, msy_cs_key_rooted(&key, MSY_CS_REMNANTS, &record->root), range,
+                              sizeof *range) &&
+           range->first < range->end && range->end <= record->root.size;
+}
+
+void msy_cs_remnant_set(struct msy_cstore *store, struct msy_cs_record *record,
+                        struct msy_cstore_range range)
+{
+    struct msy_cs_key buffer;
+    struct msy_cstore_range old;
+    const meshsync_bytes key = msy_cs_key_rooted(&buffer, MSY_CS_REMNANTS, &record->root);
+    const bool is_plain = !msy_cs_is_pack(record->is.file);
+    if (msy_cs_remnant_find(store, record, &old)) {
+        record->is.disk_bytes -=
+            is_plain ? msy_cs_min(old.end - old.first, record->is.disk_bytes) : 0;
+        msy_cs_delete(store, key);
+    }
+    if (range.first < range.end) {
+        record->is.flags |= MSY_CS_DAMAGED;
+        record->is.disk_bytes += is_plain ? range.end - range.first : 0;
+        msy_cs_put_numbers(store, key, &range, sizeof range);
+    }
 }

@@ -57,4 +57,11 @@ bool msy_cs_range_find(struct msy_cstore *store, const struct msy_cs_record *rec
 uint64_t msy_cs_range_set(struct msy_cstore *store, struct msy_cs_record *record,
                           struct msy_cstore_range range, bool is_stored);
 
+/* A remnant is in an absent range of the file, so it is encrypted and erased with the content. */
+bool msy_cs_remnant_find(struct msy_cstore *store, const struct msy_cs_record *record,
+                         struct msy_cstore_range *range);
+/* Replaces the remnant's range. An empty one deletes it. */
+void msy_cs_remnant_set(struct msy_cstore *store, struct msy_cs_record *record,
+                        struct msy_cstore_range range);
+
 #endif

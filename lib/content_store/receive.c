@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Stores the list nodes and chunks that a transfer has verified. */
+/* Stores the list nodes and chunks that a transfer has verified, and its remnants. */
 #include <sys/stat.h>
 
 #include "content_store/budget.h"
@@ -136,6 +136,11 @@ static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
         receive_put(store, record, &region, at, chunks);
         store->unsynced_bytes += chunks.len;
     }
+    struct msy_cstore_range remnant;
+    if (msy_cs_remnant_find(store, record, &remnant) && range.first < remnant.end &&
+        remnant.end <= range.end) {
+        msy_cs_remnant_set(store, record, (struct msy_cstore_range){0});
+    }
     const uint64_t gained = msy_cs_range_set(store, record, range, true);
     record->is.disk_bytes += is_plain && chunks.len > 0 ? gained : 0;
     const bool seals = is_plain && msy_cs_ok(store) && msy_cs_is_stored(record);
@@ -158,21 +163,28 @@ static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
     msy_cs_save(store, record);
 }
 
+/* Returns the room that further bytes take. A pack entry has its full size from the start. */
+static uint64_t receive_room(const struct msy_cstore *store, const struct msy_cs_record *record,
+                             uint64_t bytes)
+{
+    if (record->root.size > MSY_CSTORE_PACKED_BYTES_MAX) {
+        return bytes;
+    }
+    return record->is.file == 0 ? msy_cs_entry_bytes(store, record->root.size) : 0;
+}
+
 static meshsync_status receive_range(struct msy_cstore *store, const struct msy_content_root *root,
                                      struct msy_cstore_range range, meshsync_bytes chunks,
                                      bool *is_complete)
 {
     struct msy_cs_record record;
     struct msy_cstore_range stored;
-    uint64_t bytes = chunks.len > 0 ? range.end - range.first : 0;
+    const uint64_t bytes = chunks.len > 0 ? range.end - range.first : 0;
     msy_cs_begin_update(store);
     msy_cs_load(store, root, &record);
-    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX) {
-        bytes = record.is.file == 0 ? msy_cs_entry_bytes(store, root->size) : 0;
-    }
     if (record.is.copies == 0 && (!msy_cs_range_find(store, &record, range.first, &stored) ||
                                   stored.first > range.first || stored.end < range.end)) {
-        receive_make_room(store, &record, bytes);
+        receive_make_room(store, &record, receive_room(store, &record, bytes));
         if (root->levels > 0 && record.is.lists == 0) { /* Evicted, so it could not be read. */
             (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
         }
@@ -212,4 +224,78 @@ meshsync_status msy_cstore_write(struct msy_cstore *store, const struct msy_cont
         status = receive_range(store, root, range, chunks, is_complete);
     }
     return status;
+}
+
+/* Pads the bytes to whole chunks, so that encrypting them leaves their neighbours untouched. */
+static void receive_put_remnant(struct msy_cstore *store, struct msy_cs_record *record,
+                                struct msy_cstore_range chunks, meshsync_bytes bytes)
+{
+    struct msy_cs_file file = {.fd = -1};
+    const size_t len = (size_t)(chunks.end - chunks.first);
+    uint8_t *padded = msy_new(store->options.alloc, len);
+    if (padded == NULL) {
+        (void)msy_cs_check(store, MESHSYNC_E_NO_MEMORY);
+    } else if (msy_cs_open_for_writing(store, record, &file)) {
+        const struct msy_cs_region region = msy_cs_region_of(store, record, &file);
+        memcpy(padded, bytes.data, bytes.len);
+        (void)msy_cs_check_errno(
+            store, msy_cs_region_write(&region, chunks.first, msy_bytes(padded, len)));
+        chunks.end = chunks.first + bytes.len;
+        msy_cs_remnant_set(store, record, chunks);
+    }
+    msy_cs_file_close(&file);
+    msy_free(store->options.alloc, padded, len);
+}
+
+meshsync_status msy_cstore_remnant_put(struct msy_cstore *store,
+                                       const struct msy_content_root *root,
+                                       struct msy_cstore_range chunks, meshsync_bytes bytes)
+{
+    struct msy_cs_record record;
+    struct msy_cstore_range stored;
+    if (chunks.first + bytes.len > chunks.end || chunks.end > root->size ||
+        chunks.end - chunks.first > MSY_CSTORE_PACKED_BYTES_MAX) {
+        return MESHSYNC_E_INVALID;
+    }
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    if (bytes.len > 0) {
+        receive_make_room(store, &record, receive_room(store, &record, chunks.end - chunks.first));
+        if (msy_cs_ok(store) && record.is.copies == 0 && !msy_cs_is_split(&record.is) &&
+            (!msy_cs_range_find(store, &record, chunks.first, &stored) ||
+             stored.first >= chunks.end)) {
+            receive_put_remnant(store, &record, chunks, bytes);
+        }
+    } else if (msy_cs_remnant_find(store, &record, &stored)) {
+        msy_cs_remnant_set(store, &record, (struct msy_cstore_range){0});
+        if (record.is.disk_bytes == 0 && record.is.stored_bytes == 0) {
+            msy_cs_drop_bytes(store, &record); /* Garbage collection would overlook the file. */
+        }
+    }
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_remnant_get(struct msy_cstore *store,
+                                       const struct msy_content_root *root, uint64_t *offset,
+                                       struct msy_buf *bytes)
+{
+    struct msy_cs_record record;
+    struct msy_cstore_range range = {0};
+    struct msy_cs_file file = {.fd = -1};
+    msy_buf_reset(bytes);
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    const bool exists = msy_cs_remnant_find(store, &record, &range);
+    const size_t len = (size_t)(range.end - range.first);
+    if (msy_cs_check(store, exists ? msy_buf_reserve(bytes, len) : MESHSYNC_E_NOT_FOUND)) {
+        int result = msy_cs_file_open(&store->disk, record.is.file, MSY_CS_READ, &file);
+        const struct msy_cs_region region = msy_cs_region_of(store, &record, &file);
+        result = result == 0 ? msy_cs_region_read(&region, range.first, bytes->data, len) : result;
+        bytes->len =
+            msy_cs_check(store, result == 0 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND) ? len : 0;
+        *offset = range.first;
+    }
+    msy_cs_file_close(&file);
+    return msy_cs_end(store);
 }

@@ -118,6 +118,7 @@ struct xfer_fetch {
     struct xfer_spans missing; /* Wanted, and not stored. */
     struct xfer_spans claimed; /* Requested, or below a requested list node. */
     struct xfer_spans rare;    /* Missing, never requested, and at no partial source. */
+    bool is_remnant_loaded;
     struct msy_byte_span remnant_span;
     uint8_t *remnant;  /* The unverified bytes of an interrupted request, or NULL. */
     uint64_t moved_us; /* The latest moved_us of the peers that it has waited for. */
@@ -469,6 +470,12 @@ meshsync_status msy_xfer_read(struct xfer_space *space, const struct msy_content
 
 /* Stores the whole chunks of a request that ends early, and keeps the bytes after them. */
 void msy_xfer_part_salvage(struct xfer_request *request);
+/* A metered fetch loads its remnant before its first request, and saves it when a budget ends. A
+ * failure of either only means that the bytes are fetched again. */
+void msy_xfer_remnant_load(struct xfer_fetch *fetch);
+void msy_xfer_remnant_save(struct xfer_fetch *fetch);
+/* Drops a remnant that has failed verification, and its saved copy. */
+void msy_xfer_remnant_delete(struct xfer_fetch *fetch);
 /* Returns the bytes of a part that need not be requested, which may be none. */
 struct msy_byte_span msy_xfer_remnant_within(const struct xfer_fetch *fetch,
                                              struct msy_byte_span range);

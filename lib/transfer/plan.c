@@ -154,6 +154,9 @@ static bool plan_choose(struct plan *plan)
     const struct xfer_source *source = plan->source;
     const struct xfer_fetch *fetch = source->fetch;
     const struct xfer_want *want = plan->want;
+    if (xfer_is_metered(fetch, want)) {
+        msy_xfer_remnant_load(source->fetch);
+    }
     bool is_unordered = xfer_length(want->range) == fetch->root.size && fetch->sources.count > 1 &&
                         !plan_is_relayed(want);
     if (is_unordered &&

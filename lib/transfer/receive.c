@@ -45,6 +45,7 @@ static void receive_finish_part(struct xfer_request *request)
                             RECEIVE_SAMPLE_US + peer->rtt_us / 2);
     if (request->awaited.count > 0) {
         msy_xfer_part_salvage(request); /* The budget did not cover the rest. */
+        msy_xfer_remnant_save(fetch);
     } else if (msy_xfer_part_store(request)) {
         peer->record = 1;
         peer->delegate_pause_us = 0;
@@ -53,7 +54,7 @@ static void receive_finish_part(struct xfer_request *request)
             msy_xfer_base_has_helped(fetch);
         }
     } else if (request->used_remnant) {
-        msy_xfer_remnant_drop(fetch); /* Another peer may have sent it. */
+        msy_xfer_remnant_delete(fetch); /* Another peer may have sent it. */
     } else if (request->used_base) {
         msy_xfer_base_drop(fetch); /* Either side's base may be at fault. */
     } else if (request->is_whole && fetch->root.levels > 0) {

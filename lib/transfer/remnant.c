@@ -1,23 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Keeps the bytes of an interrupted request that cannot be verified yet, so that the next request
- * asks only for the rest. They stay in memory, and end with their fetch. */
+ * asks only for the rest. They stay in memory, and a metered fetch also saves them. */
 #include "transfer/machine.h"
 
 enum { REMNANT_BYTES_MAX = 16 << 20 }; /* Of all fetches: at least 16 interrupted parts. */
 
-void msy_xfer_part_salvage(struct xfer_request *request)
+static void remnant_set(struct xfer_fetch *fetch, struct msy_byte_span span, const uint8_t *bytes)
 {
-    struct xfer_fetch *fetch = request->source->fetch;
     struct msy_transfer *transfer = fetch->space->transfer;
-    if (!msy_xfer_part_store(request)) {
-        msy_xfer_remnant_drop(fetch);
-        return;
-    }
-    if (request->stored_us == 0 || request->awaited.count == 0) {
-        return;
-    }
-    const struct msy_byte_span span =
-        xfer_span(request->range.first + request->stored_bytes, request->awaited.items[0].first);
     const size_t length = (size_t)xfer_length(span);
     if (length == 0) {
         return;
@@ -27,10 +17,63 @@ void msy_xfer_part_salvage(struct xfer_request *request)
         fetch->remnant = msy_resize(transfer->alloc, NULL, 0, length);
     }
     if (fetch->remnant != NULL) {
-        memcpy(fetch->remnant, request->data + request->stored_bytes, length);
+        memcpy(fetch->remnant, bytes, length);
         fetch->remnant_span = span;
         transfer->remnant_bytes += length;
     }
+}
+
+void msy_xfer_part_salvage(struct xfer_request *request)
+{
+    struct xfer_fetch *fetch = request->source->fetch;
+    if (!msy_xfer_part_store(request)) {
+        msy_xfer_remnant_delete(fetch);
+        return;
+    }
+    if (request->stored_us == 0 || request->awaited.count == 0) {
+        return;
+    }
+    const struct msy_byte_span span =
+        xfer_span(request->range.first + request->stored_bytes, request->awaited.items[0].first);
+    remnant_set(fetch, span, request->data + request->stored_bytes);
+}
+
+void msy_xfer_remnant_load(struct xfer_fetch *fetch)
+{
+    struct msy_buf bytes;
+    uint64_t first = 0;
+    msy_buf_init(&bytes, fetch->space->alloc, REMNANT_BYTES_MAX);
+    if (!fetch->is_remnant_loaded && fetch->remnant == NULL &&
+        msy_cstore_remnant_get(fetch->space->store, &fetch->root, &first, &bytes) == MESHSYNC_OK) {
+        remnant_set(fetch, xfer_span(first, first + bytes.len), bytes.data);
+    }
+    fetch->is_remnant_loaded = true;
+    msy_buf_fini(&bytes);
+}
+
+void msy_xfer_remnant_save(struct xfer_fetch *fetch)
+{
+    const struct msy_byte_span span = fetch->remnant_span;
+    struct msy_cstore_range chunks = {span.first, fetch->root.size};
+    struct msy_tree_item item;
+    if (fetch->remnant == NULL) {
+        return;
+    }
+    /* A small content is requested without its list. */
+    if (fetch->trees != NULL &&
+        msy_tree_find(&fetch->trees->tree.cursor, span.first, 0, &item) == MESHSYNC_OK &&
+        item.root.size >= xfer_length(span)) {
+        chunks.end = span.first + item.root.size;
+    }
+    (void)msy_cstore_remnant_put(fetch->space->store, &fetch->root, chunks,
+                                 msy_bytes(fetch->remnant, (size_t)xfer_length(span)));
+}
+
+void msy_xfer_remnant_delete(struct xfer_fetch *fetch)
+{
+    msy_xfer_remnant_drop(fetch);
+    (void)msy_cstore_remnant_put(fetch->space->store, &fetch->root, (struct msy_cstore_range){0},
+                                 msy_bytes(NULL, 0));
 }
 
 struct msy_byte_span msy_xfer_remnant_within(const struct xfer_fetch *fetch,

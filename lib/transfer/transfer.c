@@ -272,6 +272,7 @@ static void transfer_apply_budget(struct xfer_peer *peer)
         if (transfer->budget_bytes == 0 && request->source != NULL &&
             request->kind <= MSY_GET_FINE && request->lane / 2 != MSY_TRANSFER_WAITED) {
             msy_xfer_part_salvage(request);
+            msy_xfer_remnant_save(request->source->fetch);
             msy_xfer_request_cancel(request);
         }
     }

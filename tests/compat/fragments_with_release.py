@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that separate `sync --budget` processes continue a change from a kept store, that a release
-can take such a store over, and that large changes pass between the releases. With --keep, this
-build first writes the store into tests/vectors.
+"""Tests that separate `sync --budget` processes continue a change or file from a kept store, that
+a release can take such a store over, and that large changes pass between the releases. With --keep,
+this build first writes the stores into tests/vectors.
 usage: fragments_with_release.py RELEASE [--keep]"""
 
 import hashlib
@@ -16,6 +16,8 @@ sys.path.insert(0, f"{releases.ROOT}/tests/e2e")
 from support import Place, converged, main  # noqa: E402
 
 KEPT = f"{releases.ROOT}/tests/vectors/partial-change-0.5.tar.xz"
+KEPT_FILE = f"{releases.ROOT}/tests/vectors/partial-file-0.5.tar.xz"
+FILE = hashlib.shake_128(b"file").digest(24_000)
 VALUE = hashlib.shake_128(b"value").hexdigest(20_000)
 BUDGET = 16_000
 
@@ -24,7 +26,7 @@ def sync(node, source):
     return node.json("sync", "--budget", str(BUDGET), "--peer", source.address()).one()["in_bytes"]
 
 
-def keep():
+def keep(kept):
     with Place("fragments") as place:
         source, node = place.node("source"), place.node("node")
         source.run("space", "create", "s")
@@ -32,30 +34,51 @@ def keep():
         node.run("space", "join", source.run("space", "invite", "s").out.strip())
         source.start()
         sync(node, source)
-        source.run("put", "s", "c", "k", VALUE)
+        value = [VALUE] if kept == KEPT else ["--content", "--file", place.write("in", FILE)]
+        source.run("put", "s", "c", "k", *value)
         sync(node, source)
         source.stop()
-        with tarfile.open(KEPT, "w:xz") as archive:
+        with tarfile.open(kept, "w:xz") as archive:
             for folder in map(Path, (source.folder, node.folder)):
                 for name in ("data.mdb", "identity.key", "writer.lock"):
                     archive.add(folder / name, f"{folder.name}/{name}")
+                for path in filter(Path.is_file, folder.glob("content*/**/*")):
+                    archive.add(path, str(path.relative_to(folder.parent)))
 
 
-def restore(place):
+def restore(place, kept=KEPT):
     source, node = place.node("source"), place.node("node")
-    with tarfile.open(KEPT) as archive:
+    with tarfile.open(kept) as archive:
         for member in archive:
             path = Path(node.folder).parent / member.name
-            path.parent.mkdir(mode=0o700, exist_ok=True)
+            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             path.touch(mode=0o600)
             path.write_bytes(archive.extractfile(member).read())
     source.start()
     return source, node
 
 
+def continue_file(checks):
+    for is_release in (False, True):
+        with Place("fragments") as place:
+            source, node = restore(place, KEPT_FILE)
+            if is_release:
+                if sys.argv[1] == "0.3":
+                    node.run("migrate", "0.3")
+                node.program = releases.meshnode(sys.argv[1])
+                node.run("sync", "--peer", source.address())
+            else:
+                sync(node, source)
+            source.stop()
+            node.run("get", "s", "c", "k", "--file", place.path("out"))
+            checks.that(Path(place.path("out")).read_bytes() == FILE, "the file is whole")
+
+
 def test(checks):
     if "--keep" in sys.argv:
-        keep()
+        keep(KEPT)
+        keep(KEPT_FILE)
+    continue_file(checks)
     for migrates in (False, True):
         with Place("fragments") as place:
             source, node = restore(place)
