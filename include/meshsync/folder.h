@@ -35,7 +35,7 @@ typedef enum meshsync_folder_reset {
     MESHSYNC_FOLDER_RESET_ALL_LINKS = 2,    /**< The member `all_links`. */
     MESHSYNC_FOLDER_RESET_ALL_MODES = 4,    /**< The member `all_modes`. */
     MESHSYNC_FOLDER_RESET_RECEIVE_ONLY = 8, /**< The member `receive_only`. */
-    MESHSYNC_FOLDER_RESET_NO_GUARD = 16,    /**< The member `no_guard`. */
+    MESHSYNC_FOLDER_RESET_NO_GUARD = 16,    /**< The members `no_guard` and `guard_bytes`. */
     MESHSYNC_FOLDER_RESET_EVERYTHING = 31,  /**< All options. */
     MESHSYNC_FOLDER_RESET_COMPAT_0_3 = 32,  /**< Act as if `compat` were "0.3". Since 0.5. */
     MESHSYNC_FOLDER_RESET_COMPAT_NONE = 64  /**< Ignore the node option `compat`. Since 0.5. */
@@ -52,6 +52,8 @@ typedef struct meshsync_folder_options {
     int32_t receive_only; /**< 1 to commit no local changes, as on a device with the reader role. */
     int32_t no_guard;     /**< 1 to set no delete guard, and to hold no deletions by size. */
     uint64_t reset;       /**< A set of meshsync_folder_reset. Since 0.4. */
+    uint64_t guard_bytes; /**< Hold deletions while the net loss exceeds this many bytes, or
+                               UINT64_MAX for no such limit. Since 0.5. */
 } meshsync_folder_options;
 
 /**
@@ -147,7 +149,7 @@ typedef struct meshsync_folder_info {
     size_t size;               /**< Set this to the sizeof of the struct. */
     uint64_t files;            /**< Number of synced files and links in the directory. */
     uint64_t bytes;            /**< Their total size. */
-    uint64_t pending_files;    /**< Number of files that wait for their content. */
+    uint64_t pending_files;    /**< Number of files and deletions that wait to be synced. */
     uint64_t pending_bytes;    /**< Their total size. */
     uint64_t absent_files;     /**< Number of files that are left out by a rule or were released. */
     uint64_t conflicts;        /**< Number of conflict copies. */
@@ -187,6 +189,27 @@ MESHSYNC_API MESHSYNC_NODISCARD meshsync_status meshsync_folder_at(meshsync_spac
                                                                    uint32_t index,
                                                                    meshsync_folder_info *info,
                                                                    meshsync_error *error);
+
+/** Another device's report that its directory may differ from the collection. @since 0.5 */
+typedef struct meshsync_folder_stall {
+    size_t size;             /**< Set this to the sizeof of the struct. */
+    uint64_t held_deletions; /**< Number of deletions that it holds, or 0 if it is paused. */
+    uint64_t since_ms;       /**< The time of the report, in Unix milliseconds. */
+    uint8_t device[MESHSYNC_NODE_ID_BYTES];         /**< The device's node id. */
+    char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Names the device, cause and remedy. */
+} meshsync_folder_stall;
+
+/**
+ * Get another device whose folder is paused or holds deletions, by its zero-based index. Returns
+ * MESHSYNC_E_END if @p index is past the last one. The reports replicate like data, so catch up
+ * first. This node needs no folder. Receive-only folders and earlier releases do not report.
+ *
+ * @threads Any. Reads the store.
+ * @since 0.5
+ */
+MESHSYNC_API MESHSYNC_NODISCARD meshsync_status
+meshsync_folder_stall_at(meshsync_space *space, const char *collection, uint32_t index,
+                         meshsync_folder_stall *stall, meshsync_error *error);
 
 /** The kinds of paths that meshsync_folder_list() reports. They can be combined with bitwise OR. */
 typedef enum meshsync_folder_item_kind {

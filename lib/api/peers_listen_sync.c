@@ -144,6 +144,7 @@ meshsync_status meshsync_space_peer_at(meshsync_space *space, uint32_t index,
         return status;
     }
     status = msy_node_space_peer_at(space->node, space->number, index, &full);
+    full.reserved = 0;
     return status == MESHSYNC_OK ? msy_check_write_sized(peer, &full, sizeof full, "peer", error)
                                  : msy_fail(error, status, "cannot get peer %u of \"%s\": %s",
                                             index, space->name, meshsync_strerror(status));

@@ -74,6 +74,10 @@ meshsync_status msy_folder_capture(struct msy_folder *folder, struct msy_folder_
     if (status == MESHSYNC_OK && folder->may_write && folder->progress.totals.problems > 0) {
         status = capture_list(folder, risks);
     }
+    if (folder->may_write && folder->saved.totals.held > 0) {
+        msy_tag_risks_add(risks, folder->collection, "",
+                          "deletions are held: approve or restore them, and tag again");
+    }
     if (folder->may_write && (status != MESHSYNC_OK || folder->lacks_ignore)) {
         msy_tag_risks_add(risks, folder->collection, "",
                           "the folder commits no new files now: see its status");

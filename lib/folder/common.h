@@ -64,6 +64,8 @@ struct msy_folder {
     struct msy_buf local_ignore; /* Zero-terminated text. */
     bool is_restored;            /* Known only from a backup. It has no rows, and does nothing. */
     bool all_links, all_modes, receive_only, no_guard;
+    bool is_from_0_4;     /* It keeps that release's limit in bytes. */
+    uint64_t guard_bytes; /* As in meshsync_folder_options. */
 
     struct msy_folder_progress progress, saved;
     struct msy_alloc *alloc;
@@ -83,6 +85,11 @@ struct msy_folder {
     struct msy_folder_watch *watch;
     struct msy_folder_capture capture;
     struct msy_folder_guard *guard;
+    struct msy_folder_stall { /* For folder/stall.c. The times are monotonic. */
+        uint64_t stalled_ms, check_ms, peers_ms;
+        uint32_t state;
+    } stall;
+    uint64_t unsent_deletions; /* Local ones that were waiting when the folder last rested. */
     struct msy_folder_linger *linger; /* NULL until it is needed. */
     int inotify;
     uint8_t watch_state; /* enum meshsync_folder_watch */

@@ -14,6 +14,7 @@
 #include "folder/old.h"
 #include "folder/patterns.h"
 #include "folder/serial.h"
+#include "folder/stall.h"
 #include "folder/step.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
@@ -116,6 +117,7 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
     const bool is_mounted = msy_folder_attach(folder);
     msy_error_clear(&folder->rows.error);
     if (has_space) {
+        msy_stall_withdraw(folder);
         msy_folder_copy_settings(folder, false);
         msy_patterns_remember(folder);
         (void)msy_rows_check(
@@ -518,6 +520,10 @@ static void registry_set_options(struct msy_folder *folder, const struct msy_fol
         (known->receive_only && (kept & MESHSYNC_FOLDER_RESET_RECEIVE_ONLY) != 0);
     folder->no_guard =
         options->no_guard != 0 || (known->no_guard && (kept & MESHSYNC_FOLDER_RESET_NO_GUARD) != 0);
+    const bool keeps_limit = options->guard_bytes == 0 && options->no_guard == 0 &&
+                             (kept & MESHSYNC_FOLDER_RESET_NO_GUARD) != 0;
+    folder->guard_bytes = keeps_limit ? known->guard_bytes : options->guard_bytes;
+    folder->is_from_0_4 = known->is_from_0_4;
 }
 
 /* Two nodes would overwrite each other's marker and staged files. `restored` may be NULL. It

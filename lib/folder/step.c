@@ -19,6 +19,7 @@
 #include "folder/patterns.h"
 #include "folder/serial.h"
 #include "folder/stale.h"
+#include "folder/stall.h"
 #include "folder/watch.h"
 #include "node/catch_up.h"
 #include "secure/crypto.h"
@@ -550,6 +551,7 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
         folder->state >= MESHSYNC_FOLDER_UNMOUNTED) {
         msy_folder_notify(folder, folder->reason.message);
     }
+    msy_stall_report(folder, before);
     if (folder->state == MESHSYNC_FOLDER_FAILED) {
         return msy_clock_mono_ms() + STEP_FAILED_MS;
     }

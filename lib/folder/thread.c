@@ -60,7 +60,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     info->size = sizeof *info;
     info->files = totals->files;
     info->bytes = totals->bytes;
-    info->pending_files = totals->pending;
+    info->pending_files = totals->pending + folder->unsent_deletions;
     info->pending_bytes = totals->pending_bytes;
     info->absent_files = totals->absent;
     info->conflicts = totals->conflicts;

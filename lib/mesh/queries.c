@@ -104,6 +104,8 @@ meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, ui
         if (msy_session_with(mesh, link->device, NULL) == link && index-- == 0) {
             memcpy(peer->id, link->device, sizeof peer->id);
             peer->has_clock = msy_peer_time_offset(link, &peer->clock_offset_ms) ? 1 : 0;
+            /* For folder/stall.c: a release with this feature also keeps deleted files. */
+            peer->reserved = (link->features & MSY_FEATURE_SITE) != 0;
             peer->metered = msy_link_is_metered(mesh, link) ? 1 : 0;
             return msy_sync_progress(mesh, own, channel, peer);
         }

@@ -74,7 +74,8 @@ bool msy_change_has_data(meshsync_bytes change)
  * Checkpoints do not count, or each snapshot would be the reason for another. */
 static bool peek_replaces_record(meshsync_bytes change)
 {
-    static const char records[][7] = {"tag", "policy", "schema", "layout", "load", "name"};
+    static const char records[][7] = {"tag",  "policy", "schema", "layout",
+                                      "load", "name",   "folder"};
     struct msy_change_header header;
     struct msy_cursor cursor;
     meshsync_bytes part;

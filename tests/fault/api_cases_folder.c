@@ -36,6 +36,9 @@ meshsync_status case_folder(struct api_world *world)
     THEN(meshsync_folder_publish(space, "synced", NULL, NULL, error));
     THEN(meshsync_folder_list(space, "synced", 127, count_item, &conflicts, error));
     THEN(meshsync_folder_verify(world->nodes[0], error));
+    meshsync_folder_stall stall = {.size = sizeof stall};
+    THEN(meshsync_folder_stall_at(space, "synced", 0, &stall, error));
+    status = status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     THEN(meshsync_folder_at(space, 0, &info, error));
     THEN(meshsync_folder_get_info(space, "synced", &info, error));
     assert_true(status != MESHSYNC_OK || (conflicts == 0 && info.files + info.problems >= 1));

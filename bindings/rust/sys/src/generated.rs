@@ -1854,9 +1854,11 @@ pub struct meshsync_folder_options {
     pub no_guard: i32,
     /// A set of meshsync_folder_reset. Since 0.4.
     pub reset: u64,
+    /// Hold deletions while the net loss exceeds this many bytes, or UINT64_MAX for no such limit. Since 0.5.
+    pub guard_bytes: u64,
 }
 default!(meshsync_folder_options, size);
-layout!(meshsync_folder_options 40: size 0, ignore 8, all_links 16, all_modes 20, receive_only 24, no_guard 28, reset 32);
+layout!(meshsync_folder_options 48: size 0, ignore 8, all_links 16, all_modes 20, receive_only 24, no_guard 28, reset 32, guard_bytes 40);
 /// Information about a folder.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -1867,7 +1869,7 @@ pub struct meshsync_folder_info {
     pub files: u64,
     /// Their total size.
     pub bytes: u64,
-    /// Number of files that wait for their content.
+    /// Number of files and deletions that wait to be synced.
     pub pending_files: u64,
     /// Their total size.
     pub pending_bytes: u64,
@@ -1900,6 +1902,23 @@ pub struct meshsync_folder_info {
 }
 default!(meshsync_folder_info, size);
 layout!(meshsync_folder_info 4512: size 0, files 8, bytes 16, pending_files 24, pending_bytes 32, absent_files 40, conflicts 48, held_deletions 56, problems 64, work_done_bytes 72, work_total_bytes 80, state 88, receive_only 92, directory 96, reason 4192, collection 4440, watch 4505, reserved 4506);
+/// Another device's report that its directory may differ from the collection.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_folder_stall {
+    /// Set this to the sizeof of the struct.
+    pub size: usize,
+    /// Number of deletions that it holds, or 0 if it is paused.
+    pub held_deletions: u64,
+    /// The time of the report, in Unix milliseconds.
+    pub since_ms: u64,
+    /// The device's node id.
+    pub device: [u8; 32],
+    /// Names the device, cause and remedy.
+    pub message: [c_char; 248],
+}
+default!(meshsync_folder_stall, size);
+layout!(meshsync_folder_stall 304: size 0, held_deletions 8, since_ms 16, device 24, message 56);
 /// One path of a folder. Its strings are valid until the callback returns.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3926,6 +3945,8 @@ unsafe extern "C" {
     pub fn meshsync_folder_get_info(space: *mut meshsync_space, collection: *const c_char, info: *mut meshsync_folder_info, error: *mut meshsync_error) -> meshsync_status;
     /// Get a folder of a space by its zero-based index, in order of addition. Returns MESHSYNC_E_END if is past the last folder.
     pub fn meshsync_folder_at(space: *mut meshsync_space, index: u32, info: *mut meshsync_folder_info, error: *mut meshsync_error) -> meshsync_status;
+    /// Get another device whose folder is paused or holds deletions, by its zero-based index. Returns MESHSYNC_E_END if is past the last one. The reports replicate like data, so catch up first. This node needs no folder. Receive-only folders and earlier releases do not report.
+    pub fn meshsync_folder_stall_at(space: *mut meshsync_space, collection: *const c_char, index: u32, stall: *mut meshsync_folder_stall, error: *mut meshsync_error) -> meshsync_status;
     /// List the conflicts, problems and other notable paths of a folder. Stopping early is not an error.
     pub fn meshsync_folder_list(space: *mut meshsync_space, collection: *const c_char, kinds: u32, callback: meshsync_folder_item_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Scan the directory, and wait until its changes are committed and it has all wanted files that this node knows of. The call does not wait for peers to receive anything. Conflicts, problems and held files or deletions do not make it fail; see meshsync_folder_get_info().
