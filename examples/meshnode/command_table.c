@@ -232,26 +232,27 @@ static const struct cli_command commands[] = {
      CLI_LOCAL | CLI_PRINTS, 0, 0, cmd_version},
     {"run", "", "Run the node and sync with peers until it is stopped", run_details,
      CLI_OPTIONS(NETWORK_OPTIONS, CLI_OPT_CONFIG, CLI_OPT_LOG_LEVEL, CLI_OPT_HTTP, CLI_OPT_METRICS,
-                 CLI_OPT_NO_CREATE, CLI_OPT_HISTORY, CLI_OPT_METERED, CLI_OPT_SYNCS_PER_DAY,
-                 CLI_OPT_SYNC_BUDGET, CLI_OPT_CONTENT_PATH, CLI_OPT_CONTENT_MAX, CLI_OPT_COLD_TIER,
-                 CLI_OPT_AUDIT, CLI_OPT_AUDIT_MAX, CREATE_OPTIONS, CLI_OPT_CONVERT,
-                 CLI_OPT_OLD_SECRET_FILE, CLI_OPT_ROTATE_KEY, CLI_OPT_DECRYPTED_MAX,
-                 CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME, NODE_OPTIONS_BY_NAME, CLI_OPT_VERBOSE),
+                 CLI_OPT_SHARES, CLI_OPT_NO_CREATE, CLI_OPT_HISTORY, CLI_OPT_METERED,
+                 CLI_OPT_SYNCS_PER_DAY, CLI_OPT_SYNC_BUDGET, CLI_OPT_CONTENT_PATH,
+                 CLI_OPT_CONTENT_MAX, CLI_OPT_COLD_TIER, CLI_OPT_AUDIT, CLI_OPT_AUDIT_MAX,
+                 CREATE_OPTIONS, CLI_OPT_CONVERT, CLI_OPT_OLD_SECRET_FILE, CLI_OPT_ROTATE_KEY,
+                 CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME, NODE_OPTIONS_BY_NAME,
+                 CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
     {"share", "PATH", "Share a folder or a table, and print the command that clones it",
      "PATH is a folder or, with --key, a CSV or JSON file. The command starts a node\n"
      "that listens on all interfaces, and keeps running. If the node already runs, it\n"
      "serves the data instead. Repeat the command for a new ticket or an edited file.\n",
      CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET,
-                 CLI_OPT_OVERWRITE, CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS,
-                 CREATE_OPTIONS),
+                 CLI_OPT_OVERWRITE, CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS,
+                 TABLE_FILE_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_share},
-    {"clone", "TICKET PATH", "Copy a shared folder or table to this machine",
+    {"clone", "TICKET [PATH]", "Copy a shared folder or table to this machine",
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
-     "or empty folder, or a new file for a table. The command succeeds once the copy\n"
-     "is complete. Repeat it to resume or to update the copy.\n",
+     "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
+     "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
      CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
-     CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 2, 2, cmd_clone},
+     CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
      "its line. See docs/reference/configuration.md.\n",

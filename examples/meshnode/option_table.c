@@ -42,6 +42,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                              0},
     [CLI_OPT_NO_CREATE] = {"no-create", NULL,
                            "fail if the node does not exist, instead of creating it", 0},
+    [CLI_OPT_SHARES] = {"shares", NULL, "serve the node's shares on their recorded addresses", 0},
     [CLI_OPT_ANYWAY] = {"anyway", NULL,
                         "create the node even if an earlier one was lost, its disk is missing, or "
                         "the file system is remote",

@@ -44,6 +44,9 @@ static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
         progress->may_be_ahead = msy_row_number(codec, progress->may_be_ahead) != 0;
         progress->began_empty = msy_row_number(codec, progress->began_empty) != 0;
     }
+    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) { /* Since release 0.5. */
+        progress->takes_over = msy_row_number(codec, progress->takes_over) != 0;
+    }
 }
 
 static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder *folder)

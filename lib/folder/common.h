@@ -41,6 +41,7 @@ struct msy_folder_progress {
     bool needs_setup;    /* The collection and its guard may not exist yet. */
     bool awaits_peer;    /* The directory may be newer than the node's store. */
     bool may_be_ahead;   /* It may also be newer than the member with which the node caught up. */
+    bool takes_over;     /* The merge continues the copy of another node. */
     bool began_empty;    /* The collection had no files when the last merge began. */
 };
 enum { MSY_FOLDER_SLOT_SHIFT = 20 };

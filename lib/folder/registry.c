@@ -11,6 +11,7 @@
 
 #include "files/ignore.h"
 #include "folder/install.h"
+#include "folder/moved.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
 #include "folder/serial.h"
@@ -209,6 +210,20 @@ static bool registry_was_erased(meshsync_node *node, struct msy_folder *folder)
     return was_erased;
 }
 
+static bool registry_has_moved(struct msy_folder *folder, const char *directory);
+
+static void registry_follow_node(struct msy_folder *folder)
+{
+    const char *directory = msy_moved_directory(folder);
+    if (directory != NULL && registry_has_moved(folder, directory)) {
+        (void)snprintf(folder->directory, sizeof folder->directory, "%s", directory);
+        folder->progress.generation++; /* The content store knows the files by their paths. */
+        msy_folder_copy_settings(folder, true);
+        msy_folder_put_settings(folder);
+        msy_moved_note_home(folder);
+    }
+}
+
 static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t number,
                                          meshsync_error *error)
 {
@@ -225,7 +240,9 @@ static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t n
             folder->space = space;
         }
     }
-    if (status != MESHSYNC_E_END) {
+    if (status == MESHSYNC_OK) {
+        registry_follow_node(folder);
+    } else if (status != MESHSYNC_E_END) {
         (void)msy_rows_check(&folder->rows, status, NULL);
     } else if (registry_was_erased(folders->node, folder)) {
         registry_destroy(folder, false);
@@ -541,7 +558,9 @@ static void registry_check_owner(struct msy_folder *folder, const struct msy_fol
     }
     msy_disk_detach(&folder->disk);
     const char *id = strrchr(found, ' ');
-    if (msy_folder_ok(folder) && id != NULL &&
+    /* 'meshnode clone' releases another node's copy by zeroing the owner. */
+    folder->progress.takes_over = id != NULL && strspn(id + 1, "0") >= sizeof own - 1;
+    if (msy_folder_ok(folder) && id != NULL && !folder->progress.takes_over &&
         strspn(id + 1, "0123456789abcdef") == 2 * sizeof folder->id &&
         memcmp(id + 1, own, sizeof own - 1) != 0 && memcmp(id + 1, earlier, sizeof own - 1) != 0) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,

@@ -320,7 +320,8 @@ static enum msy_folder_hold stale_classify(struct msy_folder *folder,
             return MSY_HOLD_NONE;
         }
         /* The user may have no other copy of a deleted file. */
-        *is_obsolete = entry->facts.versions_count > 0 || file->now.kind != MSY_CONTENT_FILE;
+        *is_obsolete = entry->facts.versions_count > 0 || folder->progress.takes_over ||
+                       file->now.kind != MSY_CONTENT_FILE;
         return MSY_HOLD_DELETED;
     }
     if (file->now.kind == MSY_CONTENT_DIRECTORY) {
@@ -342,6 +343,10 @@ static enum msy_folder_hold stale_classify(struct msy_folder *folder,
     }
     if (earlier != MSY_HOLD_NONE && earlier != MSY_HOLD_UNREAD) {
         return earlier;
+    }
+    if (folder->progress.takes_over && folder->may_write && !file->has_base &&
+        entry->facts.versions_count > 0) {
+        return MSY_HOLD_UNKNOWN; /* Only the previous node knew which version was edited. */
     }
     /* An erased file may have had another name. */
     const bool has_gap =

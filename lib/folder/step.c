@@ -14,6 +14,7 @@
 #include "folder/guard.h"
 #include "folder/install.h"
 #include "folder/linger.h"
+#include "folder/moved.h"
 #include "folder/old.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
@@ -150,7 +151,8 @@ static void step_begin_merge(struct msy_folder *folder, const meshsync_catch_up 
     if (folder->progress.may_be_ahead &&
         msy_rows_check(&folder->rows, meshsync_space_get_info(folder->space->handle, &info, NULL),
                        NULL)) {
-        folder->progress.may_be_ahead = info.members > 2 && !is_complete;
+        folder->progress.may_be_ahead =
+            info.members > 2 && !is_complete && !folder->progress.takes_over;
     }
     msy_stale_read_gaps(folder);
     folder->progress.began_empty = entries == 0 && !folder->is_compacted && folder->erased_ms == 0;
@@ -235,6 +237,7 @@ static void step_recover(struct msy_folder *folder)
     }
     msy_cstore_limit_resident(folder->contents);
     step_check_contents(folder);
+    msy_moved_note_home(folder);
     msy_stale_recount(folder);
     msy_folder_guard_open(folder);
     msy_folder_recover(folder);
@@ -445,6 +448,7 @@ static void step_end_merge(struct msy_folder *folder)
         progress->dated_ms = progress->copy_ms;
         progress->copy_ms = 0;
         progress->merge_ms = 0;
+        progress->takes_over = false;
         msy_folder_put_settings(folder);
     }
 }

@@ -153,6 +153,7 @@ COMMANDS = {
         "router": Option("127.0.0.1", "127.0.0.2", "nowhere", needs="--map-ports", shown_by=PORTS),
         "exchange": Option("own", "none", "some", shown_by=LAN),
         "no-remember": Option(shown_by=LAN),
+        "shares": Option(shown_by="tests/e2e/test_share_lasting.py"),
         "no-create": Option(shown_by="tests/e2e/test_start.py"),
         "content-path": CONTENT_PATH,
         "encrypt": Option(shown_by=ENCRYPTION), "convert": Option(shown_by=ENCRYPTION + " convert"),
@@ -505,6 +506,7 @@ COMMANDS["share"] = Command("share absent", {
     **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
                                     "quote short-rows list duplicates skip-missing-keys missing "
                                     "date-order spreadsheet"),
+    **borrowed("run", "http"),
     "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING),
     "expires": replace(SPAN, shown_by=SHARING),
     "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})

@@ -32,6 +32,8 @@
 #include "init_rollback.h"
 #include "output_queue.h"
 #include "secret/unlock.h"
+#include "share/marker.h"
+#include "share/serving.h"
 #include "tier/setup.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
@@ -71,7 +73,8 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
         return code;
     }
     status = cli_node_open(options, &ctx->node, &error);
-    if (status == MESHSYNC_E_NOT_FOUND && !cli_given(&ctx->args, CLI_OPT_NO_CREATE)) {
+    if (status == MESHSYNC_E_NOT_FOUND && !cli_given(&ctx->args, CLI_OPT_NO_CREATE) &&
+        !cli_given(&ctx->args, CLI_OPT_SHARES)) {
         options->create = 1;
         status = creation_open(ctx, options, &error);
     }
@@ -91,6 +94,18 @@ static int run_open_node(struct cli_context *ctx, meshsync_options *options,
     return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error_open(ctx, status, &error);
 }
 
+static int run_reopen(struct cli_context *ctx, meshsync_options *options)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const int code = node_options_read(ctx, options);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    meshsync_status status = cli_close_node(ctx);
+    status = status == MESHSYNC_OK ? cli_node_open(options, &ctx->node, &error) : status;
+    return status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error_open(ctx, status, &error);
+}
+
 static int run_open(struct cli_context *ctx, const sigset_t *signals)
 {
     meshsync_options options;
@@ -103,6 +118,9 @@ static int run_open(struct cli_context *ctx, const sigset_t *signals)
     options.snapshot_ms_max = RUN_SNAPSHOT_MS_MAX;
     int code = node_options_read(ctx, &options);
     code = code == CLI_EXIT_DONE ? run_open_node(ctx, &options, signals) : code;
+    bool reopens = false;
+    code = code == CLI_EXIT_DONE ? serving_load(ctx, &reopens) : code;
+    code = code == CLI_EXIT_DONE && reopens ? run_reopen(ctx, &options) : code;
     code = code == CLI_EXIT_DONE ? cold_tier_set(ctx) : code;
     return code == CLI_EXIT_DONE ? cold_tier_attach(ctx) : code;
 }
@@ -138,14 +156,10 @@ static int run_connect(struct cli_context *ctx)
     struct home_buffer expanded;
     const char *address = NULL;
     for (int i = 0; (address = cli_text_at(&ctx->args, CLI_OPT_LISTEN, i)) != NULL; i++) {
-        char bound[MESHSYNC_ADDRESS_BYTES_MAX] = "";
-        meshsync_status status =
-            meshsync_node_listen(ctx->node, home_address(address, &expanded), bound, &error);
+        meshsync_status status = serving_listen(ctx, home_address(address, &expanded), &error);
         if (status != MESHSYNC_OK) {
             return cli_error(ctx, status, &error);
         }
-        daemon_log(MESHSYNC_LOG_INFO, "node", "listening on %s", bound);
-        daemon_print_address(ctx->daemon, "listening on", "listening", bound);
     }
     const struct settings_list *peers = &ctx->daemon->settings->peers;
     for (size_t i = 0; i < peers->count; i++) {
@@ -155,7 +169,8 @@ static int run_connect(struct cli_context *ctx)
             return cli_error(ctx, status, &error);
         }
     }
-    int code = run_lan(ctx);
+    int code = serving_start(ctx);
+    code = code == CLI_EXIT_DONE ? run_lan(ctx) : code;
     return code == CLI_EXIT_DONE ? run_map_ports(ctx) : code;
 }
 
@@ -205,8 +220,8 @@ static void run_warn_if_isolated(struct cli_context *ctx, const struct settings 
         meshsync_known_peers_with(&options, &known, NULL) != MESHSYNC_OK) {
         return; /* The library has already logged the failure. */
     }
-    if (known == 0 && ctx->guest == NULL && !cli_given(args, CLI_OPT_LISTEN) &&
-        first->peers.count == 0 && !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
+    if (known == 0 && ctx->guest == NULL && !serving_is_listening() && first->peers.count == 0 &&
+        !cli_given(args, CLI_OPT_LAN) && run_shares_a_space(ctx->node)) {
         daemon_log(MESHSYNC_LOG_WARN, "node",
                    "this node knows no peer and does not listen, so it cannot sync: use 'meshnode "
                    "peer add ADDR:PORT', or start it with --peer, --lan or --listen");
@@ -233,7 +248,7 @@ static void run_warn_if_unconnected(meshsync_node *node)
 
 static void run_print_ready(struct cli_context *ctx)
 {
-    bool listening = cli_given(&ctx->args, CLI_OPT_LISTEN);
+    bool listening = serving_is_listening();
     if (ctx->guest != NULL) {
         io_discard(&ctx->io); /* Standard output is for the guest's result. */
     } else if (ctx->json) {
@@ -379,6 +394,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     struct control_server server;
     meshsync_queue *queue = NULL;
     const struct settings *first = ctx->daemon->settings;
+    marker_announce(ctx->node);
     int code = config_spaces_join(ctx, first);
     if (code == CLI_EXIT_DONE && ctx->guest != NULL) {
         code = ctx->guest->prepare(ctx->guest);

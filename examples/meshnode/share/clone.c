@@ -1,6 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'clone' command, which joins a share and waits until its folder or table is complete. */
-#include <dirent.h>
 #include <errno.h>
 #include <poll.h>
 #include <sodium.h>
@@ -14,12 +13,19 @@
 #include "commit.h"
 #include "files/folder.h"
 #include "input.h"
+#include "share/destination.h"
+#include "share/marker.h"
 #include "share/sharing.h"
 #include "values/values.h"
 
 enum { CLONE_FOLLOW_MS = 250 };
 /* The fixed fields of a ticket, as in docs/internals/ticket.md. The rights fit their last byte. */
-enum { TICKET_SPACE_AT = 1, TICKET_RIGHTS_AT = 140, TICKET_HEAD_BYTES = 141 };
+enum {
+    TICKET_SPACE_AT = 1,
+    TICKET_RIGHTS_AT = 140,
+    TICKET_NAME_AT = 147,
+    TICKET_HEAD_BYTES = 213 /* Covers the longest name, in whole groups of base64. */
+};
 
 struct clone {
     struct sharing sharing; /* First, so that a callback can cast it. */
@@ -65,7 +71,10 @@ static int clone_join(struct clone *clone)
     meshsync_space_info info = {.size = sizeof info};
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t self[MESHSYNC_NODE_ID_BYTES];
-    sharing_space_name(sharing, name);
+    char suggested[MESHSYNC_NAME_BYTES_MAX + 1];
+    (void)snprintf(suggested, sizeof suggested, "%.*s", clone->ticket[TICKET_NAME_AT - 1],
+                   (const char *)clone->ticket + TICKET_NAME_AT);
+    sharing_space_name(sharing, sharing->path[0] != '\0' ? sharing->path : suggested, name);
     if (known != NULL && meshsync_space_get_info(known, &info, NULL) == MESHSYNC_OK &&
         meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
         memcmp(self, info.founder, sizeof self) == 0) {
@@ -237,20 +246,17 @@ static int clone_await_manifest(struct clone *clone)
 
 /* ---- Folders ---- */
 
-static bool clone_is_vacant(const char *path)
+/* Lists the copy before the node can change it. */
+static int clone_prepare(struct sharing *sharing)
 {
-    DIR *listing = opendir(path);
-    bool vacant = true;
-    if (listing == NULL) {
-        return errno == ENOENT;
+    struct clone *clone = (struct clone *)sharing;
+    const uint8_t *id = clone->ticket + TICKET_SPACE_AT;
+    meshsync_space *known = sharing_space(sharing->ctx->node, id);
+    if (known != NULL && meshsync_folder_at(known, 0, &clone->folder, NULL) == MESHSYNC_OK &&
+        marker_read(clone->folder.directory, id, NULL)) {
+        update_begin(&sharing->update, clone->folder.directory);
     }
-    for (const struct dirent *entry = NULL; vacant && (entry = readdir(listing)) != NULL;) {
-        vacant = strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0 ||
-                 strcmp(entry->d_name, "lost+found") == 0 ||
-                 strcmp(entry->d_name, ".meshsync") == 0;
-    }
-    (void)closedir(listing);
-    return vacant;
+    return CLI_EXIT_DONE;
 }
 
 static int clone_add_folder(struct clone *clone)
@@ -259,39 +265,20 @@ static int clone_add_folder(struct clone *clone)
     struct cli_context *ctx = sharing->ctx;
     const char *name = sharing->manifest.collection;
     const char *links = cli_text(&ctx->args, CLI_OPT_LINKS);
-    meshsync_status status =
-        meshsync_folder_get_info(ctx->space, name, &clone->folder, &sharing->error);
-    if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
-        return sharing_check(sharing, status);
+    bool resumes = false;
+    const int code = destination_claim(sharing, &resumes);
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
-    const bool resumes =
-        status == MESHSYNC_OK && sharing_has(clone->folder.directory, SHARING_MARKER);
-    if (resumes && strcmp(clone->folder.directory, sharing->path) != 0) {
-        return cli_fail(ctx, MESHSYNC_E_EXISTS,
-                        "this node has already cloned the folder to %s; name that path, or add -d "
-                        "DIR for a second node",
-                        clone->folder.directory);
-    }
-    if (!resumes && !clone_is_vacant(sharing->path)) {
-        return cli_fail(ctx, MESHSYNC_E_EXISTS,
-                        "%s exists, and is neither empty nor a clone that the node in '%s' made of "
-                        "this folder; choose a new directory",
-                        sharing->path, ctx->dir);
-    }
-    /* The user has deleted the earlier clone. */
-    status = status == MESHSYNC_OK && !resumes
-                 ? meshsync_folder_remove(ctx->space, name, &sharing->error)
-                 : MESHSYNC_OK;
+    update_begin(&sharing->update, sharing->path);
     const meshsync_folder_options options = {
         .size = sizeof options,
         .ignore = resumes ? NULL : SHARING_NODE_NAME "/\n",
         .all_links = links != NULL && strcmp(links, "all") == 0,
         .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE |
                  (links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS : 0)};
-    return sharing_check(sharing, status == MESHSYNC_OK
-                                      ? meshsync_folder_add(ctx->space, name, sharing->path,
-                                                            &options, &sharing->error)
-                                      : status);
+    return sharing_check(
+        sharing, meshsync_folder_add(ctx->space, name, sharing->path, &options, &sharing->error));
 }
 
 static bool clone_lacks_key(struct clone *clone, meshsync_bytes key)
@@ -301,12 +288,14 @@ static bool clone_lacks_key(struct clone *clone, meshsync_bytes key)
                         &(meshsync_path){&key, 1}, &entry, NULL) == MESHSYNC_E_NOT_FOUND;
 }
 
-/* A file that the user has added does not make the copy incomplete. */
+/* A file that the user has added does not make the copy incomplete. One that is held because
+ * it may be deleted or erased data does. */
 static int32_t clone_note_problem(void *user, const meshsync_folder_item *item)
 {
     struct clone *clone = user;
     struct cli_context *ctx = clone->sharing.ctx;
     if (!sharing_has(clone->sharing.path, item->path) ||
+        strstr(item->detail, "elsewhere") != NULL || strstr(item->detail, "erased") != NULL ||
         !clone_lacks_key(clone, meshsync_bytes_of(item->path))) {
         clone->code = cli_fail(
             ctx, MESHSYNC_E_CONFLICT,
@@ -387,11 +376,13 @@ static int clone_print(struct clone *clone)
     struct cli_context *ctx = sharing->ctx;
     const char *space = meshsync_space_name(ctx->space);
     char text[2][32];
+    update_end(&sharing->update, sharing->path);
     if (ctx->json) {
-        if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:o}", "space", space, "collection",
+        if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:o,s:o*}", "space", space, "collection",
                                       sharing->manifest.collection, "kind",
                                       clone_is_folder(clone) ? "folder" : "table", "path",
-                                      json_of_bytes(meshsync_bytes_of(sharing->path))))) {
+                                      json_of_bytes(meshsync_bytes_of(sharing->path)), "update",
+                                      update_json(&sharing->update)))) {
             return no_memory(ctx);
         }
     } else if (clone_is_folder(clone)) {
@@ -402,6 +393,10 @@ static int clone_print(struct clone *clone)
         io_printf(&ctx->io, "cloned the table '%s' of the space '%s' to %s\n",
                   sharing->manifest.collection, space, sharing->path);
     }
+    if (!ctx->json) {
+        update_print(&sharing->update, ctx);
+    }
+    update_fini(&sharing->update);
     cli_warn_end(ctx, CLI_EXIT_DONE);
     return io_deliver(&ctx->io) ? CLI_EXIT_DONE : CLI_EXIT_STORE;
 }
@@ -439,6 +434,7 @@ static int clone_work(struct sharing *sharing)
     while (code == CLI_EXIT_DONE && !clone->is_done) {
         bool complete = false;
         code = clone_await_manifest(clone);
+        code = code == CLI_EXIT_DONE ? destination_choose(sharing) : code;
         if (code == CLI_EXIT_DONE) {
             code = clone_is_folder(clone) ? clone_folder(clone, &complete)
                                           : clone_table(sharing, &complete);
@@ -462,8 +458,8 @@ static meshsync_status clone_decode_ticket(struct clone *clone)
         return status;
     }
     return sodium_base642bin(clone->ticket, sizeof clone->ticket, text + strlen("mst1"),
-                             sizeof clone->ticket / 3 * 4, NULL, NULL, NULL,
-                             sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0
+                             strnlen(text + strlen("mst1"), sizeof clone->ticket / 3 * 4) / 4 * 4,
+                             NULL, NULL, NULL, sodium_base64_VARIANT_URLSAFE_NO_PADDING) == 0
                ? MESHSYNC_OK
                : MESHSYNC_E_INVALID;
 }
@@ -491,18 +487,22 @@ static int clone_read_ticket(struct clone *clone, const char *given)
 
 int cmd_clone(struct cli_context *ctx, int argc, char **argv)
 {
-    (void)argc;
     const char *links = cli_text(&ctx->args, CLI_OPT_LINKS);
-    struct clone clone = {.sharing = {.work = clone_work, .ctx = ctx, .fd = -1},
-                          .relay.size = sizeof clone.relay,
-                          .folder.size = sizeof clone.folder};
+    struct clone clone = {
+        .sharing = {.prepare = clone_prepare, .work = clone_work, .ctx = ctx, .fd = -1},
+        .relay.size = sizeof clone.relay,
+        .folder.size = sizeof clone.folder};
     if (links != NULL && strcmp(links, "all") != 0 && strcmp(links, "inside") != 0) {
         return cli_usage(ctx, "--links takes inside or all, not '%s'", links);
     }
     int code = progress_begin(&clone.sharing.progress, ctx, "");
     code = code == CLI_EXIT_DONE ? clone_read_ticket(&clone, argv[0]) : code;
-    code = code == CLI_EXIT_DONE ? sharing_locate(&clone.sharing, argv[1]) : code;
+    const char *path = argc > 1                                                 ? argv[1]
+                       : marker_read(".", clone.ticket + TICKET_SPACE_AT, NULL) ? "."
+                                                                                : NULL;
+    code = code == CLI_EXIT_DONE && path != NULL ? sharing_locate(&clone.sharing, path) : code;
     code = code == CLI_EXIT_DONE ? sharing_host(&clone.sharing) : code;
+    update_fini(&clone.sharing.update);
     free(clone.sharing.ticket);
     return code;
 }

@@ -16,12 +16,18 @@
 #include "tables/tables.h"
 #include "transfer/import.h"
 
+enum {
+    SAVING_VERSION_BYTES = 2 * MESHSYNC_TOKEN_BYTES_MAX + 1,
+    SAVING_VERSIONS_MAX = 16,      /* Each costs an export. */
+    SAVING_SKEW_MS = 5 * 60 * 1000 /* Between the clocks of the sharer and of the copy's disk. */
+};
+
 struct saving {
     struct cli_context ctx; /* Of the export. First, so that its filter can cast it. */
     struct sharing *sharing;
     meshsync_table_info table;
     crypto_generichash_state *hash;
-    int fd;
+    int fd;      /* -1 to compute only the hash. */
     int failure; /* An errno value. */
     bool is_array, has_rows;
 };
@@ -31,10 +37,11 @@ static bool saving_write(void *self, enum io_stream stream, const void *data, si
     struct saving *saving = self;
     const struct io *io = &saving->sharing->ctx->io;
     if (stream != IO_OUT) {
-        return io->ops->write(io->self, stream, data, len);
+        return saving->fd < 0 || io->ops->write(io->self, stream, data, len);
     }
     (void)crypto_generichash_update(saving->hash, data, len);
-    saving->failure = io_write_all(saving->fd, data, len) ? saving->failure : errno;
+    saving->failure =
+        saving->fd < 0 || io_write_all(saving->fd, data, len) ? saving->failure : errno;
     return saving->failure == 0;
 }
 
@@ -74,7 +81,9 @@ static int saving_fail(struct sharing *sharing, int reason)
                     "cannot write %s: %s", sharing->path, strerror(reason));
 }
 
-static int saving_export(struct sharing *sharing, int fd, uint8_t hash[SHARING_HASH_BYTES])
+/* `version` is NULL for the current one. */
+static int saving_export(struct sharing *sharing, const char *version, int fd,
+                         uint8_t hash[SHARING_HASH_BYTES])
 {
     static const struct io_ops ops = {saving_write, NULL, saving_alive};
     crypto_generichash_state state;
@@ -93,6 +102,9 @@ static int saving_export(struct sharing *sharing, int fd, uint8_t hash[SHARING_H
         (struct cli_args){.given_count = tabs ? 2 : 1,
                           .given = {{CLI_OPT_FORMAT_OUT, saving.is_array ? "jsonl" : format, NULL},
                                     {CLI_OPT_SEPARATOR, "tab", NULL}}};
+    if (version != NULL) {
+        ctx->args.given[ctx->args.given_count++] = (struct cli_use){CLI_OPT_AT, version, NULL};
+    }
     ctx->filter = saving_flatten;
     if (!io_init(&ctx->io, &ops, &saving)) {
         return no_memory(sharing->ctx);
@@ -116,6 +128,74 @@ static int saving_export(struct sharing *sharing, int fd, uint8_t hash[SHARING_H
                                                         : code;
 }
 
+/* Looks for the version from which another node has written the file: first among the last changes
+ * before the file's mtime, and then among the versions that 'share' has completed. */
+static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHARING_HASH_BYTES],
+                                const struct stat *file, char version[SAVING_VERSION_BYTES])
+{
+    const meshsync_bytes key = meshsync_bytes_of("manifest");
+    const uint64_t written_ms =
+        (uint64_t)file->st_mtim.tv_sec * 1000 + (uint64_t)file->st_mtim.tv_nsec / 1000000;
+    bool found = false;
+    for (int shared = 0; shared < 2 && !found; shared++) {
+        meshsync_history_change change = {.size = sizeof change};
+        meshsync_history *history = NULL;
+        int left = shared ? SAVING_VERSIONS_MAX : 2;
+        const meshsync_status status =
+            meshsync_history_open(sharing->ctx->space, shared ? SHARING_MANIFEST : NULL,
+                                  shared ? &(meshsync_path){&key, 1} : NULL, &history, NULL);
+        while (status == MESHSYNC_OK && !found && left > 0 &&
+               meshsync_history_next(history, &change, NULL) == MESHSYNC_OK) {
+            uint8_t other[SHARING_HASH_BYTES];
+            if (change.hlc >> 16 <= written_ms + (shared ? SAVING_SKEW_MS : 0)) {
+                left--;
+                meshsync_token_format(&change.version, version);
+                found = saving_export(sharing, version, -1, other) == CLI_EXIT_DONE &&
+                        memcmp(hash, other, sizeof other) == 0;
+            }
+        }
+        meshsync_history_close(history);
+    }
+    return found;
+}
+
+/* Counts the changes since `before`, which is empty if only this node's records tell. */
+static meshsync_status saving_note_update(struct sharing *sharing, const struct file_record *now,
+                                          bool exists, char before[SAVING_VERSION_BYTES])
+{
+    const bool differs = memcmp(now->other, now->file, sizeof now->file) != 0;
+    char after[SAVING_VERSION_BYTES] = "";
+    meshsync_token token;
+    meshsync_status status = meshsync_space_version(sharing->ctx->space, &token, &sharing->error);
+    if (status != MESHSYNC_OK || sharing->update.has_begun) { /* A follower reports only once. */
+        return status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status;
+    }
+    meshsync_token_format(&token, after);
+    if (before[0] == '\0') {
+        status =
+            local_record_read(sharing, "versions", (meshsync_bytes){now->other, sizeof now->other},
+                              before, SAVING_VERSION_BYTES - 1);
+    }
+    sharing->update.unit = exists ? "file" : NULL;
+    sharing->update.counts[UPDATE_CHANGED] = differs;
+    if (differs && before[0] != '\0') {
+        update_count_rows(&sharing->update, sharing->ctx->space, sharing->manifest.collection,
+                          before, after);
+    }
+    return status != MESHSYNC_OK ? status
+                                 : local_record_write(sharing, "versions",
+                                                      (meshsync_bytes){now->file, sizeof now->file},
+                                                      meshsync_bytes_of(after));
+}
+
+/* The user may save the file while it is being compared. */
+static bool saving_is_untouched(const char *path, const struct stat *before)
+{
+    struct stat now;
+    return lstat(path, &now) == 0 && now.st_size == before->st_size &&
+           memcmp(&now.st_ctim, &before->st_ctim, sizeof now.st_ctim) == 0;
+}
+
 /* The record names both versions before the rename, so a crash leaves a file that is known. */
 static int saving_publish(struct sharing *sharing, struct output_file *file, int fd,
                           struct file_record *now)
@@ -134,7 +214,15 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
     const bool ours = hashed && sharing_space(ctx->node, last.space) == ctx->space &&
                       (memcmp(now->other, last.file, sizeof last.file) == 0 ||
                        memcmp(now->other, last.other, sizeof last.other) == 0);
-    if (code == CLI_EXIT_DONE && exists && !same && !ours) {
+    char version[SAVING_VERSION_BYTES] = "";
+    const bool is_copy =
+        exists && hashed &&
+        (same || ours || saving_find_version(sharing, now->other, &about, version));
+    if (code == CLI_EXIT_DONE && (is_copy || !exists)) {
+        code = sharing_check(sharing, saving_note_update(sharing, now, exists, version));
+    }
+    if (code == CLI_EXIT_DONE && exists &&
+        !(is_copy && saving_is_untouched(sharing->path, &about))) {
         return cli_fail(ctx, MESHSYNC_E_EXISTS,
                         "%s exists, and is not an unedited clone of this table; move it, or choose "
                         "another name",
@@ -180,7 +268,7 @@ int clone_table(struct sharing *sharing, bool *written)
         return saving_fail(sharing, ENAMETOOLONG);
     }
     const int fd = output_file_begin(&file, sharing->path);
-    int code = fd >= 0 ? saving_export(sharing, fd, now.file) : saving_fail(sharing, errno);
+    int code = fd >= 0 ? saving_export(sharing, NULL, fd, now.file) : saving_fail(sharing, errno);
     if (code == CLI_EXIT_DONE) {
         code = sharing_check(sharing, sharing_digest(sharing, SHARING_MANIFEST, after));
     }

@@ -217,7 +217,7 @@ static int host_as_client(struct host *host)
             code = sharing_check(host->sharing,
                                  meshsync_peer_add(ctx->node, home_address(use->text, &expanded),
                                                    &host->sharing->error));
-        } else if (cli_options_have(CLI_OPTIONS(NETWORK_OPTIONS), use->option)) {
+        } else if (cli_options_have(CLI_OPTIONS(NETWORK_OPTIONS, CLI_OPT_HTTP), use->option)) {
             cli_warn(ctx, "--%s has no effect: %s already runs the node with its own options",
                      cli_option_name(use->option), cli_owner_name(ctx, owner));
         }

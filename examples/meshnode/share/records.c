@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The names, the manifest and the local file records of shares. */
 #include <ctype.h>
+#include <errno.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,9 +10,12 @@
 #include <unistd.h>
 
 #include "daemon/daemon.h"
+#include "fs/identity.h"
+#include "fs/kernel.h"
 #include "share/sharing.h"
 
 enum { MANIFEST_BYTES_MAX = 512 * 1024 }; /* Holds the longest omitted paths, all escaped. */
+enum { RECORD_ALIAS_BYTES = 2 * PATH_MAX + 64 };
 
 void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_BYTES])
 {
@@ -31,10 +35,11 @@ void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_
     (void)snprintf(name + len, SHARING_NAME_BYTES - len, "%s", len == 0 ? "data" : "");
 }
 
-void sharing_space_name(struct sharing *sharing, char name[MESHSYNC_NAME_BYTES_MAX + 1])
+void sharing_space_name(struct sharing *sharing, const char *path,
+                        char name[MESHSYNC_NAME_BYTES_MAX + 1])
 {
     meshsync_space *other = NULL;
-    sharing_name(sharing->path, false, name);
+    sharing_name(path, false, name);
     const size_t len = strlen(name);
     for (unsigned i = 2; meshsync_space_find(sharing->ctx->node, name, &other, NULL) == MESHSYNC_OK;
          i++) {
@@ -94,6 +99,15 @@ static meshsync_status records_put(meshsync_space *space, const char *collection
                                  : status;
 }
 
+/* Any writer can choose the name. Release 0.4 gave none. */
+static void manifest_set_name(struct manifest *manifest, const char *name)
+{
+    char derived[sizeof manifest->collection + sizeof manifest->format];
+    (void)snprintf(derived, sizeof derived, "%s.%s", manifest->collection, manifest->format);
+    sharing_name(name != NULL ? name : derived,
+                 name != NULL || strcmp(manifest->format, "folder") != 0, manifest->name);
+}
+
 static meshsync_status manifest_parse(struct sharing *sharing, meshsync_bytes text)
 {
     struct manifest *manifest = &sharing->manifest;
@@ -108,6 +122,7 @@ static meshsync_status manifest_parse(struct sharing *sharing, meshsync_bytes te
     if (known) {
         sharing_name(collection, false, manifest->collection); /* It may become a file's name. */
         (void)snprintf(manifest->format, sizeof manifest->format, "%s", format);
+        manifest_set_name(manifest, json_string_value(json_object_get(json, "name")));
         manifest->ready = json_is_true(json_object_get(json, "ready"));
         json_decref(manifest->omitted);
         manifest->omitted = json_incref(json_object_get(json, "omitted"));
@@ -138,8 +153,12 @@ meshsync_status manifest_write(struct sharing *sharing, bool ready)
 {
     struct manifest *manifest = &sharing->manifest;
     manifest->ready = ready;
-    json_t *json = json_pack("{s:s,s:s,s:b,s:O*}", "collection", manifest->collection, "format",
-                             manifest->format, "ready", ready, "omitted", manifest->omitted);
+    if (manifest->name[0] == '\0') { /* A new name would give every clone a second copy. */
+        sharing_name(sharing->path, true, manifest->name);
+    }
+    json_t *json = json_pack("{s:s,s:s,s:s,s:b,s:O*}", "name", manifest->name, "collection",
+                             manifest->collection, "format", manifest->format, "ready", ready,
+                             "omitted", manifest->omitted);
     char *text = json_dumps(json, JSON_COMPACT);
     const meshsync_status status =
         text == NULL
@@ -151,48 +170,118 @@ meshsync_status manifest_write(struct sharing *sharing, bool ready)
     return status;
 }
 
-/* Each command has a collection, whose keys are the hashes of paths. */
-static meshsync_status file_record_find(struct sharing *sharing, meshsync_space **local,
-                                        uint8_t key[SHARING_HASH_BYTES])
+meshsync_status local_record_read(struct sharing *sharing, const char *collection,
+                                  meshsync_bytes key, void *out, size_t size)
 {
-    (void)crypto_generichash(key, SHARING_HASH_BYTES, (const uint8_t *)sharing->path,
-                             strlen(sharing->path), NULL, 0);
-    return meshsync_local_ensure(sharing->ctx->node, "_shares", local, &sharing->error);
-}
-
-meshsync_status file_record_read(struct sharing *sharing, struct file_record *record)
-{
-    uint8_t hash[SHARING_HASH_BYTES];
-    const meshsync_bytes key = {hash, sizeof hash};
     meshsync_space *local = NULL;
     meshsync_snapshot *snapshot = NULL;
     meshsync_entry entry;
-    memset(record, 0, sizeof *record);
-    meshsync_status status = file_record_find(sharing, &local, hash);
+    meshsync_status status =
+        meshsync_local_ensure(sharing->ctx->node, "_shares", &local, &sharing->error);
     status =
         status == MESHSYNC_OK ? meshsync_snapshot_open(local, &snapshot, &sharing->error) : status;
     if (status == MESHSYNC_OK) {
-        status = meshsync_get(snapshot, sharing->ctx->command->name, &(meshsync_path){&key, 1},
-                              &entry, &sharing->error);
+        status =
+            meshsync_get(snapshot, collection, &(meshsync_path){&key, 1}, &entry, &sharing->error);
     }
-    if (status == MESHSYNC_OK && entry.value.bytes.len >= sizeof *record) {
-        memcpy(record, entry.value.bytes.data, sizeof *record);
+    if (status == MESHSYNC_OK && entry.value.bytes.len > 0) {
+        memcpy(out, entry.value.bytes.data,
+               entry.value.bytes.len < size ? entry.value.bytes.len : size);
     }
     meshsync_snapshot_close(snapshot);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
+meshsync_status local_record_write(struct sharing *sharing, const char *collection,
+                                   meshsync_bytes key, meshsync_bytes value)
+{
+    meshsync_space *local = NULL;
+    const meshsync_status status =
+        meshsync_local_ensure(sharing->ctx->node, "_shares", &local, &sharing->error);
+    return status != MESHSYNC_OK
+               ? status
+               : records_put(local, collection, key, meshsync_value_bytes(value.data, value.len),
+                             &sharing->error);
+}
+
+static meshsync_bytes file_record_key(const char *text, uint8_t hash[SHARING_HASH_BYTES])
+{
+    (void)crypto_generichash(hash, SHARING_HASH_BYTES, (const uint8_t *)text, strlen(text), NULL,
+                             0);
+    return (meshsync_bytes){hash, SHARING_HASH_BYTES};
+}
+
+/* Gets two names of the file that outlast the renaming of a project: its path from the node, and
+ * its name in a directory with this inode and time of birth. A name that is unknown is empty. */
+static void file_record_aliases(struct sharing *sharing, char aliases[2][RECORD_ALIAS_BYTES])
+{
+    const char *command = sharing->ctx->command->name;
+    const char *path = sharing->path;
+    const char *name = strrchr(path, '/');
+    char other[PATH_MAX];
+    struct stat about;
+    int64_t birth_ns = 0;
+    aliases[0][0] = aliases[1][0] = '\0';
+    if (msy_fs_realpath(sharing->ctx->dir, other) != NULL) {
+        size_t common = 0;
+        for (size_t i = 0; path[i] != '\0' && path[i] == other[i]; i++) {
+            common = path[i] == '/' ? i : common;
+        }
+        (void)snprintf(aliases[0], RECORD_ALIAS_BYTES, "%s %s/%s", command, other + common,
+                       path + common);
+    }
+    (void)snprintf(other, sizeof other, "%.*s", name != NULL ? (int)(name - path) : 0, path);
+    msy_fs_get_birth(other, &birth_ns);
+    if (name != NULL && birth_ns != 0 && stat(other, &about) == 0) {
+        (void)snprintf(aliases[1], RECORD_ALIAS_BYTES, "%s %ju %jd%s", command,
+                       (uintmax_t)about.st_ino, (intmax_t)birth_ns, name);
+    }
+}
+
+/* Each command has a collection, whose keys are the hashes of paths. An alias leads to the path
+ * under which the record was last written, and counts only if no file is there any more. */
+meshsync_status file_record_read(struct sharing *sharing, struct file_record *record)
+{
+    uint8_t hash[SHARING_HASH_BYTES];
+    char aliases[2][RECORD_ALIAS_BYTES];
+    char former[PATH_MAX] = "";
+    meshsync_status status = MESHSYNC_OK;
+    bool has_moved = false;
+    memset(record, 0, sizeof *record);
+    file_record_aliases(sharing, aliases);
+    for (size_t i = 0;
+         i < 2 && status == MESHSYNC_OK && !has_moved && strcmp(former, sharing->path) != 0; i++) {
+        memset(former, 0, sizeof former);
+        status = local_record_read(sharing, "aliases", file_record_key(aliases[i], hash), former,
+                                   sizeof former - 1);
+        has_moved = former[0] != '\0' && ((access(former, F_OK) != 0 && errno == ENOENT) ||
+                                          cli_same_file(former, sharing->path));
+    }
+    return status != MESHSYNC_OK
+               ? status
+               : local_record_read(sharing, sharing->ctx->command->name,
+                                   file_record_key(has_moved ? former : sharing->path, hash),
+                                   record, sizeof *record);
+}
+
 meshsync_status file_record_write(struct sharing *sharing, struct file_record *record)
 {
     uint8_t hash[SHARING_HASH_BYTES];
-    meshsync_space *local = NULL;
+    char aliases[2][RECORD_ALIAS_BYTES];
     meshsync_space_info info = {.size = sizeof info};
     meshsync_status status = meshsync_space_get_info(sharing->ctx->space, &info, &sharing->error);
-    status = status == MESHSYNC_OK ? file_record_find(sharing, &local, hash) : status;
     memcpy(record->space, info.id, sizeof record->space);
-    return status != MESHSYNC_OK
-               ? status
-               : records_put(local, sharing->ctx->command->name,
-                             (meshsync_bytes){hash, sizeof hash},
-                             meshsync_value_bytes(record, sizeof *record), &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = local_record_write(sharing, sharing->ctx->command->name,
+                                    file_record_key(sharing->path, hash),
+                                    (meshsync_bytes){(const uint8_t *)record, sizeof *record});
+    }
+    file_record_aliases(sharing, aliases);
+    for (size_t i = 0; i < 2 && status == MESHSYNC_OK; i++) {
+        if (aliases[i][0] != '\0') {
+            status = local_record_write(sharing, "aliases", file_record_key(aliases[i], hash),
+                                        meshsync_bytes_of(sharing->path));
+        }
+    }
+    return status;
 }

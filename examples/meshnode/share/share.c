@@ -16,6 +16,9 @@
 #include "commands/pasted_ticket.h"
 #include "durations.h"
 #include "fs/tree.h"
+#include "http/server.h"
+#include "share/marker.h"
+#include "share/serving.h"
 #include "share/sharing.h"
 #include "transfer/import.h"
 #include "transfer/mirror.h"
@@ -26,6 +29,16 @@ enum {
 };
 
 /* ---- The space ---- */
+
+/* True if the path is the new place of a folder. As in release 0.4, a folder that itself gets
+ * another name while its node runs needs 'folder add', unless the user works in it. */
+static bool share_has_moved(struct sharing *sharing, meshsync_space *space, const char *former)
+{
+    return marker_read(sharing->path, meshsync_space_id(space), NULL) &&
+           !marker_read(former, meshsync_space_id(space), NULL) &&
+           (!sharing->ctx->beside || strcmp(basename(former), basename(sharing->path)) == 0 ||
+            cli_same_file(".", sharing->path));
+}
 
 /* Sets ctx->space to the space that already has the path, if there is one. */
 static meshsync_status share_find(struct sharing *sharing)
@@ -44,7 +57,8 @@ static meshsync_status share_find(struct sharing *sharing)
     }
     for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
         for (uint32_t i = 0; meshsync_folder_at(space, i, &folder, NULL) == MESHSYNC_OK; i++) {
-            if (strcmp(folder.directory, sharing->path) == 0) {
+            if (strcmp(folder.directory, sharing->path) == 0 ||
+                share_has_moved(sharing, space, folder.directory)) {
                 ctx->space = space;
                 return MESHSYNC_OK;
             }
@@ -111,7 +125,7 @@ static meshsync_status share_create(struct sharing *sharing)
     struct cli_context *ctx = sharing->ctx;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
     struct file_record record = {.space = {0}};
-    sharing_space_name(sharing, name);
+    sharing_space_name(sharing, sharing->path, name);
     sharing_name(sharing->path, false, sharing->manifest.collection);
     meshsync_status status = meshsync_space_create(ctx->node, name, &ctx->space, &sharing->error);
     sharing->is_new = status == MESHSYNC_OK;
@@ -373,9 +387,15 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
     const bool writes = invite->rights == MESHSYNC_ROLE_WRITER;
     char name[SHARING_NAME_BYTES];
     char owner[64];
+    char url[HTTP_URL_BYTES];
+    const bool has_http = http_server_url(url);
     sharing_name(sharing->path, true, name);
     progress_clear(&sharing->progress);
     if (!ctx->json) {
+        if (has_http) {
+            io_errf(&ctx->io, "Serving HTTP at %s. 'meshnode ui' prints a link to the dashboard.\n",
+                    url);
+        }
         io_errf(&ctx->io, "Sharing %s as the space '%s'. On the other machine, run:\n",
                 sharing->path, space);
         io_printf(&ctx->io, "meshnode clone %s ./%s\n", ticket, name);
@@ -383,13 +403,15 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
         io_errf(&ctx->io, "Anyone with this ticket can %s the data (expires: %s).\n",
                 writes ? "read and change" : "read", expires != NULL ? expires : "in 24 hours");
         io_errf(&ctx->io, "The data is served %s%s.\n",
-                ctx->beside ? "by the running node, " : "until you press Ctrl-C",
+                ctx->beside ? "by the running node, "
+                            : "until you press Ctrl-C. 'meshnode run --shares' serves it again",
                 ctx->beside ? cli_owner_name(ctx, owner) : "");
-    } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o}", "ticket", ticket, "space", space,
-                                         "collection", sharing->manifest.collection, "role",
+    } else if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:s,s:o,s:s*}", "ticket", ticket, "space",
+                                         space, "collection", sharing->manifest.collection, "role",
                                          writes ? "writer" : "reader", "expires_ms",
                                          invite->expires_ms != 0 ? json_of_u64(invite->expires_ms)
-                                                                 : json_null()))) {
+                                                                 : json_null(),
+                                         "http", has_http ? url : NULL))) {
         return no_memory(ctx);
     }
     return io_deliver(&ctx->io) ? CLI_EXIT_DONE
@@ -421,6 +443,7 @@ static int share_invite(struct sharing *sharing)
     if (code == CLI_EXIT_DONE && cli_given(&ctx->args, CLI_OPT_RELAY_TICKET)) {
         code = share_await_relay(sharing);
     }
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, serving_record(sharing, ticket)) : code;
     code = code == CLI_EXIT_DONE ? share_print(sharing, &invite, ticket) : code;
     explicit_bzero(ticket, sizeof ticket);
     return code;

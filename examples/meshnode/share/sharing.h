@@ -11,6 +11,7 @@
 #include "base/internal_collections.h"
 #include "cli.h"
 #include "files/progress.h"
+#include "share/update.h"
 
 #define SHARING_MANIFEST MSY_SHARE_MANIFEST
 #define SHARING_MARKER ".meshsync/id"
@@ -26,8 +27,9 @@ enum {
 
 struct manifest {
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
-    char format[8];  /* "folder", or a table's "csv", "json" or "jsonl". */
-    bool ready;      /* False while the sharer scans or imports. */
+    char format[8];                /* "folder", or a table's "csv", "json" or "jsonl". */
+    char name[SHARING_NAME_BYTES]; /* The default path of a copy. */
+    bool ready;                    /* False while the sharer scans or imports. */
     json_t *omitted; /* Some paths that the sharer could not commit, or NULL. Owned. */
 };
 
@@ -49,6 +51,7 @@ struct sharing {
     struct cli_context *ctx; /* During the callbacks, it has a node. */
     struct progress progress;
     struct manifest manifest;
+    struct update update;
     meshsync_error error;
     char path[PATH_MAX]; /* Of the folder or file, without links. */
     char *ticket;
@@ -71,7 +74,8 @@ int sharing_report(struct sharing *sharing, const char *action, meshsync_content
 /* Derives a name that is valid for a space, a collection and a file, and safe in a shell. */
 void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_BYTES]);
 /* Derives a name that none of the node's spaces has. */
-void sharing_space_name(struct sharing *sharing, char name[MESHSYNC_NAME_BYTES_MAX + 1]);
+void sharing_space_name(struct sharing *sharing, const char *path,
+                        char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 /* Returns NULL if the node does not have the space. */
 meshsync_space *sharing_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
 bool sharing_has(const char *directory, const char *name);
@@ -82,6 +86,11 @@ meshsync_status sharing_digest(struct sharing *sharing, const char *collection,
 /* Returns E_NOT_FOUND if ctx->space is not a share. */
 meshsync_status manifest_read(struct sharing *sharing);
 meshsync_status manifest_write(struct sharing *sharing, bool ready);
+/* Reads up to `size` bytes from the local space "_shares". A missing key leaves `out` unchanged. */
+meshsync_status local_record_read(struct sharing *sharing, const char *collection,
+                                  meshsync_bytes key, void *out, size_t size);
+meshsync_status local_record_write(struct sharing *sharing, const char *collection,
+                                   meshsync_bytes key, meshsync_bytes value);
 /* A missing record reads as zeros. */
 meshsync_status file_record_read(struct sharing *sharing, struct file_record *record);
 meshsync_status file_record_write(struct sharing *sharing, struct file_record *record);
