@@ -98,9 +98,10 @@ static meshsync_status files_init(meshsync_node *node, meshsync_error *error)
     if (node->simulation != NULL) {
         return MESHSYNC_OK;
     }
+    char real[PATH_MAX];
     /* The working directory may change later, or be renamed. */
-    if (strncmp(path, "../", 3) == 0 && msy_fs_realpath(path, directory) != NULL) {
-        path = directory;
+    if (strncmp(path, "../", 3) == 0 && msy_fs_realpath(path, real) != NULL) {
+        path = real;
     } else if (path[0] != '/' && getcwd(directory, sizeof directory) != NULL) {
         (void)msy_buf_append(&files->path, directory, strlen(directory));
         (void)msy_buf_append_u8(&files->path, '/');
