@@ -398,7 +398,7 @@ static const struct cli_command commands[] = {
     {"folder add", "SPACE DIRECTORY", "Keep a directory the same on several nodes",
      folder_add_details,
      CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_IGNORE, CLI_OPT_LINKS, CLI_OPT_MODES,
-                 CLI_OPT_RECEIVE_ONLY, CLI_OPT_NO_GUARD, CLI_OPT_RESET),
+                 CLI_OPT_RECEIVE_ONLY, CLI_OPT_NO_GUARD, CLI_OPT_GUARD_BYTES, CLI_OPT_RESET),
      CLI_WRITES | CLI_CONTENTS, 2, 2, cmd_folder_add},
     {"folder remove", "SPACE [DIRECTORY]", "Stop syncing a folder, but keep its files", NULL,
      CLI_OPTIONS(CLI_OPT_COLLECTION), CLI_WRITES, 1, 2, cmd_folder_remove},

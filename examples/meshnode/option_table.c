@@ -284,6 +284,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_MODES] = {"modes", NULL, "sync all permission bits, not only the execute bit", 0},
     [CLI_OPT_RECEIVE_ONLY] = {"receive-only", NULL, "do not send local changes", 0},
     [CLI_OPT_RESET] = {"reset", NULL, "reset the options that are not given", 0},
+    [CLI_OPT_GUARD_BYTES] = {"guard-bytes", "BYTES", "hold a larger net loss, e.g. 5GB, or none",
+                             0},
     [CLI_OPT_NO_GUARD] = {"no-guard", NULL, "set no delete guard, and hold nothing by size", 0},
     [CLI_OPT_CONTENT] = {"content", NULL, "include the bytes of files", 0},
     [CLI_OPT_BASE] = {"base", "KEY",

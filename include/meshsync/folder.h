@@ -163,7 +163,10 @@ typedef struct meshsync_folder_info {
     char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the folder cannot proceed, or "". */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name of the collection. */
     uint8_t watch;                                 /**< enum meshsync_folder_watch. @since 0.4 */
-    uint8_t reserved[6];                           /**< Always 0. */
+    /** From the lowest bit on, whether `ignore`, `all_links`, `all_modes`, `receive_only`,
+     * `no_guard` and `guard_bytes` are set. Since 0.5. */
+    uint8_t options;
+    uint8_t reserved[5]; /**< Always 0. */
 } meshsync_folder_info;
 
 /**

@@ -115,7 +115,8 @@ meshsync_status meshsync_folder_add(meshsync_space *space, const char *collectio
     }
     status = status == MESHSYNC_OK ? api_check_request(&request, &call.error) : status;
     if (status == MESHSYNC_OK && request.options.reset <= MESHSYNC_FOLDER_RESET_EVERYTHING &&
-        msy_compat_of(&call.space->node->options) == MESHSYNC_COMPAT_0_3) {
+        (msy_compat_of(&call.space->node->options) == MESHSYNC_COMPAT_0_3 ||
+         (options != NULL && options->size == offsetof(meshsync_folder_options, reset)))) {
         request.options.reset |= MESHSYNC_FOLDER_RESET_COMPAT_0_3;
     }
     if (status == MESHSYNC_OK && call.is_client) {

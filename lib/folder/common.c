@@ -17,7 +17,8 @@ enum {
 
 /* ---- Settings ---- */
 
-static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_progress *progress)
+/* Returns false for the settings of release 0.3. */
+static bool folder_code_progress(struct msy_row_codec *codec, struct msy_folder_progress *progress)
 {
     struct msy_folder_totals *totals = &progress->totals;
     uint64_t *const numbers[] = {&totals->records,       &totals->copies,    &totals->files,
@@ -35,7 +36,8 @@ static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
     progress->generation = (uint32_t)msy_row_number(codec, progress->generation);
     progress->needs_setup = msy_row_number(codec, progress->needs_setup) != 0;
     progress->awaits_peer = msy_row_number(codec, progress->awaits_peer) != 0;
-    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) { /* Since release 0.4. */
+    const bool is_since_0_4 = !codec->is_decoding || msy_cursor_left(&codec->cursor) > 0;
+    if (is_since_0_4) {
         progress->gap_ms = msy_row_number(codec, progress->gap_ms);
     }
     if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) {
@@ -44,6 +46,7 @@ static void folder_code_progress(struct msy_row_codec *codec, struct msy_folder_
         progress->may_be_ahead = msy_row_number(codec, progress->may_be_ahead) != 0;
         progress->began_empty = msy_row_number(codec, progress->began_empty) != 0;
     }
+    return is_since_0_4;
     if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) { /* Since release 0.5. */
         progress->takes_over = msy_row_number(codec, progress->takes_over) != 0;
     }
@@ -72,7 +75,13 @@ static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder 
     for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
         *options[i] = msy_row_number(codec, *options[i]) != 0;
     }
-    folder_code_progress(codec, &folder->progress);
+    const bool is_since_0_4 = folder_code_progress(codec, &folder->progress);
+    if (codec->is_decoding && msy_cursor_left(&codec->cursor) == 0) {
+        folder->is_from_0_4 = is_since_0_4;
+        return;
+    }
+    folder->is_from_0_4 = msy_row_number(codec, folder->is_from_0_4) != 0;
+    folder->guard_bytes = msy_row_number(codec, folder->guard_bytes);
 }
 
 void msy_folder_decode_settings(struct msy_folder *folder, meshsync_bytes value)

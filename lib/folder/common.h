@@ -128,15 +128,14 @@ struct msy_folder {
     bool is_settling;    /* Some changed paths are not queued yet. */
     uint64_t missing;    /* Number of missing files since the queue of removals was empty. */
     uint64_t first_missing_ms;
-    uint64_t held_renames; /* Held deletions that have turned out to be renames. */
-    uint64_t missing_ms;   /* When a file last went missing, or was found under a new name. */
-    bool is_hurried;       /* A caller waits, so closed files need no time to settle, */
-    uint64_t hurried_ms;   /* if they were written before this Unix time. */
-    bool awaits_guard;     /* The guard has not reviewed its holds since that call. */
-    uint64_t watched_ms;   /* The Unix time up to which inotify events have been read. */
-    uint64_t copying_ms;   /* Until when an old copy may still be arriving, or 0. */
-    uint64_t released;     /* Number of files released so far. */
-    uint64_t directories;  /* The next position for MSY_ROW_DIRECTORY. */
+    uint64_t missing_ms;  /* When a file last went missing, or was found under a new name. */
+    bool is_hurried;      /* A caller waits, so closed files need no time to settle, */
+    uint64_t hurried_ms;  /* if they were written before this Unix time. */
+    bool awaits_guard;    /* The guard has not reviewed its holds since that call. */
+    uint64_t watched_ms;  /* The Unix time up to which inotify events have been read. */
+    uint64_t copying_ms;  /* Until when an old copy may still be arriving, or 0. */
+    uint64_t released;    /* Number of files released so far. */
+    uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
 
     /* What folder/stale.h goes by. */
     uint64_t erased_ms;  /* The Unix time of the collection's last erasure, or 0, */

@@ -13,6 +13,7 @@
 #include "folder/observe.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
+#include "folder/permissions.h"
 #include "folder/pointer.h"
 #include "folder/sequence.h"
 #include "folder/stage.h"
@@ -460,7 +461,11 @@ static void examine_change_mode(struct examine *at, struct msy_folder_copy *foun
     if (msy_disk_open(&at->folder->disk, found->local, O_RDONLY, &fd) != 0) {
         return; /* The file has just changed, so it will be examined again. */
     }
-    (void)msy_fs_chmod(fd, msy_folder_local_mode(at->folder, mode, found)); /* As when staging. */
+    const bool may_widen = at->folder->all_modes && at->record->synced_mode == found->stamp.mode;
+    const uint32_t local = msy_folder_local_mode(at->folder, mode, may_widen ? NULL : found);
+    (void)msy_fs_chmod(fd, local); /* As when staging. */
+    msy_permissions_report(at->folder, found->local, mode & ~local);
+    at->record->synced_mode = may_widen ? S_IFREG | local : 0;
     if (msy_fs_sync(fd) == 0 && msy_disk_stat_at(fd, "", &stamp) == 0 &&
         msy_disk_same(&stamp, &found->stamp)) {
         found->stamp = stamp;
@@ -485,6 +490,7 @@ static void examine_update(struct examine *at, const struct msy_folder_update *u
     if (action.has_previous) {
         action.previous = at->entry->found[update->file];
         action.copy.local = action.previous.local;
+        action.has_synced_mode = at->record->synced_mode == action.previous.stamp.mode;
         action.is_erased = at->facts->files[update->file].is_erased;
         const int32_t held = msy_folder_version_find(at->facts, &action.previous.content);
         action.keeps_content &= held >= 0 && at->facts->versions[held].data == NULL;
@@ -679,15 +685,11 @@ static void examine_pair(struct msy_folder_batch *batch, struct msy_folder_entry
     while (removal.value.data == NULL && msy_rows_next(rows, hint)) {
         msy_rows_delete(rows, hint->kind, hint->key);
         removal.key = msy_bytes(hint->bytes + sizeof prefix, hint->key.len - sizeof prefix);
-        const bool is_held = is_put && msy_rows_get(rows, MSY_ROW_HELD, removal.key, NULL);
-        batch->folder->held_renames += is_held;
-        if (!msy_rows_get(rows, removal.kind, removal.key, &removal.value) && is_held) {
-            msy_folder_record_get(rows, removal.key, &entry->record);
-            if (memcmp(entry->record.subject.id, prefix + 1, sizeof prefix - 1) == 0) {
-                msy_folder_postpone(batch->folder, &entry->record, MSY_QUEUED_APPROVED, 0);
-                break;
-            }
+        if (is_put && msy_rows_get(rows, MSY_ROW_HELD, removal.key, NULL) &&
+            !msy_folder_guard_renames(batch->folder, removal.key, &batch->actions[index].copy)) {
+            break;
         }
+        (void)msy_rows_get(rows, removal.kind, removal.key, &removal.value);
     }
     hint->prefix = msy_bytes(NULL, 0);
     if (removal.value.data != NULL) {
@@ -735,17 +737,19 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
     batch->holds_ignore =
         folder->missing > 1 &&
         msy_rows_get(&folder->rows, MSY_ROW_FIRST, msy_key_name(MSY_FOLDER_IGNORE_FILE), NULL) &&
-        msy_folder_guard_would_hold(folder);
+        msy_folder_guard_holds_ignore(folder);
     for (enum msy_row_kind queue = MSY_ROW_FIRST; queue <= MSY_ROW_REMOVED; queue++) {
         struct msy_row row = {.kind = queue};
         uint64_t earliest_ms = 0;
         if (queue == MSY_ROW_REMOVED &&
             (count >= MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch) ||
-             examine_removals_wait(folder) || !msy_folder_guard_decide(folder))) {
+             examine_removals_wait(folder) || !msy_folder_guard_decide(folder, entry))) {
             break;
         }
         while (msy_whole_has_room(batch, &row, count) && msy_folder_next(folder, &row)) {
-            if (msy_sequence_waits(folder, &row, &earliest_ms)) {
+            const uint32_t flags = row.value.data[0];
+            if (msy_folder_guard_skips(folder, &row) ||
+                msy_sequence_waits(folder, &row, &earliest_ms)) {
                 continue;
             }
             const uint32_t before = batch->count;
@@ -753,17 +757,15 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
             count++;
             const struct msy_folder_action *last =
                 batch->count > before ? &batch->actions[batch->count - 1] : NULL;
-            const uint32_t unpaired = batch->count;
-            const bool is_new = last != NULL && last->type == MSY_DO_PUT && !last->has_previous;
             if (has_hints && last != NULL && !last->has_previous && !last->is_staged) {
                 examine_pair(batch, entry, &hint);
-            }
-            if (is_new && batch->count == unpaired) {
-                msy_folder_guard_credit(folder, &batch->actions[unpaired - 1]);
             }
             /* New patterns apply to the other keys. */
             if (msy_patterns_is_source(folder, (const char *)row.bytes)) {
                 return true;
+            }
+            if (batch->count == before + 1 && batch->actions[before].type == MSY_DO_PUT) {
+                msy_folder_guard_admit(batch, flags);
             }
         }
     }

@@ -193,6 +193,7 @@ static void install_record_copy(const struct install *at, struct msy_folder_reco
                             !msy_disk_is_racy(&copy.stamp, msy_clock_unix_ms());
     copy.generation = is_trusted && folder->is_recovered ? folder->progress.generation : 0;
     msy_folder_copy_set(&folder->rows, record, &copy);
+    record->synced_mode = at->action->has_synced_mode ? copy.stamp.mode : 0;
     if (at->action->is_moved_out) {
         msy_folder_unshare(folder, &copy, at->staged);
     }

@@ -1,13 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A rename arrives as a deletion and a new file. A source is a file whose bytes leave its path. Its
- * heirs are the arriving files with equal bytes, or else those that resemble it, or else all that
- * cannot be told apart from it. Only restricted sources need the last two steps. */
+ * heirs are the arriving files with all or some of those bytes, or else those that arrive with its
+ * deletion. An equal file name only adds heirs, so no name can lift a restriction. */
 #include "folder/origin.h"
 
 #include <fcntl.h>
 
 #include "base/dynamic_array.h"
-#include "folder/order.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
 
@@ -35,7 +34,7 @@ struct origin_source {
     enum origin_fate fate;
     enum msy_origin_evidence heir; /* The best one so far. */
     uint32_t restriction;          /* Its own, and that of its directories. */
-    uint32_t name, series;         /* Hashes. */
+    uint32_t name;                 /* A hash. */
     uint32_t next;                 /* In its bucket, counted from 1. */
     uint32_t samples[MSY_FOLDER_SAMPLES];
 };
@@ -341,7 +340,6 @@ static void origin_select(struct origin_search *search, bool has_new_files)
                 origin_sample(search, &source);
             }
             source.name = origin_name(source.local);
-            source.series = msy_order_series(source.local, false);
             search->sources[kept++] = source;
         }
     }
@@ -352,9 +350,7 @@ static void origin_match_similar(struct origin_search *search, uint32_t index)
 {
     const struct msy_folder_action *action = &search->batch->actions[index];
     const char *local = action->copy.local;
-    const uint32_t name = origin_name(local), series = msy_order_series(local, false);
-    const char *dot = strrchr(msy_file_name(local), '.');
-    const size_t stem = dot != NULL ? (size_t)(dot - local) : 0;
+    const uint32_t name = origin_name(local);
     const size_t offsets =
         origin_read(search, msy_batch_slot(search->batch, action), ORIGIN_HEAD_BYTES);
     memset(search->hashes, 0, sizeof search->hashes);
@@ -368,15 +364,12 @@ static void origin_match_similar(struct origin_search *search, uint32_t index)
         for (int k = 0; k < MSY_FOLDER_SAMPLES && i < ORIGIN_SAMPLED_FILES; k++) {
             shared += search->hashes[source->samples[k] / 8] >> source->samples[k] % 8 & 1;
         }
-        /* A rotated log has gained a suffix. */
-        const bool shares_name =
-            source->fate == ORIGIN_REPLACED
-                ? strncmp(source->local, local, stem) == 0 && source->local[stem] == 0
-                : source->name == name ||
-                      (source->fate != ORIGIN_DEPARTED && source->series == series);
+        const bool shares_name = source->fate != ORIGIN_REPLACED && source->name == name;
         const bool shares_bytes = shared >= MSY_FOLDER_SAMPLES / 2;
         if (!action->has_previous && (shares_name || shares_bytes)) {
+            const enum msy_origin_evidence heir = source->heir;
             origin_link(search, index, source, MSY_ORIGIN_LIKELY);
+            source->heir = shares_bytes ? source->heir : heir;
         } else if (source->fate == ORIGIN_REMOVED &&
                    (action->has_previous ? shares_bytes : shared >= MSY_FOLDER_SAMPLES / 4)) {
             origin_link(search, index, source, MSY_ORIGIN_POSSIBLE);

@@ -478,7 +478,19 @@ static bool perms_of_file(struct msy_folder *folder, const char *local, struct p
     return perms_read(folder, local, S_IFREG, found) || perms_recall(folder, local, S_IFREG, found);
 }
 
-static struct perms perms_choose(struct msy_folder *folder, const struct msy_folder_action *action,
+void msy_permissions_report(struct msy_folder *folder, const char *local, uint32_t refused)
+{
+    meshsync_error note;
+    if (folder->all_modes && (refused & 077) != 0) {
+        (void)msy_fail(&note, MESHSYNC_OK,
+                       "a peer has widened the permissions of %.120s, which were set here: use "
+                       "chmod to follow",
+                       local);
+        msy_folder_notify(folder, note.message);
+    }
+}
+
+static struct perms perms_choose(struct msy_folder *folder, struct msy_folder_action *action,
                                  const struct msy_origin *origin)
 {
     const char *local = action->copy.local;
@@ -511,8 +523,14 @@ static struct perms perms_choose(struct msy_folder *folder, const struct msy_fol
         perms_confine(folder, origin->paths[i], local, &model);
     }
     model.mode &= origin->has_more ? ~077u : ~0u;
-    previous.stamp.mode = model.mode;
+    action->has_synced_mode = folder->all_modes && origin->count == 0 && model.acl.len == 0 &&
+                              (is_known ? action->has_synced_mode : (model.mode & 0777) == 0777);
+    previous.stamp.mode = action->has_synced_mode ? 0 : model.mode;
     model.mode = S_IFREG | 0400 | msy_folder_local_mode(folder, action->copy.mode, &previous);
+    if (action->has_previous) {
+        msy_permissions_report(folder, local,
+                               action->copy.mode & ~action->previous.mode & ~model.mode);
+    }
     return model;
 }
 

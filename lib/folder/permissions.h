@@ -16,5 +16,7 @@ int msy_permissions_make_directory(struct msy_folder *folder, const char *local)
 void msy_permissions_note(struct msy_folder *folder, const char *local, const int *fd);
 void msy_permissions_note_missing(struct msy_folder *folder, const struct msy_folder_copy *copy);
 void msy_permissions_expire(struct msy_folder *folder);
+/* Raises an event if a file has not got the `refused` bits of a peer's mode. */
+void msy_permissions_report(struct msy_folder *folder, const char *local, uint32_t refused);
 
 #endif

@@ -39,7 +39,11 @@ void msy_folder_copy_code(struct msy_row_codec *codec, struct msy_folder_copy *c
 static void record_code(struct msy_row_codec *codec, struct msy_folder_record *record)
 {
     record->path = record_code_path(codec, record->path, msy_rows_text(codec->rows, record->key));
-    record->choice = (enum msy_folder_choice)msy_row_number(codec, record->choice);
+    /* Earlier releases ignore the upper half. */
+    const uint64_t both =
+        msy_row_number(codec, (uint64_t)record->synced_mode << 32 | record->choice);
+    record->choice = (enum msy_folder_choice)(uint32_t)both;
+    record->synced_mode = (uint32_t)(both >> 32);
     record->note = (uint32_t)msy_row_number(codec, record->note);
     if (record->note != 0) {
         record->detail = msy_row_text(codec, record->detail);

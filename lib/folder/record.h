@@ -49,8 +49,9 @@ struct msy_folder_record {
     struct msy_folder_copy *copies;
     uint32_t copies_count;
     enum msy_folder_choice choice;
-    uint32_t note;                   /* 0, or MESHSYNC_FOLDER_PROBLEM, HELD, PENDING or ABSENT. */
-    const char *detail;              /* The reason for a problem. */
+    uint32_t synced_mode; /* The file's mode if only peers have set it, so they may widen it. */
+    uint32_t note;        /* 0, or MESHSYNC_FOLDER_PROBLEM, HELD, PENDING or ABSENT. */
+    const char *detail;   /* The reason for a problem. */
     struct msy_content_root subject; /* The content that the note is about. */
     bool is_retried;                 /* The note may end without a change to the file or key. */
     enum msy_folder_wait wait;

@@ -118,6 +118,9 @@ static meshsync_status remote_put_directory(struct msy_buf *out, const char *dir
     return msy_fail_errno(error, MESHSYNC_E_IO, errno, "cannot find the directory");
 }
 
+/* Makes an earlier owner refuse an option that it would otherwise ignore. */
+#define REMOTE_NEEDS_0_5 (UINT64_C(1) << 31)
+
 meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
                                       meshsync_error *error)
 {
@@ -130,12 +133,16 @@ meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
     /* An owner of release 0.4 would refuse further bits in `number`. */
     status = remote_put_text(status, &data,
                              (options->reset & MESHSYNC_FOLDER_RESET_COMPAT_0_3) != 0 ? "0.3" : "");
+    if (status == MESHSYNC_OK) {
+        status = msy_buf_append(&data, &options->guard_bytes, sizeof options->guard_bytes);
+    }
     const struct msy_folder_remote call = {
         .op = MSY_FOLDER_OP_ADD,
         .collection = request->collection,
         .number = (uint32_t)(options->all_links | options->all_modes << 1 |
                              options->receive_only << 2 | options->no_guard << 3) |
-                  (options->reset & MESHSYNC_FOLDER_RESET_EVERYTHING) << 4,
+                  (options->reset & MESHSYNC_FOLDER_RESET_EVERYTHING) << 4 |
+                  (options->guard_bytes != 0 ? REMOTE_NEEDS_0_5 : 0),
         .data = msy_buf_bytes(&data),
         .fd = &fd};
     status = status == MESHSYNC_OK ? msy_folder_remote_call(request->space, &call, error) : status;
@@ -200,12 +207,13 @@ static meshsync_status remote_serve_add(meshsync_space *space, struct msy_folder
                                        .all_modes = (call->number & 2) != 0,
                                        .receive_only = (call->number & 4) != 0,
                                        .no_guard = (call->number & 8) != 0,
-                                       .reset = call->number >> 4};
+                                       .reset = (call->number & ~REMOTE_NEEDS_0_5) >> 4};
     const char *compat = remote_take_text(&call->data);
     if (compat != NULL) { /* A client of an earlier release gets the owner's setting. */
         options.reset |= strcmp(compat, "0.3") == 0 ? MESHSYNC_FOLDER_RESET_COMPAT_0_3
                                                     : MESHSYNC_FOLDER_RESET_COMPAT_NONE;
     }
+    (void)remote_take(&call->data, &options.guard_bytes, sizeof options.guard_bytes);
     struct stat theirs;
     struct stat ours;
     if (directory == NULL || fstat(*call->fd, &theirs) != 0) {

@@ -45,7 +45,7 @@ enum msy_row_kind {
     MSY_ROW_RESTORE = 20,   /* key: the slot of the version that is being restored. */
     MSY_ROW_PUT = 21,       /* be64 LSN, content: what a restore knows of local changes. */
     MSY_ROW_LEAVING = 22,   /* key: a file that may be released after its hand-over. */
-    MSY_ROW_GUARD = 23,     /* "": the recent losses. be64 series: one of its deleted entries. */
+    MSY_ROW_GUARD = 23,     /* "net": the losses. "k/" key: in a hold. "p" device: a peer. */
     MSY_ROW_LAST_OLD = 24,  /* key: the slot of its newest old version. Filled on demand. */
 
     MSY_ROW_GATE = 28,        /* key: a change from a peer that waits (folder/order.h). */

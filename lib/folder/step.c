@@ -26,8 +26,6 @@
 #include "secure/crypto.h"
 
 enum {
-    STEP_GUARD_KEYS = 100,
-    STEP_GUARD_PERCENT = 50,
     STEP_TICK_MS = 2000, /* Nothing reports that a disk was mounted. */
     STEP_FAILED_MS = 5000,
     STEP_PENDING_MS = 500,
@@ -109,8 +107,8 @@ void msy_folder_set_up(struct msy_folder *folder)
         status = meshsync_collection_get_policy(space, folder->collection, &policy, &error);
     }
     if (status == MESHSYNC_OK && policy.guard_keys == 0 && !folder->no_guard) {
-        policy.guard_keys = STEP_GUARD_KEYS;
-        policy.guard_percent = STEP_GUARD_PERCENT;
+        policy.guard_keys = MSY_GUARD_KEYS;
+        policy.guard_percent = MSY_GUARD_PERCENT;
         status = meshsync_collection_set_policy(space, folder->collection, &policy, &error);
     }
     if (status == MESHSYNC_E_REFUSED || msy_rows_check(&folder->rows, status, &error)) {
@@ -481,10 +479,8 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                            "files that may be stale or private are held (%llu): delete them, %s",
                            (unsigned long long)totals->stale,
                            folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
-        } else if (totals->held > 0 && msy_folder_guard_escaped(folder)) {
-            (void)msy_fail(&folder->reason, MESHSYNC_OK,
-                           "other files were deleted shortly before the hold began: restore their "
-                           "directory by name to get them back too");
+        } else if (totals->held > 0) {
+            msy_folder_guard_explain(folder);
         }
     }
 }

@@ -67,6 +67,9 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     info->held_deletions = totals->held;
     info->problems = totals->problems;
     info->state = folder->state;
+    info->options = (uint8_t)((folder->local_ignore.len > 1) | folder->all_links << 1 |
+                              folder->all_modes << 2 | folder->receive_only << 3 |
+                              folder->no_guard << 4 | (folder->guard_bytes != 0) << 5);
     info->watch = folder->watch_state;
     info->receive_only = folder->receive_only || !folder->may_write;
     memcpy(info->directory, folder->directory, sizeof info->directory);

@@ -97,6 +97,11 @@ REWORDED = {
         # The history of a text lists a new field, whose name has a nonce.
         ("return {name: bool(item)",
          'return "note" if str(value.get("b64")).startswith("_2VkaXQ6") else {name: bool(item)')],
+    # git_work expects holds and exemptions that were guessed from Git's file names. slow_mistake
+    # expects a limit in bytes, which a new folder does not need: its files must still come back.
+    ("0.4", "tests/e2e/test_folder_deletions.py"): [
+        ("        git_work(pair)\n", ""), ('("c", 1)', '("c", 0)'),
+        ("held(pair), 2,", "held(pair), 0,")],
     # A NaN, which table v2 holds, failed every query that used its column.
     ("0.4", "tests/e2e/test_sql.py"): [
         ("""sql.fails(query.format(table), '"v:text"')""",

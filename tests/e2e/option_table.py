@@ -393,7 +393,9 @@ COMMANDS = {
     "folder add": Command("folder add s data", {
         **FOLDER, "ignore": Option("a", "b", "", shown_by=FILES), "modes": ON_FILES,
         "links": Option("all", "inside", "some", shown_by=FILES), "receive-only": ON_FILES,
-        "no-guard": ON_FILES, "reset": ON_FILES}),
+        "no-guard": ON_FILES,
+        "guard-bytes": Option("1MB", "none", "0", shown_by="tests/e2e/test_folder_deletions.py"),
+        "reset": ON_FILES}),
     "folder remove": Command("folder remove s", FOLDER),
     "folder status": Command("folder status s", {
         **FOLDER, "list": Option("old", "held", "new", shown_by=FILES)}),

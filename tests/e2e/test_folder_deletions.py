@@ -1,10 +1,14 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that a folder lets Git delete files, and that mistaken deletions can be restored."""
+"""Tests that a folder holds only a net loss, that colleagues learn of holds and pauses, and that
+mistaken deletions can be restored."""
 
+import os
 import shutil
+from pathlib import Path
 
 import support
+from test_deltas import do
 from test_folder_use import SECONDS, Pair, tree
 
 
@@ -23,54 +27,63 @@ def held(pair: Pair) -> int:
     return int(status["folders"][0]["held_deletions"])
 
 
-def write_sources(pair: Pair, text: str) -> None:
-    (pair.here / "source").mkdir(exist_ok=True)
-    for number in range(30):
-        (pair.here / f"source/{number}.py").write_text(f"{text} {number}")
-    pair.git("add", ".", ":!.meshsync")
+def write_large(path: Path, mebibytes: int) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    with open(path, "wb") as file:
+        file.write(os.urandom(16))
+        file.truncate(mebibytes << 20)
 
 
-def git_work(pair: Pair) -> None:
-    first, equal = pair.nodes[0], pair.checks.equal
-    equal(first.run("collection", "lab", "data", "--guard", "20", "10").code, 0, "a low limit")
-    (pair.here / "notes").write_text("notes")
-    pair.git("init", "-q", "-b", "one", "--template=")
-    pair.git("add", "notes")
-    pair.git("commit", "-qm", "one")
-    pair.git("checkout", "-qb", "two")
-    write_sources(pair, "draft")
-    write_sources(pair, "final")
-    pair.git("commit", "-qm", "two")
-    equal(held(pair), 0, "a new repository")
-    for words in ("prune",), ("gc", "-q"):
-        pair.git(*words)
-        equal(held(pair), 0, words[0])
-    (pair.here / "source").rename(pair.here / "../source")
-    equal(held(pair), 30, "a deletion in the work tree")
-    (pair.here / "../source").rename(pair.here / "source")
-    equal(held(pair), 0, "the files are back")
-    first.stop()
-    pair.git("checkout", "-q", "one")
-    first.start()
-    equal((held(pair), (pair.there / "source").exists()), (0, False), "checkout")
+def ordinary_work(pair: Pair) -> None:
+    pair.git("init", "-q", "--template=")
+    for _ in range(6):
+        for number in range(30):
+            (pair.here / f"{number}.py").write_bytes(os.urandom(100))
+        pair.git("add", "*.py")
+        pair.git("commit", "-qm", "edit")
+    held(pair)
+    pair.git("gc", "-q")
+    pair.checks.equal(held(pair), 0, "git gc")
+    shutil.rmtree(pair.here / ".git")
+    held(pair)
+    folder(pair, "approve", "lab")
 
-    (pair.here / ".git").rename(pair.here / "../trash")
-    count = held(pair)
-    pair.checks.that(count > 0 and (pair.there / ".git/HEAD").exists(), "a repository is held")
-    (pair.here / "notes").unlink()
-    equal((held(pair), (pair.there / "notes").exists()), (count, False), "an unrelated deletion")
-    folder(pair, "restore", "lab")
-    equal(held(pair), 0, "the repository is restored")
-    pair.git("fsck", "--no-progress")
+
+def rebuild(pair: Pair) -> None:
+    """Nobody calls 'folder sync' here, so the folder goes by its events alone."""
+    def write(name: str, numbers: range) -> None:
+        (pair.here / "out").mkdir(exist_ok=True)
+        for number in numbers:
+            (pair.here / f"out/{name}{number}").write_bytes(os.urandom(1000))
+
+    write_large(pair.here / "large", 20)
+    held(pair)
+    (pair.here / "large").unlink()
+    pair.checks.equal(held(pair), 0, "a new folder has no limit in bytes")
+    write_large(pair.here / "large", 20)
+    write("old", range(200))
+    pair.arrives("the first generation")
+    before = tree(pair.there)
+    shutil.rmtree(pair.here / "out")
+    (pair.here / "large").unlink()
+    write("new", range(20))
+    first = pair.nodes[0]
+    assert support.until(lambda: "new files are held" in first.run("folder", "status", "lab").out,
+                         SECONDS, 0.2)
+    pair.checks.that("held" in first.run("tag", "lab", "early").err, "a tag warns")
+    pair.checks.that(tree(pair.there) == before, "the peer keeps one generation")
+    write("new", range(20, 200))
+    pair.arrives("new files end the hold")
+    write_large(pair.here / "large", 20)
 
 
 def slow_mistake(pair: Pair) -> None:
     shards = pair.here / "shards"
-    shards.mkdir()
-    for name in "abcd":
-        with open(shards / name, "wb") as file:
-            file.write(name.encode())
-            file.truncate(6 << 20)
+    folder(pair, "add", "lab", str(pair.here), "--guard-bytes", "16MiB")
+    again = pair.nodes[0].run("folder", "add", "lab", pair.here)
+    pair.checks.that("keeps its earlier --guard-bytes" in again.out, "a kept option", again)
+    for name in "dcba":
+        write_large(shards / name, 6)
     before = tree(shards)
     held(pair)
     for name, count in ("a", 0), ("b", 0), ("c", 1):
@@ -86,11 +99,36 @@ def slow_mistake(pair: Pair) -> None:
     pair.checks.that(tree(shards) == tree(pair.there / "shards") == before, "all shards are back")
 
 
+def without_sessions(checks: support.Checks, place: support.Place) -> None:
+    """A reader whose release is unknown gets a limit in bytes, until it has answered the hold."""
+    writer, reader, data = place.node("writer"), place.node("reader"), Path(place.path("c/data"))
+
+    def carry(source: support.Node, target: support.Node) -> int:
+        bundle = place.path(os.urandom(4).hex())
+        do(source, "bundle", "create", "lab", bundle)
+        do(target, "bundle", "apply", bundle)
+        return int(do(target, "folder", "sync", "lab").one()["folders"][0]["held_deletions"])
+
+    do(writer, "space", "create", "lab")
+    do(reader, "space", "join", writer.run("space", "invite", "lab", "--role", "reader").out.strip())
+    write_large(data / "large", 20)
+    do(writer, "folder", "add", "lab", data)
+    do(reader, "folder", "add", "lab", place.path("d/data"), "--ignore", "large")
+    carry(writer, reader)
+    carry(reader, writer)
+    (data / "large").unlink()
+    checks.equal(carry(reader, writer), 1, "the reader may run an earlier release")
+    carry(writer, reader)
+    checks.equal(carry(reader, writer), 0, "its answer ends the hold")
+
+
 def test(checks: support.Checks) -> None:
     with support.Place("folder-deletions") as place:
         pair = Pair(checks, place)
-        git_work(pair)
+        ordinary_work(pair)
+        rebuild(pair)
         slow_mistake(pair)
+        without_sessions(checks, place)
 
 
 if __name__ == "__main__":

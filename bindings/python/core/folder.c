@@ -21,14 +21,16 @@ static PyObject *folder_add(PyObject *module, PyObject *args)
     struct core_space *space = NULL;
     const char *table = NULL, *directory = NULL;
     unsigned reset = 0;
+    unsigned long long guard_bytes = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!syypppp|I", core.space, &space, &table, &directory,
+    if (!PyArg_ParseTuple(args, "O!syypppp|IK", core.space, &space, &table, &directory,
                           &options.ignore, &options.all_links, &options.all_modes,
-                          &options.receive_only, &options.no_guard, &reset) ||
+                          &options.receive_only, &options.no_guard, &reset, &guard_bytes) ||
         core_check(space->node) != 0) {
         return NULL;
     }
     options.reset = reset;
+    options.guard_bytes = guard_bytes;
     PyThreadState *state = core_release_gil(space->node);
     const meshsync_status status =
         meshsync_folder_add(space->handle, table, directory, &options, &error);

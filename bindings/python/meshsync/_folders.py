@@ -209,7 +209,8 @@ class FoldersMixin(SpaceBase):
     def add_folder(self, directory: LocalPath, table: str | None = None, *,
                    ignore: str | Sequence[str] = (), all_links: bool | None = None,
                    all_modes: bool | None = None, receive_only: bool | None = None,
-                   guard: bool | None = None, reset: bool = False) -> Folder:
+                   guard: bool | None = None, guard_bytes: int | str | None = None,
+                   reset: bool = False) -> Folder:
         """Keep a directory in sync with a table, in the background, whenever the node is open.
 
         Both are created if necessary. Repeating the call changes only the options that it gives.
@@ -223,6 +224,7 @@ class FoldersMixin(SpaceBase):
             all_modes: Sync all nine permission bits, instead of only the execute bit.
             receive_only: Commit no local changes.
             guard: Pass False to give the table no delete guard, and to hold no deletions by size.
+            guard_bytes: Hold deletions while the net loss exceeds this size, such as "5GB".
             reset: Reset the options that are not given, including the ignore patterns.
         """
         if self._in_txn():
@@ -238,7 +240,9 @@ class FoldersMixin(SpaceBase):
         links, modes, receives, unguarded = map(bool, switches)
         _core.folder_add(space, name, os.fsencode(path),
                          os.fsencode("\n".join(_arguments.texts("ignore", ignore))),
-                         links, modes, receives, unguarded, 31 if flag("reset", reset) else given)
+                         links, modes, receives, unguarded, 31 if flag("reset", reset) else given,
+                         0 if guard_bytes is None else
+                         _arguments.size("guard_bytes", guard_bytes, 1, 1 << 50))
         return Folder(space, *_core.folder_info(space, name, 0)[:2])
 
     def folders(self) -> dict[str, Folder]:

@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "base/byte_size.h"
+
 struct settings_folder {
     struct settings_folder *next;
     const struct config_entry *header;
@@ -79,6 +81,14 @@ bool folder_section_set(struct settings *settings, const struct config_entry *en
     } else if (strcmp(key, "no_guard") == 0) {
         options->no_guard = settings_boolean(settings, entry);
         options->reset |= MESHSYNC_FOLDER_RESET_NO_GUARD;
+    } else if (strcmp(key, "guard_bytes") == 0) {
+        options->guard_bytes = UINT64_MAX;
+        if (strcmp(entry->value, "none") != 0 &&
+            (!msy_byte_size_parse(entry->value, &options->guard_bytes) ||
+             options->guard_bytes == 0)) {
+            config_problem(&settings->file, entry->line,
+                           "guard_bytes takes a positive size such as 5GB, or none");
+        }
     } else if (strcmp(key, "reset") == 0) {
         options->reset |= settings_boolean(settings, entry) ? MESHSYNC_FOLDER_RESET_EVERYTHING : 0;
     } else {
@@ -116,7 +126,7 @@ static bool folders_same_options(const meshsync_folder_options *a, const meshsyn
 {
     return strcmp(a->ignore, b->ignore) == 0 && a->all_links == b->all_links &&
            a->all_modes == b->all_modes && a->receive_only == b->receive_only &&
-           a->no_guard == b->no_guard && a->reset == b->reset;
+           a->no_guard == b->no_guard && a->guard_bytes == b->guard_bytes && a->reset == b->reset;
 }
 
 bool folder_sections_differ(const struct settings *now, const struct settings *next)

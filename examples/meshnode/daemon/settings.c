@@ -194,7 +194,8 @@ static const struct settings_section {
      folder_section_open,
      folder_section_set,
      {"ignore"},
-     "the keys are space, path, collection, ignore, links, modes, receive_only, no_guard and "
+     "the keys are space, path, collection, ignore, links, modes, receive_only, guard_bytes, "
+     "no_guard and "
      "reset"},
     {"mailbox", mailbox_section_open, mailbox_section_set, {NULL}, "the only key is quota"},
     {"source",

@@ -11,6 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/byte_size.h"
 #include "commands.h"
 #include "commit.h"
 #include "compat.h"
@@ -214,6 +215,25 @@ static int folder_print_identity(struct cli_context *ctx, const meshsync_folder_
     return json_line(ctx, line) ? CLI_EXIT_DONE : no_memory(ctx);
 }
 
+static void folder_print_kept(struct cli_context *ctx, const meshsync_folder_info *info)
+{
+    /* In the order of their bits. */
+    static const enum cli_option options[] = {CLI_OPT_IGNORE,   CLI_OPT_LINKS,
+                                              CLI_OPT_MODES,    CLI_OPT_RECEIVE_ONLY,
+                                              CLI_OPT_NO_GUARD, CLI_OPT_GUARD_BYTES};
+    bool has_any = false;
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        if ((info->options >> i & 1) != 0 && !cli_given(&ctx->args, options[i])) {
+            io_printf(&ctx->io, "%s --%s", has_any ? "," : "it keeps its earlier",
+                      cli_option_name(options[i]));
+            has_any = true;
+        }
+    }
+    if (has_any) {
+        io_printf(&ctx->io, "; pass --reset to drop earlier options\n");
+    }
+}
+
 static void folder_warn_of_patterns(struct cli_context *ctx, const char *collection)
 {
     meshsync_folder_info info = {.size = sizeof info};
@@ -233,6 +253,13 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     if (links != NULL && strcmp(links, "all") != 0 && strcmp(links, "inside") != 0) {
         return cli_usage(ctx, "--links takes inside or all, not '%s'", links);
     }
+    const char *limit = cli_text(&ctx->args, CLI_OPT_GUARD_BYTES);
+    uint64_t guard_bytes = limit != NULL ? UINT64_MAX : 0;
+    if (limit != NULL && strcmp(limit, "none") != 0 &&
+        (!msy_byte_size_parse(limit, &guard_bytes) || guard_bytes == 0)) {
+        return cli_usage(ctx, "--guard-bytes takes a positive size such as 5GB, or none, not '%s'",
+                         limit);
+    }
     int code = folder_find_space(ctx, argv[0]);
     if (code == CLI_EXIT_DONE && collection == NULL) {
         code = folder_default_collection(ctx, argv[1], &info);
@@ -249,6 +276,7 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
                                        .all_modes = cli_given(&ctx->args, CLI_OPT_MODES),
                                        .receive_only = cli_given(&ctx->args, CLI_OPT_RECEIVE_ONLY),
                                        .no_guard = cli_given(&ctx->args, CLI_OPT_NO_GUARD),
+                                       .guard_bytes = guard_bytes,
                                        .reset = cli_given(&ctx->args, CLI_OPT_RESET)
                                                     ? MESHSYNC_FOLDER_RESET_EVERYTHING
                                                 : links != NULL ? MESHSYNC_FOLDER_RESET_ALL_LINKS
@@ -279,6 +307,7 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     }
     io_printf(&ctx->io, "added %s as collection '%s'; use the same collection on other nodes\n",
               info.directory, collection);
+    folder_print_kept(ctx, &info);
     io_printf(&ctx->io,
               ctx->running
                   ? "it syncs in the background; 'meshnode folder sync %s' waits for it\n"

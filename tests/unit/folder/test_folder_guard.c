@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A folder holds mistaken deletions by their size, and lets ordinary and unrelated ones pass. The
- * node is not started, so it sees the directory only when a test syncs it. */
+/* A folder holds deletions by its net loss, whatever the files are called. A single node is not
+ * started, so it sees the directory only when a test syncs it. */
 #include <time.h>
 
 #include "unit/folder/folder_kit.h"
@@ -8,6 +8,7 @@
 enum { MIB = 1 << 20, LARGE = 20 * MIB };
 
 static meshsync_error error;
+static uint64_t ignore_bytes;
 
 static void restart(void)
 {
@@ -18,8 +19,10 @@ static void restart(void)
 static void begin(void)
 {
     hosts_begin(1);
+    host_add(A, (meshsync_folder_options){.guard_bytes = 16 * MIB});
     user_write(A, ".meshignore", "*.tmp");
     host_sync(A);
+    ignore_bytes = host_info(A).bytes;
     restart();
 }
 
@@ -30,20 +33,14 @@ static const char *numbered(const char *prefix, int number, const char *suffix)
     return path;
 }
 
-/* The file is sparse, and old enough to have settled. Returns its descriptor. */
-static int begin_file(const char *path, off_t size)
+/* The file is sparse, and old enough to have settled. */
+static void save(const char *path, off_t size)
 {
     const struct timespec times[] = {{1000, 1}, {1000, 1}};
     user_write_sized(A, path, path, 0);
     const int fd = openat(hosts[A].fd, path, O_WRONLY);
     assert_true(fd >= 0 && ftruncate(fd, size) == 0);
-    assert_true(strstr(path, "open") != NULL || futimens(fd, times) == 0);
-    return fd;
-}
-
-static void save(const char *path, off_t size)
-{
-    assert_int_equal(close(begin_file(path, size)), 0);
+    assert_true(futimens(fd, times) == 0 && close(fd) == 0);
 }
 
 static uint64_t held(void)
@@ -58,53 +55,201 @@ static uint64_t held_after_removing(const char *path)
     return held();
 }
 
-static void test_a_mistake_beside_other_work(void **state)
+static uint64_t keys(void)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    API_OK(meshsync_collection_find(hosts[A].space, "f", &info, &error));
+    return info.entries;
+}
+
+static void save_many(const char *prefix, int from, int to, off_t size)
+{
+    for (int i = from; i < to; i++) {
+        save(numbered(prefix, i, ""), size);
+    }
+}
+
+static void test_new_files_wait_and_end_a_hold(void **state)
+{
+    for (int variant = 0; variant < 4; variant++) {
+        const char *again = variant % 2 != 0 ? "out/a" : "out/b";
+        begin();
+        save("notes", 10);
+        save_many("out/a", 0, 240, 50);
+        assert_int_equal(held(), 0);
+        user_remove(A, "out");
+        if (variant != 0) {
+            assert_int_equal(held(), 240);
+        }
+        save_many(again, 0, 30, 51);
+        assert_int_equal(held(), variant % 2 != 0 ? 210 : 240);
+        assert_non_null(strstr(host_info(A).reason, "new files are held"));
+        if (variant >= 2) {
+            restart();
+            shim.minutes_ahead = 120;
+        }
+        save("notes", 11); /* Only this edit is committed. */
+        assert_true(held() > 0 && keys() == 242);
+        assert_int_equal(host_info(A).bytes % 50, (11 + ignore_bytes) % 50);
+        save_many(again, 30, 125, 51);
+        assert_int_equal(held(), 0);
+        assert_int_equal(keys(), 127);
+        assert_int_equal(host_info(A).bytes, 125 * 51 + 11 + ignore_bytes);
+        (void)hosts_end(state);
+    }
+}
+
+static void test_the_default_needs_half_of_the_bytes(void **state)
+{
+    (void)state;
+    begin();
+    save("pack", MIB);
+    save_many("loose/", 0, 150, 50);
+    assert_int_equal(held(), 0);
+    assert_int_equal(held_after_removing("loose"), 0);
+    restart();
+    assert_int_equal(held_after_removing("pack"), 1);
+    assert_non_null(strstr(host_info(A).reason, "before the hold"));
+}
+
+static void test_a_partial_decision_leaves_the_rest(void **state)
 {
     uint64_t count = 0;
     (void)state;
     begin();
-    for (int i = 0; i < 3; i++) {
-        save(numbered("data/", i, ".bin"), LARGE);
-    }
-    save("data/README", 100);
-    save("notes", 100);
-    save("plots/loss", MIB);
-    save("step-0/model", LARGE);
+    save_many("data/", 0, 4, 6 * MIB);
     assert_int_equal(held(), 0);
-    host_close(A);
-    user_remove(A, "data");
-    user_remove(A, "notes");
-    user_remove(A, "step-0");
-    save("step-1/model", 4 * LARGE);
-    host_open(A);
-    assert_int_equal(held(), 4);
-    assert_int_equal(held_after_removing("plots"), 4);
-    save("step-2/model", 4 * LARGE);
-    assert_int_equal(held_after_removing("step-1"), 4);
-    API_OK(meshsync_folder_approve(hosts[A].space, "f", "data/[01].bin", &count, &error));
-    assert_int_equal(count, 2);
+    assert_int_equal(held_after_removing("data"), 4);
+    save("new", 10);
+    API_OK(meshsync_folder_approve(hosts[A].space, "f", "data/[012]", &count, &error));
     restart();
-    shim.minutes_ahead = 120;
-    assert_int_equal(held(), 2);
+    assert_true(count == 3 && held() == 1 && keys() == 2);
+    for (uint64_t expected = 2; expected-- > 0;) {
+        API_OK(meshsync_folder_approve(hosts[A].space, "f", NULL, &count, &error));
+        assert_true(count == expected && host_info(A).files == 2 && keys() == 2);
+    }
 }
 
-static void test_a_slow_deletion_with_restarts(void **state)
+/* The oracle keeps every size that the collection has had, and looks for the peak among them. */
+static void test_against_the_history_of_sizes(void **state)
 {
+    enum { STEPS = 120, KEYS = 4, PERCENT = 30 };
+    const meshsync_policy policy = {
+        .size = sizeof policy, .guard_keys = KEYS, .guard_percent = PERCENT};
+    const int64_t start_ms = (time(NULL) + 120) * 1000;
+    int sizes[STEPS + 1] = {1}, left_at[STEPS + 1] = {0}, count = 1;
+    int first = 0, next = 0, minute = 0, peak = 0, holds = 0, synced = 0;
+    unsigned seed = 66;
+    bool is_holding = false;
     (void)state;
     begin();
-    for (int i = 0; i < 10; i++) {
-        save(numbered("data/", i, ".bin"), 6 * MIB);
+    API_OK(meshsync_collection_set_policy(hosts[A].space, "f", &policy, &error));
+    for (int step = 0; step < STEPS; step++) {
+        minute += rand_r(&seed) % 3;
+        shim.fixed_ms = start_ms + minute * 60000;
+        for (int i = rand_r(&seed) % 8; i > 0 && first < synced; i--) {
+            user_remove(A, numbered("f", first++, ""));
+        }
+        for (int i = rand_r(&seed) % 7; i > 0; i--) {
+            save(numbered("f", next++, ""), 20);
+        }
+        if (step % 7 == 0) {
+            restart();
+        }
+        const int size = 1 + next - first;
+        if (!is_holding) {
+            left_at[count - 1] = minute;
+            peak = 0;
+            for (int i = 0; i < count; i++) {
+                peak = minute - left_at[i] < 10 && sizes[i] > peak ? sizes[i] : peak;
+            }
+        }
+        is_holding = peak - size > KEYS && (peak - size) * 100 > PERCENT * peak;
+        holds += is_holding;
+        if (!is_holding) {
+            sizes[count++] = size;
+            synced = next;
+        }
+        if ((held() > 0) != is_holding || keys() != (uint64_t)sizes[count - 1]) {
+            fail_msg("step %d: %d files after a peak of %d", step, size, peak);
+        }
     }
-    save("data/other/rest", 100);
-    assert_int_equal(held(), 0);
-    for (int i = 0; i < 10; i++) {
-        save(numbered("step-", i, ""), MIB);
-        /* The first looks like a rotation, and the next two are within the limit. */
-        assert_int_equal(held_after_removing(numbered("data/", i, ".bin")), i < 3 ? 0 : i - 2);
-        restart();
+    assert_in_range(holds, 10, STEPS - 10);
+}
+
+/* Returns the held deletions of the first stall that B knows of, or -1. */
+static int64_t stall_at_b(void)
+{
+    meshsync_folder_stall stall = {.size = sizeof stall};
+    assert_true(meshsync_folder_sync(hosts[A].space, "f", 60000, &error) != MESHSYNC_E_TIMEOUT);
+    hosts_exchange();
+    assert_int_equal(meshsync_folder_stall_at(hosts[A].space, "f", 0, &stall, &error),
+                     MESHSYNC_E_END);
+    assert_int_equal(meshsync_folder_stall_at(hosts[B].space, "e", 0, &stall, &error),
+                     MESHSYNC_E_END);
+    const meshsync_status status = meshsync_folder_stall_at(hosts[B].space, "f", 0, &stall, &error);
+    assert_true(status == MESHSYNC_E_END || strstr(stall.message, "(A)") != NULL);
+    return status == MESHSYNC_OK ? (int64_t)stall.held_deletions : -1;
+}
+
+static void test_colleagues_see_stalls(void **state)
+{
+    char away[API_PATH_BYTES_MAX];
+    (void)state;
+    hosts_begin(2);
+    api_join(away, hosts_root, "away");
+    host_add(A, (meshsync_folder_options){.guard_bytes = 10});
+    save("one", 100);
+    assert_int_equal(stall_at_b(), -1);
+    user_remove(A, "one");
+    assert_int_equal(stall_at_b(), 1);
+    save("two", 100);
+    assert_int_equal(stall_at_b(), -1);
+    for (int removes = 0; removes <= 1; removes++) {
+        assert_int_equal(rename(hosts[A].directory, away), 0);
+        assert_int_equal(stall_at_b(), 0);
+        host_close(A);
+        host_connect(A);
+        API_OK(removes ? meshsync_folder_remove(hosts[A].space, "f", &error) : MESHSYNC_OK);
+        assert_int_equal(rename(away, hosts[A].directory), 0);
+        assert_int_equal(stall_at_b(), -1);
     }
-    assert_int_equal(held_after_removing("data"), 8);
-    assert_non_null(strstr(host_info(A).reason, "before the hold"));
+}
+
+static void test_peers_widen_only_the_modes_that_they_set(void **state)
+{
+    static const struct {
+        int host;
+        bool edits;
+        mode_t set, at_b;
+    } steps[] = {{A, false, 0600, 0600}, {A, false, 0640, 0640}, {A, true, 0664, 0664},
+                 {B, false, 0640, 0640}, {A, false, 0600, 0600}, {A, false, 0666, 0600},
+                 {A, true, 0664, 0600}};
+    struct stat found;
+    (void)state;
+    hosts_begin(2);
+    host_add(A, (meshsync_folder_options){.all_modes = 1});
+    host_add(B, (meshsync_folder_options){.all_modes = 1});
+    for (int i = 0; i < (int)(sizeof steps / sizeof *steps); i++) {
+        if (steps[i].edits || i == 0) {
+            user_write(A, "file", numbered("", i, ""));
+        }
+        assert_int_equal(fchmodat(hosts[steps[i].host].fd, "file", steps[i].set, 0), 0);
+        hosts_settle();
+        assert_int_equal(fstatat(hosts[B].fd, "file", &found, 0), 0);
+        assert_int_equal(found.st_mode & 0777, steps[i].at_b);
+    }
+}
+
+static void test_the_struct_of_release_0_3_resets_options(void **state)
+{
+    const meshsync_folder_options old = {.size = offsetof(meshsync_folder_options, reset)};
+    (void)state;
+    begin();
+    host_add(A, (meshsync_folder_options){.all_links = 1});
+    assert_int_equal(host_info(A).options, 32 | 2);
+    API_OK(meshsync_folder_add(hosts[A].space, "f", hosts[A].directory, &old, &error));
+    assert_int_equal(host_info(A).options, 0);
 }
 
 static void test_rotation(void **state)
@@ -142,100 +287,6 @@ static void test_two_syncs_in_one_millisecond(void **state)
     assert_int_equal(held(), 0);
 }
 
-static void test_a_late_rotation_hides_no_mistake(void **state)
-{
-    (void)state;
-    begin();
-    save("data", LARGE);
-    save("step-0", 5 * LARGE);
-    assert_int_equal(held(), 0);
-    save("step-1", 5 * LARGE);
-    assert_int_equal(held(), 0);
-    user_remove(A, "data");
-    assert_int_equal(held_after_removing("step-0"), 1);
-    /* One decision sees both successors. */
-    save("step-2", 5 * LARGE);
-    save("step-3", 5 * LARGE);
-    assert_int_equal(held_after_removing("step-1"), 1);
-    assert_int_equal(held_after_removing("step-2"), 1);
-}
-
-static void test_what_counts_as_a_successor(void **state)
-{
-    static const struct {
-        const char *file, *removed, *other;
-        uint64_t held;
-    } cases[] = {{"open-1.pt", "open-1.pt", "open-2.pt", 0},
-                 {"step-1/model", "step-1", "step-2/open", 0},
-                 {"step-1.pt", "step-1.pt", ".step-2.pt.tmp", 0},
-                 {"step-1/model", "step-1", "step-2.tmp/model", 0},
-                 {"step-1/open", "step-1/open", "step-2/open", 0},
-                 {"step-1/model", "step-1/model", "step-2/model", 1},
-                 {"model-1.bin", "model-1.bin", "model-2.bin", 1},
-                 {"step-1/model", "step-1", "final/model", 1},
-                 {"3fa9c1.log", "3fa9c1.log", "b07e.log", 0},
-                 {"last.pt", "last.pt", "last.pt.tmp", 0},
-                 {"job.log.1", "job.log.1", "job.log.2.gz", 0},
-                 {"loss=0.53.log", "loss=0.53.log", "loss=-1e-05.log", 0},
-                 {"step-1.pt", "step-1.pt", "step-2.pt", 1},
-                 {"data.old", "data.old", "data", 1},
-                 {"run-1/model", "run-1", "run-2/config", 1},
-                 {"cifar10/all", "cifar10", "step-2.tmp/model", 1},
-                 {"model.bin", "model.bin", "model.bin.sha256", 1}};
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        begin();
-        save(cases[i].file, LARGE);
-        assert_int_equal(held(), 0);
-        const int fd = begin_file(cases[i].other, 1000);
-        const bool stays_open = strstr(cases[i].other, "open") != NULL;
-        assert_true(stays_open || close(fd) == 0);
-        if (held_after_removing(cases[i].removed) != cases[i].held) {
-            fail_msg("%s beside %s", cases[i].removed, cases[i].other);
-        }
-        assert_true(!stays_open || close(fd) == 0);
-        (void)hosts_end(state);
-    }
-}
-
-static void test_the_end_of_a_series(void **state)
-{
-    static const struct {
-        const char *file, *removed, *other;
-        uint64_t held;
-    } cases[] = {{"checkpoint-9/model", "checkpoint-9", "final/weights", 0},
-                 {"checkpoint-9/model", "checkpoint-9", "export/model", 0},
-                 {"checkpoint-9/model", "checkpoint-9", "model", 0},
-                 {"model_9.pth", "model_9.pth", "model_final.pth", 0},
-                 {"checkpoint-9/model", "checkpoint-9", "data/images", 1},
-                 {"cifar10/all", "cifar10", "final/model", 1},
-                 {"data-1.bin", "data-1.bin", "model.bin", 1}};
-    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
-        begin();
-        save(cases[i].file, LARGE);
-        assert_int_equal(held(), 0);
-        save(cases[i].other, LARGE / 3);
-        if (held_after_removing(cases[i].removed) != cases[i].held) {
-            fail_msg("%s beside %s", cases[i].removed, cases[i].other);
-        }
-        (void)hosts_end(state);
-    }
-}
-
-static void test_an_abandoned_successor(void **state)
-{
-    (void)state;
-    begin();
-    save("open-1", 1000);
-    assert_int_equal(held(), 0);
-    const int fd = begin_file("open-2", 1000);
-    assert_int_equal(held_after_removing("open-1"), 0);
-    assert_non_null(strstr(host_info(A).reason, "deletions wait for open-2"));
-    shim.minutes_ahead = 11;
-    assert_int_equal(held(), 0);
-    assert_string_equal(host_info(A).reason, "");
-    assert_int_equal(close(fd), 0);
-}
-
 static void test_a_checkpoint_that_was_set_aside(void **state)
 {
     (void)state;
@@ -269,15 +320,16 @@ static void test_renames_old_losses_and_no_guard(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_teardown(test_a_mistake_beside_other_work, hosts_end),
-        cmocka_unit_test_teardown(test_a_slow_deletion_with_restarts, hosts_end),
+        cmocka_unit_test_teardown(test_new_files_wait_and_end_a_hold, hosts_end),
+        cmocka_unit_test_teardown(test_the_default_needs_half_of_the_bytes, hosts_end),
+        cmocka_unit_test_teardown(test_a_partial_decision_leaves_the_rest, hosts_end),
+        cmocka_unit_test_teardown(test_against_the_history_of_sizes, hosts_end),
+        cmocka_unit_test_teardown(test_colleagues_see_stalls, hosts_end),
+        cmocka_unit_test_teardown(test_peers_widen_only_the_modes_that_they_set, hosts_end),
+        cmocka_unit_test_teardown(test_the_struct_of_release_0_3_resets_options, hosts_end),
         cmocka_unit_test_teardown(test_rotation, hosts_end),
         cmocka_unit_test_teardown(test_two_syncs_in_one_millisecond, hosts_end),
-        cmocka_unit_test_teardown(test_a_late_rotation_hides_no_mistake, hosts_end),
-        cmocka_unit_test_teardown(test_what_counts_as_a_successor, hosts_end),
         cmocka_unit_test_teardown(test_a_checkpoint_that_was_set_aside, hosts_end),
-        cmocka_unit_test_teardown(test_the_end_of_a_series, hosts_end),
-        cmocka_unit_test_teardown(test_an_abandoned_successor, hosts_end),
         cmocka_unit_test_teardown(test_renames_old_losses_and_no_guard, hosts_end),
     };
     cmocka_set_test_filter(argc > 1 ? argv[1] : "*");

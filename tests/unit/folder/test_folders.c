@@ -358,7 +358,7 @@ static void test_the_delete_guard(void **state)
         host_connect(A);
         hosts_settle();
         assert_int_equal(host_info(A).held_deletions, 120);
-        assert_int_equal(host_info(B).files, 121);
+        assert_int_equal(host_info(B).files, 120 + approves); /* The new file waits. */
         API_OK((approves ? meshsync_folder_approve
                          : meshsync_folder_restore)(hosts[A].space, "f", NULL, &count, &error));
         assert_int_equal(count, 120);
