@@ -166,7 +166,8 @@ typedef struct meshsync_folder_info {
     /** From the lowest bit on, whether `ignore`, `all_links`, `all_modes`, `receive_only`,
      * `no_guard` and `guard_bytes` are set. Since 0.5. */
     uint8_t options;
-    uint8_t reserved[5]; /**< Always 0. */
+    uint8_t reserved[1]; /**< Always 0. */
+    uint32_t open_files; /**< Problems that are only files being written. Since 0.5. */
 } meshsync_folder_info;
 
 /**

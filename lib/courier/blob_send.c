@@ -113,6 +113,8 @@ static meshsync_status send_seal(struct msy_blobs *blobs, const struct msy_blob_
         part->levels > 0 ? msy_cstore_list_get(blobs->own->store, &blob->content, part->id, &node)
                          : msy_cstore_reader_new(blobs->own->store, &blob->content, &reader);
     if (status == MESHSYNC_OK && reader != NULL) {
+        /* An upload counts among the reads for peers, for which folders keep deleted files. */
+        (void)msy_cstore_read_raw(blobs->own->store, &blob->content, 0, chunk, 0);
         msy_cstore_reader_await(reader, &(struct msy_cstore_progress){.stalled = send_stall});
         status = msy_cstore_read(reader, blob->item.offset, chunk,
                                  msy_files_min(part->size, MSY_CHUNK_BYTES_MAX), &len);

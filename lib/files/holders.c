@@ -16,6 +16,7 @@
 enum {
     HOLDERS_BATCH = 256,
     HOLDERS_FIRST_BATCH = 64,
+    HOLDERS_POLL_BATCH = 8,
     HOLDERS_RETRY_FIRST_MS = 100,
     HOLDERS_RETRY_LAST_MS = 30000,
     HOLDERS_IDLE_ATTEMPTS = 30, /* To add a content, while evictable ones are held. */
@@ -26,6 +27,7 @@ enum {
 struct survey {
     struct survey *next;
     uint64_t token;
+    uint64_t asker; /* For msy_holders_poll(), its argument plus 1. */
     enum msy_transfer_question question;
     uint32_t wanted; /* As in msy_transfer_query, for the next query. */
     uint32_t count, answered;
@@ -65,6 +67,10 @@ meshsync_status msy_holders_open(struct msy_files_space *own)
 void msy_holders_close(struct msy_files_space *own)
 {
     if (own->holders != NULL) {
+        for (struct survey *survey = own->holders->surveys, *next; survey != NULL; survey = next) {
+            next = survey->next;
+            msy_free(own->alloc, survey->asker != 0 ? survey : NULL, sizeof *survey);
+        }
         msy_free(own->alloc, own->holders->handover, sizeof(struct survey));
         msy_free(own->alloc, own->holders, sizeof *own->holders);
     }
@@ -158,6 +164,38 @@ meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_c
     *answer = survey->last;
     survey_free(own, survey);
     return status == MESHSYNC_E_LIMIT ? MESHSYNC_E_BUSY : status;
+}
+
+void msy_holders_renew(struct msy_files_space *own, uint64_t asker, struct msy_holders_poll *poll)
+{
+    struct survey *survey = own->holders->surveys;
+    while (survey != NULL && survey->asker != asker) {
+        survey = survey->next;
+    }
+    if (survey != NULL) {
+        for (uint32_t i = 0; i < survey->count; i++) {
+            for (uint32_t k = 0; k < poll->count && survey->copies[i] > 0; k++) {
+                poll->is_kept[k] |= msy_root_compare(&survey->roots[i], &poll->roots[k]) == 0;
+            }
+        }
+        if (survey->answered < survey->count && poll->count > 0) {
+            return;
+        }
+        survey_free(own, survey);
+    }
+    if (poll->count > 0 && (survey = survey_new(own, MSY_TRANSFER_KEEPS, 1)) != NULL) {
+        /* The queries share a slow link with the contents, so they grow only with the progress. */
+        uint32_t batch = HOLDERS_POLL_BATCH;
+        survey->asker = asker;
+        for (uint32_t k = 0; k < poll->count && survey->count < batch; k++) {
+            if (poll->is_kept[k]) {
+                batch += HOLDERS_POLL_BATCH;
+            } else {
+                (void)survey_ask(own, survey, &poll->roots[k]);
+            }
+        }
+        msy_files_wake_space(own);
+    }
 }
 
 /* Asks about the current contents after *position, and advances it. Returns E_END at the end. */

@@ -3,6 +3,7 @@
 #ifndef MSY_FILES_HOLDERS_H
 #define MSY_FILES_HOLDERS_H
 
+#include "files/holders_poll.h"
 #include "files/requests.h"
 
 meshsync_status msy_holders_open(struct msy_files_space *own);
@@ -16,6 +17,9 @@ bool msy_holders_is_member(struct msy_files_space *own, const uint8_t *device);
 void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer_holders *answer);
 bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_root *root,
                         enum msy_transfer_question question);
+
+/* Does the work of msy_holders_poll(). `asker` is not 0. */
+void msy_holders_renew(struct msy_files_space *own, uint64_t asker, struct msy_holders_poll *poll);
 
 /* The next two wait for the answers, and report their progress without the turn meanwhile. */
 meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,

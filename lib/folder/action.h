@@ -39,7 +39,7 @@ struct msy_folder_action {
     bool has_synced_mode; /* No local permissions have shaped the installed file's. */
     bool depends;         /* On the action before it. */
     bool is_late;         /* Runs after all installs. */
-    bool is_pointer;      /* Or a directory. Runs after the other installs. */
+    bool is_pointer;      /* A link, a small edit or a directory. Runs after the other installs. */
     bool is_erased, lacks_space;
     bool is_in_directory; /* It has come with its directory, which leaves its ctime as it was. */
     bool is_staged, is_moved_out, is_done;

@@ -6,8 +6,8 @@
 #include "files/ignore.h"
 #include "folder/remote.h"
 
-_Static_assert(sizeof(meshsync_folder_info) == offsetof(meshsync_folder_info, reserved) +
-                                                   sizeof(((meshsync_folder_info *)0)->reserved),
+_Static_assert(sizeof(meshsync_folder_info) ==
+                   offsetof(meshsync_folder_info, open_files) + sizeof(uint32_t),
                "no padding at the end");
 
 struct call {

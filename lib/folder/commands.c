@@ -7,6 +7,7 @@
 #include "base/callback_wrappers.h"
 #include "folder/guard.h"
 #include "folder/old.h"
+#include "folder/order.h"
 #include "folder/private.h"
 #include "folder/restore.h"
 #include "folder/step.h"
@@ -87,6 +88,9 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     uint64_t count = 0;
     if (command == MSY_FOLDER_GET && pattern != NULL && msy_folder_old_get(folder, pattern)) {
         return 1;
+    }
+    if (command == MSY_FOLDER_GET && pattern != NULL) {
+        count = msy_order_get(folder, entry, pattern);
     }
     if (command == MSY_FOLDER_APPROVE && !folder->may_delete) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,

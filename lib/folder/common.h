@@ -17,7 +17,7 @@ enum {
     MSY_FOLDER_COPYING_MS = 60000,    /* An old copy is complete after this time without a file. */
     MSY_FOLDER_COPY_PAUSE_MS = 2000,  /* The same, for files that look new by their mtimes. */
     MSY_FOLDER_FEW_DELETIONS = 16,    /* A number that is far below any delete guard. */
-    MSY_FOLDER_SERIES = 256,          /* Series of numbered files whose last arrival is known. */
+    MSY_FOLDER_SMALL_BYTES = 4096,    /* An edit of such a file waits for earlier new files. */
     MSY_FOLDER_DEPARTED = 16,         /* Removed files that are remembered, */
     MSY_FOLDER_SAMPLES = 16,          /* each with this many hashes of its bytes. */
     MSY_FOLDER_GROUP_FILES_MAX = 1000 /* More files than this are bulk work. */
@@ -153,19 +153,16 @@ struct msy_folder {
 
     /* What folder/sequence.h has found out in this step. */
     struct msy_folder_unfinished {
-        uint64_t listed, series;
-        bool waits;    /* The result for `series`. */
-        char path[80]; /* The start of a successor that local deletions wait for, or "". */
+        uint64_t count; /* Local changes that wait. */
+        bool has_edits, has_deletions;
+        bool is_edit_settling, awaits_peer;
+        char path[80]; /* The start of an open file that they wait for, or "". */
     } unfinished;
 
     /* What folder/order.h goes by. */
-    struct msy_folder_arrival {
-        uint32_t series;
-        uint64_t hlc;
-    } arrivals[MSY_FOLDER_SERIES];
-    char awaited[80]; /* The start of the earliest path that deletions wait for. */
-    bool has_gates;   /* False if there is certainly none. */
-    bool has_opened;  /* The last poll may have ended the wait of a pointer. */
+    char awaited[80];  /* The start of a path that deletions or edits wait for, or "". */
+    bool has_gates;    /* False if there is certainly none. */
+    bool lacks_rounds; /* Since the last poll, keys without files may have been deleted. */
     bool has_waiting_deletions, lacks_space;
     bool is_bulk; /* The last batch was full. */
 

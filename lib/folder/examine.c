@@ -10,11 +10,10 @@
 #include "folder/database.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
-#include "folder/observe.h"
+#include "folder/live.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
 #include "folder/permissions.h"
-#include "folder/pointer.h"
 #include "folder/sequence.h"
 #include "folder/stage.h"
 #include "folder/stale.h"
@@ -36,7 +35,8 @@ struct examine {
     struct msy_folder_facts *facts;
     uint32_t flags;
     enum msy_folder_wait waited;
-    bool was_held;
+    uint64_t open_bytes;
+    bool was_held, was_idle;
     bool is_postponed;
     int32_t owner; /* The version that gets the key's own path, or -1. */
 };
@@ -108,6 +108,8 @@ static bool examine_file(struct examine *at, const char *local)
     struct msy_folder_copy *known = msy_folder_copy_find(at->record, local);
     struct msy_observation seen = {.known = known, .flags = at->flags, .found.local = local};
     seen.open_ms = at->waited == MSY_WAIT_OPEN ? at->record->wait_time : 0;
+    seen.open_bytes = at->open_bytes;
+    seen.is_idle = at->was_idle;
     /* A version can move to another name only through the content store. */
     if (known != NULL && msy_folder_is_shared(known) &&
         msy_folder_version_find(at->facts, &known->content) >= 0 &&
@@ -136,16 +138,8 @@ static bool examine_file(struct examine *at, const char *local)
         at->is_postponed = true;
         return false;
     }
+    msy_live_note(at->folder, at->record, &seen, result);
     if (result == MSY_SEEN_OPEN) {
-        examine_problem(at,
-                        seen.is_database
-                            ? "a program is still writing the database: close it to sync it now, "
-                              "or open it once if that program has crashed"
-                            : "a program is still writing the file: close it to sync it now",
-                        true);
-        at->record->wait = MSY_WAIT_OPEN;
-        at->record->wait_time =
-            seen.open_ms != 0 && !seen.is_growing ? seen.open_ms : msy_clock_unix_ms();
         return false;
     }
     if (result == MSY_SEEN_PROBLEM || at->facts->files_count == MSY_FOLDER_KEY_FILES) {
@@ -500,9 +494,10 @@ static void examine_update(struct examine *at, const struct msy_folder_update *u
         }
     }
     if (version != NULL) {
-        action.is_pointer = at->facts->updates_count == 1 &&
-                            (version->content.kind != MSY_CONTENT_FILE ||
-                             msy_pointer_is_likely(action.path, version->content.root.size));
+        action.is_pointer =
+            at->facts->updates_count == 1 &&
+            (version->content.kind != MSY_CONTENT_FILE ||
+             (action.has_previous && version->content.root.size <= MSY_FOLDER_SMALL_BYTES));
         action.copy = (struct msy_folder_copy){.local = version->local,
                                                .content = version->content,
                                                .stamp.mtime_ns = version->mtime_ns,
@@ -645,6 +640,8 @@ static void examine_key(struct msy_folder_batch *batch, struct msy_folder_entry 
                                                 ? record->subject
                                                 : (struct msy_content_root){.size = 0};
     at.waited = record->wait;
+    at.open_bytes = record->subject.size;
+    at.was_idle = msy_live_was_idle(record);
     record->wait = MSY_WAIT_NONE;
     msy_rows_delete(&folder->rows, row->kind, row->key);
     msy_folder_read_versions(folder, entry);
@@ -740,7 +737,7 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
         msy_folder_guard_holds_ignore(folder);
     for (enum msy_row_kind queue = MSY_ROW_FIRST; queue <= MSY_ROW_REMOVED; queue++) {
         struct msy_row row = {.kind = queue};
-        uint64_t earliest_ms = 0;
+        struct msy_sequence sequence = {.is_known = false};
         if (queue == MSY_ROW_REMOVED &&
             (count >= MSY_FOLDER_BATCH_FILES_MAX || msy_batch_is_full(batch) ||
              examine_removals_wait(folder) || !msy_folder_guard_decide(folder, entry))) {
@@ -749,7 +746,7 @@ bool msy_batch_plan(struct msy_folder_batch *batch, struct msy_folder_entry *ent
         while (msy_whole_has_room(batch, &row, count) && msy_folder_next(folder, &row)) {
             const uint32_t flags = row.value.data[0];
             if (msy_folder_guard_skips(folder, &row) ||
-                msy_sequence_waits(folder, &row, &earliest_ms)) {
+                msy_sequence_waits(folder, &row, &sequence)) {
                 continue;
             }
             const uint32_t before = batch->count;

@@ -5,7 +5,6 @@
 
 #include "base/path_encoding.h"
 #include "folder/order.h"
-#include "folder/pointer.h"
 
 enum {
     FOLLOW_EVENTS = 65536, /* Per step. */
@@ -152,6 +151,7 @@ bool msy_folder_follow(struct msy_folder *folder, struct msy_folder_entry *entry
             &folder->rows, meshsync_feed_open(folder->space->handle, &options, &folder->feed, NULL),
             NULL);
         follow_scan(folder, entry);
+        folder->lacks_rounds = true;
     }
     for (uint32_t count = 0; msy_folder_yield(folder); count++) {
         meshsync_event event = {.size = sizeof event};
@@ -209,10 +209,8 @@ void msy_folder_poll_pending(struct msy_folder *folder, struct msy_folder_entry 
     for (struct msy_row row = {.kind = MSY_ROW_PENDING}; msy_folder_next(folder, &row);) {
         msy_folder_record_get(&folder->rows, row.key, &entry->record);
         /* A file may have become ignored while it was pending. */
-        if (entry->record.is_retried
-                ? !msy_folder_is_ignored(folder, entry->record.path, false) &&
-                      msy_folder_fetch(folder, &entry->record.subject)
-                : folder->has_opened && strcmp(entry->record.detail, MSY_POINTER_WAIT_TEXT) == 0) {
+        if (entry->record.is_retried && !msy_folder_is_ignored(folder, entry->record.path, false) &&
+            msy_folder_fetch(folder, &entry->record.subject)) {
             msy_folder_enqueue(folder, MSY_ROW_CHANGED, &entry->record, 0);
         }
     }

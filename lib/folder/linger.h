@@ -1,18 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Lets peers finish one checkpoint that a program deletes before a slow link has carried it. Hard
- * links keep its bytes, and its deletion is committed once no peer reads them. */
+/* Commits deletions and small edits in rounds, so that a peer on a slow link can finish one. Hard
+ * links keep the unsent files of a round, and the next round waits until a peer has them. */
 #ifndef MSY_FOLDER_LINGER_H
 #define MSY_FOLDER_LINGER_H
 
 #include "folder/action.h"
 
-/* Links the committed files of a batch that continues a numbered series while peers are reading. */
+/* Notes the commits of a batch. */
 void msy_linger_note(struct msy_folder_batch *batch);
-/* Removes the links when they are of no more use. Call this before a step examines keys. */
-void msy_linger_step(struct msy_folder *folder);
-/* True if the deletion of this path must not be committed yet. */
-bool msy_linger_keeps(struct msy_folder *folder, const char *path);
-/* True while there are links in .meshsync/new. */
+/* Begins or ends a round, before a step examines keys. Returns when to call it again. */
+uint64_t msy_linger_step(struct msy_folder *folder);
+/* True during a round, and shortly after one that has delayed changes. */
+bool msy_linger_is_congested(const struct msy_folder *folder);
+/* True during a round, whose links are among the staged files. */
 bool msy_linger_is_active(const struct msy_folder *folder);
 /* Forgets the links, which the cleaning of .meshsync/new then removes. */
 void msy_linger_close(struct msy_folder *folder);

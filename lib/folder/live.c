@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "folder/database.h"
+#include "folder/linger.h"
 #include "folder/versions.h"
 #include "fs/fs.h"
 #include "system/file_writers.h"
@@ -21,46 +22,17 @@ enum {
     LIVE_WAIT_MS = 1000,      /* How long a tag waits for one writer, */
     LIVE_RETRY_MS = 250,      /* and how long ordinary syncing does. */
     LIVE_POLL_MS = 2,
-    LIVE_SAMPLE_BYTES = 2048, /* At each end of a file, to recognize text. */
+    LIVE_MINOR_BYTES = 64 << 10, /* Locks and silent logs stay open forever, and are smaller. */
     LIVE_COPY_BYTES = MSY_CHUNK_BYTES_MAX
 };
 
-#define LIVE_LOGS ".log.jsonl.ndjson.out.err.wandb."
-#define LIVE_TEXTS ".csv.tsv.txt."
-#define LIVE_MARKERS ".lock.lck.pid."
-#define LIVE_CHECKPOINTS ".pt.pth.ckpt.distcp.safetensors.gguf.onnx.keras.bin."
-#define LIVE_INDIVISIBLE                                                                           \
-    LIVE_CHECKPOINTS "h5.hdf5.npy.npz.pkl.pickle.joblib.parquet"                                   \
-                     ".msgpack.pb.yaml.yml.toml.xml.svg.ipynb"                                     \
-                     ".zip.tmp.part.partial.incomplete.crdownload."
-
-static bool live_has_ending(const char *path, const char *endings)
-{
-    const char *ending = strrchr(msy_file_name(path), '.');
-    for (const char *at = endings; ending != NULL && (at = strstr(at, ending)) != NULL; at++) {
-        if (at[strlen(ending)] == '.') {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool msy_live_is_growing_name(const char *path)
-{
-    const char *name = msy_file_name(path);
-    return live_has_ending(name, LIVE_LOGS LIVE_TEXTS "db.sqlite.sqlite3.") ||
-           strstr(name, ".log.") != NULL || strstr(name, "tfevents") != NULL;
-}
-
-static bool live_is_event_file(const struct msy_observation *seen)
-{
-    return strstr(msy_file_name(seen->found.local), "tfevents") != NULL;
-}
-
-static bool live_is_log(const struct msy_observation *seen)
-{
-    return live_is_event_file(seen) || live_has_ending(seen->found.local, LIVE_LOGS);
-}
+/* Records store these texts, which thus tell the kinds of open files apart. */
+#define LIVE_OPEN_TEXT "a program is still writing the file: close it to sync it now"
+#define LIVE_IDLE_TEXT                                                                             \
+    "a program is still writing the file, so peers may have only a part: close it"
+#define LIVE_DATABASE_TEXT                                                                         \
+    "a program is still writing the database: close it to sync it now, or open it once if that "   \
+    "program has crashed"
 
 static int64_t live_age_ms(const struct msy_disk_stamp *stamp)
 {
@@ -76,9 +48,9 @@ static bool live_is_open(struct msy_folder *folder, const struct msy_observation
 {
     const struct msy_disk_stamp *stamp = &seen->found.stamp;
     const bool is_active = seen->is_database || live_is_recent(stamp);
-    /* A writer may stall for long. Asking about every old file would slow the first scan. */
+    /* A writer may stall for long. Asking about every small file would slow the first scan. */
     const bool is_suspect = is_active || seen->open_ms != 0 || folder->capture.began_ms != 0 ||
-                            live_has_ending(seen->found.local, LIVE_CHECKPOINTS);
+                            seen->known != NULL || stamp->size >= LIVE_MINOR_BYTES;
     const bool guess = is_active && (seen->flags & MSY_QUEUED_CLOSED) == 0 &&
                        ((seen->flags & MSY_QUEUED_OPEN) != 0 || seen->open_ms != 0);
     return is_suspect &&
@@ -125,7 +97,6 @@ static bool live_was_appended(struct msy_folder *folder, const struct msy_observ
 {
     int fd = -1;
     if (!live_has_base(seen) || seen->found.stamp.size <= seen->known->content.root.size ||
-        live_has_ending(seen->found.local, LIVE_INDIVISIBLE) ||
         msy_disk_open(&folder->disk, seen->found.local, O_RDONLY, &fd) != 0) {
         return false;
     }
@@ -137,39 +108,21 @@ static bool live_was_appended(struct msy_folder *folder, const struct msy_observ
     return is_intact;
 }
 
-/* True if the file starts and ends with text, and has lines. In JSON, a line must be a record. */
-static bool live_has_lines(struct msy_folder *folder, const struct msy_observation *seen)
+static int64_t live_interval_ms(const struct msy_observation *seen)
 {
-    const uint64_t size = seen->found.stamp.size;
-    const bool is_json = live_has_ending(seen->found.local, ".json.");
-    uint8_t text[LIVE_SAMPLE_BYTES];
-    bool has_lines = false;
-    int fd = -1;
-    bool is_text = msy_disk_open(&folder->disk, seen->found.local, O_RDONLY, &fd) == 0;
-    for (int end = 0; end < (size > sizeof text ? 2 : 1) && is_text; end++) {
-        size_t len = 0;
-        is_text = msy_fs_read_at(fd, text, sizeof text, end ? size - sizeof text : 0, &len) == 0;
-        for (size_t i = 0; i < len && is_text; i++) {
-            is_text = text[i] >= ' ' || (text[i] >= '\a' && text[i] <= '\r') || text[i] == '\033';
-        }
-        const uint8_t *line = memchr(text, '\n', len);
-        has_lines |= !is_json ? line != NULL || memchr(text, '\r', len) != NULL
-                              : memmem(text, len, "}\n{", 3) != NULL ||
-                                    (end == 0 && line != NULL && text[0] == '{' && line[-1] == '}');
-    }
-    msy_fs_close(fd);
-    return is_text && has_lines;
+    uint64_t ms = LIVE_INTERVAL_MS + ((seen->found.stamp.size >> 10) * LIVE_MIB_MS >> 10);
+    msy_folder_due(&ms, LIVE_DAY_MS);
+    return (int64_t)ms;
 }
 
-/* True if a prefix of the file is known to be usable. Any other may be half a checkpoint. */
-static bool live_is_divisible(struct msy_folder *folder, const struct msy_observation *seen)
+/* A log extends its synced version, or has kept growing for its interval. A checkpoint or a
+ * download outgrows that interval. */
+static bool live_is_log(struct msy_folder *folder, const struct msy_observation *seen)
 {
-    const char *name = msy_file_name(seen->found.local);
-    return !live_has_ending(name, LIVE_INDIVISIBLE) &&
-           (live_is_log(seen) || live_has_ending(name, LIVE_TEXTS) ||
-            live_has_ending(name, LIVE_MARKERS) || strcmp(name, "LOCK") == 0 ||
-            strcmp(name, "stdout") == 0 || strcmp(name, "stderr") == 0 ||
-            live_has_lines(folder, seen) || live_was_appended(folder, seen));
+    const struct msy_disk_stamp *stamp = &seen->found.stamp;
+    return (seen->open_ms != 0 && stamp->size > seen->open_bytes &&
+            stamp->mtime_ns / 1000000 - (int64_t)seen->open_ms >= live_interval_ms(seen)) ||
+           live_was_appended(folder, seen);
 }
 
 /* Computes the checksum of the first bytes, and gives them to `writer` unless that is NULL. */
@@ -276,16 +229,12 @@ bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *co
            MESHSYNC_E_NOT_FOUND;
 }
 
-/* Waits for a moment at which the file is closed. Failing that, takes a usable prefix, unless the
- * file shows a sign of being rewritten. */
+/* Takes the prefix of a log. For any other file, waits for a moment at which it is closed. */
 static enum msy_observed live_capture(struct msy_folder *folder, struct msy_observation *seen,
                                       uint64_t until_ms)
 {
     struct msy_folder_copy *found = &seen->found;
-    const struct msy_disk_stamp first = found->stamp;
-    const bool is_log =
-        live_was_appended(folder, seen) || (live_is_log(seen) && !live_has_base(seen));
-    bool is_rewritten = live_has_base(seen) && !is_log && !live_is_log(seen);
+    const bool is_log = !seen->is_idle && live_is_log(folder, seen);
     for (int i = 0;; i++) {
         const struct msy_disk_stamp last = found->stamp;
         if (!live_is_open(folder, seen) && !(is_log && live_age_ms(&last) < LIVE_QUIET_MS)) {
@@ -303,11 +252,8 @@ static enum msy_observed live_capture(struct msy_folder *folder, struct msy_obse
             !S_ISREG(found->stamp.mode)) {
             return MSY_SEEN_UNSETTLED;
         }
-        is_rewritten |= found->stamp.size < last.size || found->stamp.inode != last.inode;
     }
-    is_rewritten |= found->stamp.size == first.size && !msy_disk_same(&first, &found->stamp);
-    return is_rewritten || !live_is_divisible(folder, seen) ? MSY_SEEN_OPEN
-                                                            : live_copy(folder, seen, until_ms);
+    return is_log ? live_copy(folder, seen, until_ms) : MSY_SEEN_OPEN;
 }
 
 static enum msy_observed live_observe_for_tag(struct msy_folder *folder,
@@ -349,23 +295,11 @@ static bool live_is_busy(struct msy_folder *folder, const struct msy_observation
         seen->open_ms != 0 ||
         (seen->known != NULL && live_age_ms(&seen->known->stamp) < LIVE_STREAK_MS) ||
         ((seen->flags & MSY_QUEUED_CLOSED) != 0 && live_age_ms(stamp) < MSY_FOLDER_CLOSED_MS / 2);
-    return is_streak && (seen->is_database || (seen->known == NULL && live_is_log(seen)) ||
+    /* A large new log may never pause for long enough to be hashed in place. */
+    return is_streak && (seen->is_database ||
+                         (seen->known == NULL && stamp->size >= LIVE_MINOR_BYTES &&
+                          live_age_ms(stamp) < MSY_FOLDER_CLOSED_MS / 2) ||
                          live_was_appended(folder, seen));
-}
-
-/* If the file may be a download, each MiB adds a minute. A download grows faster than that. */
-static uint64_t live_interval_ms(struct msy_folder *folder, const struct msy_observation *seen)
-{
-    const uint64_t mib = seen->found.stamp.size >> 20;
-    uint64_t ms = (MSY_FOLDER_OPEN_MINUTES_MAX + mib) * LIVE_MINUTE_MS;
-    if (seen->is_database || live_is_event_file(seen) || live_was_appended(folder, seen)) {
-        ms = LIVE_INTERVAL_MS + mib * LIVE_MIB_MS;
-    } else if (live_is_log(seen) ||
-               (live_has_ending(seen->found.local, LIVE_TEXTS) && !live_has_base(seen))) {
-        ms = LIVE_INTERVAL_MS + mib * LIVE_MINUTE_MS;
-    }
-    msy_folder_due(&ms, LIVE_DAY_MS);
-    return ms;
 }
 
 bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
@@ -381,11 +315,12 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
         *result = live_observe_for_tag(folder, seen);
         return true;
     }
-    /* Other files, such as recordings and memory maps, may never be closed. */
-    const bool must_close =
-        is_open && !seen->is_database && live_has_ending(seen->found.local, LIVE_CHECKPOINTS);
+    /* Half of an overwritten file must not replace the whole one. */
+    const bool has_shrunk =
+        seen->known != NULL && seen->found.stamp.size < seen->known->content.root.size;
     const bool is_idle =
-        is_open && !seen->is_database && !must_close && !live_is_recent(&seen->found.stamp);
+        is_open && !seen->is_database && !has_shrunk && !live_is_recent(&seen->found.stamp);
+    seen->is_idle |= is_idle && !live_is_log(folder, seen);
     if (is_idle || (!is_open && !live_is_busy(folder, seen))) {
         if (!seen->is_database || (!msy_disk_is_racy(&seen->found.stamp, msy_clock_unix_ms()) &&
                                    !msy_database_has_journal(folder, seen->found.local))) {
@@ -395,14 +330,76 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
         return true;
     }
     const uint64_t waited_ms = seen->open_ms != 0 ? msy_clock_unix_ms() - seen->open_ms : 0;
-    const uint64_t interval_ms = live_interval_ms(folder, seen);
-    const bool is_due =
-        (int64_t)waited_ms >= (int64_t)interval_ms && folder->may_write && !must_close;
+    const uint64_t interval_ms = (uint64_t)live_interval_ms(seen);
+    /* A file that is updated in place, such as a memory map, may be neither closed nor idle. */
+    const bool is_endless =
+        !has_shrunk && (int64_t)waited_ms / LIVE_MINUTE_MS >=
+                           MSY_FOLDER_OPEN_MINUTES_MAX + (int64_t)(seen->found.stamp.size >> 20);
+    const bool is_regular = (int64_t)waited_ms >= (int64_t)interval_ms &&
+                            (seen->is_database || live_is_log(folder, seen));
+    const bool is_due = folder->may_write && (is_regular || is_endless);
+    seen->is_idle = is_due ? !is_regular && seen->known == NULL : seen->is_idle;
     *result = is_due ? live_copy(folder, seen, now_ms + LIVE_RETRY_MS) : MSY_SEEN_OPEN;
     /* A retry examines all problems, so their number delays it. */
     msy_folder_due(&folder->retry_ms, msy_clock_mono_ms() + folder->progress.totals.problems +
                                           (!is_open                  ? LIVE_QUIET_MS
                                            : waited_ms < interval_ms ? interval_ms - waited_ms
-                                                                     : interval_ms));
+                                           : is_due                  ? interval_ms
+                                                                     : LIVE_QUIET_MS));
     return true;
+}
+
+enum msy_observed msy_live_ingest(struct msy_folder *folder, struct msy_observation *seen)
+{
+    const struct msy_content_root *root = &seen->found.content.root;
+    const enum msy_observed result = msy_folder_ingest(folder, seen);
+    /* Peers' deletions wait for these bytes. After a failure, they wait for the next version. */
+    if (result == MSY_SEEN_PRESENT && msy_folder_is_shared(&seen->found) &&
+        root->size <= MSY_FOLDER_SMALL_BYTES && seen->known != NULL &&
+        !msy_folder_content_equal(&seen->known->content, &seen->found.content) &&
+        (live_age_ms(&seen->known->stamp) < LIVE_STREAK_MS || msy_linger_is_congested(folder))) {
+        const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
+        if (msy_cstore_copy_in(folder->contents, root, &progress, NULL) == MESHSYNC_OK &&
+            msy_cstore_mark(folder->contents, root, MSY_CSTORE_SNAPSHOT) == MESHSYNC_OK) {
+            msy_files_marked(folder->space);
+        }
+    }
+    return result;
+}
+
+/* ---- Records of open files ---- */
+
+void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
+                   const struct msy_observation *seen, enum msy_observed result)
+{
+    if (result != MSY_SEEN_OPEN && !(result == MSY_SEEN_PRESENT && seen->is_idle &&
+                                     msy_disk_is_open(&folder->disk, seen->found.local, false))) {
+        return;
+    }
+    const bool continues = seen->open_ms != 0 && !(seen->is_growing && result == MSY_SEEN_OPEN);
+    record->note = MESHSYNC_FOLDER_PROBLEM;
+    record->detail = seen->is_database ? LIVE_DATABASE_TEXT
+                     : seen->is_idle   ? LIVE_IDLE_TEXT
+                                       : LIVE_OPEN_TEXT;
+    record->is_retried = true;
+    record->wait = MSY_WAIT_OPEN;
+    record->wait_time = continues ? seen->open_ms : msy_clock_unix_ms();
+    record->subject = (struct msy_content_root){.size = seen->found.stamp.size};
+    msy_folder_due(&record->subject.size, continues ? seen->open_bytes : UINT64_MAX);
+}
+
+bool msy_live_was_idle(const struct msy_folder_record *record)
+{
+    return record->wait == MSY_WAIT_OPEN && strcmp(record->detail, LIVE_IDLE_TEXT) == 0;
+}
+
+bool msy_live_is_awaited(struct msy_folder *folder, const struct msy_folder_record *record)
+{
+    struct msy_disk_stamp stamp;
+    /* A missing file may have been renamed, and is about to be examined. */
+    return (msy_live_was_idle(record) ||
+            (record->wait == MSY_WAIT_OPEN && record->copies_count == 0 &&
+             strcmp(record->detail, LIVE_OPEN_TEXT) == 0)) &&
+           (msy_disk_stat(&folder->disk, record->path, &stamp) != 0 ||
+            stamp.size >= LIVE_MINOR_BYTES || live_age_ms(&stamp) < LIVE_INTERVAL_MS);
 }

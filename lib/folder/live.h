@@ -14,7 +14,14 @@ bool msy_live_observe(struct msy_folder *folder, struct msy_observation *seen,
 bool msy_live_secure(struct msy_folder *folder, const struct msy_folder_copy *copy);
 /* True if that call may have work to do. */
 bool msy_live_must_secure(const struct msy_folder *folder, const struct msy_folder_copy *copy);
-/* True for the name of a log, a rotated log or a database. */
-bool msy_live_is_growing_name(const char *path);
+/* Like msy_folder_ingest(), but keeps a copy of a small file that is often rewritten. */
+enum msy_observed msy_live_ingest(struct msy_folder *folder, struct msy_observation *seen);
+/* Gives the record the problem MSY_WAIT_OPEN if the observed file is unfinished. */
+void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
+                   const struct msy_observation *seen, enum msy_observed result);
+/* True if the record's file is open, and was synced only because its writer had paused. */
+bool msy_live_was_idle(const struct msy_folder_record *record);
+/* True if the record has an open file for which deletions and small edits wait. */
+bool msy_live_is_awaited(struct msy_folder *folder, const struct msy_folder_record *record);
 
 #endif

@@ -70,7 +70,7 @@ static enum msy_observed observe_content(struct msy_folder *folder, struct msy_o
                    (S_ISREG(found->stamp.mode) && msy_live_observe(folder, seen, &live)) ||
                    observe_is_fresh(folder, seen)
                ? live
-               : msy_folder_ingest(folder, seen);
+               : msy_live_ingest(folder, seen);
 }
 
 enum msy_observed msy_folder_observe(struct msy_folder *folder, struct msy_observation *seen)

@@ -17,8 +17,10 @@ enum msy_observed {
 struct msy_observation {
     const struct msy_folder_copy *known; /* In: the file as last synced, or NULL. */
     uint32_t flags;                      /* In: enum msy_queued_flag. */
-    uint64_t open_ms;   /* In: the Unix time since which it has waited for its writer, or 0. */
-    bool is_comparison; /* In: nothing is committed, so it need not settle. */
+    uint64_t open_ms;    /* In: the Unix time since which it has waited for its writer, or 0. */
+    uint64_t open_bytes; /* In: its smallest size since then. */
+    bool is_idle;        /* In and out: it is synced only because its writer has paused. */
+    bool is_comparison;  /* In: nothing is committed, so it need not settle. */
     struct msy_folder_copy found; /* In: `local`. Out: the rest, if the file is present. */
     const char *data;             /* The bytes of an inline content that was read. */
     const char *problem;

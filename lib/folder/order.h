@@ -15,6 +15,9 @@ void msy_order_note(struct msy_folder *folder, const struct msy_folder_entry *en
 /* Opens gates, and queues their keys. The feed must have been read to its end. `entry` is scratch
  * memory. */
 void msy_order_poll(struct msy_folder *folder, struct msy_folder_entry *entry);
+/* Ends the wait of the files that match a pattern, and returns their number. */
+uint64_t msy_order_get(struct msy_folder *folder, struct msy_folder_entry *entry,
+                       const char *pattern);
 /* Marks the versions that must wait as unavailable. Returns why the key waits, or NULL. */
 const char *msy_order_withhold(struct msy_folder *folder, struct msy_folder_entry *entry);
 /* Sets the folder's reason, for a folder with pending keys. */

@@ -15,6 +15,10 @@ static meshsync_status past_walk(struct msy_keylog *log, struct msy_store_txn *t
          i++) {
         const int32_t type = change.ops_count > 0 ? change.ops[0].type : MESHSYNC_EVENT_DELETE;
         found->has_erasure |= change.erasure != 0 || type == MESHSYNC_EVENT_ERASED;
+        if (i == 0 && type == MESHSYNC_EVENT_DELETE) {
+            found->deletion_hlc = change.hlc;
+            found->deleter = msy_get_be64(change.device);
+        }
         if (type == MESHSYNC_EVENT_PUT) {
             found->puts += found->puts == i;
             found->put_hlc = found->put_hlc == 0 ? change.hlc : found->put_hlc;

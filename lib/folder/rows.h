@@ -49,7 +49,7 @@ enum msy_row_kind {
     MSY_ROW_LAST_OLD = 24,  /* key: the slot of its newest old version. Filled on demand. */
 
     MSY_ROW_GATE = 28,        /* key: a change from a peer that waits (folder/order.h). */
-    MSY_ROW_SKIPPED = 29,     /* be64 HLC of a file that never came, be64 HLC of one like it. */
+    MSY_ROW_SKIPPED = 29,     /* key: the gate of a version that never came. */
     MSY_ROW_NOTICED = 30,     /* key: the be64 Unix time since which a local change waits. */
     MSY_ROW_PERMISSIONS = 31, /* hash of a local path. Stays when the records are voided. */
     MSY_ROW_KINDS = 32

@@ -333,7 +333,7 @@ static uint64_t step_pending_ms(const struct msy_folder *folder)
 static bool step_has_ready_key(struct msy_folder *folder)
 {
     struct msy_row row = {.kind = MSY_ROW_CHANGED};
-    return msy_rows_next(&folder->rows, &row) &&
+    return !folder->unfinished.has_edits && msy_rows_next(&folder->rows, &row) &&
            !(folder->has_new_contents && msy_rows_get(&folder->rows, MSY_ROW_GATE, row.key, NULL));
 }
 
@@ -372,7 +372,7 @@ static bool step_requeue(struct msy_folder *folder)
         folder->has_removed || now_ms >= folder->later_ms || now_ms >= folder->retry_ms;
     if (!msy_rows_any(&folder->rows, MSY_ROW_REMOVED)) {
         folder->missing = 0;
-        if (folder->later_ms == UINT64_MAX) {
+        if (folder->later_ms == UINT64_MAX && !folder->unfinished.has_edits) {
             msy_folder_clear(folder, MSY_ROW_NOTICED);
         }
         /* A held deletion may still turn out to be a rename. */
@@ -456,10 +456,14 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
     const struct msy_folder_totals *totals = &folder->progress.totals;
     if (totals->pending > 0) {
         msy_order_explain(folder);
+    } else if (folder->unfinished.awaits_peer) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT,
+                       "deletions and small edits wait until a peer has the earlier files");
     } else if (folder->unfinished.path[0] != 0 && !folder->has_queued && !folder->lacks_ignore) {
         folder->state = is_settling ? folder->state : MESHSYNC_FOLDER_IDLE;
         (void)msy_fail(&folder->reason, is_settling ? MESHSYNC_E_TIMEOUT : MESHSYNC_OK,
-                       "deletions wait for %s, which is still being written: finish or delete it",
+                       "%s wait for %s, which is still being written: close, ignore or delete it",
+                       folder->unfinished.has_deletions ? "deletions" : "edits",
                        folder->unfinished.path);
     } else if (is_settling) {
         (void)msy_fail(&folder->reason, MESHSYNC_E_TIMEOUT, "files are still being written");
@@ -503,8 +507,8 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     }
     msy_folder_poll_handovers(folder);
     msy_stale_read_gaps(folder);
-    msy_linger_step(folder);
-    folder->unfinished = (struct msy_folder_unfinished){.waits = false};
+    const uint64_t round_ms = msy_linger_step(folder);
+    folder->unfinished = (struct msy_folder_unfinished){.count = 0};
     msy_batch_init(&batch, folder);
     folder->has_queued |= folder->feed != NULL && msy_batch_plan(&batch, entry);
     /* If an old copy has arrived meanwhile, the next step starts again. */
@@ -529,6 +533,7 @@ static uint64_t step_work(struct msy_folder *folder, struct msy_folder_entry *en
     if (folder->progress.totals.pending > 0) {
         msy_folder_due(&due_ms, step_pending_ms(folder));
     }
+    msy_folder_due(&due_ms, round_ms);
     return folder->has_queued ? 0 : due_ms;
 }
 

@@ -57,7 +57,7 @@ static bool successor_grows(struct msy_folder *folder, const char *path,
     struct msy_folder_copy file = {.local = path, .stamp = *stamp};
     char head[512];
     size_t len = 0;
-    if (msy_live_is_growing_name(path) || msy_database_recognize(folder, &file, NULL) ||
+    if (msy_database_recognize(folder, &file, NULL) ||
         msy_database_of_journal(folder, path) != NULL) {
         return true;
     }

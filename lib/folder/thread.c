@@ -66,6 +66,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     info->conflicts = totals->conflicts;
     info->held_deletions = totals->held;
     info->problems = totals->problems;
+    info->open_files = (uint32_t)totals->open;
     info->state = folder->state;
     info->options = (uint8_t)((folder->local_ignore.len > 1) | folder->all_links << 1 |
                               folder->all_modes << 2 | folder->receive_only << 3 |

@@ -7,6 +7,7 @@ enum {
     PLAN_SHARED_WINDOW_BYTES = 64 << 10, /* The same, if other peers may soon have the bytes. */
     PLAN_AHEAD_US = 100000,              /* Requests cover this much more than three round trips. */
     PLAN_PART_BYTES_MIN = 512 << 10,     /* Enough chunks for vectorized hashing. */
+    PLAN_SMALLER_SHARE = 4,
     PLAN_TURN_BYTES = 16 << 20, /* Large contents of one priority take turns of this size. */
     PLAN_LISTS_MAX = 32,        /* Open list requests of a fetch, for about 300 MB. */
     PLAN_FRAGMENTS_MAX = 1024,  /* Random choice splits a content into this many gaps. */
@@ -342,13 +343,27 @@ static bool plan_start(const struct plan *plan)
     return true;
 }
 
+/* Contents of similar sizes arrive oldest first, since one whole file is worth more than two
+ * halves. A much smaller one must not wait for that long. */
+static bool plan_has_smaller(const struct xfer_source *source)
+{
+    XFER_EACH (xfer_source, other, source->in_lane.queue, in_lane) {
+        if (other->fetch->root.size < source->fetch->root.size / PLAN_SMALLER_SHARE) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* While other nodes fetch the same contents, a complete source moves on after each part, and mostly
  * skips the contents that can be had elsewhere. */
-static bool plan_ends_turn(const struct xfer_source *source)
+static bool plan_ends_turn(const struct xfer_source *source, const struct xfer_want *want)
 {
     const struct xfer_fetch *fetch = source->fetch;
     if (!fetch->has_rivals || source->offer != XFER_COMPLETE) {
-        return source->turn_bytes >= PLAN_TURN_BYTES;
+        return source->turn_bytes >= PLAN_TURN_BYTES &&
+               (fetch->has_rivals || want->priority == MSY_TRANSFER_WAITED ||
+                plan_has_smaller(source));
     }
     return source->turn_bytes > 0 ||
            (fetch->rare.count == 0 && source->in_lane.queue->count > 1 &&
@@ -365,7 +380,7 @@ static void plan_source(struct xfer_source *source, unsigned lane)
         if (fetch->error != MESHSYNC_OK) {
             break;
         }
-        if (want_lane > lane || plan_ends_turn(source)) {
+        if (want_lane > lane || plan_ends_turn(source, want)) {
             source->turn_bytes = 0;
             msy_xfer_append(&source->peer->ready[xfer_max(lane, want_lane)], &source->in_lane,
                             source);

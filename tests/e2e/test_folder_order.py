@@ -5,7 +5,6 @@
 import os
 import shutil
 import time
-from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
@@ -182,38 +181,54 @@ def overwritten_and_unwatched(checks, place):
 
 def deleted_first(checks, place):
     first, second = stopped(place, "early")
-    saves = {"a/c-1/model": "a/c-2/model", "b/1.bin": "b/2.bin", "c/last": "c/last.tmp",
-             "d/step-9/model": "d/final/model", "e/1.bin": "e/2.bin"}
-    others = {"f/1.log": "f/2.log", "g/run-1/output": "g/run-2/output", "h/1.bin": "h/3.bin"}
-    pairs = {**saves, **others}
-
-    def kept():
-        return [old for old in pairs if (second.data / old).exists()]
-
-    for old in (*pairs, "h/2.bin"):
-        write(first.data / old, 2000)
+    for name in ("old", "secret", "which"):
+        write(first.data / name, 2000)
     first.carry(second, "--content")
-    with ExitStack() as files:
-        for old, new in pairs.items():
-            write(first.data / new, b"a line\n" if "output" in new else 2000)
-            files.enter_context((first.data / new).open("ab"))
-            (first.data / old).unlink()
-            if old.count("/") == 2:
-                (first.data / old).parent.rmdir()
-        first.carry(second)
-        checks.equal(kept(), list(saves), "only a last checkpoint waits for its open successor")
-        first("erase", "lab", "data", "e/1.bin")
-        first.carry(second)
-        checks.equal(kept(), list(saves)[:-1], "an erasure does not wait, and ends no other wait")
+    with (first.data / "new").open("wb", 0) as new, (first.data / "lock").open("wb"):
+        os.utime(first.data / "lock", (time.time() - 60,) * 2)
+        new.write(os.urandom(100_000))
+        (first.data / "old").unlink()
+        (first.data / "secret").unlink()
+        first.carry(second, "--content")
+        checks.equal(second.names(), ["old", "secret", "which"], "deletions wait for an open file")
+        first("erase", "lab", "data", "secret")
+        os.utime(first.data / "new", (1000, 1000))
+        first.carry(second, "--content")
+        checks.equal(second.names(), ["new", "old", "which"], "also an idle one, unlike erasures")
         first.node.start()
-        checks.that(
-            support.until(lambda: "wait for d/final" in first("folder", "status", "lab").out,
-                          SECONDS), "the status names the successor")
-        (first.data / "c/last.tmp").rename(first.data / "c/last")
+        checks.that("data/new" in first("tag", "lab", "v1").err, "a tag warns of the idle file")
+        checks.that("wait for new" in first("folder", "status", "lab").out, "the status names it")
+        checks.that("folder-blocked" not in first.node.run("doctor").out, "it is no error")
+        new.write(b"the rest")
+        new.close()
+        first.carry(second)
+        checks.that("old" in second.names(), "the peer then waits for the bytes")
+        first.carry(second, "--content")
+        checks.equal(second.names(), ["new", "which"], "an open lock delays nothing")
+
+
+def authors(checks, place):
+    first = Machine(place, "author1")
+    second, laptop = Machine(place, "author2", first), Machine(place, "author3", first)
+    for machine in (first, second, laptop):
+        machine.node.stop()
+
+    def shown():
+        return {name: (second.data / name).read_bytes() for name in second.names()}
+
+    for name in "abcd":
+        write(first.data / name, b"1")
     first.carry(second)
-    checks.equal(kept(), list(saves)[:-1], "the peer then waits for the bytes")
-    first.carry(second, "--content")
-    checks.equal(kept(), ["c/last"], "the successors end the wait")
+    first.carry(laptop)
+    write(laptop.data / "video", 9000)
+    laptop("folder", "sync", "lab")
+    for machine, edited, deleted in ((laptop, "a", "b"), (first, "c", "d")):
+        write(machine.data / edited, b"2")
+        (machine.data / deleted).unlink()
+        machine.carry(second)
+    checks.equal(shown(), {"a": b"1", "b": b"1", "c": b"2"}, "only the laptop's changes wait")
+    second("folder", "get", "lab", "a")
+    checks.equal(shown(), {"a": b"2", "b": b"1", "c": b"2"}, "'folder get' does not wait")
 
 
 def fragments(checks, place):
@@ -231,7 +246,8 @@ def fragments(checks, place):
 
 
 def test(checks):
-    for case in (waiting, resuming, overwritten_and_unwatched, deleted_first, fragments, slow_link):
+    for case in (waiting, resuming, overwritten_and_unwatched, deleted_first, authors, fragments,
+                 slow_link):
         with support.Place("folder-order") as place:
             case(checks, place)
 

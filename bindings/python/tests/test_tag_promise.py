@@ -91,11 +91,11 @@ def lab(tmp_path, data):
         yield space
 
 
-@pytest.mark.parametrize("name", ["train.log", "progress", "result.json"])
-def test_an_open_log_is_tagged_as_it_was(lab, data, name):
-    whole = noise(MIB) if name == "train.log" else b'{"loss": 0.25}\n' * 50_000
-    sizes = 50, 300_000, 700_000
-    with open(data / name, "wb", 0) as log:
+def test_an_open_log_is_tagged_as_it_was(lab, data):
+    name, whole, sizes = "model.pt", noise(MIB), (50, 300_000, 700_000)
+    (data / name).write_bytes(whole[:10])
+    committed(lab, data)
+    with open(data / name, "ab", 0) as log:
         for size in sizes:
             log.write(whole[log.tell():size])
             assert not tag(lab, f"v{size}")
@@ -117,20 +117,21 @@ def test_half_written_files_are_named(lab, data):
 
 
 def test_an_unusable_prefix_is_named_and_not_committed(lab, data):
-    halves = {"model.bin": b"text\n" * 99, "weights": noise(9000), "empty.xyz": b"",
-              "mesh.ply": b"header\n" * 999 + noise(9000), "config.json": b'{\n "a": {}\n'}
+    halves = {"rows.csv": b"1,2\n" * 99, "train.log": noise(9000), "empty": b"", "shrunk": b"s"}
+    (data / "shrunk").write_bytes(b"whole")
+    committed(lab, data)
     with contextlib.ExitStack() as stack:
-        for name, half in {**halves, "run.lock": b""}.items():
+        for name, half in halves.items():
             stack.enter_context(open(data / name, "wb", 0)).write(half)
-        warning = tag(lab, "v1")
-        assert all(f"data/{name} (" in warning for name in halves) and "run.lock" not in warning
-        assert list(lab.files("data")) == ["run.lock"]
-        for name in halves:
-            os.utime(data / name, (1000, 1000))  # The writers have been idle for long.
-        committed(lab, data)
-        assert set(halves) - set(lab.files("data")) == {"model.bin"}
+        for version, synced in ("busy", {}), ("idle", halves), ("still-idle", halves):
+            warning = tag(lab, version)
+            assert all(f"data/{name} (" in warning for name in halves)
+            assert tagged(lab, version) == {**synced, "shrunk": b"whole"}
+            for name in halves:
+                os.utime(data / name, (1000, 1000))  # The writers have been idle for long.
+            committed(lab, data)
     assert not tag(lab, "v2")
-    assert tagged(lab, "v2") == {**halves, "run.lock": b""}
+    assert tagged(lab, "v2") == halves
 
 
 def test_a_truncated_file_is_named_once(lab, data):

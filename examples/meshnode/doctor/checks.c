@@ -223,23 +223,24 @@ static void check_session(struct probe *probe, const struct device *device)
 static void check_folder(struct probe *probe, const meshsync_folder_info *folder)
 {
     struct report *report = probe->report;
+    const uint64_t problems = folder->problems - folder->open_files;
     const bool stopped =
         folder->state != MESHSYNC_FOLDER_IDLE && folder->state != MESHSYNC_FOLDER_SYNCING;
-    if (stopped || folder->held_deletions > 0 || folder->problems > 0) {
+    if (stopped || folder->held_deletions > 0 || problems > 0) {
         report_add(report, &probe->origin, FINDING_FOLDER_BLOCKED, NULL,
                    "the folder '%s' cannot be synced%s", folder->collection,
                    stopped ? "" : " completely");
     }
-    if (stopped || (folder->problems > 0 && folder_holds_files(folder))) {
+    if (stopped || (problems > 0 && folder_holds_files(folder))) {
         report_evidence(report, "%s", folder->reason);
     }
     if (folder->held_deletions > 0) {
         report_evidence(report, "the delete guard holds back %" PRIu64 " deletion%s",
                         folder->held_deletions, plural_s(folder->held_deletions));
     }
-    if (folder->problems > 0) {
-        report_evidence(report, "%" PRIu64 " path%s cannot be synced", folder->problems,
-                        plural_s(folder->problems));
+    if (problems > 0) {
+        report_evidence(report, "%" PRIu64 " path%s cannot be synced", problems,
+                        plural_s(problems));
     }
     if (folder->watch != MESHSYNC_FOLDER_WATCHED) {
         report_add(report, &probe->origin, FINDING_FOLDER_UNWATCHED, NULL,

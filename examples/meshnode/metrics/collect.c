@@ -374,7 +374,8 @@ static void collect_folders(struct scrape *scrape, meshsync_space *space, const 
         exposition_count(page, "folder_conflicts", folder.conflicts, "conflict copies");
         exposition_count(page, "folder_held_deletions", folder.held_deletions,
                          "deletions that wait for approval");
-        exposition_count(page, "folder_problems", folder.problems, "paths that cannot be synced");
+        exposition_count(page, "folder_problems", folder.problems - folder.open_files,
+                         "paths that cannot be synced");
         exposition_count(page, "folder_failed",
                          folder.state == MESHSYNC_FOLDER_UNMOUNTED ||
                              folder.state == MESHSYNC_FOLDER_FAILED,

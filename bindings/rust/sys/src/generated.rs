@@ -1900,10 +1900,12 @@ pub struct meshsync_folder_info {
     /// From the lowest bit on, whether `ignore`, `all_links`, `all_modes`, `receive_only`, `no_guard` and `guard_bytes` are set. Since 0.5.
     pub options: u8,
     /// Always 0.
-    pub reserved: [u8; 5],
+    pub reserved: [u8; 1],
+    /// Problems that are only files being written. Since 0.5.
+    pub open_files: u32,
 }
 default!(meshsync_folder_info, size);
-layout!(meshsync_folder_info 4512: size 0, files 8, bytes 16, pending_files 24, pending_bytes 32, absent_files 40, conflicts 48, held_deletions 56, problems 64, work_done_bytes 72, work_total_bytes 80, state 88, receive_only 92, directory 96, reason 4192, collection 4440, watch 4505, options 4506, reserved 4507);
+layout!(meshsync_folder_info 4512: size 0, files 8, bytes 16, pending_files 24, pending_bytes 32, absent_files 40, conflicts 48, held_deletions 56, problems 64, work_done_bytes 72, work_total_bytes 80, state 88, receive_only 92, directory 96, reason 4192, collection 4440, watch 4505, options 4506, reserved 4507, open_files 4508);
 /// Another device's report that its directory may differ from the collection.
 #[repr(C)]
 #[derive(Clone, Copy)]
