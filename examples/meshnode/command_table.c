@@ -243,15 +243,16 @@ static const struct cli_command commands[] = {
      "PATH is a folder or, with --key, a CSV or JSON file. The command starts a node\n"
      "that listens on all interfaces, and keeps running. If the node already runs, it\n"
      "serves the data instead. Repeat the command for a new ticket or an edited file.\n",
-     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_EXPIRES, CLI_OPT_RELAY_TICKET,
-                 CLI_OPT_OVERWRITE, CLI_OPT_HTTP, CLI_OPT_VERBOSE, NETWORK_OPTIONS,
-                 TABLE_FILE_OPTIONS, CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_WORK_DIR, CLI_OPT_EXPIRES,
+                 CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_HTTP, CLI_OPT_VERBOSE,
+                 NETWORK_OPTIONS, TABLE_FILE_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_share},
     {"clone", "TICKET [PATH]", "Copy a shared folder or table to this machine",
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
      "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
-     CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, FETCH_OPTIONS, NETWORK_OPTIONS, CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_WORK_DIR, FETCH_OPTIONS, NETWORK_OPTIONS,
+                 CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
@@ -397,7 +398,7 @@ static const struct cli_command commands[] = {
      CLI_LONG_RUNNING | CLI_PRINTS | CLI_STDIN, 2, 2, cmd_sql},
     {"folder add", "SPACE DIRECTORY", "Keep a directory the same on several nodes",
      folder_add_details,
-     CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_IGNORE, CLI_OPT_LINKS, CLI_OPT_MODES,
+     CLI_OPTIONS(CLI_OPT_COLLECTION, CLI_OPT_IGNORE, CLI_OPT_LINKS, CLI_OPT_MODES, CLI_OPT_WORK_DIR,
                  CLI_OPT_RECEIVE_ONLY, CLI_OPT_NO_GUARD, CLI_OPT_GUARD_BYTES, CLI_OPT_RESET),
      CLI_WRITES | CLI_CONTENTS, 2, 2, cmd_folder_add},
     {"folder remove", "SPACE [DIRECTORY]", "Stop syncing a folder, but keep its files", NULL,

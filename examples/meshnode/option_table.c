@@ -281,6 +281,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
                         "on this node, skip the paths that match this .gitignore line", 0},
     [CLI_OPT_LINKS] = {"links", "WHICH",
                        "symbolic links to create: those that stay 'inside' (default), or 'all'", 0},
+    [CLI_OPT_WORK_DIR] = {"work-dir", "DIR", "keep the folder's staged and old files in DIR", 0},
     [CLI_OPT_MODES] = {"modes", NULL, "sync all permission bits, not only the execute bit", 0},
     [CLI_OPT_RECEIVE_ONLY] = {"receive-only", NULL, "do not send local changes", 0},
     [CLI_OPT_RESET] = {"reset", NULL, "reset the options that are not given", 0},

@@ -54,6 +54,12 @@ typedef struct meshsync_folder_options {
     uint64_t reset;       /**< A set of meshsync_folder_reset. Since 0.4. */
     uint64_t guard_bytes; /**< Hold deletions while the net loss exceeds this many bytes, or
                                UINT64_MAX for no such limit. Since 0.5. */
+    const char *
+        work_dir; /**< Where to keep staged and old files, or NULL. This makes .meshsync a file, also in a known folder. Since 0.5. */
+    int32_t
+        marker_file; /**< 1 to give a new folder the node's directory as its default `work_dir`, if the node's format allows it. Since 0.5. */
+    int32_t
+        rebuilt; /**< 1 if a known directory that has lost its .meshsync is no backup. It resumes at once, or the call returns MESHSYNC_E_STATE. Since 0.5. */
 } meshsync_folder_options;
 
 /**
@@ -82,7 +88,7 @@ meshsync_folder_add(meshsync_space *space, const char *collection, const char *d
 
 /**
  * Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The
- * directory's .meshsync subdirectory is deleted, with the earlier versions in it.
+ * directory's .meshsync is deleted, and so are the earlier versions of its files.
  *
  * @threads Any. Blocks on the disk.
  * @since 0.3
@@ -112,7 +118,7 @@ typedef enum meshsync_folder_state {
     MESHSYNC_FOLDER_IDLE = 0,      /**< No known work remains. */
     MESHSYNC_FOLDER_SYNCING = 1,   /**< Files are being scanned, fetched or written. */
     MESHSYNC_FOLDER_WAITING = 2,   /**< The folder waits until the node has caught up. */
-    MESHSYNC_FOLDER_UNMOUNTED = 3, /**< The directory or its .meshsync/id file is missing. */
+    MESHSYNC_FOLDER_UNMOUNTED = 3, /**< The directory or its marker is missing. */
     MESHSYNC_FOLDER_FAILED = 4     /**< An error interrupted the work, which will be retried. */
 } meshsync_folder_state;
 
@@ -224,7 +230,7 @@ typedef enum meshsync_folder_item_kind {
     MESHSYNC_FOLDER_ABSENT = 16,  /**< A file that is left out by a rule or was released. */
     MESHSYNC_FOLDER_RENAMED = 32, /**< A file whose name is taken. `detail` is its local path. */
     MESHSYNC_FOLDER_OLD = 64      /**< A version that a peer replaced or deleted. `detail` is its
-                                       path in .meshsync/old. If no file is there, pass that path to
+                                       path, in .meshsync/old or absolute. If no file is there, pass that path to
                                        meshsync_folder_get() or `meshnode folder get`. */
 } meshsync_folder_item_kind;
 

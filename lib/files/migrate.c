@@ -211,7 +211,10 @@ static meshsync_status migrate_files(struct msy_migration *migration)
         return MESHSYNC_E_NO_MEMORY;
     }
     at->job = migration;
-    const meshsync_status status = migrate_contents(at);
+    const meshsync_status status =
+        migration->release == MSY_RELEASE_0_3 || migration->step == MSY_MIGRATION_UPGRADE
+            ? migrate_contents(at)
+            : MESHSYNC_OK;
     msy_wipe(&at->space, sizeof at->space); /* It may contain a ticket's secret. */
     msy_free(migration->alloc, at, sizeof *at);
     return status == MESHSYNC_OK && migration->step != MSY_MIGRATION_UPGRADE

@@ -80,7 +80,8 @@ static meshsync_status api_check_request(const struct msy_folder_request *reques
     if (request->directory == NULL || request->directory[0] == 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "directory is NULL or empty");
     }
-    if (((options->all_links | options->all_modes | options->receive_only | options->no_guard) &
+    if (((options->all_links | options->all_modes | options->receive_only | options->no_guard |
+          options->marker_file | options->rebuilt) &
          ~1) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the switches of a folder must be 0 or 1");
     }
@@ -246,6 +247,8 @@ meshsync_status msy_folder_list_from(meshsync_space *space, const char *collecti
         return api_leave(
             &call, msy_folder_remote_list(call.space, collection, listing, &call.error), error);
     }
+    struct msy_rows texts;
+    msy_rows_init(&texts, &call.space->node->alloc, NULL, MSY_TXN_READ);
     msy_rows_init(&rows, &call.space->node->alloc, NULL, MSY_TXN_READ);
     (void)pthread_mutex_lock(&call.folders->lock);
     const struct msy_folder_slot *slot =
@@ -253,9 +256,13 @@ meshsync_status msy_folder_list_from(meshsync_space *space, const char *collecti
     if (slot != NULL) {
         rows.store = call.folders->store;
         rows.number = slot->folder->rows.number;
+        listing->places[0] = msy_rows_text(&texts, msy_key_name(slot->work_path));
+        listing->places[1] = msy_rows_join(&texts, slot->info.directory, MSY_FOLDER_TEMPORARY);
+        (void)msy_rows_check(&rows, texts.error.status, NULL);
     }
     (void)pthread_mutex_unlock(&call.folders->lock);
     msy_folder_list(&rows, listing);
+    msy_rows_fini(&texts);
     call.error = rows.error;
     msy_rows_fini(&rows);
     return api_leave(&call, call.error.status, error);

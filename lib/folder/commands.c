@@ -9,6 +9,7 @@
 #include "folder/old.h"
 #include "folder/order.h"
 #include "folder/private.h"
+#include "folder/rebuild.h"
 #include "folder/restore.h"
 #include "folder/step.h"
 #include "folder/targets.h"
@@ -78,6 +79,15 @@ static bool commands_mark(struct msy_folder *folder, enum msy_folder_command com
     return true;
 }
 
+/* Accepts an old file's place in the working or temporary directory too. */
+static const char *commands_old_path(struct msy_folder *folder, const char *pattern)
+{
+    return strstr(pattern, MSY_FOLDER_OLD "/") != NULL ||
+                   strstr(pattern, MSY_FOLDER_TEMPORARY "/old/") != NULL
+               ? msy_rows_join(&folder->rows, MSY_FOLDER_OLD, msy_file_name(pattern))
+               : pattern;
+}
+
 static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry *entry,
                              enum msy_folder_command command, const char *pattern)
 {
@@ -86,7 +96,8 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
                                   : command == MSY_FOLDER_PUBLISH ? MSY_ROW_PROBLEM
                                                                   : MSY_ROW_HELD};
     uint64_t count = 0;
-    if (command == MSY_FOLDER_GET && pattern != NULL && msy_folder_old_get(folder, pattern)) {
+    if (command == MSY_FOLDER_GET && pattern != NULL &&
+        msy_folder_old_get(folder, commands_old_path(folder, pattern))) {
         return 1;
     }
     if (command == MSY_FOLDER_GET && pattern != NULL) {
@@ -125,10 +136,38 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
     return count + msy_folder_restore_versions(folder, entry, pattern);
 }
 
+/* Ends the pause of a folder without a marker. Returns the number of files that will return. */
+static uint64_t commands_resume(struct msy_folder *folder, enum msy_folder_command command,
+                                const char *pattern)
+{
+    const bool restores = command == MSY_FOLDER_RESTORE;
+    uint64_t count = 0;
+    if (!restores && (command != MSY_FOLDER_APPROVE || pattern != NULL)) {
+        return 0;
+    }
+    if (!msy_folder_attach(folder) && msy_folder_open_contents(folder) &&
+        msy_rebuild_resume(folder, restores ? MSY_REBUILD_RESTORE : MSY_REBUILD_APPROVE)) {
+        msy_folder_restart(folder);
+        for (struct msy_row row = {.kind = MSY_ROW_RECORD};
+             restores && msy_folder_next(folder, &row);) {
+            struct msy_folder_record record;
+            struct msy_disk_stamp stamp;
+            msy_folder_record_get(&folder->rows, row.key, &record);
+            if (record.copies_count > 0 &&
+                msy_folder_stat(folder, record.copies[0].local, &stamp) != 0) {
+                msy_folder_unshare(folder, record.copies, record.copies[0].local);
+                count++;
+            }
+        }
+    }
+    return count; /* The next step reports a failure. */
+}
+
 meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_entry *entry,
                                    enum msy_folder_command command, const char *pattern,
                                    uint64_t *count)
 {
+    const uint64_t resumed = commands_resume(folder, command, pattern);
     meshsync_status status = msy_folder_drain(folder, entry);
     const uint64_t released = folder->released;
     if (status == MESHSYNC_OK) {
@@ -143,14 +182,16 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
         status = status == MESHSYNC_OK && more > 0 ? msy_folder_drain(folder, entry) : status;
         *count += more;
     }
-    *count = command == MSY_FOLDER_RELEASE ? folder->released - released : *count;
+    *count = command == MSY_FOLDER_RELEASE ? folder->released - released : *count + resumed;
     return status;
 }
 
 /* Reports the items of one row. Returns false if the callback wants no more. */
 static bool commands_report(struct msy_rows *rows, const struct msy_row *row, int32_t kind,
-                            meshsync_folder_item_fn callback, void *user)
+                            const struct msy_folder_listing *listing)
 {
+    const meshsync_folder_item_fn callback = listing->callback;
+    void *user = listing->user;
     meshsync_folder_item item = {.size = sizeof item, .kind = kind};
     struct msy_folder_record record;
     if (kind == MESHSYNC_FOLDER_OLD) {
@@ -160,6 +201,12 @@ static bool commands_report(struct msy_rows *rows, const struct msy_row *row, in
         (void)snprintf(slot, sizeof slot, MSY_FOLDER_OLD "/%016llx", (unsigned long long)old.slot);
         item.path = old.path;
         item.detail = slot;
+        for (size_t i = 0; i < 2 && listing->places[i] != NULL; i++) {
+            struct stat found;
+            const char *path =
+                msy_rows_join(rows, listing->places[i], slot + sizeof MSY_FOLDER_META);
+            item.detail = lstat(path, &found) == 0 ? path : item.detail;
+        }
         item.bytes =
             msy_folder_old_is_shed(&old) ? old.copy.content.root.size : old.copy.stamp.size;
         return msy_rows_ok(rows) && msy_call_folder_item(callback, user, &item) == 0;
@@ -194,7 +241,7 @@ void msy_folder_list(struct msy_rows *rows, struct msy_folder_listing *listing)
             position->key_len = 0;
         }
         while (kind != 0 && goes_on && msy_rows_next(rows, &row)) {
-            goes_on = commands_report(rows, &row, (int32_t)kind, listing->callback, listing->user);
+            goes_on = commands_report(rows, &row, (int32_t)kind, listing);
             msy_rows_reset(rows);
             if (listing->is_full) {
                 position->key_len = (uint32_t)row.key.len;

@@ -28,7 +28,8 @@ struct msy_folder_listing {
     struct msy_folder_position position;
     meshsync_folder_item_fn callback;
     void *user;
-    bool is_full; /* The callback sets this to stop after the current row. */
+    bool is_full;          /* The callback sets this to stop after the current row. */
+    const char *places[2]; /* The working and temporary directories, or NULL. */
 };
 /* Implements meshsync_folder_list(), on any thread. */
 void msy_folder_list(struct msy_rows *rows, struct msy_folder_listing *listing);

@@ -7,6 +7,7 @@
 
 #include "base/date.h"
 #include "files/ignore.h"
+#include "folder/work.h"
 
 enum {
     FOLDER_FORMAT = 1,
@@ -82,6 +83,17 @@ static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder 
     }
     folder->is_from_0_4 = msy_row_number(codec, folder->is_from_0_4) != 0;
     folder->guard_bytes = msy_row_number(codec, folder->guard_bytes);
+    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) {
+        struct msy_folder_progress *progress = &folder->progress;
+        const char *work_dir = msy_row_text(codec, folder->work_dir);
+        if (codec->is_decoding) {
+            (void)snprintf(folder->work_dir, sizeof folder->work_dir, "%s", work_dir);
+        }
+        folder->disk.wants_marker_file = msy_row_number(codec, folder->disk.wants_marker_file) != 0;
+        progress->directory_id = msy_row_number(codec, progress->directory_id);
+        progress->mount_id = msy_row_number(codec, progress->mount_id);
+        progress->private_ms = msy_row_number(codec, progress->private_ms);
+    }
 }
 
 void msy_folder_decode_settings(struct msy_folder *folder, meshsync_bytes value)
@@ -96,13 +108,10 @@ void msy_folder_copy_settings(struct msy_folder *folder, bool exists)
     const meshsync_bytes key =
         msy_key_name(msy_rows_join(rows, MSY_FILES_FOLDER_ROWS, folder->collection));
     struct msy_row_codec codec = msy_row_encoder(rows);
-    meshsync_error error = {0};
     if (msy_rows_ok(rows)) {
         folder_code_settings(&codec, folder);
     }
-    if (msy_rows_ok(rows) &&
-        msy_rows_check(rows, msy_files_store(folder->space, true, &folder->contents, &error),
-                       &error)) {
+    if (msy_folder_open_contents(folder)) {
         folder->has_shared = msy_rows_check(
             rows,
             exists ? msy_cstore_row_put(folder->contents, key, msy_buf_bytes(&rows->value))
@@ -221,8 +230,7 @@ void msy_folder_marker(const struct msy_folder *folder, char text[MSY_FOLDER_MAR
 bool msy_folder_attach(struct msy_folder *folder)
 {
     char expected[MSY_FOLDER_MARKER_BYTES];
-    char found[MSY_FOLDER_MARKER_BYTES];
-    size_t len = 0;
+    char found[MSY_FOLDER_MARKER_BYTES] = "";
     if (folder->is_restored) {
         return false;
     }
@@ -230,11 +238,24 @@ bool msy_folder_attach(struct msy_folder *folder)
     msy_disk_detach(&folder->disk);
     int result = msy_disk_attach(&folder->disk, folder->directory);
     if (result == 0) {
-        result = msy_disk_read(&folder->disk, MSY_FOLDER_MARKER, found, sizeof found, &len);
+        result = msy_disk_read_marker(&folder->disk, found, sizeof found);
     }
     return !msy_disk_is_absent(result) &&
-           msy_rows_check_errno(&folder->rows, result, "read " MSY_FOLDER_MARKER) &&
-           msy_bytes_equal(msy_bytes(found, len), msy_key_name(expected));
+           msy_rows_check_errno(&folder->rows, result, "read " MSY_FOLDER_META) &&
+           strcmp(found, expected) == 0;
+}
+
+const char *msy_folder_absolute(struct msy_folder *folder, const char *local)
+{
+    struct msy_rows *rows = &folder->rows;
+    if (!msy_work_has(&folder->disk, local) || strchr(local, '/') == NULL) {
+        return msy_rows_join(rows, folder->directory, local);
+    }
+    return msy_rows_join(rows,
+                         msy_work_is_temporary(&folder->disk, local)
+                             ? msy_rows_join(rows, folder->directory, MSY_FOLDER_TEMPORARY)
+                             : folder->disk.work_path,
+                         local + sizeof MSY_FOLDER_META);
 }
 
 const char *msy_folder_spell(struct msy_folder *folder, const char *local, int *result)
@@ -319,6 +340,17 @@ void msy_folder_notify(struct msy_folder *folder, const char *message)
 
 /* ---- The content store ---- */
 
+bool msy_folder_open_contents(struct msy_folder *folder)
+{
+    meshsync_error error = {0};
+    return msy_folder_ok(folder) &&
+           (folder->space == NULL
+                ? folder->contents != NULL
+                : msy_rows_check(&folder->rows,
+                                 msy_files_store(folder->space, true, &folder->contents, &error),
+                                 &error));
+}
+
 bool msy_folder_is_shared(const struct msy_folder_copy *copy)
 {
     return copy->content.kind == MSY_CONTENT_FILE &&
@@ -328,9 +360,14 @@ bool msy_folder_is_shared(const struct msy_folder_copy *copy)
 bool msy_folder_share(struct msy_folder *folder, const struct msy_folder_copy *copy,
                       const char *local)
 {
-    const struct msy_cstore_stamp stamp = {copy->stamp.size, copy->stamp.inode,
-                                           copy->stamp.mtime_ns};
-    const char *path = msy_rows_join(&folder->rows, folder->directory, local);
+    struct msy_disk_stamp now;
+    /* A file that was copied out of the folder, or renamed on a remote mount, has another inode. */
+    const bool has_moved = (folder->disk.is_split || folder->disk.is_remote) &&
+                           !msy_file_path_is_safe(local) &&
+                           msy_disk_stat(&folder->disk, local, &now) == 0;
+    const struct msy_cstore_stamp stamp = {
+        copy->stamp.size, has_moved ? now.inode : copy->stamp.inode, copy->stamp.mtime_ns};
+    const char *path = msy_folder_absolute(folder, local);
     if (!msy_folder_is_shared(copy)) {
         return true;
     }
@@ -344,7 +381,9 @@ bool msy_folder_share(struct msy_folder *folder, const struct msy_folder_copy *c
         (void)msy_rows_check(
             &folder->rows,
             msy_cstore_set_flags(folder->contents, &copy->content.root, MSY_CSTORE_KEEP, 0), NULL);
-        msy_files_gained(folder->space, &copy->content.root);
+        if (folder->space != NULL) {
+            msy_files_gained(folder->space, &copy->content.root);
+        }
     }
     return is_added;
 }
@@ -355,7 +394,7 @@ void msy_folder_unshare(struct msy_folder *folder, const struct msy_folder_copy 
     if (msy_folder_is_shared(copy)) {
         /* The store also notices by itself that a file has gone. */
         (void)msy_cstore_copy_forget(folder->contents, &copy->content.root,
-                                     msy_rows_join(&folder->rows, folder->directory, local));
+                                     msy_folder_absolute(folder, local));
     }
 }
 

@@ -36,6 +36,9 @@ struct msy_folder_progress {
     uint64_t copy_ms;    /* In a merge, files that were written after this Unix time are new. */
     uint64_t gap_ms;     /* Identifies the last loss of history that has voided the records. */
     uint64_t dated_ms;   /* The last merge's `copy_ms`, for the files that it ignored. */
+    uint64_t private_ms; /* The Unix time at which the marks were found to be lost, or 0. */
+    /* Where the marker was last seen (folder/rebuild.c), or 0. */
+    uint64_t directory_id, mount_id;
     uint32_t ignore_crc; /* Of the patterns under which all files were last examined, or 0. */
     uint32_t generation; /* Increases when the content store has forgotten the files. */
     bool needs_setup;    /* The collection and its guard may not exist yet. */
@@ -62,8 +65,9 @@ struct msy_folder {
     uint8_t id[16];
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
     char directory[MESHSYNC_FILE_PATH_BYTES_MAX];
-    struct msy_buf local_ignore; /* Zero-terminated text. */
-    bool is_restored;            /* Known only from a backup. It has no rows, and does nothing. */
+    char work_dir[MESHSYNC_FILE_PATH_BYTES_MAX]; /* Or "" for the node's directory. */
+    struct msy_buf local_ignore;                 /* Zero-terminated text. */
+    bool is_restored; /* Known only from a backup. It has no rows, and does nothing. */
     bool all_links, all_modes, receive_only, no_guard;
     bool is_from_0_4;     /* It keeps that release's limit in bytes. */
     uint64_t guard_bytes; /* As in meshsync_folder_options. */
@@ -136,6 +140,12 @@ struct msy_folder {
     uint64_t copying_ms;  /* Until when an old copy may still be arriving, or 0. */
     uint64_t released;    /* Number of files released so far. */
     uint64_t directories; /* The next position for MSY_ROW_DIRECTORY. */
+
+    /* For folder/rebuild.c and folder/layout.c. The times are monotonic. */
+    struct msy_folder_rebuild {
+        uint64_t entries, changed_ms, survey_ms;
+    } rebuild;
+    uint64_t layout_ms, git_ms;
 
     /* What folder/stale.h goes by. */
     uint64_t erased_ms;  /* The Unix time of the collection's last erasure, or 0, */
@@ -216,6 +226,8 @@ void msy_folder_marker(const struct msy_folder *folder, char text[MSY_FOLDER_MAR
 /* Opens the directory again, and returns true if it has the folder's marker. */
 bool msy_folder_attach(struct msy_folder *folder);
 
+/* Returns the absolute path of a local one, which may be in the working directory. */
+const char *msy_folder_absolute(struct msy_folder *folder, const char *local);
 /* Like msy_disk_stat(), but a file whose name is spelled differently does not count. */
 int msy_folder_stat(struct msy_folder *folder, const char *local, struct msy_disk_stamp *stamp);
 /* Returns the path under which the disk knows, or would know, a file. */
@@ -234,6 +246,8 @@ const char *msy_folder_time_text(struct msy_folder *folder, uint64_t unix_ms);
 /* Raises MESHSYNC_EVENT_FOLDER. */
 void msy_folder_notify(struct msy_folder *folder, const char *message);
 
+/* Sets folder->contents, outside a step. */
+bool msy_folder_open_contents(struct msy_folder *folder);
 /* True if the content store may use the file as a copy of its content. */
 bool msy_folder_is_shared(const struct msy_folder_copy *copy);
 /* Tells the content store that the file is at `local`. Returns false if it must be hashed first. */

@@ -15,7 +15,9 @@
 #include <unistd.h>
 
 #include "base/dynamic_array.h"
+#include "folder/work.h"
 #include "fs/fs.h"
+#include "fs/identity.h"
 #include "fs/kernel.h"
 #include "secure/crypto.h"
 #include "system/clock.h"
@@ -68,8 +70,9 @@ bool msy_disk_is_absent(int errno_value)
 static void disk_close(const struct msy_disk *disk, int fd)
 {
     const struct msy_disk_parent *kept = disk->parents;
-    if (fd >= 0 && fd != disk->root && (kept[0].len == 0 || fd != kept[0].fd) &&
-        (kept[1].len == 0 || fd != kept[1].fd)) {
+    if (fd >= 0 && fd != disk->root &&
+        (!disk->has_marker_file || (fd != disk->work && fd != disk->temporary)) &&
+        (kept[0].len == 0 || fd != kept[0].fd) && (kept[1].len == 0 || fd != kept[1].fd)) {
         msy_fs_close(fd);
     }
 }
@@ -85,7 +88,7 @@ static int disk_descend(const struct msy_disk *disk, int *fd, const char *name, 
         next = openat(*fd, name, flags);
     }
     int result = next < 0 ? disk_errno() : disk_result(fstat(next, &found));
-    if (result == 0 && found.st_dev != disk->device) {
+    if (result == 0 && found.st_dev != disk->device && !disk->is_in_work) {
         result = EXDEV;
     }
     disk_close(disk, *fd);
@@ -98,7 +101,19 @@ static int disk_descend(const struct msy_disk *disk, int *fd, const char *name, 
 static int disk_directory(struct msy_disk *disk, const char *path, size_t len, bool creates,
                           int *fd)
 {
-    *fd = disk->root;
+    int base = disk->root;
+    disk->is_in_work = len > 0 && msy_work_has(disk, path);
+    if (disk->is_in_work) {
+        const size_t skipped = len < sizeof MSY_FOLDER_META ? len : sizeof MSY_FOLDER_META;
+        const int result = msy_work_base(disk, path, creates, &base);
+        if (result != 0) {
+            *fd = -1;
+            return result;
+        }
+        path += skipped;
+        len -= skipped;
+    }
+    *fd = base;
     if (len == 0 || len >= sizeof disk->scratch) {
         return len == 0 ? 0 : ENAMETOOLONG;
     }
@@ -108,13 +123,13 @@ static int disk_directory(struct msy_disk *disk, const char *path, size_t len, b
         const uint64_t how[3] = {O_PATH | O_DIRECTORY | O_CLOEXEC, 0,
                                  DISK_RESOLVE_BENEATH | DISK_RESOLVE_NO_SYMLINKS |
                                      DISK_RESOLVE_NO_XDEV};
-        *fd = (int)syscall(MSY_SYS_OPENAT2, disk->root, disk->scratch, how, sizeof how);
+        *fd = (int)syscall(MSY_SYS_OPENAT2, base, disk->scratch, how, sizeof how);
         const int result = disk_result(*fd);
         disk->lacks_openat2 = result == ENOSYS || result == EPERM;
         if (!disk->lacks_openat2 && (result != ENOENT || !creates)) {
             return result;
         }
-        *fd = disk->root;
+        *fd = base;
     }
     int result = 0;
     for (size_t at = 0; at < len && result == 0; at += strlen(disk->scratch + at) + 1) {
@@ -142,7 +157,10 @@ void msy_disk_close_parents(struct msy_disk *disk)
 static int disk_parent(struct msy_disk *disk, const char *path, bool creates, int *fd)
 {
     const size_t len = (size_t)(msy_file_name(path) - path);
-    if (++disk->lookups < DISK_BULK_LOOKUPS || len <= 1 || len > sizeof disk->parents[0].path) {
+    if (++disk->lookups < DISK_BULK_LOOKUPS || len <= 1 || len > sizeof disk->parents[0].path ||
+        (msy_work_has(disk, path) &&
+         (len == sizeof MSY_FOLDER_META ||
+          (disk->is_split && strncmp(path, MSY_FOLDER_OLD "/", len) == 0)))) {
         return disk_directory(disk, path, len - (len > 0), creates, fd);
     }
     const uint64_t now_ms = msy_clock_mono_ms();
@@ -175,6 +193,7 @@ int msy_disk_attach(struct msy_disk *disk, const char *directory)
     disk->inode = found.st_ino;
     disk->uid = geteuid();
     disk->gid = getegid();
+    msy_work_open(disk);
     return 0;
 }
 
@@ -189,6 +208,7 @@ void msy_disk_detach(struct msy_disk *disk)
         (void)close(disk->root);
     }
     msy_disk_close_parents(disk);
+    msy_work_close(disk);
     disk->lookups = 0;
     disk->root = -1;
 }
@@ -197,14 +217,16 @@ void msy_disk_detach(struct msy_disk *disk)
 
 static bool disk_is_users(const char *path)
 {
-    return strncmp(path, MSY_FOLDER_META "/", sizeof MSY_FOLDER_META) != 0 ||
+    return (strcmp(path, MSY_FOLDER_META) != 0 &&
+            strncmp(path, MSY_FOLDER_META "/", sizeof MSY_FOLDER_META) != 0) ||
            strncmp(path, MSY_FOLDER_OLD "/", sizeof MSY_FOLDER_OLD) == 0;
 }
 
 static int disk_open(struct msy_disk *disk, const char *path, int flags, uint32_t mode, int *fd)
 {
     int parent = -1;
-    int result = disk_parent(disk, path, false, &parent);
+    int result =
+        disk_parent(disk, path, (flags & O_CREAT) != 0 && msy_work_has(disk, path), &parent);
     *fd = -1;
     if (result == 0) {
         /* The file may have been replaced by a pipe, on which opening would block. */
@@ -418,6 +440,7 @@ int msy_disk_spell(struct msy_disk *disk, const char *path, char *out)
     int fd = disk->root;
     int result = 0;
     size_t used = 0;
+    disk->is_in_work = false;
     out[0] = 0;
     for (size_t depth = 0; *path != 0; depth++) {
         const size_t len = strcspn(path, "/");
@@ -473,7 +496,7 @@ static void disk_protect(struct msy_disk *disk, const char *path)
         if (fgetxattr(fd, MSY_DISK_DEFAULT_ACL, NULL, 0) > 0) {
             (void)fremovexattr(fd, MSY_DISK_DEFAULT_ACL);
         }
-        if ((found.st_mode & 077) != 0 && strcmp(path, MSY_FOLDER_META) == 0) {
+        if ((found.st_mode & 077) != 0 && strcmp(path, MSY_FOLDER_NEW) != 0) {
             (void)fchmod(fd, found.st_mode & 07700);
         }
     }
@@ -482,7 +505,7 @@ static void disk_protect(struct msy_disk *disk, const char *path)
 
 void msy_disk_protect(struct msy_disk *disk)
 {
-    disk_protect(disk, MSY_FOLDER_META);
+    disk_protect(disk, disk->has_marker_file ? MSY_FOLDER_TEMPORARY : MSY_FOLDER_META);
     disk_protect(disk, MSY_FOLDER_NEW);
 }
 
@@ -490,7 +513,9 @@ int msy_disk_prepare(struct msy_disk *disk)
 {
     int fd = -1;
     /* Replaced files leave the directories that protected them. */
-    int result = disk_result(mkdirat(disk->root, MSY_FOLDER_META, 0700));
+    int result = disk->has_marker_file ? msy_work_prepare(disk)
+                                       : disk_result(mkdirat(disk->root, MSY_FOLDER_META, 0700));
+    disk->is_remote = msy_fs_is_remote(disk->root);
     result =
         result == 0 || result == EEXIST ? msy_disk_make_directory(disk, MSY_FOLDER_OLD) : result;
     result = result == 0 ? disk_parent(disk, MSY_FOLDER_NEW "/", true, &fd) : result;
@@ -515,7 +540,7 @@ int msy_disk_write(struct msy_disk *disk, const char *path, const char *text)
 int msy_disk_make_link(struct msy_disk *disk, const char *path, const char *target)
 {
     int parent = -1;
-    int result = disk_parent(disk, path, false, &parent);
+    int result = disk_parent(disk, path, msy_work_has(disk, path), &parent);
     result = result == 0 ? disk_result(symlinkat(target, parent, msy_file_name(path))) : result;
     disk_close(disk, parent);
     return result;
@@ -576,7 +601,8 @@ static int disk_rename(struct msy_disk *disk, const char *from, const char *to, 
 
 int msy_disk_rename(struct msy_disk *disk, const char *from, const char *to)
 {
-    return disk_rename(disk, from, to, MSY_FS_RENAME_NOREPLACE);
+    const int result = msy_work_recall(disk, from);
+    return result == 0 ? disk_rename(disk, from, to, MSY_FS_RENAME_NOREPLACE) : result;
 }
 
 int msy_disk_move_directory(struct msy_disk *disk, const char *from, const char *to)
@@ -591,7 +617,7 @@ int msy_disk_hard_link(struct msy_disk *disk, const char *from, const char *to)
     int source = -1;
     int target = -1;
     int result = disk_parent(disk, from, false, &source);
-    result = result == 0 ? disk_parent(disk, to, false, &target) : result;
+    result = result == 0 ? disk_parent(disk, to, msy_work_has(disk, to), &target) : result;
     if (result == 0) {
         result = disk_result(linkat(source, msy_file_name(from), target, msy_file_name(to), 0));
     }

@@ -36,6 +36,14 @@ struct msy_disk {
     uint64_t device, inode; /* Of the root. */
     uint32_t default_mode;  /* The permissions that the umask leaves. */
     uint32_t uid, gid;      /* Of the process, when the root was opened. */
+    /* See folder/work.h. The descriptors are valid or -1 while has_marker_file is set. */
+    int work, temporary;
+    bool has_marker_file, is_split;
+    bool wants_marker_file; /* Decides the layout while .meshsync is missing. Stored. */
+    bool is_sealed; /* The working directory is an encrypted node's, and gets no plaintext. */
+    char work_path[MESHSYNC_FILE_PATH_BYTES_MAX];
+    bool is_in_work; /* The path that is being resolved. */
+    bool is_remote;  /* See msy_fs_is_remote(). */
     bool lacks_openat2;
     bool folds;  /* Different names can stand for one file. */
     bool alters; /* A file can get a name other than the one it was created with. */
@@ -86,6 +94,8 @@ bool msy_disk_is_open(struct msy_disk *disk, const char *path, bool guess);
 int msy_disk_read(struct msy_disk *disk, const char *path, char *out, size_t size, size_t *len);
 int msy_disk_read_link(struct msy_disk *disk, const char *path, char *out, size_t size,
                        size_t *len);
+/* Reads the line that identifies the folder, in either layout. `out` is "" after a failure. */
+int msy_disk_read_marker(struct msy_disk *disk, char *out, size_t size);
 /* Spells the existing components of a path as their directories do. `out` holds
  * MESHSYNC_FILE_PATH_BYTES_MAX bytes. Only a disk that folds needs this. */
 int msy_disk_spell(struct msy_disk *disk, const char *path, char *out);

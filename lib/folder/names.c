@@ -38,9 +38,10 @@ static bool names_is_shortened(meshsync_bytes key)
 
 static bool names_is_meta(const uint8_t *name, size_t len)
 {
-    bool same = len == sizeof MSY_FOLDER_META - 1 && name[0] == '.';
+    bool same = (len == sizeof MSY_FOLDER_META - 1 || len == sizeof MSY_FOLDER_TEMPORARY - 1) &&
+                name[0] == '.';
     for (size_t i = 1; same && i < len; i++) {
-        same = (name[i] | 0x20) == MSY_FOLDER_META[i];
+        same = (name[i] | 0x20) == MSY_FOLDER_TEMPORARY[i];
     }
     return same;
 }

@@ -8,6 +8,7 @@
 #include "base/buf.h"
 
 #define MSY_FOLDER_META ".meshsync"
+#define MSY_FOLDER_TEMPORARY MSY_FOLDER_META ".tmp" /* See folder/work.h. */
 #define MSY_FOLDER_IGNORE_FILE ".meshignore"
 
 enum {

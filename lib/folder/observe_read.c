@@ -66,10 +66,9 @@ static enum msy_observed observe_link(struct msy_folder *folder, struct msy_obse
 enum msy_observed msy_folder_ingest(struct msy_folder *folder, struct msy_observation *seen)
 {
     struct msy_folder_copy *found = &seen->found;
-    struct msy_cstore_source source = {
-        .fd = seen->fd != NULL ? *seen->fd : -1,
-        .in_place = msy_rows_join(&folder->rows, folder->directory, found->local),
-        .progress = msy_folder_long_call(folder, found->stamp.size)};
+    struct msy_cstore_source source = {.fd = seen->fd != NULL ? *seen->fd : -1,
+                                       .in_place = msy_folder_absolute(folder, found->local),
+                                       .progress = msy_folder_long_call(folder, found->stamp.size)};
     struct msy_cstore_added added;
     struct msy_disk_stamp stamp;
     meshsync_error error = {0};

@@ -9,7 +9,9 @@
 #include "folder/follow.h"
 #include "folder/private.h"
 #include "folder/scan.h"
+#include "folder/serial.h"
 #include "fs/fs.h"
+#include "fs/tree.h"
 
 /* These are in the directory, so that they outlast a restore or repair of the node. */
 #define PATTERNS_NAME "patterns"
@@ -181,13 +183,20 @@ static meshsync_bytes patterns_stored(struct msy_folder *folder)
         msy_patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &sets);
     (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
                                "read " PATTERNS_STORED);
+    if (result == ENOENT && msy_private_get(folder, PATTERNS_STORED)) {
+        const char *text = msy_rows_text(&folder->rows, msy_buf_bytes(&folder->rows.value));
+        sets = msy_bytes(text, msy_folder_ok(folder) ? folder->rows.value.len : 0);
+    }
     return sets;
 }
 
 static void patterns_store(struct msy_folder *folder, meshsync_bytes sets)
 {
     struct msy_fs_replacement file = {.name = PATTERNS_NAME, .temporary = PATTERNS_NAME ".new"};
-    if (msy_bytes_equal(patterns_stored(folder), sets) || !msy_folder_ok(folder)) {
+    meshsync_bytes stored;
+    msy_private_put(folder, PATTERNS_STORED, &sets);
+    (void)msy_patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &stored);
+    if (msy_bytes_equal(stored, sets) || !msy_private_has_files(folder) || !msy_folder_ok(folder)) {
         return;
     }
     DIR *meta = NULL;
@@ -203,16 +212,44 @@ static void patterns_store(struct msy_folder *folder, meshsync_bytes sets)
 static bool patterns_are_foreign(struct msy_folder *folder)
 {
     struct msy_disk_stamp stamp;
-    return msy_disk_stat(&folder->disk, PATTERNS_FOREIGN, &stamp) != ENOENT;
+    return msy_disk_stat(&folder->disk, PATTERNS_FOREIGN, &stamp) != ENOENT ||
+           msy_private_get(folder, PATTERNS_FOREIGN);
+}
+
+static void patterns_set_foreign(struct msy_folder *folder)
+{
+    const meshsync_bytes value = msy_key_name("1");
+    msy_private_put(folder, PATTERNS_FOREIGN, &value);
+    (void)msy_rows_check_errno(&folder->rows, msy_disk_write(&folder->disk, PATTERNS_FOREIGN, ""),
+                               "write " PATTERNS_FOREIGN);
 }
 
 static void patterns_expect_foreign(struct msy_folder *folder)
 {
     if (folder->ignore_sets.len > 0 && msy_folder_ok(folder)) {
         folder->has_foreign_ignore = true;
-        (void)msy_rows_check_errno(&folder->rows,
-                                   msy_disk_write(&folder->disk, PATTERNS_FOREIGN, ""),
-                                   "write " PATTERNS_FOREIGN);
+        patterns_set_foreign(folder);
+    }
+}
+
+void msy_patterns_mirror(struct msy_folder *folder)
+{
+    const meshsync_bytes sets = patterns_stored(folder);
+    if (folder->disk.has_marker_file && sets.len == 0 &&
+        !msy_private_get(folder, PATTERNS_STORED) && msy_serial_read(folder) != 0) {
+        folder->progress.private_ms = msy_clock_unix_ms();
+        msy_folder_put_settings(folder);
+        (void)msy_folder_save(folder);
+    }
+    patterns_store(folder, sets);
+    if (patterns_are_foreign(folder)) {
+        patterns_set_foreign(folder);
+    }
+    msy_private_open(folder, false);
+    if (!msy_private_has_files(folder) &&
+        msy_folder_save(folder)) { /* From before the encryption. */
+        (void)msy_fs_remove_tree(folder->disk.work, PATTERNS_NAME);
+        (void)msy_fs_remove_tree(folder->disk.work, msy_file_name(MSY_PRIVATE_MARKS));
     }
 }
 
@@ -263,6 +300,7 @@ static void patterns_recall(struct msy_folder *folder)
 
 static void patterns_resume(struct msy_folder *folder)
 {
+    msy_patterns_mirror(folder);
     if (folder->ignore_sets.len == 0) {
         const meshsync_bytes sets = patterns_stored(folder);
         (void)msy_rows_check(&folder->rows,
@@ -274,7 +312,6 @@ static void patterns_resume(struct msy_folder *folder)
         patterns_recall(folder);
         patterns_expect_foreign(folder);
     }
-    msy_private_open(folder);
 }
 
 static void patterns_share(struct msy_folder *folder)
@@ -376,6 +413,7 @@ void msy_patterns_load(struct msy_folder *folder)
         folder->has_foreign_ignore = false;
         /* After a failure, more files are held. */
         (void)msy_disk_remove(&folder->disk, PATTERNS_FOREIGN, false);
+        msy_private_put(folder, PATTERNS_FOREIGN, NULL);
     }
     msy_buf_fini(&search.sets);
 }
@@ -384,9 +422,10 @@ void msy_patterns_retire(struct msy_folder *folder)
 {
     struct patterns_search search = {.folder = folder};
     int result = msy_disk_attach(&folder->disk, folder->directory);
-    result = result == 0 ? msy_disk_write(&folder->disk, PATTERNS_FOREIGN, "") : result;
     if (msy_rows_check_errno(&folder->rows, result,
-                             "replace the ignore patterns in " MSY_FOLDER_META)) {
+                             "replace the ignore patterns in " MSY_FOLDER_META) &&
+        msy_folder_open_contents(folder)) {
+        patterns_set_foreign(folder);
         /* The folder may not have run with them yet. */
         const meshsync_bytes stored = patterns_stored(folder);
         msy_buf_init(&search.sets, folder->alloc, MSY_IGNORE_SETS_BYTES_MAX);
@@ -432,6 +471,11 @@ void msy_patterns_discard(struct msy_folder *folder)
     (void)msy_patterns_read_bytes(folder, PATTERNS_STORED, MSY_IGNORE_SETS_BYTES_MAX, &rest);
     if (!patterns_are_foreign(folder) && (!patterns_next(&rest, texts) || rest.len == 0)) {
         (void)msy_disk_remove(&folder->disk, PATTERNS_STORED, false);
+    }
+    if (folder->contents != NULL && !folder->disk.has_marker_file) { /* The directory keeps them. */
+        msy_private_open(folder, true);
+        msy_private_put(folder, PATTERNS_STORED, NULL);
+        msy_private_put(folder, PATTERNS_FOREIGN, NULL);
     }
     (void)msy_disk_remove(&folder->disk, MSY_PRIVATE_MARKS, true); /* Only if it is empty. */
 }

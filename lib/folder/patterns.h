@@ -8,6 +8,8 @@
 
 /* Updates folder->ignore and folder->lacks_ignore. Call this before each step. */
 void msy_patterns_load(struct msy_folder *folder);
+/* Completes the files of the patterns and marks from their rows, and the reverse. */
+void msy_patterns_mirror(struct msy_folder *folder);
 /* Call this before replacing the local patterns, so that the files that they ignored are held. */
 void msy_patterns_retire(struct msy_folder *folder);
 /* The same before removing the folder, in case it is added again. Needs folder->contents. */

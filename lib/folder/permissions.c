@@ -84,7 +84,7 @@ static bool perms_read(struct msy_folder *folder, const char *local, uint32_t ty
         fstat(fd, &file) == 0 && !S_ISLNK(file.st_mode) &&
         (type == 0 || (file.st_mode & S_IFMT) == type);
     if (exists) {
-        const char *path = msy_rows_join(&folder->rows, folder->directory, local);
+        const char *path = msy_folder_absolute(folder, local);
         char by_descriptor[32];
         meshsync_bytes acl = {0};
         if (strlen(path) >= MESHSYNC_FILE_PATH_BYTES_MAX) {

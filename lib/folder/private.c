@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A mark is an empty file that is named after the hash of its path. It thus takes no memory, and
- * stays with the directory whatever happens to the node. */
+ * stays whatever happens to the node's stores. A row of the content store, in turn, outlasts the
+ * directory. */
 #include "folder/private.h"
 
 #include <errno.h>
@@ -10,8 +11,12 @@
 
 #include "files/ignore.h"
 #include "folder/patterns.h"
+#include "fs/fs.h"
 #include "fs/identity.h"
+#include "fs/tree.h"
 #include "secure/crypto.h"
+
+enum { PRIVATE_NAME_BYTES = 16 };
 
 static uint64_t private_hash(const char *path)
 {
@@ -26,33 +31,91 @@ static const char *private_mark_of(struct msy_folder *folder, const char *path)
     return msy_folder_slot(folder, MSY_PRIVATE_MARKS, private_hash(path));
 }
 
-static bool private_exists(struct msy_folder *folder, const char *local)
+static meshsync_bytes private_key(struct msy_folder *folder, const char *local)
 {
-    struct msy_disk_stamp stamp;
-    const int result = msy_disk_stat(&folder->disk, local, &stamp);
-    return result != ENOENT &&
-           msy_rows_check_errno(&folder->rows, result, "read " MSY_PRIVATE_MARKS);
+    struct msy_rows *rows = &folder->rows;
+    return msy_key_name(
+        msy_rows_join(rows, msy_rows_join(rows, "s:private", folder->collection), local));
 }
 
-void msy_private_open(struct msy_folder *folder)
+bool msy_private_get(struct msy_folder *folder, const char *local)
 {
-    folder->has_marks = private_exists(folder, MSY_PRIVATE_MARKS);
+    const meshsync_status status =
+        folder->contents == NULL
+            ? MESHSYNC_E_NOT_FOUND
+            : msy_cstore_row_get(folder->contents, private_key(folder, local), &folder->rows.value);
+    return status != MESHSYNC_E_NOT_FOUND && msy_rows_check(&folder->rows, status, NULL);
+}
+
+void msy_private_put(struct msy_folder *folder, const char *local, const meshsync_bytes *value)
+{
+    const meshsync_bytes key = private_key(folder, local);
+    const bool exists = msy_private_get(folder, local);
+    if (msy_folder_ok(folder) &&
+        (value == NULL ? exists
+                       : !exists || !msy_bytes_equal(*value, msy_buf_bytes(&folder->rows.value)))) {
+        folder->has_shared =
+            msy_rows_check(&folder->rows,
+                           value != NULL ? msy_cstore_row_put(folder->contents, key, *value)
+                                         : msy_cstore_row_delete(folder->contents, key),
+                           NULL);
+    }
+}
+
+static void private_set(struct msy_folder *folder, const char *mark)
+{
+    const meshsync_bytes value = msy_key_name("1");
+    int fd = -1;
+    folder->has_marks = true;
+    folder->plain_directory = 0;
+    msy_private_put(folder, mark, &value);
+    if (msy_private_has_files(folder)) {
+        int result = msy_disk_make_directory(&folder->disk, MSY_PRIVATE_MARKS);
+        result = result == 0 ? msy_disk_create(&folder->disk, mark, 0666, &fd) : result;
+        msy_fs_close(fd);
+        (void)msy_rows_check_errno(&folder->rows, result == EEXIST ? 0 : result,
+                                   "write to " MSY_PRIVATE_MARKS);
+    }
+}
+
+static int private_adopt(void *user, int dir_fd, const char *name)
+{
+    struct msy_folder *folder = user;
+    (void)dir_fd;
+    if (msy_folder_yield(folder) && strlen(name) == PRIVATE_NAME_BYTES) {
+        private_set(folder, msy_rows_join(&folder->rows, MSY_PRIVATE_MARKS, name));
+    }
+    return 0;
+}
+
+void msy_private_open(struct msy_folder *folder, bool leaves)
+{
+    meshsync_status status = MESHSYNC_OK;
+    struct msy_buf key;
+    folder->has_marks = false;
+    (void)msy_rows_check_errno(&folder->rows,
+                               msy_fs_each(AT_FDCWD, msy_folder_absolute(folder, MSY_PRIVATE_MARKS),
+                                           private_adopt, folder),
+                               "read " MSY_PRIVATE_MARKS);
+    msy_buf_init(&key, folder->alloc, MSY_CSTORE_KEY_BYTES_MAX);
+    while (msy_folder_yield(folder) &&
+           (status = msy_cstore_row_next(folder->contents,
+                                         private_key(folder, MSY_PRIVATE_MARKS "/"), &key, NULL)) ==
+               MESHSYNC_OK) {
+        const size_t len = sizeof MSY_PRIVATE_MARKS + PRIVATE_NAME_BYTES;
+        const char *mark = msy_rows_text(&folder->rows, msy_bytes(key.data + key.len - len, len));
+        private_set(folder, mark);
+        if (leaves) {
+            msy_private_put(folder, mark, NULL);
+        }
+    }
+    msy_buf_fini(&key);
+    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
 }
 
 void msy_private_mark(struct msy_folder *folder, const char *path)
 {
-    int fd = -1;
-    int result = msy_disk_make_directory(&folder->disk, MSY_PRIVATE_MARKS);
-    if (result == 0) {
-        result = msy_disk_create(&folder->disk, private_mark_of(folder, path), 0666, &fd);
-    }
-    if (result == 0) {
-        (void)close(fd);
-    }
-    folder->has_marks = true;
-    folder->plain_directory = 0;
-    (void)msy_rows_check_errno(&folder->rows, result == EEXIST ? 0 : result,
-                               "write to " MSY_PRIVATE_MARKS);
+    private_set(folder, private_mark_of(folder, path));
 }
 
 static void private_unmark(struct msy_folder *folder, const char *path)
@@ -60,6 +123,7 @@ static void private_unmark(struct msy_folder *folder, const char *path)
     const int result = msy_disk_remove(&folder->disk, private_mark_of(folder, path), false);
     (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
                                "write to " MSY_PRIVATE_MARKS);
+    msy_private_put(folder, private_mark_of(folder, path), NULL);
 }
 
 void msy_private_sync(struct msy_folder *folder)
@@ -86,7 +150,7 @@ void msy_private_uncover(struct msy_folder *folder, const char *path, bool is_di
 
 static bool private_is_marked(struct msy_folder *folder, const char *path)
 {
-    return folder->has_marks && private_exists(folder, private_mark_of(folder, path));
+    return folder->has_marks && msy_private_get(folder, private_mark_of(folder, path));
 }
 
 static bool private_matches(struct msy_folder *folder, const char *text, const char *path,
@@ -138,5 +202,5 @@ void msy_private_approve(struct msy_folder *folder, const char *path, const char
 
 void msy_private_get_birth(struct msy_folder *folder, const char *local, int64_t *unix_ns)
 {
-    msy_fs_get_birth(msy_rows_join(&folder->rows, folder->directory, local), unix_ns);
+    msy_fs_get_birth(msy_folder_absolute(folder, local), unix_ns);
 }

@@ -8,8 +8,17 @@
 
 #define MSY_PRIVATE_MARKS MSY_FOLDER_META "/private"
 
-/* Sets folder->has_marks. */
-void msy_private_open(struct msy_folder *folder);
+/* Reads the row that copies a file of .meshsync into rows.value. Returns false if there is none. */
+bool msy_private_get(struct msy_folder *folder, const char *local);
+/* NULL deletes that row. */
+void msy_private_put(struct msy_folder *folder, const char *local, const meshsync_bytes *value);
+/* False if there are only the rows. */
+static inline bool msy_private_has_files(const struct msy_folder *folder)
+{
+    return !folder->disk.has_marker_file || !folder->disk.is_sealed;
+}
+/* Completes both copies of the marks, and sets folder->has_marks. `leaves` deletes the rows. */
+void msy_private_open(struct msy_folder *folder, bool leaves);
 void msy_private_mark(struct msy_folder *folder, const char *path);
 /* Makes the marks durable. */
 void msy_private_sync(struct msy_folder *folder);

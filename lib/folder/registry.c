@@ -11,14 +11,18 @@
 
 #include "files/ignore.h"
 #include "folder/install.h"
+#include "folder/layout.h"
 #include "folder/moved.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
+#include "folder/rebuild.h"
 #include "folder/serial.h"
 #include "folder/stall.h"
 #include "folder/step.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "fs/tree.h"
+#include "log/format_features.h"
 #include "node/catch_up.h"
 #include "store/store.h"
 
@@ -47,6 +51,12 @@ static const char *registry_home(struct msy_rows *rows, const meshsync_node *nod
 {
     const char *contents = msy_files_directory(node);
     return msy_rows_text(rows, msy_bytes(contents, (size_t)(msy_file_name(contents) - contents)));
+}
+
+static void registry_locate(const struct msy_folders *folders, struct msy_folder *folder)
+{
+    msy_layout_locate(folder, registry_home(&folder->rows, folders->node),
+                      msy_node_store_key(folders->node) != NULL);
 }
 
 /* Ends a use of rows, and returns its result. */
@@ -139,6 +149,7 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
         msy_folder_recover(folder);
         msy_folder_old_discard(folder);
     } else if (is_mounted) {
+        folder->contents = NULL;
         msy_folder_old_rescue(folder);
     }
     if (is_mounted && msy_folder_ok(folder)) {
@@ -148,6 +159,13 @@ static void registry_destroy(struct msy_folder *folder, bool has_space)
         for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
             (void)msy_disk_remove(&folder->disk, paths[i], i >= 3);
         }
+    }
+    if (is_mounted && msy_folder_ok(folder)) {
+        (void)msy_disk_remove(&folder->disk, MSY_FOLDER_META, false);
+        (void)msy_fs_remove_tree(folder->disk.root, MSY_FOLDER_TEMPORARY);
+    }
+    if (msy_folder_ok(folder) && (!folder->is_restored || folder->work_dir[0] == 0)) {
+        (void)msy_fs_remove_tree(AT_FDCWD, folder->disk.work_path);
     }
     folder->progress.store_id = 0; /* If this is interrupted, the remaining records are void. */
     for (enum msy_row_kind kind = MSY_ROW_JOURNAL; kind < MSY_ROW_KINDS; kind++) {
@@ -221,6 +239,10 @@ static void registry_follow_node(struct msy_folder *folder)
         msy_folder_copy_settings(folder, true);
         msy_folder_put_settings(folder);
         msy_moved_note_home(folder);
+        if (msy_folder_attach(folder)) {
+            msy_layout_share_old(folder);
+        }
+        msy_disk_detach(&folder->disk);
     }
 }
 
@@ -233,6 +255,7 @@ static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t n
     }
     struct msy_folder *folder = slot->folder;
     meshsync_status status = msy_folder_load(folder) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
+    registry_locate(folders, folder);
     for (uint32_t i = 0; status == MESHSYNC_OK && folder->space == NULL; i++) {
         meshsync_space *space = NULL;
         status = msy_spaces_at(folders->node, i, &space, NULL);
@@ -269,6 +292,7 @@ static meshsync_status registry_load_restored(struct msy_folders *folders, meshs
     folder->progress = folder->saved;
     folder->space = space;
     folder->is_restored = true;
+    registry_locate(folders, folder);
     if (registry_result(&folder->rows, error) == MESHSYNC_OK) {
         (void)msy_folder_step(folder, &folders->entry);
         registry_insert(folders, slot);
@@ -446,8 +470,9 @@ static void registry_check_unlisted(struct msy_folders *folders, struct msy_fold
             (void)msy_fail(
                 &folder->rows.error, MESHSYNC_E_EXISTS,
                 "the directory overlaps %.100s, which is synced once its space is joined "
-                "again: choose another, or delete " MSY_FOLDER_MARKER " there",
-                other->directory);
+                "again: choose another, or delete %s there",
+                other->directory,
+                other->disk.has_marker_file ? MSY_FOLDER_META : MSY_FOLDER_MARKER);
         }
     }
     (void)msy_rows_check(&folder->rows, other->rows.error.status, &other->rows.error);
@@ -470,6 +495,12 @@ static void registry_check_overlap(struct msy_folders *folders, struct msy_folde
                            "the directory overlaps %s %.140s: choose a directory beside it",
                            i < 2 ? "the node's data in" : "the synced folder", other);
         }
+        if (i >= 2 && msy_folder_ok(folder) && folders->slots[i - 2]->folder->work_dir[0] != 0 &&
+            registry_overlaps(directory, folders->slots[i - 2]->folder->disk.work_path)) {
+            (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
+                           "the directory contains the working directory of %.140s: choose another",
+                           other);
+        }
     }
     registry_check_unlisted(folders, folder, directory);
 }
@@ -483,11 +514,9 @@ static bool registry_has_moved(struct msy_folder *folder, const char *directory)
     bool is_at[2];
     msy_folder_marker(folder, marker);
     for (size_t i = 2; i-- > 0;) {
-        size_t len = 0;
-        is_at[i] =
-            msy_disk_attach(&folder->disk, places[i]) == 0 &&
-            msy_disk_read(&folder->disk, MSY_FOLDER_MARKER, found, sizeof found, &len) == 0 &&
-            msy_bytes_equal(msy_bytes(found, len), msy_key_name(marker));
+        is_at[i] = msy_disk_attach(&folder->disk, places[i]) == 0 &&
+                   msy_disk_read_marker(&folder->disk, found, sizeof found) == 0 &&
+                   strcmp(found, marker) == 0;
         msy_disk_detach(&folder->disk);
     }
     return !is_at[0] && is_at[1];
@@ -550,12 +579,12 @@ static void registry_check_owner(struct msy_folder *folder, const struct msy_fol
     char earlier[2 * REGISTRY_OWNER_BYTES + 1];
     char own[2 * REGISTRY_OWNER_BYTES + 1];
     char found[MSY_FOLDER_MARKER_BYTES] = "";
-    size_t len = 0;
     msy_hex_encode(earlier, (restored != NULL ? restored : folder)->id, REGISTRY_OWNER_BYTES);
     msy_hex_encode(own, folder->id, REGISTRY_OWNER_BYTES);
     if (msy_disk_attach(&folder->disk, folder->directory) == 0) {
-        (void)msy_disk_read(&folder->disk, MSY_FOLDER_MARKER, found, sizeof found - 1, &len);
+        (void)msy_disk_read_marker(&folder->disk, found, sizeof found);
     }
+    const char *marker = folder->disk.has_marker_file ? MSY_FOLDER_META : MSY_FOLDER_MARKER;
     msy_disk_detach(&folder->disk);
     const char *id = strrchr(found, ' ');
     /* 'meshnode clone' releases another node's copy by zeroing the owner. */
@@ -565,8 +594,8 @@ static void registry_check_owner(struct msy_folder *folder, const struct msy_fol
         memcmp(id + 1, own, sizeof own - 1) != 0 && memcmp(id + 1, earlier, sizeof own - 1) != 0) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                        "the directory belongs to node %.16s: remove the folder there, or, if this "
-                       "is a copy or that node is gone, delete " MSY_FOLDER_MARKER " in it",
-                       id + 1);
+                       "is a copy or that node is gone, delete %s in it",
+                       id + 1, marker);
     }
 }
 
@@ -577,27 +606,90 @@ static int registry_mark(struct msy_folder *folder, size_t existing)
     const char *rest = folder->directory + existing + (folder->directory[existing] == '/');
     char marker[MSY_FOLDER_MARKER_BYTES];
     char found[MSY_FOLDER_MARKER_BYTES] = "";
-    size_t len = 0;
     int result =
         msy_disk_attach(disk, msy_rows_text(&folder->rows, msy_bytes(folder->directory, existing)));
     result = result == 0 ? msy_disk_make_directory(disk, rest) : result;
     result = result == 0 ? msy_disk_sync_parents(disk, rest) : result;
     msy_disk_detach(disk);
     result = result == 0 ? msy_disk_attach(disk, folder->directory) : result;
-    result = result == 0 ? msy_disk_prepare(disk) : result;
     msy_folder_marker(folder, marker);
     /* The directory was synced before, as with a node that was restored from a backup. */
     folder->progress.awaits_peer =
-        result == 0 && msy_disk_read(disk, MSY_FOLDER_MARKER, found, sizeof found, &len) == 0 &&
+        result == 0 && msy_disk_read_marker(disk, found, sizeof found) == 0 &&
         memcmp(found, marker, (size_t)(strrchr(marker, ' ') - marker)) == 0;
     /* A later serial then shows that this node is a copy from before its first pass. */
     folder->progress.next_slot = result == 0 ? msy_serial_read(folder) : 0;
-    result = result == 0 ? msy_disk_write(disk, REGISTRY_GITIGNORE, "*\n") : result;
-    result = result == 0 ? msy_disk_write(disk, MSY_FOLDER_MARKER, marker) : result;
+    result = result == 0 ? msy_layout_mark(folder, folder->progress.next_slot) : result;
+    msy_layout_remove_temporary(disk);
     msy_disk_detach(disk);
     /* Files that the caller writes next must be younger than the marker. */
     (void)msy_progress_sleep(&folder->space->node->progress, REGISTRY_TICK_MS);
     return result;
+}
+
+/* Returns the canonical work_dir, "" for the node's directory, or NULL if no marker file is wanted. */
+static const char *registry_work_dir(struct msy_folders *folders, struct msy_folder *folder,
+                                     const meshsync_folder_options *options)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_error error = {0};
+    size_t existing = 0;
+    const bool is_given = options->work_dir != NULL && options->work_dir[0] != 0;
+    if ((!is_given && options->marker_file == 0) || !msy_folder_ok(folder) ||
+        !msy_rows_check(&folder->rows, msy_node_begin_read(folders->node, &txn, NULL), NULL)) {
+        return NULL;
+    }
+    const meshsync_status status = msy_format_permit(txn, MSY_USES_MARKER_FILE, false, &error);
+    msy_node_end_read(txn);
+    if (!is_given || !msy_rows_check(&folder->rows, status, &error)) {
+        return status == MESHSYNC_OK ? "" : NULL;
+    }
+    const char *path = registry_resolve(folder, options->work_dir, &existing);
+    for (uint32_t i = 0; i <= folders->count && msy_folder_ok(folder); i++) {
+        const char *other = (i < folders->count ? folders->slots[i]->folder : folder)->directory;
+        if (strlen(path) >= strlen(other) && registry_overlaps(path, other)) {
+            (void)msy_fail(
+                &folder->rows.error, MESHSYNC_E_INVALID,
+                "the working directory is inside the synced folder %.140s: choose one beside it",
+                other);
+        }
+    }
+    for (size_t len = existing + 1; len <= strlen(path) && msy_folder_ok(folder); len++) {
+        if (path[len] == '/' || path[len] == 0) {
+            (void)mkdir(msy_rows_text(&folder->rows, msy_bytes(path, len)), 0777);
+        }
+    }
+    (void)msy_rows_check_errno(
+        &folder->rows, access(msy_rows_join(&folder->rows, path, "."), W_OK) == 0 ? 0 : errno,
+        "write to the working directory");
+    const char *home =
+        registry_resolve(folder, registry_home(&folder->rows, folders->node), &existing);
+    return !msy_folder_ok(folder) ? NULL : strcmp(path, home) == 0 ? "" : path;
+}
+
+/* Gives a folder the working directory of the options, if they have one. */
+static void registry_move_work(struct msy_folders *folders, struct msy_folder *folder,
+                               meshsync_folder_options options)
+{
+    options.marker_file = 0;
+    const char *path = registry_work_dir(folders, folder, &options);
+    if (path == NULL || (folder->disk.wants_marker_file && strcmp(path, folder->work_dir) == 0)) {
+        return;
+    }
+    if (!msy_folder_attach(folder) || msy_rows_any(&folder->rows, MSY_ROW_JOURNAL)) {
+        (void)msy_fail(&folder->rows.error, MESHSYNC_E_STATE,
+                       "the folder is paused or was interrupted: run 'meshnode folder sync' before "
+                       "changing its working directory");
+    } else if (msy_folder_open_contents(folder)) {
+        msy_layout_convert(folder, false);
+    }
+    if ((path = registry_work_dir(folders, folder, &options)) != NULL) {
+        (void)snprintf(folder->work_dir, sizeof folder->work_dir, "%s", path);
+        registry_locate(folders, folder);
+        msy_layout_convert(folder, true);
+        msy_layout_clean(folder);
+    }
+    msy_disk_detach(&folder->disk);
 }
 
 static void registry_create(struct msy_folders *folders, struct msy_folder *folder,
@@ -619,6 +711,14 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     registry_set_options(folder, restored != NULL ? restored : folder, &request->options);
     registry_check_overlap(folders, folder, directory);
     registry_check_owner(folder, restored);
+    const char *work_dir = registry_work_dir(folders, folder, &request->options);
+    const bool inherits = restored != NULL && restored->disk.wants_marker_file;
+    folder->disk.wants_marker_file = inherits || work_dir != NULL;
+    (void)snprintf(folder->work_dir, sizeof folder->work_dir, "%s",
+                   inherits && (work_dir == NULL || work_dir[0] == 0) ? restored->work_dir
+                   : work_dir != NULL                                 ? work_dir
+                                                                      : "");
+    registry_locate(folders, folder);
     for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
         if (!folders->slots[i]->folder->is_restored &&
             registry_has_moved(folders->slots[i]->folder, directory)) {
@@ -683,6 +783,11 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
         }
     }
     if (msy_folder_ok(folder) && strcmp(directory, folder->directory) == 0) {
+        if (request->options.rebuilt != 0 && !msy_folder_attach(folder) &&
+            !msy_rebuild_resume(folder, MSY_REBUILD_SHARE)) {
+            (void)msy_rows_check(&folder->rows, MESHSYNC_E_STATE, &folder->reason);
+        }
+        msy_disk_detach(&folder->disk);
         registry_set_options(folder, folder, &request->options);
         msy_folder_restart(folder);
     } else if (msy_folder_ok(folder)) {
@@ -715,6 +820,7 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
     } else {
         registry_update(folders, folder, request);
     }
+    registry_move_work(folders, folder, request->options);
     msy_patterns_announce(folder);
     msy_folder_copy_settings(folder, true);
     msy_folder_put_settings(folder);

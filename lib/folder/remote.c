@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/callback_wrappers.h"
+#include "fs/fs.h"
 #include "node/share_client.h"
 
 enum {
@@ -121,6 +122,23 @@ static meshsync_status remote_put_directory(struct msy_buf *out, const char *dir
 /* Makes an earlier owner refuse an option that it would otherwise ignore. */
 #define REMOTE_NEEDS_0_5 (UINT64_C(1) << 31)
 
+static meshsync_status remote_put_layout(struct msy_buf *out,
+                                         const struct msy_folder_request *request,
+                                         bool has_work_dir, meshsync_error *error)
+{
+    const uint8_t switches[] = {request->options.marker_file != 0, request->options.rebuilt != 0};
+    struct msy_buf path;
+    int fd = -1;
+    msy_buf_init(&path, &request->space->node->alloc, MSY_SHARE_MESSAGE_BYTES_MAX);
+    meshsync_status status =
+        has_work_dir ? remote_put_directory(&path, request->options.work_dir, &fd, error)
+                     : MESHSYNC_OK;
+    status = remote_put_text(status, out, (const char *)path.data);
+    msy_buf_fini(&path);
+    msy_fs_close(fd);
+    return status == MESHSYNC_OK ? msy_buf_append(out, switches, sizeof switches) : status;
+}
+
 meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
                                       meshsync_error *error)
 {
@@ -136,13 +154,16 @@ meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
     if (status == MESHSYNC_OK) {
         status = msy_buf_append(&data, &options->guard_bytes, sizeof options->guard_bytes);
     }
+    const bool has_work_dir = options->work_dir != NULL && options->work_dir[0] != 0;
+    status =
+        status == MESHSYNC_OK ? remote_put_layout(&data, request, has_work_dir, error) : status;
     const struct msy_folder_remote call = {
         .op = MSY_FOLDER_OP_ADD,
         .collection = request->collection,
         .number = (uint32_t)(options->all_links | options->all_modes << 1 |
                              options->receive_only << 2 | options->no_guard << 3) |
                   (options->reset & MESHSYNC_FOLDER_RESET_EVERYTHING) << 4 |
-                  (options->guard_bytes != 0 ? REMOTE_NEEDS_0_5 : 0),
+                  (options->guard_bytes != 0 || has_work_dir ? REMOTE_NEEDS_0_5 : 0),
         .data = msy_buf_bytes(&data),
         .fd = &fd};
     status = status == MESHSYNC_OK ? msy_folder_remote_call(request->space, &call, error) : status;
@@ -214,6 +235,11 @@ static meshsync_status remote_serve_add(meshsync_space *space, struct msy_folder
                                                     : MESHSYNC_FOLDER_RESET_COMPAT_NONE;
     }
     (void)remote_take(&call->data, &options.guard_bytes, sizeof options.guard_bytes);
+    uint8_t switches[2] = {0, 0};
+    options.work_dir = remote_take_text(&call->data);
+    (void)remote_take(&call->data, switches, sizeof switches);
+    options.marker_file = switches[0];
+    options.rebuilt = switches[1];
     struct stat theirs;
     struct stat ours;
     if (directory == NULL || fstat(*call->fd, &theirs) != 0) {

@@ -1,13 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Finds the state of folders that release 0.3 would lose or publish, and converts what it can. */
+/* Finds the state of folders that an earlier release would lose or publish, and converts it. */
 #include "folder/rollback.h"
 
 #include <errno.h>
 #include <fcntl.h>
 
+#include "folder/layout.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
 #include "folder/step.h"
+#include "fs/kernel.h"
 
 #define ROLLBACK_MAP_BYTES (UINT64_C(1) << 30) /* Beyond the size of the index. */
 
@@ -56,7 +58,9 @@ static void rollback_survey(struct msy_migration *migration, struct msy_folder *
 static bool rollback_is_shed(struct msy_migration *migration, struct msy_folder *folder,
                              const struct msy_folder_old *old)
 {
-    if (!msy_folder_old_is_shed(old) || msy_folder_old_is_expired(old->slot)) {
+    if (!msy_folder_old_is_shed(old) || msy_folder_old_is_expired(old->slot) ||
+        (migration->release > MSY_RELEASE_0_3 &&
+         old->copy.content.root.size >= MSY_CSTORE_SPLIT_BYTES_MIN)) {
         return false;
     }
     if (folder->contents == NULL) {
@@ -106,9 +110,43 @@ static void rollback_old_versions(struct msy_migration *migration, struct msy_fo
     }
 }
 
+static void rollback_layout(struct msy_migration *migration, struct msy_folder *folder,
+                            bool is_mounted)
+{
+    struct stat work;
+    if (!is_mounted || msy_rows_any(&folder->rows, MSY_ROW_JOURNAL)) {
+        (void)msy_fail(&folder->rows.error, MESHSYNC_E_STATE,
+                       "the folder %.110s is paused or was interrupted, and cannot be converted: "
+                       "run 'meshnode folder sync' or 'meshnode folder remove'",
+                       folder->directory);
+    } else if (!msy_rows_check(
+                   &folder->rows,
+                   msy_files_open_stopped(migration, folder->space_id, &folder->contents),
+                   migration->error)) {
+        return;
+    } else if (migration->step != MSY_MIGRATION_SURVEY) {
+        msy_layout_convert(folder, false);
+    } else if (fstat(folder->disk.work, &work) == 0 && work.st_dev != folder->disk.device) {
+        (void)msy_rows_check(&folder->rows,
+                             msy_migration_reserve(migration, folder->directory,
+                                                   folder->progress.totals.old_bytes, 0),
+                             migration->error);
+    }
+    rollback_found(migration, folder, MSY_USES_MARKER_FILE, folder->directory);
+}
+
 static void rollback_folder(struct msy_migration *migration, struct msy_folder *folder)
 {
+    char *home = msy_rows_take(&folder->rows, MESHSYNC_FILE_PATH_BYTES_MAX);
+    if (home == NULL || msy_fs_realpath(migration->folder, home) == NULL) {
+        (void)msy_rows_check_errno(&folder->rows, errno, "find the node's directory");
+        return;
+    }
+    msy_layout_locate(folder, home, migration->key != NULL);
     const bool is_mounted = msy_folder_attach(folder);
+    if (is_mounted ? folder->disk.has_marker_file : folder->disk.wants_marker_file) {
+        rollback_layout(migration, folder, is_mounted);
+    }
     if (migration->step == MSY_MIGRATION_SURVEY && msy_folder_ok(folder)) {
         rollback_survey(migration, folder, is_mounted);
     }

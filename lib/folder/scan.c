@@ -109,7 +109,7 @@ bool msy_folder_is_as_recorded(struct msy_folder *folder, const char *local)
 
 static void scan_watch(struct msy_folder *folder, const char *path, int fd, uint32_t mask)
 {
-    const char *absolute = msy_rows_join(&folder->rows, folder->directory, path);
+    const char *absolute = msy_folder_absolute(folder, path);
     char by_descriptor[32];
     uint8_t number[4];
     meshsync_bytes known;

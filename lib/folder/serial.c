@@ -12,6 +12,7 @@
 /* The file's mtime is set this far before the time in it, which no copy does by chance. Archives
  * and file systems may round it down by as much again. */
 enum { SERIAL_BACKDATED_MS = 2000 };
+enum { SERIAL_BYTES = 12, SERIAL_TEXT_BYTES = MSY_FOLDER_MARKER_BYTES + 2 * SERIAL_BYTES + 2 };
 
 /* Follows the serial, which says nothing about another collection. */
 static uint32_t serial_tag(const struct msy_folder *folder)
@@ -20,23 +21,68 @@ static uint32_t serial_tag(const struct msy_folder *folder)
                       strlen(folder->collection));
 }
 
+static const char *serial_path(const struct msy_folder *folder)
+{
+    return folder->disk.has_marker_file ? MSY_FOLDER_META : MSY_FOLDER_SERIAL;
+}
+
+/* A marker file has the serial in its second line, in hex. */
 uint64_t msy_serial_read(struct msy_folder *folder)
 {
-    uint8_t serial[12] = {0};
+    char text[SERIAL_TEXT_BYTES] = "";
+    uint8_t serial[SERIAL_BYTES];
     size_t len = 0;
     const int result =
-        msy_disk_read(&folder->disk, MSY_FOLDER_SERIAL, (char *)serial, sizeof serial, &len);
+        msy_disk_read(&folder->disk, serial_path(folder), text, sizeof text - 2, &len);
     (void)msy_rows_check_errno(&folder->rows, result == ENOENT ? 0 : result,
-                               "read " MSY_FOLDER_SERIAL);
+                               "read " MSY_FOLDER_META);
+    memcpy(serial, text, sizeof serial);
+    char *line = text + strcspn(text, "\n") + 1;
+    line[strcspn(line, "\n")] = 0;
+    if (folder->disk.has_marker_file &&
+        meshsync_hex_parse(line, serial, sizeof serial, NULL) != MESHSYNC_OK) {
+        return 0;
+    }
     return msy_get_be32(serial + 8) == serial_tag(folder) ? msy_get_be64(serial) : 0;
+}
+
+int msy_serial_put(struct msy_folder *folder, uint64_t number, bool is_new)
+{
+    const bool is_marker = folder->disk.has_marker_file;
+    const uint64_t ms = (number >> MSY_FOLDER_SLOT_SHIFT) - SERIAL_BACKDATED_MS;
+    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, msy_clock_timespec(ms)};
+    char text[SERIAL_TEXT_BYTES] = "";
+    uint8_t serial[SERIAL_BYTES];
+    int fd = -1;
+    msy_put_be64(serial, number);
+    msy_put_be32(serial + 8, serial_tag(folder));
+    msy_folder_marker(folder, text);
+    msy_hex_encode(text + strlen(text), serial, sizeof serial);
+    text[strlen(text)] = '\n';
+    int result = msy_disk_open(&folder->disk, serial_path(folder),
+                               O_WRONLY | (is_new || !is_marker ? O_CREAT : 0), &fd);
+    if (result != 0) {
+        return result;
+    }
+    result = msy_fs_write(fd, is_marker ? msy_key_name(text) : msy_bytes(serial, sizeof serial));
+    if (is_new && is_marker) {
+        (void)fchmod(fd, 0644); /* Other users can copy the folder. */
+    }
+    /* The mtime of a new folder's marker is the time at which it was added. */
+    if (number != 0 && folder->progress.store_id != 0) {
+        (void)futimens(fd, times); /* After a failure, a merge only holds more files. */
+    }
+    result = result == 0 ? msy_fs_sync_data(fd) : result;
+    (void)close(fd);
+    return result == 0 && (is_new || folder->progress.serial == 0)
+               ? msy_disk_sync_parents(&folder->disk, serial_path(folder))
+               : result;
 }
 
 /* The stored `serial` must never exceed the file's, nor the file's the stored `next_slot`. */
 void msy_serial_write(struct msy_folder *folder, bool renews)
 {
     struct msy_folder_progress *progress = &folder->progress;
-    uint8_t serial[12];
-    int fd = -1;
     if ((progress->serial == progress->next_slot && !renews) ||
         msy_serial_read(folder) < progress->serial) {
         return;
@@ -45,22 +91,10 @@ void msy_serial_write(struct msy_folder *folder, bool renews)
         msy_folder_put_settings(folder);
         (void)msy_folder_save(folder);
     }
-    if (!msy_folder_ok(folder) ||
-        msy_disk_open(&folder->disk, MSY_FOLDER_SERIAL, O_WRONLY | O_CREAT, &fd) != 0) {
-        return;
-    }
-    const uint64_t ms = (progress->next_slot >> MSY_FOLDER_SLOT_SHIFT) - SERIAL_BACKDATED_MS;
-    const struct timespec times[] = {{.tv_nsec = UTIME_OMIT}, msy_clock_timespec(ms)};
-    msy_put_be64(serial, progress->next_slot);
-    msy_put_be32(serial + 8, serial_tag(folder));
-    const int result = msy_fs_write(fd, msy_bytes(serial, sizeof serial));
-    (void)futimens(fd, times); /* After a failure, a merge only holds more files. */
-    if (result == 0 && msy_fs_sync_data(fd) == 0 &&
-        (progress->serial != 0 || msy_disk_sync_parents(&folder->disk, MSY_FOLDER_SERIAL) == 0)) {
+    if (msy_folder_ok(folder) && msy_serial_put(folder, progress->next_slot, false) == 0) {
         progress->serial = progress->next_slot;
         msy_folder_put_settings(folder);
     }
-    (void)close(fd);
 }
 
 /* Returns the Unix time at which the directory was last synced, or copied with its mtimes. Returns
@@ -68,7 +102,7 @@ void msy_serial_write(struct msy_folder *folder, bool renews)
 static uint64_t serial_date(struct msy_folder *folder, uint64_t serial)
 {
     struct msy_disk_stamp stamp;
-    if (serial == 0 || msy_disk_stat(&folder->disk, MSY_FOLDER_SERIAL, &stamp) != 0) {
+    if (serial == 0 || msy_disk_stat(&folder->disk, serial_path(folder), &stamp) != 0) {
         return 0;
     }
     const uint64_t age_ms =
@@ -84,7 +118,10 @@ static uint64_t serial_new_from(struct msy_folder *folder, uint64_t serial, uint
     const struct msy_folder_progress *progress = &folder->progress;
     const uint64_t date_ms = serial_date(folder, serial);
     struct msy_disk_stamp marker;
-    if (date_ms != 0 || msy_disk_stat(&folder->disk, MSY_FOLDER_MARKER, &marker) != 0) {
+    if (date_ms != 0 ||
+        msy_disk_stat(&folder->disk,
+                      folder->disk.has_marker_file ? MSY_FOLDER_META : MSY_FOLDER_MARKER,
+                      &marker) != 0) {
         return date_ms != 0 ? date_ms : now_ms;
     }
     const uint64_t marked_ms = (uint64_t)(marker.mtime_ns / 1000000);
@@ -112,6 +149,9 @@ bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap
     }
     if (!msy_folder_ok(folder) || (!is_old_copy && !is_old_node && progress->store_id != 0)) {
         return false;
+    }
+    if (serial == 0 && !msy_folder_attach(folder)) {
+        return false; /* The marker has just been deleted, which is no sign of a copy. */
     }
     const uint64_t now_ms = msy_clock_unix_ms();
     const uint64_t now_slot = now_ms << MSY_FOLDER_SLOT_SHIFT;

@@ -8,6 +8,8 @@
 
 /* Returns 0 if the directory has no serial for this collection. */
 uint64_t msy_serial_read(struct msy_folder *folder);
+/* Writes the file. Only with `is_new` does this create a marker file. Returns an errno value. */
+int msy_serial_put(struct msy_folder *folder, uint64_t number, bool is_new);
 /* Notes in the directory how far it has been synced. `renews` writes it even without progress. */
 void msy_serial_write(struct msy_folder *folder, bool renews);
 /* Voids the records and returns true if the directory or the node has gone back in time. `gap_ms`

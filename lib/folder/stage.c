@@ -73,7 +73,7 @@ static int stage_file(struct msy_folder_batch *batch, struct msy_folder_action *
 {
     struct msy_folder *folder = batch->folder;
     const struct msy_content_root *root = &action->copy.content.root;
-    const char *absolute = msy_rows_join(&folder->rows, folder->directory, slot);
+    const char *absolute = msy_folder_absolute(folder, slot);
     const uint32_t mode = msy_folder_local_mode(folder, action->copy.mode,
                                                 action->has_previous ? &action->previous : NULL);
     int fd = -1;

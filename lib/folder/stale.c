@@ -424,6 +424,12 @@ bool msy_stale_check(struct msy_folder *folder, struct msy_folder_entry *entry)
                        : stale_is_origin_erased(folder, entry, UINT64_MAX)
                            ? MSY_HOLD_ERASED
                            : stale_classify(folder, entry, is_inherited, &is_obsolete);
+        if (record->hold == MSY_HOLD_NONE && !file->has_base && folder->may_write &&
+            !S_ISDIR(found->stamp.mode) &&
+            (uint64_t)(found->stamp.ctime_ns / 1000000) < folder->progress.private_ms) {
+            msy_private_mark(folder, found->local); /* It may have had one of the lost marks. */
+            record->hold = MSY_HOLD_PRIVATE;
+        }
     }
     if (is_obsolete) {
         /* Repeating the erasure removes the file from .meshsync/old. */

@@ -13,16 +13,19 @@
 #include "folder/follow.h"
 #include "folder/guard.h"
 #include "folder/install.h"
+#include "folder/layout.h"
 #include "folder/linger.h"
 #include "folder/moved.h"
 #include "folder/old.h"
 #include "folder/order.h"
 #include "folder/patterns.h"
+#include "folder/rebuild.h"
 #include "folder/serial.h"
 #include "folder/stale.h"
 #include "folder/stall.h"
 #include "folder/watch.h"
 #include "node/catch_up.h"
+#include "node/git_ignore.h"
 #include "secure/crypto.h"
 
 enum {
@@ -226,9 +229,7 @@ static void step_check_contents(struct msy_folder *folder)
 
 static void step_recover(struct msy_folder *folder)
 {
-    meshsync_error error = {0};
-    if (!msy_rows_check(&folder->rows,
-                        msy_files_store(folder->space, true, &folder->contents, &error), &error) ||
+    if (!msy_folder_open_contents(folder) ||
         !msy_rows_check_errno(&folder->rows, msy_disk_prepare(&folder->disk),
                               "write to " MSY_FOLDER_META)) {
         return;
@@ -236,6 +237,7 @@ static void step_recover(struct msy_folder *folder)
     msy_cstore_limit_resident(folder->contents);
     step_check_contents(folder);
     msy_moved_note_home(folder);
+    msy_rebuild_note(folder);
     msy_stale_recount(folder);
     msy_folder_guard_open(folder);
     msy_folder_recover(folder);
@@ -267,12 +269,13 @@ bool msy_folder_begin(struct msy_folder *folder)
             "the node was restored or repaired: add the folder again to resume it, or remove it");
     }
     if (!msy_folder_attach(folder)) {
-        return step_pause(folder, MESHSYNC_FOLDER_UNMOUNTED,
-                          "the directory does not have this folder's " MSY_FOLDER_MARKER
-                          ": mount its disk, add the folder at its new path if it has moved, or "
-                          "remove the folder and add it again with its ignore patterns");
+        msy_folder_restart(folder);
+        if (!msy_rebuild_resume(folder, MSY_REBUILD_UNASKED)) {
+            return false;
+        }
     }
-    if (device != folder->disk.device || inode != folder->disk.inode) {
+    if (device != folder->disk.device || inode != folder->disk.inode ||
+        (folder->disk.has_marker_file && folder->disk.work < 0)) {
         msy_folder_restart(folder);
     }
     if (!step_check_space(folder)) {
@@ -402,8 +405,25 @@ static bool step_requeue(struct msy_folder *folder)
     return is_due || msy_folder_guard_review(folder);
 }
 
+/* A repository may be created later. One that arrives from a peer brings its own info/exclude. */
+static void step_hide_marker(struct msy_folder *folder)
+{
+    struct msy_disk_stamp git;
+    if (!folder->disk.has_marker_file || msy_clock_mono_ms() < folder->git_ms) {
+        return;
+    }
+    folder->git_ms = msy_clock_mono_ms() + STEP_TICK_MS;
+    if ((msy_disk_stat(&folder->disk, ".git", &git) != 0 ||
+         msy_folder_is_ignored(folder, ".git", true) ||
+         (folder->may_write && folder->progress.totals.pending == 0 && !folder->is_settling)) &&
+        msy_git_hide_marker(folder->directory)) {
+        msy_folder_notify(folder, MSY_GIT_MARKER_TEXT);
+    }
+}
+
 static void step_clean(struct msy_folder *folder, uint64_t erasure)
 {
+    step_hide_marker(folder);
     /* After a crash, staged files were still of use as copies until now. */
     if (folder->has_leftovers && !msy_linger_is_active(folder) && msy_folder_save(folder)) {
         folder->has_leftovers = false;
@@ -415,6 +435,7 @@ static void step_clean(struct msy_folder *folder, uint64_t erasure)
         msy_folder_old_review(folder);
     }
     msy_folder_old_expire(folder);
+    msy_layout_clean(folder);
     if (folder->is_erasing) {
         (void)msy_rows_check_errno(&folder->rows,
                                    msy_disk_sync_parents(&folder->disk, MSY_FOLDER_OLD "/"),
@@ -433,6 +454,10 @@ static void step_end_merge(struct msy_folder *folder)
     if (folder->has_new_mtimes && is_settled) {
         folder->has_new_mtimes = false;
         msy_serial_write(folder, progress->serial != 0);
+    }
+    if (progress->private_ms != 0 && is_settled && folder->lacks_ignore == NULL) {
+        progress->private_ms = 0;
+        msy_folder_put_settings(folder);
     }
     if (progress->ignore_crc != folder->ignore_crc && (is_settled || progress->ignore_crc == 0)) {
         progress->ignore_crc = folder->ignore_crc;

@@ -74,6 +74,7 @@ void msy_folders_publish(struct msy_folders *folders, struct msy_folder_slot *sl
     info->watch = folder->watch_state;
     info->receive_only = folder->receive_only || !folder->may_write;
     memcpy(info->directory, folder->directory, sizeof info->directory);
+    memcpy(slot->work_path, folder->disk.work_path, sizeof slot->work_path);
     memcpy(info->collection, folder->collection, sizeof info->collection);
     memcpy(info->reason, folder->reason.message, sizeof info->reason);
     if (folder->state != MESHSYNC_FOLDER_SYNCING && folder->state != MESHSYNC_FOLDER_WAITING &&

@@ -13,6 +13,7 @@ struct msy_folder_slot {
     struct msy_folder *folder; /* Other threads read only its space, collection and number. */
     uint64_t due_ms;           /* Used only by the thread. */
     meshsync_folder_info info;
+    char work_path[MESHSYNC_FILE_PATH_BYTES_MAX];
     /* Calls of meshsync_folder_sync() that were made, noticed and completed. */
     uint64_t syncs_wanted, syncs_taken, syncs_done;
     meshsync_error outcome; /* Of the last completed one. */

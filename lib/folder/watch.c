@@ -16,8 +16,8 @@ enum {
     MSY_FOLDER_UNSETTLED_MAX = 2048, /* With more paths, scanning is not much slower. */
     WATCH_READS = 256,               /* Per step, so that a busy writer cannot stall the folder. */
     WATCH_PATIENCE_MS = 5000,        /* After this, a path need not pause between its saves. */
-    WATCH_SCAN_MS = 3600 * 1000,     /* Finds writes through mmap() and over the network. */
-    WATCH_POLL_MS = 5000,            /* Replaces that interval if a directory has no watch. */
+    WATCH_SCAN_MS = 3600 * 1000,     /* Finds writes through mmap(). */
+    WATCH_POLL_MS = 5000,            /* Replaces that interval if events may be missing. */
     WATCH_SCAN_REST = 5 /* A scan is followed by a pause of this many times its time. */
 };
 
@@ -186,7 +186,7 @@ static void watch_event(struct msy_folder *folder, const struct inotify_event *e
     } else if (event->len > 0 && msy_rows_get(&folder->rows, MSY_ROW_WATCH, key, &directory)) {
         const char *local = msy_rows_join(&folder->rows, (const char *)directory.data, name);
         if (!msy_file_path_is_safe(local)) {
-            folder->old_ms = 0;
+            folder->old_ms = directory.len > 0 ? 0 : folder->old_ms; /* Not for the marker. */
         } else if (!msy_folder_is_ignored(folder, local, (event->mask & IN_ISDIR) != 0)) {
             watch_note(folder, local, event->mask, now_ms);
         }
@@ -300,7 +300,7 @@ uint64_t msy_folder_watch_step(struct msy_folder *folder)
             watch_drop(folder, i);
         }
     }
-    if (folder->watch_state != MESHSYNC_FOLDER_WATCHED) {
+    if (folder->watch_state != MESHSYNC_FOLDER_WATCHED || folder->disk.is_remote) {
         msy_folder_due(&folder->scan_ms, folder->scan_earliest_ms + WATCH_POLL_MS);
     }
     return watch_due_ms(folder);

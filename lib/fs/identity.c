@@ -5,14 +5,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statfs.h>
 #include <sys/syscall.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
 /* The kernel's struct statx and its masks, which musl lacks before 1.2.5. */
 enum { IDENTITY_INODE = 0x100, IDENTITY_SIZE = 0x200, IDENTITY_BIRTH = 0x800 };
+enum { IDENTITY_MOUNT_ROOT = 0x2000 };
 struct identity_statx {
-    uint32_t mask, before_inode[7];
+    uint32_t mask, block_size;
+    uint64_t attributes, before_inode[2];
     uint64_t inode, size, before_birth[4];
     int64_t birth_s;
     uint32_t birth_ns, before_device[11];
@@ -44,6 +47,41 @@ void msy_fs_get_birth(const char *path, int64_t *unix_ns)
         (file.mask & IDENTITY_BIRTH) != 0 && file.birth_s > 0) {
         *unix_ns = (int64_t)((uint64_t)file.birth_s * 1000000000 + file.birth_ns);
     }
+}
+
+bool msy_fs_is_mount_root(const char *path)
+{
+    struct identity_statx file = {0};
+    return syscall(SYS_statx, AT_FDCWD, path, 0, 0, &file) == 0 &&
+           (file.attributes & IDENTITY_MOUNT_ROOT) != 0;
+}
+
+bool msy_fs_is_remote(int fd)
+{
+    static const uint32_t types[] = {
+        0x65735546, /* FUSE and virtiofs */
+        0x00006969, /* NFS */
+        0xFF534D42, /* CIFS */
+        0xFE534D42, /* SMB2 */
+        0x01021997, /* 9P */
+        0x00C36400, /* Ceph */
+        0x0BD00BD0, /* Lustre */
+        0x47504653, /* GPFS */
+        0x19830326, /* BeeGFS */
+        0xAAD7AAEA, /* PanFS */
+        0x01161970, /* GFS2 */
+        0x7461636F, /* OCFS2 */
+        0x5346414F, /* OpenAFS */
+        0x6B414653, /* kAFS */
+        0x786F4256, /* VirtualBox */
+    };
+    struct statfs found = {0};
+    bool is_remote = false;
+    (void)fstatfs(fd, &found);
+    for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
+        is_remote |= (uint32_t)found.f_type == types[i];
+    }
+    return is_remote;
 }
 
 bool msy_fs_differs(int dir_fd, const char *name, const struct msy_fs_identity *identity)

@@ -55,6 +55,9 @@ static const struct msy_format_row feature_rows[MSY_FORMAT_FEATURES] = {
     [MSY_USES_LINK_TARGETS] = {"erasing from a checkout of symbolic links", MSY_RELEASE_0_4,
                                MSY_FORMAT_KEPT_0_3,
                                .remedy = "remove it with 'meshnode content unpin SPACE NAME'"},
+    /* Earlier releases would pause the folder. */
+    [MSY_USES_MARKER_FILE] = {"a working directory outside a folder", MSY_RELEASE_0_5,
+                              MSY_FORMAT_INHERITED, .remedy = NULL},
     /* Earlier releases would not erase these two. */
     [MSY_USES_PARTIAL_MESSAGES] = {"partly received messages", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
                                    .remedy = NULL},

@@ -38,7 +38,7 @@ static const char *const git_node_patterns[] = {
     "/addresses.txt", "/addresses.txt.*", "/commit.address", "/commit.sock", "/control.sock",
     "/cold.backup*", "/cold.expected", "/cold.url*", "/content.limit*", "/erasures", "/outlook",
     "/outlook.new", "/relay-ticket-" GIT_HEX4 "*", "/repaired", "/restored", "/succession",
-    "/format.0.3", "/format.inherited", "/envelope-" GIT_ID,
+    "/format.0.3", "/format.inherited", "/envelope-" GIT_ID, "/work-" GIT_ID,
     GIT_CONTENTS("/content/"), GIT_STORE("/folders/"), "/frozen/*-" GIT_ID, "/frozen/.meshsync-*",
     GIT_STORE("/mailboxes/"), "/mailboxes/" GIT_HEX12 "*", "/mailboxes/rebuilt/",
     "/mailboxes/roster", "/mailboxes/roster.new", "/private/lock", "/private/" GIT_ID, NULL};
@@ -51,8 +51,10 @@ static const char *const git_link_patterns[] = {"/content", NULL};
 struct git_patterns {
     const char *const *lines;
     int node_fd, dir_fd;
-    const char *prefix; /* NULL for the directory's .gitignore, or its path in info/exclude. */
-    bool is_lasting;    /* Result: the .gitignore ignores itself, so Git will not revert it. */
+    const char *prefix;  /* NULL for the directory's .gitignore, or its path in info/exclude. */
+    const char *heading; /* NULL for that of a node. */
+    bool has_added;      /* Result. */
+    bool is_lasting;     /* Result: the .gitignore ignores itself, so Git will not revert it. */
 };
 
 /* Returns 0 if there is no such entry. */
@@ -96,7 +98,8 @@ static void git_list_missing(struct git_patterns *patterns, const char *text, bo
             continue;
         }
         if (out->len == 0) {
-            git_add(out, is_empty ? GIT_HEADING : "\n" GIT_HEADING);
+            git_add(out, is_empty ? "" : "\n");
+            git_add(out, patterns->heading != NULL ? patterns->heading : GIT_HEADING);
         }
         git_add(out, line);
         git_add(out, "\n");
@@ -132,6 +135,7 @@ static bool git_complete(struct git_patterns *patterns, int fd, size_t size, boo
         struct msy_thread_guard guard;
         msy_thread_guard_files(&guard);
         good = msy_fs_write(fd, msy_buf_bytes(&missing)) == 0;
+        patterns->has_added = good;
         if (!good) {
             (void)!ftruncate(fd, (off_t)size); /* A part of a pattern could match other files. */
         }
@@ -284,4 +288,28 @@ void msy_git_hide_own(const char *folder)
     if (geteuid() == 0 || (stat(folder, &found) == 0 && found.st_uid == geteuid())) {
         msy_git_hide(folder);
     }
+}
+
+bool msy_git_hide_marker(const char *directory)
+{
+    static const char *const lines[] = {"/.meshsync", NULL};
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char *path = msy_new(&alloc, PATH_MAX);
+    char *below = NULL;
+    const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    struct git_patterns patterns = {.lines = lines,
+                                    .node_fd = fd,
+                                    .dir_fd = fd,
+                                    .heading = "# The marker of a folder that meshsync syncs.\n"};
+    const int git_fd = path != NULL && fd >= 0 && msy_fs_realpath(directory, path) != NULL
+                           ? git_find(path, &below)
+                           : -1;
+    if (git_fd >= 0) {
+        git_exclude(&patterns, git_fd, below);
+    }
+    msy_fs_close(git_fd);
+    msy_fs_close(fd);
+    msy_free(&alloc, path, PATH_MAX);
+    return patterns.has_added;
 }

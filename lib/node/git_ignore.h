@@ -3,6 +3,9 @@
 #ifndef MSY_NODE_GIT_IGNORE_H
 #define MSY_NODE_GIT_IGNORE_H
 
+#include <stdbool.h>
+
+#define MSY_GIT_MARKER_TEXT "added the marker .meshsync to Git's info/exclude"
 #define MSY_GIT_IGNORE_NAME ".gitignore"
 
 /* Appends any missing patterns to the .gitignore of a node's folder, and to that of a
@@ -11,6 +14,8 @@
 void msy_git_hide(const char *folder);
 /* The same, but only for root and the folder's owner: another user's reader must leave no files. */
 void msy_git_hide_own(const char *folder);
+/* Adds a synced folder's marker file to info/exclude. Returns true if that changed the file. */
+bool msy_git_hide_marker(const char *directory);
 /* Opens the Git directory of a work tree with O_PATH. Returns -1 and sets errno on failure. */
 int msy_git_open(int top_fd);
 

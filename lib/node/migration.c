@@ -142,7 +142,9 @@ static meshsync_status migration_survey(struct msy_migration *migration, bool to
         status = msy_bulk_measure(migration->alloc, txn, &leaf_bytes);
     }
     msy_store_abort(txn);
-    status = status == MESHSYNC_OK && to_0_3 ? msy_migration_of_files(migration) : status;
+    status = status == MESHSYNC_OK && (to_0_3 || migration->is_rollback)
+                 ? msy_migration_of_files(migration)
+                 : status;
     if (status == MESHSYNC_OK && copies) {
         status = msy_migration_reserve(migration, migration->folder,
                                        stats.used_bytes + MIGRATION_LEAF_COPIES * leaf_bytes, 0);
@@ -268,6 +270,10 @@ static meshsync_status migration_edit(void *user, struct msy_store *store)
     msy_error_clear(migration->error);
     meshsync_status status = migration_survey(migration, to_0_3);
     status = status == MESHSYNC_OK ? migration_remove_envelopes(migration) : status;
+    if (status == MESHSYNC_OK && !to_0_3 && migration_converts(migration, MSY_USES_MARKER_FILE)) {
+        migration->step = MSY_MIGRATION_ROLL_BACK;
+        status = msy_migration_of_files(migration);
+    }
     if (status == MESHSYNC_OK) {
         migration->step = to_0_3 ? MSY_MIGRATION_ROLL_BACK : MSY_MIGRATION_UPGRADE;
         status = to_0_3 ? migration_roll_back(migration) : migration_upgrade(migration);

@@ -27,12 +27,12 @@ void folder_section_open(struct settings *settings, const struct config_entry *h
     char *ignore = config_alloc(file, bytes);
     if (folder != NULL && ignore != NULL) {
         ignore[0] = '\0';
-        *folder =
-            (struct settings_folder){.next = settings->folders,
-                                     .header = header,
-                                     .collection = header->value,
-                                     .options = {.size = sizeof folder->options, .ignore = ignore},
-                                     .ignore_end = ignore};
+        *folder = (struct settings_folder){
+            .next = settings->folders,
+            .header = header,
+            .collection = header->value,
+            .options = {.size = sizeof folder->options, .ignore = ignore, .work_dir = ""},
+            .ignore_end = ignore};
         settings->folders = folder;
     }
 }
@@ -59,6 +59,8 @@ bool folder_section_set(struct settings *settings, const struct config_entry *en
         folder->collection = entry->value;
     } else if (strcmp(key, "path") == 0) {
         folder->path = config_path(&settings->file, entry->value);
+    } else if (strcmp(key, "work_dir") == 0) {
+        options->work_dir = config_path(&settings->file, entry->value);
     } else if (strcmp(key, "ignore") == 0) {
         if (folders_has_separator(entry->value)) {
             config_problem(&settings->file, entry->line,
@@ -124,9 +126,10 @@ void folder_sections_finish(struct settings *settings)
 
 static bool folders_same_options(const meshsync_folder_options *a, const meshsync_folder_options *b)
 {
-    return strcmp(a->ignore, b->ignore) == 0 && a->all_links == b->all_links &&
-           a->all_modes == b->all_modes && a->receive_only == b->receive_only &&
-           a->no_guard == b->no_guard && a->guard_bytes == b->guard_bytes && a->reset == b->reset;
+    return strcmp(a->ignore, b->ignore) == 0 && strcmp(a->work_dir, b->work_dir) == 0 &&
+           a->all_links == b->all_links && a->all_modes == b->all_modes &&
+           a->receive_only == b->receive_only && a->no_guard == b->no_guard &&
+           a->guard_bytes == b->guard_bytes && a->reset == b->reset;
 }
 
 bool folder_sections_differ(const struct settings *now, const struct settings *next)

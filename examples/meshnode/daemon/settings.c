@@ -195,8 +195,7 @@ static const struct settings_section {
      folder_section_set,
      {"ignore"},
      "the keys are space, path, collection, ignore, links, modes, receive_only, guard_bytes, "
-     "no_guard and "
-     "reset"},
+     "no_guard, work_dir and reset"},
     {"mailbox", mailbox_section_open, mailbox_section_set, {NULL}, "the only key is quota"},
     {"source",
      connector_section_open,

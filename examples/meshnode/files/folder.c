@@ -3,6 +3,7 @@
 #include "files/folder.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -272,6 +273,7 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     char *ignore = folder_ignore_lines(&ctx->args);
     meshsync_folder_options options = {.size = sizeof options,
                                        .ignore = ignore,
+                                       .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
                                        .all_links = links != NULL && strcmp(links, "all") == 0,
                                        .all_modes = cli_given(&ctx->args, CLI_OPT_MODES),
                                        .receive_only = cli_given(&ctx->args, CLI_OPT_RECEIVE_ONLY),
@@ -296,11 +298,9 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
     folder_warn_of_name(ctx, collection);
     char marker[sizeof info.directory + sizeof "/.meshsync/id"];
     (void)snprintf(marker, sizeof marker, "%s/.meshsync/id", info.directory);
-    if (access(marker, F_OK) != 0) {
-        cli_warn(ctx,
-                 "the folder is paused, because %s is missing; mount its disk, or run 'meshnode "
-                 "folder remove' and add it again",
-                 marker);
+    if (access(marker, F_OK) != 0 && errno != ENOTDIR) { /* .meshsync may be the marker. */
+        cli_warn(ctx, "the folder is paused, because its marker is missing; mount its disk, or run "
+                      "'meshnode folder sync' if it was rebuilt");
     }
     if (ctx->json) {
         return folder_print_identity(ctx, &info);

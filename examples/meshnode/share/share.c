@@ -95,12 +95,6 @@ static int share_reuse(struct sharing *sharing)
                         "it separately, first run 'meshnode folder remove' on that space",
                         sharing->path, info.name);
     }
-    if (sharing->fd < 0 && !sharing_has(sharing->path, SHARING_MARKER)) {
-        return cli_fail(ctx, MESHSYNC_E_STATE,
-                        "%s is not the directory that was shared at this path; mount its disk, or "
-                        "end that share with 'meshnode folder remove %s' and share again",
-                        sharing->path, info.name);
-    }
     return sharing->fd >= 0 ? CLI_EXIT_DONE
                             : sharing_check(sharing, manifest_write(sharing, false));
 }
@@ -194,6 +188,9 @@ static int share_folder(struct sharing *sharing)
     const meshsync_folder_options options = {.size = sizeof options,
                                              .ignore =
                                                  sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
+                                             .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
+                                             .marker_file = 1,
+                                             .rebuilt = 1,
                                              .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE};
     if (sharing->is_new && sharing_has(sharing->path, ".git") &&
         !sharing_has(sharing->path, ".meshignore")) {

@@ -14,7 +14,6 @@
 #include "share/update.h"
 
 #define SHARING_MANIFEST MSY_SHARE_MANIFEST
-#define SHARING_MARKER ".meshsync/id"
 /* The name of the default data directory, which is ignored at any depth of a folder. */
 #define SHARING_NODE_NAME "meshnode-data"
 
