@@ -150,6 +150,7 @@ enum cli_option {
     CLI_OPT_HEX,
     CLI_OPT_IGNORE,
     CLI_OPT_LINKS,
+    CLI_OPT_COPY_LINKS,
     CLI_OPT_MODES,
     CLI_OPT_WORK_DIR,
     CLI_OPT_RECEIVE_ONLY,

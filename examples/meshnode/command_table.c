@@ -239,15 +239,15 @@ static const struct cli_command commands[] = {
                  CLI_OPT_DECRYPTED_MAX, CLI_OPT_MEMTABLE_MAX, CLI_OPT_NAME, NODE_OPTIONS_BY_NAME,
                  CLI_OPT_VERBOSE),
      CLI_LOCAL, 0, 0, cmd_run},
-    {"share", "PATH", "Share a folder or a table, and print the command that clones it",
-     "PATH is a folder or, with --key, a CSV or JSON file. The command starts a node\n"
+    {"share", "PATH", "Share a folder, file or table, and print the command that clones it",
+     "PATH is a folder or a file, which --key makes a table. The command starts a node\n"
      "that listens on all interfaces, and keeps running. If the node already runs, it\n"
      "serves the data instead. Repeat the command for a new ticket or an edited file.\n",
      CLI_OPTIONS(CLI_OPT_KEY, CLI_OPT_WRITE, CLI_OPT_WORK_DIR, CLI_OPT_EXPIRES,
-                 CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_HTTP, CLI_OPT_VERBOSE,
-                 NETWORK_OPTIONS, TABLE_FILE_OPTIONS, CREATE_OPTIONS),
+                 CLI_OPT_RELAY_TICKET, CLI_OPT_OVERWRITE, CLI_OPT_COPY_LINKS, CLI_OPT_HTTP,
+                 CLI_OPT_VERBOSE, NETWORK_OPTIONS, TABLE_FILE_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES, 1, 1, cmd_share},
-    {"clone", "TICKET [PATH]", "Copy a shared folder or table to this machine",
+    {"clone", "TICKET [PATH]", "Copy a shared folder, file or table to this machine",
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
      "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",

@@ -15,6 +15,7 @@
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "files/bucket_file.h"
+#include "files/output_format.h"
 #include "fs/kernel.h"
 #include "home_paths.h"
 #include "ml/federated.h"
@@ -379,6 +380,7 @@ int files_open(struct cli_context *ctx, struct files *files)
                                            if its secret cannot be printed. */
     }
     int code = cli_prints_result(ctx) ? files_refuse_closed(ctx, STDOUT_FILENO) : CLI_EXIT_DONE;
+    code = code == CLI_EXIT_DONE ? output_format_check_command(ctx) : code;
     if (code == CLI_EXIT_DONE && text != NULL) {
         struct home_buffer expanded;
         code = files_open_input(ctx, home_path(text, &expanded));

@@ -279,6 +279,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_UI] = {"ui", NULL, "keep the nodes running, and print a link to the dashboard", 0},
     [CLI_OPT_IGNORE] = {"ignore", "PATTERN",
                         "on this node, skip the paths that match this .gitignore line", 0},
+    [CLI_OPT_COPY_LINKS] = {"copy-links", NULL,
+                            "share the targets of links that lead out of the folder", 0},
     [CLI_OPT_LINKS] = {"links", "WHICH",
                        "symbolic links to create: those that stay 'inside' (default), or 'all'", 0},
     [CLI_OPT_WORK_DIR] = {"work-dir", "DIR", "keep the folder's staged and old files in DIR", 0},

@@ -60,6 +60,8 @@ typedef struct meshsync_folder_options {
         marker_file; /**< 1 to give a new folder the node's directory as its default `work_dir`, if the node's format allows it. Since 0.5. */
     int32_t
         rebuilt; /**< 1 if a known directory that has lost its .meshsync is no backup. It resumes at once, or the call returns MESHSYNC_E_STATE. Since 0.5. */
+    uint64_t copy_links;  /**< 1 to sync the targets of links that lead outside, which are never
+                               written. Excludes `all_links`, and is reset with it. Since 0.5. */
 } meshsync_folder_options;
 
 /**

@@ -23,6 +23,7 @@
 #include "files/references.h"
 #include "files/rules.h"
 #include "files/settings.h"
+#include "files/shared_file.h"
 #include "files/spaces.h"
 #include "files/worker.h"
 #include "fs/fs.h"
@@ -433,11 +434,33 @@ static meshsync_status files_secure(meshsync_space *space)
     return msy_content_call_end(&call, msy_files_ended(status), "tagging", NULL);
 }
 
+static meshsync_status files_check_shared(meshsync_space *space, struct msy_tag_risks *risks,
+                                          meshsync_error *error)
+{
+    struct msy_shared_file *file = msy_new(&space->node->alloc, sizeof *file);
+    const meshsync_status status = file == NULL
+                                       ? MESHSYNC_E_NO_MEMORY
+                                       : msy_shared_file_get((meshsync_node *)space->node->handle,
+                                                             (meshsync_space *)space->handle, file);
+    const char *problem = status == MESHSYNC_OK ? msy_shared_file_problem(file) : NULL;
+    if (problem != NULL) {
+        msy_tag_risks_add(risks, "", file->path + 1, problem);
+    }
+    msy_free(&space->node->alloc, file, sizeof *file);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "cannot check for a shared file: %s",
+                          meshsync_strerror(status));
+}
+
 static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag *tag,
                                  meshsync_error *error)
 {
     struct msy_tag_risks risks = {.count = 0};
     meshsync_status status = tag->is_current ? files_commit(space, &risks, error) : MESHSYNC_OK;
+    if (status == MESHSYNC_OK && tag->is_current) {
+        status = files_check_shared(space, &risks, error);
+    }
     status = status == MESHSYNC_OK ? tag->write(space, tag->user, error) : status;
     if (status != MESHSYNC_OK || space->node->simulation != NULL) {
         return status;

@@ -85,6 +85,10 @@ static meshsync_status api_check_request(const struct msy_folder_request *reques
          ~1) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID, "the switches of a folder must be 0 or 1");
     }
+    if (options->copy_links > (options->all_links == 0 ? 1u : 0u)) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "copy_links must be 0 or 1, and excludes all_links");
+    }
     if (options->reset > (MESHSYNC_FOLDER_RESET_EVERYTHING | MESHSYNC_FOLDER_RESET_COMPAT_NONE)) {
         return msy_fail(error, MESHSYNC_E_INVALID, "reset is not a set of meshsync_folder_reset");
     }

@@ -94,6 +94,9 @@ static void folder_code_settings(struct msy_row_codec *codec, struct msy_folder 
         progress->mount_id = msy_row_number(codec, progress->mount_id);
         progress->private_ms = msy_row_number(codec, progress->private_ms);
     }
+    if (!codec->is_decoding || msy_cursor_left(&codec->cursor) > 0) {
+        folder->disk.copies_links = msy_row_number(codec, folder->disk.copies_links) != 0;
+    }
 }
 
 void msy_folder_decode_settings(struct msy_folder *folder, meshsync_bytes value)
@@ -315,6 +318,9 @@ const char *msy_folder_slot(struct msy_folder *folder, const char *directory, ui
 const char *msy_folder_errno_text(struct msy_folder *folder, const char *what, int errno_value)
 {
     meshsync_error error;
+    if (errno_value == ENOLINK && folder->disk.copies_links) {
+        return "the link's target is missing, or contains the link: repair or ignore the link";
+    }
     if (errno_value == EXDEV) {
         return "the path is on another file system: sync that as a folder of its own";
     }

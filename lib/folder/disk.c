@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/dynamic_array.h"
+#include "folder/outside.h"
 #include "folder/work.h"
 #include "fs/fs.h"
 #include "fs/identity.h"
@@ -242,6 +243,10 @@ static int disk_open(struct msy_disk *disk, const char *path, int flags, uint32_
 
 int msy_disk_open(struct msy_disk *disk, const char *path, int flags, int *fd)
 {
+    if (flags == O_RDONLY && msy_outside_find(disk, path) == MSY_OUTSIDE_YES) {
+        *fd = msy_fs_open_user(disk->root, path, O_RDONLY);
+        return disk_result(*fd);
+    }
     return disk_open(disk, path, flags, 0600, fd);
 }
 
@@ -266,6 +271,10 @@ int msy_disk_list(struct msy_disk *disk, const char *path, DIR **listing)
     int fd = -1;
     int flags[2] = {0, 0};
     int result = disk_directory(disk, path, strlen(path), false, &fd);
+    if (result != 0 && msy_outside_find(disk, path) == MSY_OUTSIDE_YES) {
+        fd = openat(disk->root, path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+        result = disk_result(fd);
+    }
     result = result == 0 ? disk_list_at(fd, listing) : result;
     disk_close(disk, fd);
     /* On ext4 and f2fs, a single directory can fold case. */
@@ -318,7 +327,15 @@ int msy_disk_stat(struct msy_disk *disk, const char *path, struct msy_disk_stamp
     *stamp = (struct msy_disk_stamp){0};
     result = result == 0 ? msy_disk_stat_at(parent, msy_file_name(path), stamp) : result;
     disk_close(disk, parent);
-    return result;
+    const enum msy_outside outside =
+        result != 0 || S_ISLNK(stamp->mode) ? msy_outside_find(disk, path) : MSY_OUTSIDE_NO;
+    if (outside == MSY_OUTSIDE_YES) {
+        const int fd = openat(disk->root, path, O_PATH | O_CLOEXEC);
+        result = fd >= 0 ? msy_disk_stat_at(fd, "", stamp) : disk_errno();
+        disk_close(disk, fd);
+    }
+    /* A target may be on a disk that is away, so it does not count as deleted. */
+    return outside == MSY_OUTSIDE_BROKEN ? ENOLINK : result;
 }
 
 int msy_disk_is_empty(struct msy_disk *disk, const char *path, bool *is_empty)
@@ -619,7 +636,10 @@ int msy_disk_hard_link(struct msy_disk *disk, const char *from, const char *to)
     int result = disk_parent(disk, from, false, &source);
     result = result == 0 ? disk_parent(disk, to, msy_work_has(disk, to), &target) : result;
     if (result == 0) {
-        result = disk_result(linkat(source, msy_file_name(from), target, msy_file_name(to), 0));
+        result =
+            msy_outside_find(disk, from) != MSY_OUTSIDE_NO
+                ? EXDEV
+                : disk_result(linkat(source, msy_file_name(from), target, msy_file_name(to), 0));
     }
     disk_close(disk, source);
     disk_close(disk, target);

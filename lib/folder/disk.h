@@ -45,8 +45,9 @@ struct msy_disk {
     bool is_in_work; /* The path that is being resolved. */
     bool is_remote;  /* See msy_fs_is_remote(). */
     bool lacks_openat2;
-    bool folds;  /* Different names can stand for one file. */
-    bool alters; /* A file can get a name other than the one it was created with. */
+    bool copies_links; /* Reading makes the exception of outside.h. */
+    bool folds;        /* Different names can stand for one file. */
+    bool alters;       /* A file can get a name other than the one it was created with. */
     /* For each depth, the sorted hashes of the names in the directory that was read last. */
     struct msy_disk_listing {
         uint64_t inode;
@@ -63,6 +64,7 @@ struct msy_disk {
     } parents[2];
     unsigned latest;
     uint64_t lookups; /* Since the disk was attached. */
+    char link_target[MESHSYNC_FILE_PATH_BYTES_MAX];
     char scratch[MESHSYNC_FILE_PATH_BYTES_MAX];
 };
 

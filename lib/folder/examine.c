@@ -12,6 +12,7 @@
 #include "folder/guard.h"
 #include "folder/live.h"
 #include "folder/order.h"
+#include "folder/outside.h"
 #include "folder/patterns.h"
 #include "folder/permissions.h"
 #include "folder/sequence.h"
@@ -452,7 +453,8 @@ static void examine_change_mode(struct examine *at, struct msy_folder_copy *foun
 {
     struct msy_disk_stamp stamp;
     int fd = -1;
-    if (msy_disk_open(&at->folder->disk, found->local, O_RDONLY, &fd) != 0) {
+    if (msy_outside_find(&at->folder->disk, found->local) != MSY_OUTSIDE_NO ||
+        msy_disk_open(&at->folder->disk, found->local, O_RDONLY, &fd) != 0) {
         return; /* The file has just changed, so it will be examined again. */
     }
     const bool may_widen = at->folder->all_modes && at->record->synced_mode == found->stamp.mode;

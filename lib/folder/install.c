@@ -7,6 +7,7 @@
 
 #include "folder/commit.h"
 #include "folder/old.h"
+#include "folder/outside.h"
 #include "folder/patterns.h"
 #include "folder/permissions.h"
 #include "folder/stage.h"
@@ -106,7 +107,9 @@ static int install_perform(const struct install *at)
         return made;
     }
     if (action->from[0] != 0) {
-        const int result = install_expect(at, action->from, &action->copy);
+        const int result = msy_outside_find(at->disk, action->from) != MSY_OUTSIDE_NO
+                               ? EROFS
+                               : install_expect(at, action->from, &action->copy);
         return result == 0 ? msy_disk_rename(at->disk, action->from, at->local) : result;
     }
     return action->has_previous ? install_replace(at)
@@ -321,6 +324,14 @@ void msy_batch_run(struct msy_folder_batch *batch)
         return;
     }
     msy_folder_close_snapshot(folder);
+    for (uint32_t i = 0; i < batch->count; i++) {
+        struct msy_folder_action *action = &batch->actions[i];
+        if (!msy_action_is_commit(action) &&
+            msy_outside_find(&folder->disk, action->copy.local) != MSY_OUTSIDE_NO) {
+            action->problem = "a peer's change is not written through a link: replace the link "
+                              "with a copy of its target";
+        }
+    }
     msy_batch_stage(batch);
     msy_permissions_prepare(batch);
     install_sync(batch, true);

@@ -11,6 +11,7 @@
 
 #include "base/date.h"
 #include "folder/origin.h"
+#include "folder/outside.h"
 #include "folder/stage.h"
 #include "fs/fs.h"
 #include "secure/crypto.h"
@@ -539,7 +540,8 @@ static int perms_narrow(struct msy_folder *folder, struct msy_folder_action *act
 {
     struct msy_disk_stamp *stamp = &action->copy.stamp;
     int fd = -1;
-    if ((stamp->mode & ~mode & 066) == 0) {
+    if ((stamp->mode & ~mode & 066) == 0 ||
+        msy_outside_find(&folder->disk, action->from) != MSY_OUTSIDE_NO) {
         return 0;
     }
     int result = msy_disk_open(&folder->disk, action->from, O_RDONLY, &fd);

@@ -559,6 +559,11 @@ static void registry_set_options(struct msy_folder *folder, const struct msy_fol
     folder->local_ignore = text;
     folder->all_links = options->all_links != 0 ||
                         (known->all_links && (kept & MESHSYNC_FOLDER_RESET_ALL_LINKS) != 0);
+    /* Never both, since a peer could then read any file by sending a link to it. */
+    folder->disk.copies_links =
+        options->copy_links != 0 || (known->disk.copies_links && !folder->all_links &&
+                                     (kept & MESHSYNC_FOLDER_RESET_ALL_LINKS) != 0);
+    folder->all_links &= !folder->disk.copies_links;
     folder->all_modes = options->all_modes != 0 ||
                         (known->all_modes && (kept & MESHSYNC_FOLDER_RESET_ALL_MODES) != 0);
     folder->receive_only =

@@ -121,6 +121,7 @@ static meshsync_status remote_put_directory(struct msy_buf *out, const char *dir
 
 /* Makes an earlier owner refuse an option that it would otherwise ignore. */
 #define REMOTE_NEEDS_0_5 (UINT64_C(1) << 31)
+#define REMOTE_COPIES_LINKS (UINT64_C(1) << 30)
 
 static meshsync_status remote_put_layout(struct msy_buf *out,
                                          const struct msy_folder_request *request,
@@ -163,6 +164,7 @@ meshsync_status msy_folder_remote_add(const struct msy_folder_request *request,
         .number = (uint32_t)(options->all_links | options->all_modes << 1 |
                              options->receive_only << 2 | options->no_guard << 3) |
                   (options->reset & MESHSYNC_FOLDER_RESET_EVERYTHING) << 4 |
+                  (options->copy_links != 0 ? REMOTE_COPIES_LINKS : 0) |
                   (options->guard_bytes != 0 || has_work_dir ? REMOTE_NEEDS_0_5 : 0),
         .data = msy_buf_bytes(&data),
         .fd = &fd};
@@ -222,13 +224,15 @@ static meshsync_status remote_serve_add(meshsync_space *space, struct msy_folder
                                         meshsync_error *error)
 {
     const char *directory = remote_take_text(&call->data);
-    meshsync_folder_options options = {.size = sizeof options,
-                                       .ignore = remote_take_text(&call->data),
-                                       .all_links = (call->number & 1) != 0,
-                                       .all_modes = (call->number & 2) != 0,
-                                       .receive_only = (call->number & 4) != 0,
-                                       .no_guard = (call->number & 8) != 0,
-                                       .reset = (call->number & ~REMOTE_NEEDS_0_5) >> 4};
+    meshsync_folder_options options = {
+        .size = sizeof options,
+        .ignore = remote_take_text(&call->data),
+        .all_links = (call->number & 1) != 0,
+        .all_modes = (call->number & 2) != 0,
+        .receive_only = (call->number & 4) != 0,
+        .no_guard = (call->number & 8) != 0,
+        .copy_links = (call->number & REMOTE_COPIES_LINKS) != 0,
+        .reset = (call->number & ~REMOTE_COPIES_LINKS & ~REMOTE_NEEDS_0_5) >> 4};
     const char *compat = remote_take_text(&call->data);
     if (compat != NULL) { /* A client of an earlier release gets the owner's setting. */
         options.reset |= strcmp(compat, "0.3") == 0 ? MESHSYNC_FOLDER_RESET_COMPAT_0_3

@@ -41,6 +41,9 @@ static void rollback_survey(struct msy_migration *migration, struct msy_folder *
     if (folder->receive_only) {
         return; /* It publishes nothing. */
     }
+    if (folder->disk.copies_links) {
+        rollback_found(migration, folder, MSY_USES_COPIED_LINKS, folder->directory);
+    }
     if (!msy_patterns_are_plain(folder, is_mounted)) {
         rollback_found(migration, folder, MSY_USES_STORED_PATTERNS, folder->directory);
     }

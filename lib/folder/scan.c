@@ -218,7 +218,12 @@ static void scan_page(struct scan *scan, const char *directory)
         (void)pthread_join(thread, NULL);
     }
     for (uint32_t i = 0; i < page->count && msy_folder_yield(folder); i++) {
-        scan_entry(scan, directory, &page->entries[i]);
+        struct scan_entry *entry = &page->entries[i];
+        if (folder->disk.copies_links && S_ISLNK(entry->stamp.mode)) {
+            entry->result = msy_disk_stat(
+                &folder->disk, msy_rows_join(&folder->rows, directory, entry->name), &entry->stamp);
+        }
+        scan_entry(scan, directory, entry);
     }
     page->count = 0;
     page->names_len = 0;

@@ -300,7 +300,8 @@ uint64_t msy_folder_watch_step(struct msy_folder *folder)
             watch_drop(folder, i);
         }
     }
-    if (folder->watch_state != MESHSYNC_FOLDER_WATCHED || folder->disk.is_remote) {
+    if (folder->watch_state != MESHSYNC_FOLDER_WATCHED || folder->disk.is_remote ||
+        folder->disk.copies_links) {
         msy_folder_due(&folder->scan_ms, folder->scan_earliest_ms + WATCH_POLL_MS);
     }
     return watch_due_ms(folder);

@@ -61,6 +61,10 @@ static const struct msy_format_row feature_rows[MSY_FORMAT_FEATURES] = {
     /* Earlier releases would not erase these two. */
     [MSY_USES_PARTIAL_MESSAGES] = {"partly received messages", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
                                    .remedy = NULL},
+    [MSY_USES_COPIED_LINKS] =
+        {"sharing the targets of links", MSY_RELEASE_0_5, MSY_FORMAT_KEPT_0_3,
+         .remedy =
+             "replace the links with copies, and run 'meshnode folder add' with --links inside"},
     [MSY_USES_PARTIAL_ENVELOPES] = {"partly transferred envelopes", MSY_RELEASE_0_5,
                                     MSY_FORMAT_KEPT_0_3, .remedy = NULL},
     /* An administrator of an earlier release would drop them from the mailbox, unread. */

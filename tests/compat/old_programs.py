@@ -112,6 +112,9 @@ REWORDED = {
         ("""sql.fails(query.format(table), '"v:text"')""",
          """sql.warns(query.format(table), None) if table == "v2" else """
          """sql.fails(query.format(table), '"v:text"')""")],
+    # Sharing a single file without --key was a usage error, and now copies its bytes.
+    ("0.4", "tests/e2e/test_share.py"): [
+        ('refused(checks, a.run("share", "work/file"), "--key")', "pass")],
     ("0.4", "tests/e2e/test_options.py"): [ONLY_RELEASED_OPTIONS],
     # The test tries every route, also one that was added later.
     ("0.4", "tests/e2e/test_http.py"): [CURRENT_HTTP_MANUAL],

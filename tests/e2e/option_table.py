@@ -511,6 +511,7 @@ COMMANDS["share"] = Command("share absent", {
     **borrowed("run", "http"),
     "write": Option(shown_by=SHARING), "overwrite": Option(shown_by=SHARING),
     "expires": replace(SPAN, shown_by=SHARING),
+    "copy-links": Option(shown_by="tests/e2e/test_share_results.py"),
     "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})
 COMMANDS["clone"] = Command("clone {ticket} .", {
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),

@@ -125,7 +125,7 @@ def own_directory(checks, a, b, _):
     for words in (["."], ["meshnode-data"], ["nodes"], ["work", "-d", "work/node"]):
         refused(checks, a.run("share", *words), "node's")
     refused(checks, a.run("share", "typo"), "No such file")
-    refused(checks, a.run("share", "work/file"), "--key")
+    refused(checks, a.run("share", "work/file", "--write"), "--key")
     _, ticket = a.serve(".", cwd="work")
     (b.home / "here").mkdir()
     b.write("secret", os.urandom(16).hex())

@@ -13,9 +13,10 @@
 #include "commands.h"
 #include "commands/space_relay.h"
 #include "commit.h"
-#include "files/folder.h"
+#include "files/copies.h"
 #include "files/progress.h"
 #include "home_paths.h"
+#include "share/source.h"
 #include "tier/setup.h"
 #include "values/values.h"
 
@@ -89,7 +90,8 @@ static bool sync_has_relay(meshsync_node *node)
     return false;
 }
 
-static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report *report)
+static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report *report,
+                             bool differs)
 {
     char in[32];
     char out[32];
@@ -101,7 +103,9 @@ static int sync_print_result(struct cli_context *ctx, const meshsync_sync_report
                       report->peers == 1 ? "" : "s");
         }
         io_printf(&ctx->io, "; %s\n",
-                  report->more != 0 ? "more changes remain" : "everything is in sync");
+                  report->more != 0 ? "more changes remain"
+                  : differs         ? "some files are not in sync"
+                                    : "everything is in sync");
         return CLI_EXIT_DONE;
     }
     json_t *line = json_object();
@@ -264,6 +268,21 @@ static void sync_warn_of_admission(struct cli_context *ctx, bool continues)
     }
 }
 
+/* Returns true if a folder or a shared file differs in a way that no further round resolves. */
+static bool sync_warn_of_differences(struct cli_context *ctx)
+{
+    meshsync_folder_info info = {.size = sizeof info};
+    meshsync_space *space = NULL;
+    bool differs = false;
+    for (uint32_t s = 0; meshsync_space_at(ctx->node, s, &space) == MESHSYNC_OK; s++) {
+        for (uint32_t i = 0; meshsync_folder_at(space, i, &info, NULL) == MESHSYNC_OK; i++) {
+            differs |= folder_holds_files(&info) || copies_warn_of_differences(ctx, space, &info);
+        }
+        differs |= source_warn(ctx, space);
+    }
+    return differs;
+}
+
 /* Runs a round. Folders commit their changes before it, and install what arrived after it. */
 static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms)
 {
@@ -275,6 +294,9 @@ static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout
         return code;
     }
     (void)sync_folders(&progress, false);
+    if (!ctx->running) {
+        sources_publish(ctx->node);
+    }
     struct sync_watch watch;
     sync_watch_start(&watch, &progress);
     const meshsync_status status = sync_exchange(ctx, budget, timeout_ms, &report, &error);
@@ -284,7 +306,7 @@ static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout
     }
     sync_warn_of_admission(ctx, budget != 0 && report.more != 0 && report.in_bytes > 0);
     report.more = !sync_folders(&progress, true) || report.more != 0;
-    return sync_print_result(ctx, &report);
+    return sync_print_result(ctx, &report, sync_warn_of_differences(ctx));
 }
 
 int cmd_sync(struct cli_context *ctx, int argc, char **argv)

@@ -34,6 +34,7 @@
 #include "secret/unlock.h"
 #include "share/marker.h"
 #include "share/serving.h"
+#include "share/source.h"
 #include "tier/setup.h"
 
 enum { RUN_SNAPSHOT_MS_MAX = 600 * 1000 }; /* Long enough for a slow export. */
@@ -400,6 +401,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
         code = ctx->guest->prepare(ctx->guest);
     }
     if (code == CLI_EXIT_DONE) {
+        sources_prepare(ctx->daemon);
         code = run_start(ctx, &queue);
     }
     if (code == CLI_EXIT_DONE) {

@@ -16,12 +16,13 @@
 #include "http/server.h"
 #include "http/syntax.h"
 #include "metrics/metrics.h"
+#include "share/source.h"
 
 /* Services start in this order and stop in reverse, so each may use those before it. */
 static const struct daemon_service *const services[] = {
     &liveness_service,   &event_log_service,   &survey_service,  &tokens_service,
     &audit_service,      &mailboxes_service,   &metrics_service, &http_service,
-    &connectors_service, &device_name_service, &folders_service,
+    &connectors_service, &device_name_service, &folders_service, &sources_service,
 };
 enum { SERVICES_COUNT = sizeof services / sizeof services[0] };
 

@@ -27,20 +27,57 @@ struct copies_check {
     int code;
 };
 
-/* A problem loses no data if its path is absent here, or is a socket, pipe or device. */
+bool copies_problem_has_data(const char *directory, const meshsync_folder_item *item)
+{
+    char path[PATH_MAX];
+    struct stat file;
+    return snprintf(path, sizeof path, "%s/%s", directory, item->path) >= (int)sizeof path ||
+           (lstat(path, &file) == 0
+                ? S_ISREG(file.st_mode) || S_ISDIR(file.st_mode) || S_ISLNK(file.st_mode)
+                : errno != ENOENT && errno != ENOTDIR);
+}
+
 static int32_t copies_check_problem(void *user, const meshsync_folder_item *item)
 {
     struct copies_check *check = user;
-    char path[PATH_MAX];
-    struct stat file;
-    if (snprintf(path, sizeof path, "%s/%s", check->directory, item->path) >= (int)sizeof path ||
-        (lstat(path, &file) == 0
-             ? S_ISREG(file.st_mode) || S_ISDIR(file.st_mode) || S_ISLNK(file.st_mode)
-             : errno != ENOENT && errno != ENOTDIR)) {
-        check->code =
-            cli_fail(check->ctx, MESHSYNC_E_STATE, "the peers lack %s: %s", path, item->detail);
+    if (copies_problem_has_data(check->directory, item)) {
+        check->code = cli_fail(check->ctx, MESHSYNC_E_STATE, "the peers lack %s/%s: %s",
+                               check->directory, item->path, item->detail);
     }
     return check->code != CLI_EXIT_DONE;
+}
+
+static int32_t copies_warn_of_problem(void *user, const meshsync_folder_item *item)
+{
+    struct copies_check *check = user;
+    if (copies_problem_has_data(check->directory, item)) {
+        cli_warn(check->ctx, "%s/%s is not synced: %s", check->directory, item->path, item->detail);
+        check->code = CLI_EXIT_STORE;
+    }
+    return check->code != CLI_EXIT_DONE;
+}
+
+bool copies_warn_of_differences(struct cli_context *ctx, meshsync_space *space,
+                                const meshsync_folder_info *info)
+{
+    struct copies_check check = {ctx, info->directory, CLI_EXIT_DONE};
+    const bool is_listed =
+        info->receive_only ||
+        meshsync_folder_list(space, info->collection, MESHSYNC_FOLDER_PROBLEM,
+                             copies_warn_of_problem, &check, NULL) == MESHSYNC_OK;
+    return copies_warn_of_stalls(ctx, space, info->collection) || !is_listed ||
+           check.code != CLI_EXIT_DONE;
+}
+
+bool copies_warn_of_stalls(struct cli_context *ctx, meshsync_space *space, const char *collection)
+{
+    meshsync_folder_stall stall = {.size = sizeof stall};
+    uint32_t count = 0;
+    for (; meshsync_folder_stall_at(space, collection, count, &stall, NULL) == MESHSYNC_OK;
+         count++) {
+        cli_warn(ctx, "%s", stall.message);
+    }
+    return count > 0;
 }
 
 static int copies_check_committed(struct cli_context *ctx, const meshsync_folder_info *info)

@@ -487,6 +487,7 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
         if (folder_holds_files(info)) {
             cli_warn(ctx, "%s is not synced completely: %s", info->directory, info->reason);
         }
+        (void)copies_warn_of_stalls(ctx, ctx->space, info->collection);
     }
     code = code == CLI_EXIT_DONE ? folders_print(ctx, &folders) : code;
     free(folders.infos);

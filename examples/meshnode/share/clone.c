@@ -16,6 +16,7 @@
 #include "share/destination.h"
 #include "share/marker.h"
 #include "share/sharing.h"
+#include "share/source.h"
 #include "values/values.h"
 
 enum { CLONE_FOLLOW_MS = 250 };
@@ -31,6 +32,7 @@ struct clone {
     struct sharing sharing; /* First, so that a callback can cast it. */
     uint8_t ticket[TICKET_HEAD_BYTES];
     meshsync_space_relay relay;
+    struct clone_patience patience;
     meshsync_folder_info folder;
     meshsync_snapshot *snapshot; /* During the check of a folder. */
     uint64_t connected_ms;       /* When a source of the data was last connected. */
@@ -221,8 +223,8 @@ static int clone_await_manifest(struct clone *clone)
                 "so continue with 'meshnode folder add' or 'meshnode export'",
                 info.name);
         }
-        if (status != MESHSYNC_OK ||
-            (current && sharing->manifest.ready && io_alive(&sharing->ctx->io))) {
+        if (status != MESHSYNC_OK || (current && !clone_awaits_source(sharing, &clone->patience) &&
+                                      sharing->manifest.ready && io_alive(&sharing->ctx->io))) {
             progress_clear(&sharing->progress);
             return status == MESHSYNC_OK ? clone_check_access(sharing)
                                          : sharing_check(sharing, status);
@@ -303,7 +305,9 @@ static int32_t clone_note_problem(void *user, const meshsync_folder_item *item)
             ctx, MESHSYNC_E_CONFLICT,
             "the copy differs at '%s': %s%s; 'meshnode folder status %s' lists all such paths",
             item->path, item->detail[0] != '\0' ? item->detail : "it is missing here",
-            strstr(item->detail, "allow all links") != NULL ? " (--links all)" : "",
+            strstr(item->detail, "allow all links") != NULL
+                ? " (--links all), or ask the sharer to add --copy-links"
+                : "",
             meshsync_space_name(ctx->space));
     }
     return clone->code;
@@ -382,11 +386,15 @@ static int clone_print(struct clone *clone)
     if (ctx->json) {
         if (!json_line(ctx, json_pack("{s:s,s:s,s:s,s:o,s:o*}", "space", space, "collection",
                                       sharing->manifest.collection, "kind",
-                                      clone_is_folder(clone) ? "folder" : "table", "path",
-                                      json_of_bytes(meshsync_bytes_of(sharing->path)), "update",
-                                      update_json(&sharing->update)))) {
+                                      clone_is_folder(clone)                 ? "folder"
+                                      : manifest_is_file(&sharing->manifest) ? "file"
+                                                                             : "table",
+                                      "path", json_of_bytes(meshsync_bytes_of(sharing->path)),
+                                      "update", update_json(&sharing->update)))) {
             return no_memory(ctx);
         }
+    } else if (manifest_is_file(&sharing->manifest)) {
+        io_printf(&ctx->io, "cloned the file to %s\n", sharing->path);
     } else if (clone_is_folder(clone)) {
         io_printf(&ctx->io, "cloned %s file%s (%s) to %s\n",
                   group_digits(clone->folder.files, text[0]), plural_s(clone->folder.files),
@@ -440,6 +448,9 @@ static int clone_work(struct sharing *sharing)
         if (code == CLI_EXIT_DONE) {
             code = clone_is_folder(clone) ? clone_folder(clone, &complete)
                                           : clone_table(sharing, &complete);
+        }
+        if (code == CLI_EXIT_DONE && complete) {
+            code = clone_conclude(sharing, clone_is_folder(clone) ? &clone->folder : NULL);
         }
         clone->is_done = code == CLI_EXIT_DONE && complete;
         code = clone->is_done ? clone_print(clone) : code;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Writes a cloned table to a file, which replaces only an unedited file of an earlier clone. */
+/* Writes a cloned table or file, which replaces only an unedited file of an earlier clone. */
 #include <errno.h>
 #include <fcntl.h>
 #include <sodium.h>
@@ -12,9 +12,11 @@
 
 #include "commands.h"
 #include "files/output_file.h"
+#include "files/output_format.h"
 #include "share/sharing.h"
 #include "tables/tables.h"
 #include "transfer/import.h"
+#include "values/values.h"
 
 enum {
     SAVING_VERSION_BYTES = 2 * MESHSYNC_TOKEN_BYTES_MAX + 1,
@@ -178,7 +180,7 @@ static meshsync_status saving_note_update(struct sharing *sharing, const struct 
     }
     sharing->update.unit = exists ? "file" : NULL;
     sharing->update.counts[UPDATE_CHANGED] = differs;
-    if (differs && before[0] != '\0') {
+    if (differs && before[0] != '\0' && !manifest_is_file(&sharing->manifest)) {
         update_count_rows(&sharing->update, sharing->ctx->space, sharing->manifest.collection,
                           before, after);
     }
@@ -194,6 +196,92 @@ static bool saving_is_untouched(const char *path, const struct stat *before)
     struct stat now;
     return lstat(path, &now) == 0 && now.st_size == before->st_size &&
            memcmp(&now.st_ctim, &before->st_ctim, sizeof now.st_ctim) == 0;
+}
+
+static int saving_copy(struct sharing *sharing, const meshsync_value *value, int fd,
+                       uint8_t hash[SHARING_HASH_BYTES])
+{
+    meshsync_space *space = sharing->ctx->space;
+    meshsync_content_description about = {.size = sizeof about};
+    meshsync_content *content = NULL;
+    crypto_generichash_state state;
+    struct stat created;
+    uint8_t part[32 * 1024];
+    int failure = 0;
+    sharing->progress.action = "cloning";
+    meshsync_status status = meshsync_content_describe(value, &about, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_content_fetch(space, value, 1, progress_options(&sharing->progress),
+                                        &sharing->error);
+    }
+    status = status == MESHSYNC_OK
+                 ? meshsync_content_open(space, value, NULL, &content, &sharing->error)
+                 : status;
+    (void)crypto_generichash_init(&state, NULL, 0, SHARING_HASH_BYTES);
+    for (uint64_t at = 0; status == MESHSYNC_OK && failure == 0 && at < about.bytes &&
+                          io_alive(&sharing->ctx->io);) {
+        size_t got = 0;
+        status = meshsync_content_read(content, at, part, sizeof part, &got, &sharing->error);
+        (void)crypto_generichash_update(&state, part, got);
+        failure = io_write_all(fd, part, got) ? 0 : errno;
+        at += got;
+    }
+    (void)crypto_generichash_final(&state, hash, SHARING_HASH_BYTES);
+    meshsync_content_close(content);
+    progress_clear(&sharing->progress);
+    if (about.mode > 0 && (about.mode & 0100) != 0 && fstat(fd, &created) == 0) {
+        /* Not all file systems have modes. */
+        (void)fchmod(fd, (created.st_mode & 0777) | (created.st_mode & 0444) >> 2);
+    }
+    return failure != 0 ? saving_fail(sharing, failure) : sharing_check(sharing, status);
+}
+
+static int saving_bytes(struct sharing *sharing, int fd, uint8_t hash[SHARING_HASH_BYTES])
+{
+    const meshsync_bytes key = meshsync_bytes_of(sharing->manifest.name);
+    struct owned_value value = {.memory = NULL};
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_status status =
+        meshsync_snapshot_open(sharing->ctx->space, &snapshot, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(snapshot, sharing->manifest.collection, &(meshsync_path){&key, 1},
+                              &entry, &sharing->error);
+    }
+    if (status == MESHSYNC_OK && !owned_value_copy(&value, &entry.value)) {
+        status = MESHSYNC_E_NO_MEMORY;
+    }
+    meshsync_snapshot_close(snapshot);
+    const int code = status == MESHSYNC_OK ? saving_copy(sharing, &value.value, fd, hash)
+                                           : sharing_check(sharing, status);
+    owned_value_fini(&value);
+    return code;
+}
+
+/* True if the existing file is an earlier version of a single file, as from another node. */
+static bool saving_was_shared(struct sharing *sharing)
+{
+    meshsync_space *space = sharing->ctx->space;
+    const meshsync_bytes key = meshsync_bytes_of(sharing->manifest.name);
+    meshsync_content_description own = {.size = sizeof own};
+    meshsync_content_description past = {.size = sizeof past};
+    meshsync_history_change change = {.size = sizeof change};
+    meshsync_history *history = NULL;
+    meshsync_reference reference;
+    bool found = false;
+    const bool is_open =
+        meshsync_content_add(space, sharing->path, NULL, &reference, NULL) == MESHSYNC_OK &&
+        meshsync_content_abandon(space, &reference.value, 1, NULL) == MESHSYNC_OK &&
+        meshsync_content_describe(&reference.value, &own, NULL) == MESHSYNC_OK &&
+        meshsync_history_open(space, sharing->manifest.collection, &(meshsync_path){&key, 1},
+                              &history, NULL) == MESHSYNC_OK;
+    while (is_open && !found && meshsync_history_next(history, &change, NULL) == MESHSYNC_OK) {
+        found = change.ops_count > 0 &&
+                meshsync_content_describe(&change.ops[0].value, &past, NULL) == MESHSYNC_OK &&
+                memcmp(own.id, past.id, sizeof own.id) == 0;
+    }
+    meshsync_history_close(history);
+    return found;
 }
 
 /* The record names both versions before the rename, so a crash leaves a file that is known. */
@@ -215,16 +303,18 @@ static int saving_publish(struct sharing *sharing, struct output_file *file, int
                       (memcmp(now->other, last.file, sizeof last.file) == 0 ||
                        memcmp(now->other, last.other, sizeof last.other) == 0);
     char version[SAVING_VERSION_BYTES] = "";
-    const bool is_copy =
-        exists && hashed &&
-        (same || ours || saving_find_version(sharing, now->other, &about, version));
+    const bool is_copy = exists && hashed &&
+                         (same || ours ||
+                          (manifest_is_file(&sharing->manifest)
+                               ? saving_was_shared(sharing)
+                               : saving_find_version(sharing, now->other, &about, version)));
     if (code == CLI_EXIT_DONE && (is_copy || !exists)) {
         code = sharing_check(sharing, saving_note_update(sharing, now, exists, version));
     }
     if (code == CLI_EXIT_DONE && exists &&
         !(is_copy && saving_is_untouched(sharing->path, &about))) {
         return cli_fail(ctx, MESHSYNC_E_EXISTS,
-                        "%s exists, and is not an unedited clone of this table; move it, or choose "
+                        "%s exists, and is not an unedited clone of this share; move it, or choose "
                         "another name",
                         sharing->path);
     }
@@ -248,6 +338,9 @@ static bool saving_place(struct sharing *sharing)
     }
     (void)snprintf(name, sizeof name, "/%s.%s", sharing->manifest.collection,
                    sharing->manifest.format);
+    if (manifest_is_file(&sharing->manifest)) {
+        (void)snprintf(name, sizeof name, "/%s", sharing->manifest.name);
+    }
     return stat(path, &about) != 0 || !S_ISDIR(about.st_mode) ||
            (size_t)snprintf(path + len, PATH_MAX - len, "%s", name) < PATH_MAX - len;
 }
@@ -267,13 +360,24 @@ int clone_table(struct sharing *sharing, bool *written)
     if (!saving_place(sharing)) {
         return saving_fail(sharing, ENAMETOOLONG);
     }
+    const bool is_file = manifest_is_file(&sharing->manifest);
+    const char *format = is_file ? output_format_of(sharing->manifest.name)
+                         : import_format(sharing->ctx, sharing->path) == NULL
+                             ? "csv, tsv, json or jsonl"
+                             : NULL;
+    int code = output_format_check(sharing->ctx, sharing->path, format);
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
     const int fd = output_file_begin(&file, sharing->path);
-    int code = fd >= 0 ? saving_export(sharing, NULL, fd, now.file) : saving_fail(sharing, errno);
+    code = fd < 0    ? saving_fail(sharing, errno)
+           : is_file ? saving_bytes(sharing, fd, now.file)
+                     : saving_export(sharing, NULL, fd, now.file);
     if (code == CLI_EXIT_DONE) {
         code = sharing_check(sharing, sharing_digest(sharing, SHARING_MANIFEST, after));
     }
     if (code == CLI_EXIT_DONE && io_alive(&sharing->ctx->io) &&
-        memcmp(before, after, sizeof after) == 0) {
+        (is_file || memcmp(before, after, sizeof after) == 0)) {
         code = saving_publish(sharing, &file, fd, &now);
         *written = true;
     }

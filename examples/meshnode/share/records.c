@@ -35,6 +35,20 @@ void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_
     (void)snprintf(name + len, SHARING_NAME_BYTES - len, "%s", len == 0 ? "data" : "");
 }
 
+void sharing_file_name(const char *path, char name[NAME_MAX + 1])
+{
+    const char *dot = strrchr(path, '.');
+    char extension[SHARING_NAME_BYTES];
+    sharing_name(path, true, name);
+    if (dot != NULL && dot > path && dot[-1] != '/' && strchr(dot, '/') == NULL) {
+        const char *kept = strrchr(name, '.');
+        sharing_name(dot, false, extension);
+        if (kept == NULL || strcmp(kept + 1, extension) != 0) {
+            (void)snprintf(name + strlen(name), sizeof extension + 1, ".%s", extension);
+        }
+    }
+}
+
 void sharing_space_name(struct sharing *sharing, const char *path,
                         char name[MESHSYNC_NAME_BYTES_MAX + 1])
 {
@@ -90,8 +104,8 @@ meshsync_status sharing_digest(struct sharing *sharing, const char *collection,
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-static meshsync_status records_put(meshsync_space *space, const char *collection,
-                                   meshsync_bytes key, meshsync_value value, meshsync_error *error)
+meshsync_status records_put(meshsync_space *space, const char *collection, meshsync_bytes key,
+                            meshsync_value value, meshsync_error *error)
 {
     const meshsync_status status = meshsync_collection_create(space, collection, MESHSYNC_REGISTER,
                                                               MESHSYNC_VIEW_LWW, NULL, 0, error);
@@ -106,6 +120,14 @@ static void manifest_set_name(struct manifest *manifest, const char *name)
     (void)snprintf(derived, sizeof derived, "%s.%s", manifest->collection, manifest->format);
     sharing_name(name != NULL ? name : derived,
                  name != NULL || strcmp(manifest->format, "folder") != 0, manifest->name);
+    if (name != NULL && manifest_is_file(manifest)) {
+        sharing_file_name(name, manifest->name);
+    }
+}
+
+bool manifest_is_file(const struct manifest *manifest)
+{
+    return strcmp(manifest->format, "file") == 0;
 }
 
 static meshsync_status manifest_parse(struct sharing *sharing, meshsync_bytes text)
@@ -116,9 +138,10 @@ static meshsync_status manifest_parse(struct sharing *sharing, meshsync_bytes te
                        : NULL;
     const char *collection = json_string_value(json_object_get(json, "collection"));
     const char *format = json_string_value(json_object_get(json, "format"));
-    const bool known = collection != NULL && format != NULL &&
-                       (strcmp(format, "folder") == 0 || strcmp(format, "csv") == 0 ||
-                        strcmp(format, "json") == 0 || strcmp(format, "jsonl") == 0);
+    const bool known =
+        collection != NULL && format != NULL &&
+        (strcmp(format, "folder") == 0 || strcmp(format, "file") == 0 ||
+         strcmp(format, "csv") == 0 || strcmp(format, "json") == 0 || strcmp(format, "jsonl") == 0);
     if (known) {
         sharing_name(collection, false, manifest->collection); /* It may become a file's name. */
         (void)snprintf(manifest->format, sizeof manifest->format, "%s", format);

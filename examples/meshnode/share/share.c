@@ -15,11 +15,14 @@
 #include "commands.h"
 #include "commands/pasted_ticket.h"
 #include "durations.h"
+#include "fs/kernel.h"
 #include "fs/tree.h"
+#include "home_paths.h"
 #include "http/server.h"
 #include "share/marker.h"
 #include "share/serving.h"
 #include "share/sharing.h"
+#include "share/source.h"
 #include "transfer/import.h"
 #include "transfer/mirror.h"
 
@@ -143,8 +146,9 @@ static int32_t share_note_problem(void *user, const meshsync_folder_item *item)
     (void)snprintf(path, sizeof path, "%s/%s", sharing->path, item->path);
     cli_warn(sharing->ctx, "%s is not shared: %s", path, item->detail);
     /* A socket, pipe or device holds no data. */
-    if (lstat(path, &about) != 0 ? errno != ENOENT
-                                 : S_ISREG(about.st_mode) || S_ISDIR(about.st_mode)) {
+    if (lstat(path, &about) != 0
+            ? errno != ENOENT
+            : S_ISREG(about.st_mode) || S_ISDIR(about.st_mode) || S_ISLNK(about.st_mode)) {
         (void)json_array_append_new(sharing->manifest.omitted,
                                     json_of_bytes(meshsync_bytes_of(item->path)));
     }
@@ -185,13 +189,14 @@ static int share_folder(struct sharing *sharing)
     struct cli_context *ctx = sharing->ctx;
     struct manifest *manifest = &sharing->manifest;
     meshsync_folder_info info = {.size = sizeof info};
-    const meshsync_folder_options options = {.size = sizeof options,
-                                             .ignore =
-                                                 sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
-                                             .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
-                                             .marker_file = 1,
-                                             .rebuilt = 1,
-                                             .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE};
+    const meshsync_folder_options options = {
+        .size = sizeof options,
+        .ignore = sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
+        .work_dir = cli_text(&ctx->args, CLI_OPT_WORK_DIR),
+        .marker_file = 1,
+        .copy_links = cli_given(&ctx->args, CLI_OPT_COPY_LINKS),
+        .rebuilt = 1,
+        .reset = MESHSYNC_FOLDER_RESET_COMPAT_NONE};
     if (sharing->is_new && sharing_has(sharing->path, ".git") &&
         !sharing_has(sharing->path, ".meshignore")) {
         cli_warn(ctx, "this also shares the history in .git and the files that Git ignores; to "
@@ -201,10 +206,12 @@ static int share_folder(struct sharing *sharing)
         sharing_check(sharing, meshsync_folder_add(ctx->space, manifest->collection, sharing->path,
                                                    &options, &sharing->error));
     code = code == CLI_EXIT_DONE ? share_scan(sharing, &info) : code;
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, share_warn_of_links(sharing)) : code;
     if (code != CLI_EXIT_DONE) {
         return code;
     }
     if (info.held_deletions > 0) {
+        (void)manifest_write(sharing, true); /* The hold itself stops clones, until it ends. */
         return cli_fail(ctx, MESHSYNC_E_STATE,
                         "the delete guard keeps deleted files in the share; run 'meshnode "
                         "folder approve %s' or 'meshnode folder restore', and share again",
@@ -335,6 +342,51 @@ static int share_table(struct sharing *sharing)
     return sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
 }
 
+/* ---- Single files ---- */
+
+/* Keeps a link's own name, since its target may have a meaningless one, or be exchanged. */
+static void share_file_path(const struct sharing *sharing, char path[PATH_MAX])
+{
+    struct home_buffer expanded;
+    const char *given = home_path(sharing->ctx->args.argv[0], &expanded);
+    const char *slash = strrchr(given, '/');
+    const char *name = slash != NULL ? slash + 1 : given;
+    char directory[PATH_MAX];
+    (void)snprintf(path, PATH_MAX, "%.*s.", (int)(name - given), given);
+    if (msy_fs_realpath(path, directory) == NULL ||
+        snprintf(path, PATH_MAX, "%s/%s", directory[1] != '\0' ? directory : "", name) >=
+            PATH_MAX) {
+        memcpy(path, sharing->path, PATH_MAX);
+    }
+}
+
+static int share_file(struct sharing *sharing)
+{
+    struct cli_context *ctx = sharing->ctx;
+    struct msy_shared_file file = {.stamp = ""};
+    const bool is_table = !manifest_is_file(&sharing->manifest);
+    int code = CLI_EXIT_DONE;
+    if (is_table != cli_given(&ctx->args, CLI_OPT_KEY)) {
+        return cli_usage(ctx,
+                         "the file is already shared %s --key; repeat that command, or first end "
+                         "the share with 'meshnode space leave %s --erase'",
+                         is_table ? "with" : "without", meshsync_space_name(ctx->space));
+    }
+    share_file_path(sharing, file.path);
+    if (is_table) {
+        (void)source_describe(&file); /* The import reports an unreadable file. */
+        code = share_table(sharing);
+    } else {
+        msy_shared_file_stamp(file.path, file.stamp);
+        sharing->progress.action = "storing";
+        const meshsync_status status =
+            source_store(sharing, &file, progress_options(&sharing->progress));
+        code =
+            sharing_check(sharing, status == MESHSYNC_OK ? manifest_write(sharing, true) : status);
+    }
+    return code == CLI_EXIT_DONE ? sharing_check(sharing, source_remember(sharing, &file)) : code;
+}
+
 /* ---- The ticket ---- */
 
 static int share_read_expiry(struct cli_context *ctx, uint64_t *expires_ms)
@@ -395,7 +447,8 @@ static int share_print(struct sharing *sharing, const meshsync_invite *invite, c
         }
         io_errf(&ctx->io, "Sharing %s as the space '%s'. On the other machine, run:\n",
                 sharing->path, space);
-        io_printf(&ctx->io, "meshnode clone %s ./%s\n", ticket, name);
+        io_printf(&ctx->io, "meshnode clone %s ./%s\n", ticket,
+                  manifest_is_file(&sharing->manifest) ? sharing->manifest.name : name);
         io_flush(&ctx->io);
         io_errf(&ctx->io, "Anyone with this ticket can %s the data (expires: %s).\n",
                 writes ? "read and change" : "read", expires != NULL ? expires : "in 24 hours");
@@ -452,7 +505,10 @@ static int share_work(struct sharing *sharing)
     const char *relay = cli_text(&ctx->args, CLI_OPT_RELAY_TICKET);
     int code = ctx->space == NULL ? sharing_check(sharing, share_create(sharing)) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE) {
-        code = sharing->fd >= 0 ? share_table(sharing) : share_folder(sharing);
+        code = sharing->fd >= 0 ? share_file(sharing) : share_folder(sharing);
+    }
+    if (code == CLI_EXIT_DONE) {
+        code = sharing_check(sharing, source_notice_write(ctx->space, "", &sharing->error));
     }
     if (code == CLI_EXIT_DONE && relay != NULL) { /* Last, because its ticket works only once. */
         code = sharing_check(sharing,
@@ -472,11 +528,19 @@ static int share_open(struct sharing *sharing, const char *given)
         return cli_fail(ctx, errno == ENOENT ? MESHSYNC_E_NOT_FOUND : MESHSYNC_E_PERMISSION,
                         "'%s': %s", given, strerror(errno));
     }
-    if (!keyed && !S_ISDIR(about.st_mode)) {
-        return cli_usage(ctx,
-                         "'%s' is not a folder: add --key COLUMN to share a CSV or JSON file as a "
-                         "table, or put the file into a folder",
-                         given);
+    if (sharing->fd < 0 && !S_ISDIR(about.st_mode)) {
+        return cli_usage(ctx, "'%s' is neither a folder nor a regular file; save it to one", given);
+    }
+    if (!keyed && sharing->fd >= 0) {
+        char path[PATH_MAX];
+        if (cli_given(&ctx->args, CLI_OPT_WRITE)) {
+            return cli_usage(ctx, "others cannot change a single file: omit --write, put the file "
+                                  "into a folder, or add --key COLUMN for a table");
+        }
+        format = "file";
+        share_file_path(sharing, path);
+        memcpy(sharing->path, path, sizeof path);
+        sharing_file_name(path, sharing->manifest.name);
     }
     if (keyed && (sharing->fd < 0 || format == NULL)) {
         return cli_usage(ctx, "--key needs a CSV or JSON file: omit it for a folder, or give "

@@ -26,10 +26,10 @@ enum {
 
 struct manifest {
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];
-    char format[8];                /* "folder", or a table's "csv", "json" or "jsonl". */
-    char name[SHARING_NAME_BYTES]; /* The default path of a copy. */
-    bool ready;                    /* False while the sharer scans or imports. */
-    json_t *omitted; /* Some paths that the sharer could not commit, or NULL. Owned. */
+    char format[8];          /* "folder", "file", or a table's "csv", "json" or "jsonl". */
+    char name[NAME_MAX + 1]; /* The default path of a copy, and the key of a "file". */
+    bool ready;              /* False while the sharer scans or imports. */
+    json_t *omitted;         /* Some paths that the sharer could not commit, or NULL. Owned. */
 };
 
 /* What this node remembers about a table's file, in its local space "_shares". */
@@ -72,6 +72,8 @@ int sharing_report(struct sharing *sharing, const char *action, meshsync_content
 /* ---- records.c ---- */
 /* Derives a name that is valid for a space, a collection and a file, and safe in a shell. */
 void sharing_name(const char *path, bool with_extension, char name[SHARING_NAME_BYTES]);
+/* The same, but keeps the extension even if the rest is shortened. */
+void sharing_file_name(const char *path, char name[NAME_MAX + 1]);
 /* Derives a name that none of the node's spaces has. */
 void sharing_space_name(struct sharing *sharing, const char *path,
                         char name[MESHSYNC_NAME_BYTES_MAX + 1]);
@@ -84,6 +86,10 @@ meshsync_status sharing_digest(struct sharing *sharing, const char *collection,
                                uint8_t digest[SHARING_HASH_BYTES]);
 /* Returns E_NOT_FOUND if ctx->space is not a share. */
 meshsync_status manifest_read(struct sharing *sharing);
+bool manifest_is_file(const struct manifest *manifest);
+/* Also creates the collection. */
+meshsync_status records_put(meshsync_space *space, const char *collection, meshsync_bytes key,
+                            meshsync_value value, meshsync_error *error);
 meshsync_status manifest_write(struct sharing *sharing, bool ready);
 /* Reads up to `size` bytes from the local space "_shares". A missing key leaves `out` unchanged. */
 meshsync_status local_record_read(struct sharing *sharing, const char *collection,
@@ -95,7 +101,7 @@ meshsync_status file_record_read(struct sharing *sharing, struct file_record *re
 meshsync_status file_record_write(struct sharing *sharing, struct file_record *record);
 
 /* ---- clone_table.c ---- */
-/* Writes the table to its file. Sets *written unless the sharer was changing the table. */
+/* Writes the table or single file. Sets *written unless the sharer was changing the table. */
 int clone_table(struct sharing *sharing, bool *written);
 
 #endif

@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether a complete copy is also the sharer's data, and whether the sharer has ours. */
+#include <string.h>
+
+#include "files/copies.h"
+#include "share/source.h"
+
+bool clone_awaits_source(struct sharing *sharing, struct clone_patience *patience)
+{
+    char notice[SOURCE_NOTICE_BYTES];
+    if (!source_notice_read(sharing->ctx->space, notice)) {
+        return false;
+    }
+    const bool busy = source_is_busy(notice);
+    if (patience->since_ms == 0 ||
+        (!patience->has_waited && strcmp(notice, patience->notice) != 0)) {
+        patience->has_waited = source_is_busy(patience->notice) && !busy;
+        patience->since_ms = monotonic_ms();
+        memcpy(patience->notice, notice, sizeof notice);
+    }
+    return monotonic_ms() - patience->since_ms <
+           (busy ? 3 * SOURCE_HEARTBEAT_MS : SOURCE_REACTION_MS);
+}
+
+static int clone_upload(struct sharing *sharing, bool has_files)
+{
+    meshsync_space *space = sharing->ctx->space;
+    struct progress *progress = &sharing->progress;
+    meshsync_space_peer peer = {.size = sizeof peer};
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_token token;
+    const bool relayed = meshsync_space_peer_at(space, 0, &peer, NULL) != MESHSYNC_OK &&
+                         meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK;
+    const uint64_t begin_ms = monotonic_ms();
+    meshsync_status status = meshsync_space_version(space, &token, &sharing->error);
+    for (bool waits = status == MESHSYNC_OK; waits;) {
+        status = relayed ? meshsync_space_relay_wait(space, SHARING_CONNECT_MS, &sharing->error)
+                         : meshsync_wait(space, &token, 1, SOURCE_REACTION_MS, &sharing->error);
+        waits = status == MESHSYNC_E_TIMEOUT && io_alive(&sharing->ctx->io) &&
+                !progress_is_late(progress, begin_ms);
+    }
+    if (status == MESHSYNC_OK && has_files && !relayed) {
+        progress->action = "sending";
+        progress->options.collection = sharing->manifest.collection;
+        status =
+            meshsync_content_wait(space, &token, 1, progress_options(progress), &sharing->error);
+    }
+    progress_clear(progress);
+    return status == MESHSYNC_E_TIMEOUT
+               ? cli_fail(
+                     sharing->ctx, status,
+                     "this copy's changes are not uploaded yet: %s; repeat the command to resume",
+                     sharing->error.message)
+               : sharing_check(sharing, status);
+}
+
+int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
+{
+    struct cli_context *ctx = sharing->ctx;
+    meshsync_space_info info = {.size = sizeof info};
+    int code = sharing_check(sharing, meshsync_space_get_info(ctx->space, &info, &sharing->error));
+    if (code == CLI_EXIT_DONE && (info.rights & MESHSYNC_ACTION_WRITE) != 0) {
+        code = clone_upload(sharing, folder != NULL);
+    }
+    if (code != CLI_EXIT_DONE) {
+        return code;
+    }
+    /* Another writer may just have deleted its copy, which must not block everyone. */
+    meshsync_folder_stall stall = {.size = sizeof stall};
+    for (uint32_t i = 0; folder != NULL && meshsync_folder_stall_at(ctx->space, folder->collection,
+                                                                    i, &stall, NULL) == MESHSYNC_OK;
+         i++) {
+        if (memcmp(stall.device, info.founder, sizeof stall.device) == 0) {
+            return cli_fail(ctx, MESHSYNC_E_STATE, "the copy differs from the shared folder: %s",
+                            stall.message);
+        }
+    }
+    if (folder != NULL) {
+        (void)copies_warn_of_differences(ctx, ctx->space, folder);
+    }
+    if (folder != NULL && folder->conflicts > 0) {
+        cli_warn(ctx,
+                 "files were changed on several machines; 'meshnode folder status %s' lists the "
+                 "conflict copies",
+                 info.name);
+    }
+    (void)source_warn(ctx, ctx->space);
+    return code;
+}

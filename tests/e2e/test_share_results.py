@@ -1,0 +1,151 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""`clone`, `sync` and `tag` are silent only if they have the bytes that are on the sharer's disk.
+Single files and the targets of links can be shared, and no output has a misleading name."""
+
+import os
+import shutil
+import subprocess
+import sys
+
+from sharers import Machine
+from support import MESHNODE, Place, main, until
+from test_share import refused
+
+
+def restart(a):
+    node = a.start("run", "--shares")
+    assert until(lambda: a.run("peers").code == 0, 60)
+    return node
+
+
+def single_file(checks, a, b, _):
+    def clone(why):
+        done = b.must("clone", ticket, "out")
+        checks.equal((b.tree("out") == a.tree("in"), done.err), (True, ""), why)
+
+    a.write("blob", os.urandom(2_000_000))
+    (a.home / "in").mkdir()
+    (b.home / "out").mkdir()
+    (a.home / "in/m.parquet").symlink_to("../blob")
+    sharer, ticket = a.serve("in/m.parquet")
+    clone("the bytes arrive under the link's name")
+    checks.equal(a.must("tag", "m", "v1").err, "", "a tag has nothing to report")
+    refused(checks, b.run("clone", ticket, "m.csv"), "says csv")
+    a.write("blob", "")
+    shutil.rmtree(b.home / "meshnode-data")
+    clone("an edit follows, also to a new node")
+    sharer.kill()
+    a.write("blob", "1.50,\r\n")
+    checks.that("has changed" in a.must("tag", "m", "v2").err, "a tag reports an unread edit")
+    a.home = a.home.rename(a.home.with_name("renamed"))
+    restart(a)
+    clone("so does an edit while the node was down, in a renamed project")
+    with open(a.home / "blob", "wb", buffering=0) as unfinished:
+        unfinished.write(b"half")
+        checks.that("outdated" in b.must("clone", ticket, "out").err, "an open file is reported")
+        checks.equal(b.tree("out"), {"m.parquet": b"1.50,\r\n"}, "and is not sent")
+    b.write("out/m.parquet", "mine")
+    refused(checks, b.run("clone", ticket, "out"), "not an unedited clone")
+
+
+def table(checks, a, b, _):
+    a.write("t.csv", "id,v\n1,a\n")
+    _, ticket = a.serve("t.csv", "--key", "id")
+    for name in ("t.parquet", "t.XLSX", "t.csv.gz"):
+        refused(checks, b.run("clone", ticket, name), "change the extension")
+    for words in (("backup", "x.zip"), ("bundle", "create", "t", "x.tar"),
+                  ("audit", "export", "t", "x.csv"), ("get", "t", "t", "a.csv", "--file", "x.npy")):
+        refused(checks, a.run(*words), "change the extension")
+    checks.equal([*a.home.glob("x.*"), *b.home.glob("t.*")], [], "nothing is written")
+    for name in ("out.csv", "out.jsonl"):
+        with open(a.home / name, "w") as out:
+            done = subprocess.run([MESHNODE, "export", "t", "t"], cwd=a.home, env=a.env, stdout=out,
+                                  stderr=subprocess.PIPE, check=True)
+        checks.equal(bool(done.stderr), name == "out.csv", f"a redirection to {name}")
+    refused(checks, a.run("share", "t.csv"), "with --key")
+    for n, (rows, differs) in enumerate((("id,v\n1,a\n1,b\n", True), ("id,v\n1,a\n", False))):
+        a.write("t.csv", rows)
+        said = [b.must("clone", ticket, "t.csv"), b.must("sync"), a.must("tag", "t", f"v{n}")]
+        checks.equal(["has changed" in one.err for one in said], [differs] * 3, repr(rows))
+
+
+def links(checks, a, b, _):
+    wanted = {"w.bin": os.urandom(300_000), "config": b"{}", "images/cat/1": b"c" * 999}
+    (a.home / "model").mkdir()
+    for name, data in wanted.items():
+        a.write(f"blobs/{name}", data)
+        top = name.split("/")[0]
+        (a.home / "model" / top).symlink_to(f"../blobs/{top}")
+    a.write("secret", "private")
+    sharer, ticket = a.serve("model", "--write")
+    checks.that(all(word in a.text(sharer.log) for word in ("'w.bin'", "'images'", "--copy-links")),
+                "the links are named", a.text(sharer.log))
+    checks.that("warning" not in a.must("share", "model", "--copy-links").err, "or copied")
+    b.must("clone", ticket, "copy")
+    checks.equal(b.tree("copy") == wanted, True, "the targets arrive as files")
+    sharer.stop()
+    wanted["config"] = b"{ }"
+    a.write("blobs/config", wanted["config"])
+    restart(a)
+    (a.home / "model/loop").symlink_to("..")
+    (a.home / "blobs/images").rename(a.home / "away")
+    checks.that("outdated" in b.must("clone", ticket, "copy").err, "broken links are reported")
+    checks.equal(b.tree("copy") == wanted, True, "they neither add nor delete, and edits follow")
+    (a.home / "away").rename(a.home / "blobs/images")
+    (a.home / "model/loop").unlink()
+    b.write("copy/w.bin", "edited")
+    b.write("copy/images/new", "n")
+    (b.home / "copy/images/cat/1").unlink()
+    (b.home / "copy/config").chmod(0o755)
+    (b.home / "copy/leak").symlink_to("../secret")
+    b.must("clone", ticket, "copy")
+    checks.that("through a link" in a.must("folder", "sync", "model").out, "the owner is told")
+    checks.equal((a.tree("blobs") == wanted, os.access(a.home / "blobs/config", os.X_OK),
+                  sorted(os.listdir(a.home / "model"))),
+                 (True, False, [".meshsync", "config", "images", "w.bin"]), "nothing is written")
+
+
+def folder(checks, a, b, c):
+    for n in range(150):
+        a.write(f"data/many/{n}", "x" * 100)
+    a.write("data/kept", "k")
+    sharer, ticket = a.serve("data", "--write")
+    b.must("clone", ticket, "copy")
+    shutil.rmtree(a.home / "data/many")
+    refused(checks, a.run("share", "data"), "delete guard")
+    refused(checks, b.run("clone", ticket, "copy"), "differs from the shared folder")
+    checks.that(a.must("tag", "data", "v1").err, "a tag reports the hold")
+    checks.that("not in sync" in b.must("sync").out, "so does a colleague's sync")
+    checks.that(a.run("folder", "sync", "data", "--peers", "1").code > 0, "--peers fails")
+    a.must("folder", "approve", "data")
+    b.write("copy/model", os.urandom(3_000_000))
+    b.must("clone", ticket, "copy", "--rate", "2MB")
+    c.must("clone", ticket, "copy")
+    checks.equal(c.tree("copy") == b.tree("copy"), True, "a writer's clone has uploaded")
+    (a.home / "data").rename(a.home / "away")
+    refused(checks, b.run("clone", ticket, "copy"), "differs from the shared folder")
+    (a.home / "away").rename(a.home / "data")
+    with open(a.home / "data/open", "wb", buffering=0) as unfinished:
+        unfinished.write(b"\0half")
+        a.share("data")
+    sharer.kill()
+    (a.home / "data/open").unlink()
+    a.write("data/kept", os.urandom(5_000_000))
+    restart(a)
+    done = b.must("clone", ticket, "copy")
+    checks.equal((b.tree("copy") == a.tree("data"), done.err), (True, ""), "offline edits arrive")
+    a.must("put", "data", "meshsync.share", "manifest",
+           '{"collection":"data","format":"folder","ready":false}')
+    checks.equal(b.run("clone", ticket, "copy").code, 0, "the node finishes an interrupted share")
+
+
+def test(checks):
+    for case in (single_file, table, links, folder):
+        if case.__name__ in sys.argv or len(sys.argv) == 1:
+            with Place("results") as place:
+                case(checks, *(Machine(place, name) for name in "abc"))
+
+
+if __name__ == "__main__":
+    main(test)
