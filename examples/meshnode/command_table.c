@@ -251,8 +251,8 @@ static const struct cli_command commands[] = {
      "TICKET is from 'meshnode share'; '-' reads it from standard input. PATH is a new\n"
      "or empty folder, a new file, or an earlier copy; the default is the share's name.\n"
      "The command succeeds once the copy is complete. Repeat it to resume or to update.\n",
-     CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_WORK_DIR, FETCH_OPTIONS, NETWORK_OPTIONS,
-                 CREATE_OPTIONS),
+     CLI_OPTIONS(CLI_OPT_FOLLOW, CLI_OPT_LINKS, CLI_OPT_CURRENT, CLI_OPT_WORK_DIR, FETCH_OPTIONS,
+                 NETWORK_OPTIONS, CREATE_OPTIONS),
      CLI_LOCAL | CLI_WRITES | CLI_CREATES | CLI_STDIN, 1, 2, cmd_clone},
     {"config check", "[FILE]", "Check a configuration file for 'run --config'",
      "The default FILE is /etc/meshnode/meshnode.conf. Each problem is reported with\n"
@@ -437,8 +437,8 @@ static const struct cli_command commands[] = {
      CLI_OPTIONS(CLI_OPT_VERBOSE), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1, 1,
      cmd_content_verify},
     {"content clean", "SPACE", "Remove the stored files that are no longer needed", NULL,
-     CLI_OPTIONS(CLI_OPT_CACHE, CLI_OPT_REPLACED), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1,
-     1, cmd_content_clean},
+     CLI_OPTIONS(CLI_OPT_CACHE, CLI_OPT_REPLACED, CLI_OPT_OLD),
+     CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1, 1, cmd_content_clean},
     {"content flush", "SPACE", "Wait until the cold tier has the files that this node keeps", NULL,
      CLI_OPTIONS(FETCH_OPTIONS), CLI_WRITES | CLI_CONTENTS | CLI_LONG_RUNNING, 1, 1,
      cmd_content_flush},

@@ -297,6 +297,8 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_MIN_SIZE] = {"min-size", "BYTES", "only files of at least this size, e.g. 100MB", 0},
     [CLI_OPT_MAX_SIZE] = {"max-size", "BYTES", "only files of at most this size", 0},
     [CLI_OPT_CACHE] = {"cache", NULL, "also remove all cached files", 0},
+    [CLI_OPT_OLD] = {"old", NULL, "also remove the deleted and overwritten files of folders", 0},
+    [CLI_OPT_CURRENT] = {"current", NULL, "fetch tagged versions of files only on demand", 0},
     [CLI_OPT_REPLACED] = {"replaced", NULL,
                           "also remove replaced versions that no tag, pin or policy retains", 0},
     [CLI_OPT_CONTENT_PATH] = {"content-path", "DIR", "store files in this directory from now on",

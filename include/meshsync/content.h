@@ -108,8 +108,10 @@ typedef enum meshsync_content_flag {
                                            instead of fetching them. */
     MESHSYNC_CONTENT_HOLDERS = 16,    /**< get_info: ask peers and their peers, for up to 5 s. */
     MESHSYNC_CONTENT_DROP_CACHE = 32, /**< clean: also remove all cached contents. */
-    MESHSYNC_CONTENT_DROP_REPLACED = 64 /**< clean: also remove replaced contents that no tag, pin
+    MESHSYNC_CONTENT_DROP_REPLACED = 64, /**< clean: also remove replaced contents that no tag, pin
                                              or history policy retains. */
+    MESHSYNC_CONTENT_DROP_OLD = 128 /**< clean: also remove this node's copies of the deleted and
+ overwritten files of folders. Since 0.5. */
 } meshsync_content_flag;
 
 /** The options of a long call. NULL or zeros select the defaults. */
@@ -362,7 +364,12 @@ typedef enum meshsync_want {
     MESHSYNC_WANT_NONE = 2 /**< Do not fetch or forward them, unless they are pinned. */
 } meshsync_want;
 
-/** A rule of this node. The first rule that matches a reference applies. */
+/**
+ * A rule of this node. The first rule that matches a reference applies.
+ *
+ * Since 0.5, an ASK rule with the pattern "//tagged" and no other condition may stand anywhere in
+ * the list. With it, the node neither fetches nor copies a content merely because a tag has it.
+ */
 typedef struct meshsync_content_rule {
     size_t size;        /**< Set this to the sizeof of the struct. */
     uint64_t bytes_min; /**< Match only contents of at least this length. */

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "content_store/deleted.h"
 #include "content_store/extents.h"
 #include "content_store/uses.h"
 
@@ -12,6 +13,9 @@ enum {
     BUDGET_UNCHECKED_BYTES = 256 << 10, /* Negligible beside the reserve of the disk. */
     BUDGET_EVICTIONS_MAX = 2048,        /* In one operation, to bound the batch. */
     BUDGET_SMALL_CACHE_BYTES = 4 << 20, /* Too small to give up any room to the index. */
+    BUDGET_FIRST_RANK_MS = 10000,       /* Puts a lifetime of two days into the last rank. */
+    /* Less garbage is not worth a disk sync. */
+    BUDGET_RELEASE_BYTES = 256 << 10,
     /* The latest reads are spared, because another process may be about to repeat them. */
     BUDGET_RECENT_TICKS = 32,
     /* Eviction goes on until this share of the store is garbage, which bounds the bytes that
@@ -238,6 +242,24 @@ meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all)
     return status == MESHSYNC_OK && kept.bytes > 0 ? compact_punch(store, number, &kept) : status;
 }
 
+meshsync_status msy_cstore_release_packs(struct msy_cstore *store, bool may_copy)
+{
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        struct msy_cs_record record;
+        msy_cs_begin(store);
+        const uint64_t number = compact_choose(store, false);
+        const bool is_due = number != 0 && store->meta.garbage_bytes >= BUDGET_RELEASE_BYTES &&
+                            (may_copy || (number != store->meta.pack &&
+                                          !msy_cs_entry_find(store, number, 0, &record)));
+        status = msy_cs_end(store);
+        if (status == MESHSYNC_OK) {
+            status = is_due ? msy_cstore_compact(store, false) : MESHSYNC_E_END;
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* ---- Eviction ---- */
 
 static void budget_drop(struct msy_cstore *store, struct msy_cs_record *record)
@@ -254,9 +276,20 @@ static void budget_drop(struct msy_cstore *store, struct msy_cs_record *record)
     msy_cs_save(store, record);
 }
 
+/* Overwritten versions have rank 0. That of a deleted file rises with each fourfold lifetime. */
+static uint32_t budget_rank(struct msy_cstore *store, const struct msy_content_root *root)
+{
+    const struct msy_cstore_deletion deletion = msy_cs_deletion(store, root);
+    uint32_t rank = deletion.deleted_ms != 0 || msy_cs_is_last_version(store, root);
+    for (uint64_t spans = deletion.stay_ms / BUDGET_FIRST_RANK_MS; spans > 0; spans /= 4) {
+        rank++;
+    }
+    return rank;
+}
+
 /* Evicts about one pack's worth of a tier, oldest first. Returns false if it found nothing. */
 static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t spared_ticks,
-                              bool spares_last)
+                              uint32_t rank)
 {
     struct msy_cs_key prefix;
     struct msy_store_row row = {0};
@@ -265,9 +298,9 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t s
     msy_cs_key_init(&prefix, MSY_CS_EVICTION);
     msy_cs_key_add(&prefix, &tier, 1);
     /* The files of a large deleted directory are passed only once. */
-    bool advances = spares_last && tier == MSY_CS_TIER_REPLACED;
+    bool advances = rank < MSY_CS_RANK_MAX && tier == MSY_CS_TIER_REPLACED;
     struct msy_cs_key start = prefix;
-    msy_cs_key_add_number(&start, advances ? store->spared_recency : 0);
+    msy_cs_key_add_number(&start, advances ? store->spared_recency[rank] : 0);
     row.key = msy_cs_bytes(&start);
     while (bytes < msy_cs_pack_bytes(store) && count < BUDGET_EVICTIONS_MAX &&
            msy_cs_next(store, msy_cs_bytes(&prefix), &row)) {
@@ -279,8 +312,10 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t s
         if (!msy_cs_eviction_key(&record.is, &key) ||
             !msy_bytes_equal(msy_cs_bytes(&key), row.key)) {
             msy_cs_delete(store, row.key); /* Release 0.3 has changed a split content. */
-        } else if (spares_last && msy_cs_is_last_version(store, &root)) {
-            store->spared_recency = advances ? record.is.recency : store->spared_recency;
+        } else if (rank < MSY_CS_RANK_MAX && budget_rank(store, &root) > rank) {
+            if (advances) {
+                store->spared_recency[rank] = record.is.recency;
+            }
         } else if (record.is.recency + spared_ticks <= store->meta.counter &&
                    !msy_cs_is_held(store, &root)) {
             bytes += msy_cs_is_split(&record.is) ? root.size : record.is.disk_bytes;
@@ -296,16 +331,18 @@ static bool budget_evict_tier(struct msy_cstore *store, uint8_t tier, uint64_t s
 static bool budget_evict(struct msy_cstore *store)
 {
     store->meta.admissions += store->meta.admissions == 0;
-    return budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT_TICKS, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT_TICKS, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, 0, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_CACHE, 0, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_TRANSIENT, 0, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_CACHE, 0, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0, true) ||
-           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, 0, true) ||
-           budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0, false) ||
-           budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, 0, false);
+    const uint32_t any = MSY_CS_RANK_MAX;
+    bool found = budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, BUDGET_RECENT_TICKS, any) ||
+                 budget_evict_tier(store, MSY_CS_TIER_CACHE, BUDGET_RECENT_TICKS, any) ||
+                 budget_evict_tier(store, MSY_CS_TIER_TRANSIENT, 0, any) ||
+                 budget_evict_tier(store, MSY_CS_TIER_CACHE, 0, any) ||
+                 budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_TRANSIENT, 0, any) ||
+                 budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_CACHE, 0, any);
+    for (uint32_t rank = 0; rank <= any && !found; rank++) {
+        found = budget_evict_tier(store, MSY_CS_TIER_REPLACED, 0, rank) ||
+                budget_evict_tier(store, MSY_CS_TIER_SPLIT + MSY_CS_TIER_REPLACED, 0, rank);
+    }
+    return found;
 }
 
 /* Returns the room that evictable contents give up to the index. The index grows with the number of
@@ -371,7 +408,8 @@ bool msy_cs_make_room(struct msy_cstore *store, uint64_t bytes)
 meshsync_status msy_cstore_trim(struct msy_cstore *store)
 {
     msy_cs_begin_update(store);
-    store->spared_recency = 0; /* A deleted key may have returned. */
+    /* A deleted key may have returned. */
+    memset(store->spared_recency, 0, sizeof store->spared_recency);
     if (budget_attainable(store) >= store->refused_bytes) {
         store->refused_bytes = 0;
     }
@@ -389,7 +427,9 @@ meshsync_status msy_cstore_demote(struct msy_cstore *store, const struct msy_con
     msy_cs_load(store, root, &record);
     if (record.is.live_uses == 0 && !msy_cs_is_new(store, &record)) {
         record.is.flags |= MSY_CSTORE_EXPENDABLE;
-        store->spared_recency = msy_cs_min(store->spared_recency, record.is.recency - 1);
+        for (int i = 0; i < MSY_CS_RANK_MAX; i++) {
+            store->spared_recency[i] = msy_cs_min(store->spared_recency[i], record.is.recency - 1);
+        }
         msy_cs_save(store, &record);
     }
     return msy_cs_end(store);

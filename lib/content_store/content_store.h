@@ -425,6 +425,8 @@ meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_cont
                                  uint64_t replaced_ms);
 /* Rewrites one pack that is half garbage, or with `all` has any. Returns E_END if there is none. */
 meshsync_status msy_cstore_compact(struct msy_cstore *store, bool all);
+/* Removes the packs that hold only garbage, or with `may_copy` those that are half garbage. */
+meshsync_status msy_cstore_release_packs(struct msy_cstore *store, bool may_copy);
 /* Evicts until the store is within its budget and the disk has its reserve. */
 meshsync_status msy_cstore_trim(struct msy_cstore *store);
 /* Compares the stamps of the in-place copies again, since a disk may have been remounted. */

@@ -20,6 +20,7 @@ enum { MSY_CS_ROOT_BYTES = MSY_CONTENT_ID_BYTES + 9, MSY_CS_HASH_BYTES = 16 };
 
 /* The first byte of each key. docs/internals/content-store.md describes the rows. */
 enum msy_cs_table {
+    MSY_CS_DELETIONS = 'A',
     MSY_CS_OBJECTS = 'B',
     MSY_CS_CONTENTS = 'C',
     MSY_CS_CLUSTERS = 'D',
@@ -43,7 +44,8 @@ enum msy_cs_table {
     MSY_CS_SPLITS = 'V',
     MSY_CS_COLD_META = 'W',
     MSY_CS_PIECE_HASHES = 'X',
-    MSY_CS_PIECES = 'Y'
+    MSY_CS_PIECES = 'Y',
+    MSY_CS_TIMERS = 'Z'
 };
 /* Follows the root in MSY_CS_CONTENTS, so that the rows of one content share a page. */
 enum msy_cs_part {
@@ -70,6 +72,7 @@ struct msy_cs_meta {
     struct msy_cstore_cold cold; /* In a row of its own, unless it is off. */
 };
 
+enum { MSY_CS_RANK_MAX = 9 };      /* See budget_rank(). */
 enum { MSY_CS_HOLD_BUCKETS = 64 }; /* Transfers hold thousands of contents at a time. */
 struct msy_cs_hold {
     uint8_t root[MSY_CS_ROOT_BYTES];
@@ -111,7 +114,8 @@ struct msy_cstore {
     bool has_unswept;      /* Released pieces still take space. */
     bool has_split_packed; /* Belongs to the thread that splits. */
     uint64_t splits;
-    uint64_t spared_recency;         /* Whole replaced contents before it are last versions. */
+    /* For each rank, the whole replaced contents before this recency have a higher one. */
+    uint64_t spared_recency[MSY_CS_RANK_MAX];
     _Atomic(enum msy_health) health; /* Readable without the lock. */
     _Atomic bool lacks_addresses;    /* The map of the index could not grow. */
     uint64_t check_at_ms;

@@ -30,7 +30,9 @@ const char *msy_content_stall_text(int32_t stall)
     case MESHSYNC_STALL_NO_SOURCE: return "no connected peer has this file";
     case MESHSYNC_STALL_PAUSED:
         return "the peer is metered, outside its schedule or over its quota";
-    case MESHSYNC_STALL_NO_SPACE: return "there is no room for the file: " MSY_FILES_FULL_REMEDY;
+    case MESHSYNC_STALL_NO_SPACE:
+        return "there is no room for the file: free disk space ('content clean --old'), raise "
+               "content_bytes_max, unpin files, or change rules";
     case MESHSYNC_STALL_VERSION: return "the version or a tag has not arrived";
     case MESHSYNC_STALL_COPIES:
         return "too few connected peers have the files: connect a node whose rule is all and "

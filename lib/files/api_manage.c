@@ -418,6 +418,11 @@ static meshsync_status manage_maintain(struct msy_content_call *call, enum msy_f
     uint8_t position[MSY_ROOT_BYTES];
     meshsync_status status = msy_content_given(call, MESHSYNC_OK, report, "report");
     status = status == MESHSYNC_OK ? msy_check_result(report, "report", &call->error) : status;
+    if (status == MESHSYNC_OK && (call->options.flags & MESHSYNC_CONTENT_DROP_OLD) != 0) {
+        const struct msy_files_request folders = {
+            .op = MSY_FILES_FOLDER, .number = 3, .progress = request.progress};
+        status = msy_requests_call(call->space, &folders, &full, sizeof full, &call->error);
+    }
     while (status == MESHSYNC_OK && !state.is_done &&
            (status = msy_content_call_tick(call)) == MESHSYNC_OK &&
            (status = msy_requests_call(call->space, &request, &state, sizeof state,
@@ -456,7 +461,8 @@ meshsync_status meshsync_content_clean(meshsync_space *space,
 {
     struct msy_content_call call;
     meshsync_status status = msy_content_call_begin(
-        &call, space, options, MESHSYNC_CONTENT_DROP_CACHE | MESHSYNC_CONTENT_DROP_REPLACED);
+        &call, space, options,
+        MESHSYNC_CONTENT_DROP_CACHE | MESHSYNC_CONTENT_DROP_REPLACED | MESHSYNC_CONTENT_DROP_OLD);
     status = status == MESHSYNC_OK ? manage_maintain(&call, MSY_FILES_CLEAN, report) : status;
     return msy_content_call_end(&call, status, "removing unused files", error);
 }

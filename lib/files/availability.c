@@ -104,6 +104,7 @@ static meshsync_status availability_visit(void *user, struct msy_view *view,
         if (status == MESHSYNC_E_NOT_FOUND) {
             check->missing += 1;
             check->wanted +=
+                msy_rules_want_tagged(msy_buf_bytes(&check->own.rules)) &&
                 msy_policy_rule(&check->own, place, reference.root.size).want == MESHSYNC_WANT_ALL;
             status = MESHSYNC_OK;
         }

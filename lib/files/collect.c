@@ -3,6 +3,7 @@
 #include "files/collect.h"
 
 #include "content_store/cold_index.h"
+#include "content_store/deleted.h"
 #include "files/collect_retention.h"
 #include "files/files.h"
 #include "files/follower.h"
@@ -491,6 +492,20 @@ static meshsync_status collect_split(struct msy_files_space *own, uint64_t *due_
     return MESHSYNC_OK;
 }
 
+/* Lists the deleted files whose minimum stay has ended, so that they can be evicted. */
+static meshsync_status collect_end_stays(struct msy_files_space *own, uint64_t *due_ms)
+{
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t wait_ms = 0;
+    for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK && wait_ms == 0; i++) {
+        struct msy_content_root root;
+        status = msy_cstore_deletion_take(own->store, &root, &wait_ms);
+        status = status == MESHSYNC_OK && wait_ms == 0 ? msy_policy_note(own, &root) : status;
+    }
+    *due_ms = msy_files_min(*due_ms, own->files->now_ms + wait_ms);
+    return status;
+}
+
 void msy_files_marked(meshsync_space *space)
 {
     msy_files_wake(space->node->files);
@@ -511,6 +526,7 @@ meshsync_status msy_collect_step(struct msy_files_space *own, uint64_t *due_ms)
         status = msy_cstore_trim(own->store);
         status = status == MESHSYNC_E_STORE_FULL ? MESHSYNC_OK : status; /* The rest must stay. */
     }
+    status = status == MESHSYNC_OK ? collect_end_stays(own, due_ms) : status;
     if (status == MESHSYNC_OK && own->files->now_ms >= collect_due_ms(own)) {
         struct collect_slice slice = {.own = own};
         status = collect_begin(&slice);

@@ -6,7 +6,9 @@
 #include <meshsync/catch_up.h>
 
 #include "content_store/cold_index.h"
+#include "content_store/deleted.h"
 #include "files/excluded_uses.h"
+#include "files/files.h"
 #include "files/policy.h"
 
 /* How long replaced contents without a history policy, and unread cache, stay if there is room. */
@@ -27,9 +29,43 @@ static uint64_t retention_age(const struct msy_files_space *own, uint64_t then_m
     return now_ms - msy_files_min(now_ms, then_ms);
 }
 
+meshsync_status msy_retention_is_folder(struct msy_files_space *own, struct msy_store_txn *txn,
+                                        meshsync_bytes collection, bool *is_folder)
+{
+    uint8_t key[sizeof MSY_FILES_FOLDER_ROWS + MESHSYNC_NAME_BYTES_MAX] = MSY_FILES_FOLDER_ROWS "/";
+    const size_t start = sizeof MSY_FILES_FOLDER_ROWS;
+    struct msy_policy policy;
+    meshsync_status status =
+        msy_policy_find(txn, msy_space_in(txn, own->space->number), collection, &policy);
+    *is_folder = status == MESHSYNC_OK && policy.guard.keys != 0 && policy.ttl_ms == 0;
+    if (!*is_folder && (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) &&
+        collection.len <= MESHSYNC_NAME_BYTES_MAX) {
+        memcpy(key + start, collection.data, collection.len);
+        status = msy_cstore_row_get(own->store, msy_bytes(key, start + collection.len), &own->row);
+        *is_folder = status == MESHSYNC_OK;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Whatever the history policy says, a folder's deleted file stays for a week if there is room, and
+ * cannot be evicted during its minimum stay. */
+static meshsync_status retention_of_deletion(struct msy_files_space *own,
+                                             const struct msy_cstore_info *info,
+                                             enum msy_retention *retention)
+{
+    struct msy_cstore_deletion deletion;
+    const meshsync_status status = msy_cstore_deletion_get(own->store, &info->root, &deletion);
+    if (deletion.deleted_ms != 0 && info->is_complete) {
+        *retention = retention_age(own, deletion.deleted_ms) < deletion.stay_ms
+                         ? MSY_RETAIN_ANYWHERE
+                         : MSY_RETAIN_IF_ROOM;
+    }
+    return status;
+}
+
 /* The use that is retained longest decides. */
 static meshsync_status retention_of_history(struct msy_files_space *own, struct msy_store_txn *txn,
-                                            const struct msy_content_root *root,
+                                            const struct msy_content_root *root, bool drops_old,
                                             enum msy_retention *retention)
 {
     struct msy_cstore_use use = {.replaced_ms = 0};
@@ -50,7 +86,12 @@ static meshsync_status retention_of_history(struct msy_files_space *own, struct 
             *retention = MSY_RETAIN_COPY;
             return MESHSYNC_OK;
         }
-        if (age_ms < (history_ms == 0 ? RETENTION_DEFAULT_MS : RETENTION_BASE_MS)) {
+        bool is_dropped = false;
+        if (drops_old && (status = msy_retention_is_folder(own, txn, use.place.collection,
+                                                           &is_dropped)) != MESHSYNC_OK) {
+            return status;
+        }
+        if (!is_dropped && age_ms < (history_ms == 0 ? RETENTION_DEFAULT_MS : RETENTION_BASE_MS)) {
             *retention = MSY_RETAIN_IF_ROOM;
         }
     }
@@ -70,11 +111,13 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
         status = msy_excluded_uses_has(own, txn, &info->root, &is_excluded);
     }
     *retention = MSY_RETAIN_ANYWHERE;
-    if (status != MESHSYNC_OK || info->is_pinned || (is_kept && is_tagged) || is_excluded) {
+    if (status != MESHSYNC_OK || info->is_pinned ||
+        (is_kept && is_tagged && msy_rules_want_tagged(msy_buf_bytes(&own->rules))) ||
+        is_excluded) {
         *retention = MSY_RETAIN_COPY;
     } else if (info->is_found) { /* Its reference may be in a change that this node has lost. */
         *retention = (flags & MESHSYNC_CONTENT_DROP_REPLACED) != 0 ? MSY_RETAIN_NOT : *retention;
-    } else if (is_kept && info->is_live) {
+    } else if (is_kept && (info->is_live || is_tagged)) {
         *retention = (info->flags & MSY_CSTORE_OWN_COPY) != 0 ? MSY_RETAIN_COPY : *retention;
     } else if (!is_kept &&
                (info->disk_bytes > 0 || info->is_live || is_tagged || info->is_queued)) {
@@ -89,7 +132,12 @@ meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_sto
                 ? MSY_RETAIN_NOT
                 : *retention;
     } else {
-        status = retention_of_history(own, txn, &info->root, retention);
+        status = retention_of_history(
+            own, txn, &info->root, is_kept && (flags & MESHSYNC_CONTENT_DROP_OLD) != 0, retention);
+        if (status == MESHSYNC_OK && *retention != MSY_RETAIN_COPY &&
+            (flags & (MESHSYNC_CONTENT_DROP_OLD | MESHSYNC_CONTENT_DROP_REPLACED)) == 0) {
+            status = retention_of_deletion(own, info, retention);
+        }
         if (!is_kept && *retention != MSY_RETAIN_NOT) {
             *retention = MSY_RETAIN_ANYWHERE; /* Its uses let it be forwarded and erased. */
         } else if (*retention == MSY_RETAIN_IF_ROOM &&

@@ -13,6 +13,10 @@ enum msy_retention {
 };
 
 uint64_t msy_retention_now(const struct msy_files_space *own);
+/* Finds out whether a collection has a folder here, or has the policy that folders set: a delete
+ * guard, and no TTL. Overwrites own->row. */
+meshsync_status msy_retention_is_folder(struct msy_files_space *own, struct msy_store_txn *txn,
+                                        meshsync_bytes collection, bool *is_folder);
 /* `flags` are those of meshsync_content_clean(). */
 meshsync_status msy_retention_decide(struct msy_files_space *own, struct msy_store_txn *txn,
                                      const struct msy_cstore_info *info, uint64_t flags,

@@ -25,7 +25,7 @@ enum msy_files_row {
     MSY_ROW_STATE = 's',      /* Version, rescan flag and feed position. */
     MSY_ROW_RULES = 'r',      /* As in files/rules.h. */
     MSY_ROW_COLLECTION = 'c', /* Name of a collection that has held references. */
-    MSY_ROW_PLACE = 'p',      /* Collection hash and path: name, base id and live roots. */
+    MSY_ROW_PLACE = 'p',      /* Collection hash and path: name, base id, live roots, age. */
     MSY_ROW_SERIES = 'b',     /* See files/series.c. */
     MSY_ROW_GENERATION = 'g', /* The generation of tags, and whether older ones were swept. */
     MSY_ROW_TAG = 'T',        /* Id and name of a tag: generation, once scanned. */

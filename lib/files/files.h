@@ -32,6 +32,9 @@ struct msy_folder_hooks {
     void (*rules_changed)(meshsync_space *space);
     /* Removes the files of erased values, and waits for that. */
     meshsync_status (*erase)(meshsync_space *space, meshsync_error *error);
+    /* Removes the old files of the space's folders, and adds them to the report. */
+    meshsync_status (*clean)(meshsync_space *space, meshsync_content_report *report,
+                             meshsync_error *error);
     /* Scans the space's folders, and commits their changes. `risks` is NULL except for a tag. */
     meshsync_status (*commit)(meshsync_space *space, struct msy_tag_risks *risks,
                               meshsync_error *error);

@@ -3,6 +3,8 @@
  * is written last, so an update that fails or is lost in a crash can simply be repeated. */
 #include "files/places.h"
 
+#include "content_store/deleted.h"
+#include "files/collect_retention.h"
 #include "files/policy.h"
 #include "files/references.h"
 #include "files/relayed.h"
@@ -15,7 +17,7 @@ _Static_assert(2 + PLACES_HASH_BYTES + MESHSYNC_PATH_BYTES_MAX <= MSY_CSTORE_KEY
 
 struct places_row {
     meshsync_bytes collection, base;
-    struct msy_cursor roots;
+    struct msy_cursor roots; /* Since release 0.5, the be64 `born_ms` follows them. */
 };
 
 struct places_update {
@@ -23,6 +25,7 @@ struct places_update {
     struct msy_buf live; /* struct msy_content_root. */
     struct msy_buf old_row, new_row;
     struct msy_content_root base;
+    uint64_t born_ms; /* The earliest Unix time at which the place is known to have had a file. */
     uint8_t priority;
 };
 
@@ -61,6 +64,10 @@ static meshsync_status places_collect(struct msy_files_space *own, struct msy_vi
             msy_cstore_find(own->store, reference.base, &base) == MESHSYNC_OK && base.is_complete) {
             update->base = base.root;
         }
+        if (reference.has_mtime && reference.mtime_ns > 0) {
+            update->born_ms =
+                msy_files_min(update->born_ms, (uint64_t)reference.mtime_ns / 1000000);
+        }
         status = msy_buf_append(&update->live, &reference.root, sizeof reference.root);
     }
     return msy_files_ended(status);
@@ -92,10 +99,12 @@ static meshsync_status places_apply(struct msy_files_space *own, struct places_u
         status = status == MESHSYNC_OK ? msy_relayed_offer(own, &live[i]) : status;
         msy_series_note(own->store, own->alloc, &live[i], place);
     }
+    (void)msy_buf_append_be64(row, update->born_ms);
     return status == MESHSYNC_OK ? msy_buf_end(row, 0) : status;
 }
 
-static meshsync_status places_store(struct msy_files_space *own, struct places_update *update)
+static meshsync_status places_store(struct msy_files_space *own, struct places_update *update,
+                                    struct msy_store_txn *txn, bool is_deleted)
 {
     struct msy_files_key bytes;
     struct msy_content_root root;
@@ -108,15 +117,26 @@ static meshsync_status places_store(struct msy_files_space *own, struct places_u
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
         status = msy_buf_append(&update->old_row, own->row.data, own->row.len);
     }
+    const bool had_row = places_parse(&update->old_row, &old);
+    if (had_row) { /* A file of unknown age counts as old. */
+        const uint8_t *end = update->old_row.data + update->old_row.len;
+        const bool has_age = msy_cursor_left(&old.roots) % MSY_ROOT_BYTES == 8;
+        update->born_ms = has_age ? msy_files_min(update->born_ms, msy_get_be64(end - 8)) : 0;
+    }
     status = status == MESHSYNC_OK ? places_apply(own, update) : status;
     if (status != MESHSYNC_OK ||
         msy_bytes_equal(msy_buf_bytes(&update->old_row), msy_buf_bytes(&update->new_row))) {
         return status;
     }
     msy_transfer_gained(own->files->transfer, own->space->number);
-    const bool had_row = places_parse(&update->old_row, &old);
+    bool is_retained = false;
+    if (is_deleted) {
+        status = msy_retention_is_folder(own, txn, update->place->collection, &is_retained);
+    }
     while (status == MESHSYNC_OK && had_row && msy_root_read(&old.roots, &root)) {
-        status = msy_policy_apply_soon(own, &root); /* A tag may still want it. */
+        status = is_retained ? msy_cstore_deletion_add(own->store, &root, update->born_ms) : status;
+        /* A tag may still want it. */
+        status = status == MESHSYNC_OK ? msy_policy_apply_soon(own, &root) : status;
     }
     if (status != MESHSYNC_OK) {
         return status;
@@ -129,13 +149,13 @@ static meshsync_status places_store(struct msy_files_space *own, struct places_u
 meshsync_status msy_places_set(struct msy_files_space *own, struct msy_view *view,
                                const struct msy_cstore_place *place, const meshsync_entry *entry)
 {
-    struct places_update update = {.place = place};
+    struct places_update update = {.place = place, .born_ms = msy_retention_now(own)};
     msy_buf_init(&update.live, own->alloc, own->row.max);
     msy_buf_init(&update.old_row, own->alloc, own->row.max);
     msy_buf_init(&update.new_row, own->alloc, own->row.max);
     meshsync_status status =
         entry != NULL ? places_collect(own, view, entry, &update) : MESHSYNC_OK;
-    status = status == MESHSYNC_OK ? places_store(own, &update) : status;
+    status = status == MESHSYNC_OK ? places_store(own, &update, view->txn, entry == NULL) : status;
     msy_buf_fini(&update.live);
     msy_buf_fini(&update.old_row);
     msy_buf_fini(&update.new_row);

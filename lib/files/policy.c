@@ -87,7 +87,11 @@ static meshsync_status policy_judge(struct msy_files_space *own,
         if (use.replaced_ms != 0 && info->is_live && !is_tagged) {
             continue;
         }
-        const struct msy_rule rule = msy_policy_rule(own, &use.place, root->size);
+        struct msy_rule rule = msy_policy_rule(own, &use.place, root->size);
+        if (rule.want == MESHSYNC_WANT_ALL && use.replaced_ms != 0 &&
+            !msy_rules_want_tagged(msy_buf_bytes(&own->rules))) {
+            rule.want = MESHSYNC_WANT_ASK;
+        }
         status = rule.is_ignored && verdict->is_current ? msy_ignored_note(own) : status;
         verdict->want = rule.want < verdict->want ? rule.want : verdict->want;
         verdict->until = rule.until > verdict->until ? rule.until : verdict->until;
@@ -198,11 +202,13 @@ meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_co
         return status;
     }
     status = msy_policy_is_tagged(own, root, &is_tagged);
+    const bool copies_tagged = is_tagged && msy_rules_want_tagged(msy_buf_bytes(&own->rules));
     if (status == MESHSYNC_OK && is_tagged) { /* Before eviction or a folder can take the copy. */
-        status = msy_cstore_set_flags(own->store, root, MSY_CSTORE_OWN_COPY, MSY_CSTORE_EXPENDABLE);
+        status = msy_cstore_set_flags(own->store, root, copies_tagged ? MSY_CSTORE_OWN_COPY : 0,
+                                      MSY_CSTORE_EXPENDABLE);
     }
     const bool needs_copy =
-        (is_tagged || info.is_pinned || (info.flags & MSY_CSTORE_OWN_COPY) != 0) &&
+        (copies_tagged || info.is_pinned || (info.flags & MSY_CSTORE_OWN_COPY) != 0) &&
         info.has_copies && !info.is_secured;
     return status == MESHSYNC_OK && (needs_copy || (!info.is_live && !is_tagged))
                ? msy_policy_list_review(own, root)

@@ -662,6 +662,11 @@ static meshsync_status requests_dispatch(struct call *call, const struct request
 meshsync_status msy_requests_execute(meshsync_space *space, const struct msy_files_request *request,
                                      bool is_remote, struct msy_buf *reply, meshsync_error *error)
 {
+    if (request->op == MSY_FILES_FOLDER && request->number == 3) {
+        meshsync_content_report report = {.size = sizeof report};
+        const meshsync_status status = msy_folder_hooks.clean(space, &report, error);
+        return status == MESHSYNC_OK ? msy_buf_append(reply, &report, sizeof report) : status;
+    }
     if (request->op == MSY_FILES_FOLDER) {
         struct msy_tag_risks risks = {.count = 0};
         const bool is_tag = request->number == 2;

@@ -5,6 +5,8 @@
 #include "base/error.h"
 #include "base/glob.h"
 
+#define RULES_TAGGED "//tagged" /* No path of a file looks like this. */
+
 static bool rules_read_text(struct msy_cursor *in, size_t len_max, meshsync_bytes *text)
 {
     uint8_t len = 0;
@@ -41,6 +43,11 @@ static const char *rules_complaint(const meshsync_content_rule *rule)
     }
     if (rule->until > (rule->want == MESHSYNC_WANT_ALL ? 0u : MESHSYNC_CONTENT_HOLDERS_MAX)) {
         return "until needs the rule ask or none, and is at most 32";
+    }
+    if (strcmp(rule->pattern, RULES_TAGGED) == 0 &&
+        (rule->want != MESHSYNC_WANT_ASK || rule->collection[0] != '\0' ||
+         (rule->bytes_min | rule->bytes_max | rule->until) != 0)) {
+        return "the pattern " RULES_TAGGED " takes the rule ask, and no other condition";
     }
     return rule->bytes_max != 0 && rule->bytes_min > rule->bytes_max
                ? "the minimum size exceeds the maximum"
@@ -146,6 +153,19 @@ struct msy_rule msy_rules_match(meshsync_bytes rules, meshsync_bytes collection,
         }
     }
     return (struct msy_rule){.want = MESHSYNC_WANT_ALL};
+}
+
+bool msy_rules_want_tagged(meshsync_bytes rules)
+{
+    struct msy_cursor in;
+    struct msy_rule rule;
+    msy_cursor_init(&in, rules);
+    while (rules_read(&in, &rule)) {
+        if (msy_bytes_equal(rule.pattern, meshsync_bytes_of(RULES_TAGGED))) {
+            return false;
+        }
+    }
+    return true;
 }
 
 bool msy_rules_want_all(meshsync_bytes rules)

@@ -30,5 +30,7 @@ bool msy_rules_at(meshsync_bytes rules, uint64_t index, meshsync_content_rule *r
 struct msy_rule msy_rules_match(meshsync_bytes rules, meshsync_bytes collection, meshsync_bytes key,
                                 uint64_t size);
 bool msy_rules_want_all(meshsync_bytes rules);
+/* False if a tag alone is no reason to fetch or copy a content. */
+bool msy_rules_want_tagged(meshsync_bytes rules);
 
 #endif

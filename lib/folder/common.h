@@ -156,8 +156,9 @@ struct msy_folder {
     bool has_worked;     /* Since the node was opened. */
 
     /* What folder/old.h goes by. */
-    uint64_t old_indexed; /* The slot up to which MSY_ROW_LAST_OLD is filled, */
-    uint64_t old_spared;  /* and up to which no file can make room for a deleted one. */
+    uint64_t old_indexed; /* The slot up to which MSY_ROW_LAST_OLD is filled. */
+    int64_t old_arrived;  /* Bytes that have arrived, less those that they have displaced. */
+    uint64_t old_trim_ms; /* The earliest time to displace files again. */
     uint64_t old_splits;  /* The content store's count when files were last given up. */
     uint64_t old_shed_ms; /* The earliest time to do that again. */
 

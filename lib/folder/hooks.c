@@ -2,6 +2,7 @@
 /* How the node and the content worker reach the folders, which lie above them. */
 #include "folder/capture.h"
 #include "folder/commands.h"
+#include "folder/old.h"
 #include "folder/registry.h"
 #include "folder/remote.h"
 #include "folder/rollback.h"
@@ -85,6 +86,45 @@ static meshsync_status hooks_erase(meshsync_space *space, meshsync_error *error)
     return folders != NULL ? msy_folders_run(folders, hooks_erase_job, space, error) : MESHSYNC_OK;
 }
 
+struct hooks_clean {
+    const meshsync_space *space;
+    meshsync_content_report *report;
+};
+
+static meshsync_status hooks_clean_job(struct msy_folders *folders, void *user,
+                                       meshsync_error *error)
+{
+    const struct hooks_clean *clean = user;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < folders->count; i++) {
+        struct msy_folder *folder = folders->slots[i]->folder;
+        if (folder->space != clean->space) {
+            continue;
+        }
+        /* Recovery is skipped, because it writes to a disk that may be full. */
+        msy_error_clear(&folder->reason);
+        if ((!folder->is_restored && folder->contents != NULL && msy_folder_attach(folder)) ||
+            msy_folder_begin(folder)) {
+            msy_folder_old_clean(folder, clean->report);
+        }
+        if (msy_folder_end(folder) != MESHSYNC_OK && folder->saved.totals.old_bytes > 0) {
+            status = msy_fail(error, folder->reason.status, "cannot clean the folder \"%s\": %s",
+                              folder->collection, folder->reason.message);
+        }
+        folders->slots[i]->due_ms = msy_folder_step(folder, &folders->entry);
+        msy_folders_publish(folders, folders->slots[i]);
+    }
+    return status;
+}
+
+static meshsync_status hooks_clean(meshsync_space *space, meshsync_content_report *report,
+                                   meshsync_error *error)
+{
+    struct hooks_clean clean = {space, report};
+    struct msy_folders *folders = msy_folders_of(space->node);
+    return folders != NULL ? msy_folders_run(folders, hooks_clean_job, &clean, error) : MESHSYNC_OK;
+}
+
 struct hooks_commit {
     const meshsync_space *space;
     struct msy_tag_risks *risks;
@@ -130,6 +170,7 @@ const struct msy_folder_hooks msy_folder_hooks = {.open = hooks_open,
                                                   .close = msy_folders_stop,
                                                   .leave = hooks_leave,
                                                   .erase = hooks_erase,
+                                                  .clean = hooks_clean,
                                                   .commit = hooks_commit,
                                                   .request = msy_folder_remote_serve,
                                                   .migrate = msy_folders_roll_back,

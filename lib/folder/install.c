@@ -6,6 +6,7 @@
 #include <errno.h>
 
 #include "folder/commit.h"
+#include "folder/deleted.h"
 #include "folder/old.h"
 #include "folder/outside.h"
 #include "folder/patterns.h"
@@ -300,6 +301,9 @@ static void install_finish(struct msy_folder_batch *batch)
     for (uint32_t i = 0; i < batch->count && msy_folder_yield(folder); i++) {
         const struct msy_folder_action *action = &batch->actions[i];
         const struct msy_content_root *root = &action->copy.content.root;
+        if (action->is_staged && (action->is_done || action->lacks_space)) {
+            folder->old_arrived += (int64_t)root->size;
+        }
         /* A failure only costs disk space or a second transfer. */
         if (action->type == MSY_DO_INSTALL && action->is_done &&
             msy_folder_is_shared(&action->copy)) {
@@ -309,6 +313,7 @@ static void install_finish(struct msy_folder_batch *batch)
             (void)msy_cstore_copy_in(folder->contents, root, &progress, NULL);
         }
     }
+    (void)msy_cstore_release_packs(folder->contents, false);
 }
 
 /* A pointer follows its target. The key of a directory must not take the name of a staged one. */
@@ -323,6 +328,7 @@ void msy_batch_run(struct msy_folder_batch *batch)
     if (batch->count == 0) {
         return;
     }
+    msy_deleted_note(batch);
     msy_folder_close_snapshot(folder);
     for (uint32_t i = 0; i < batch->count; i++) {
         struct msy_folder_action *action = &batch->actions[i];

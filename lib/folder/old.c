@@ -9,6 +9,8 @@
 #include <unistd.h>
 
 #include "base/date.h"
+#include "content_store/deleted.h"
+#include "folder/deleted.h"
 #include "folder/observe.h"
 #include "folder/permissions.h"
 #include "folder/stale.h"
@@ -18,7 +20,9 @@
 enum {
     MSY_FOLDER_OLD_DAYS_MAX = 7, /* Long enough to notice a mistake after a weekend. */
     OLD_FREE_SPACE_DIVISOR = 10,
-    OLD_SHED_ROWS_PER_MS = 20, /* Bounds the share of time that goes into reading the rows. */
+    OLD_FREE_BYTES_MIN = 1 << 20, /* With less, the folder cannot even note what is arriving. */
+    OLD_TRIM_ROWS_PER_MS = 10,    /* As the next. */
+    OLD_SHED_ROWS_PER_MS = 20,    /* Bounds the share of time that goes into reading the rows. */
     OLD_RESCUE_NAMES = 1000
 };
 
@@ -184,9 +188,23 @@ static bool old_is_last(struct msy_folder *folder, const struct msy_folder_old *
            slot.len != 8 || msy_get_be64(slot.data) <= old->slot;
 }
 
-static bool old_is_deleted(struct msy_folder *folder, const struct msy_folder_old *old)
+/* Returns how long a deleted file had existed, or 0 for an overwritten version. */
+static uint64_t old_stay_ms(struct msy_folder *folder, const struct msy_folder_old *old)
 {
-    return old_is_last(folder, old) && !msy_folder_is_live(folder, old->path, NULL);
+    const struct msy_disk_stamp *stamp = &old->copy.stamp;
+    struct msy_cstore_deletion known;
+    (void)msy_rows_check(&folder->rows,
+                         msy_cstore_deletion_get(folder->contents, &old->copy.content.root, &known),
+                         NULL);
+    if (known.deleted_ms != 0) { /* Unless it was restored. */
+        return msy_folder_is_live(folder, old->path, &old->copy.content) ? 0 : known.stay_ms + 1;
+    }
+    /* The content store knows no inline files, and may not have seen the deletion yet. */
+    const int64_t born_ns = stamp->mtime_ns < stamp->ctime_ns ? stamp->mtime_ns : stamp->ctime_ns;
+    const int64_t lived_ms = (int64_t)(old->slot >> MSY_FOLDER_SLOT_SHIFT) - born_ns / 1000000;
+    return !old_is_last(folder, old) || msy_folder_is_live(folder, old->path, NULL) ? 0
+           : lived_ms > 0 ? (uint64_t)lived_ms
+                          : 1;
 }
 
 /* Records that only the content store has the version. Release 0.3 drops such a row. */
@@ -251,7 +269,7 @@ static void old_shed_one(struct msy_folder *folder, struct msy_folder_old *old)
     const struct msy_cstore_info info = msy_folder_content_info(folder, &old->copy.content.root);
     int result = 0;
     if (info.is_split && info.is_stored && info.is_old && old->copy.stamp.ctime_ns != 0 &&
-        !old_is_deleted(folder, old) && msy_folder_ok(folder) &&
+        old_stay_ms(folder, old) == 0 && msy_folder_ok(folder) &&
         msy_cstore_sync(folder->contents, NULL) == MESHSYNC_OK &&
         !msy_disk_is_open(&folder->disk, file, true) &&
         !old_is_written(folder, old, file, &result) && result == 0 &&
@@ -323,25 +341,50 @@ bool msy_folder_old_get(struct msy_folder *folder, const char *path)
     return true;
 }
 
-static bool old_is_full(struct msy_folder *folder)
+/* True if an old file of this size must make room. Downloads that do not fit displace their bytes
+ * in advance. */
+static bool old_must_yield(struct msy_folder *folder, uint64_t size)
 {
-    const uint64_t bytes = folder->progress.totals.old_bytes;
-    return bytes > 0 && bytes > msy_disk_free_bytes(&folder->disk) / OLD_FREE_SPACE_DIVISOR;
+    const struct msy_folder_totals *own = &folder->progress.totals;
+    const uint64_t free_bytes = own->old_bytes > 0 ? msy_disk_free_bytes(&folder->disk) : 0;
+    const bool is_over = own->old_bytes > free_bytes / OLD_FREE_SPACE_DIVISOR;
+    const int64_t most = is_over ? (int64_t)own->old_bytes : 0;
+    struct msy_cstore_totals store;
+    /* An arrival must not displace the files that are deleted long after it. */
+    folder->old_arrived = folder->old_arrived > most                     ? most
+                          : folder->old_arrived < 0 && own->pending == 0 ? 0
+                                                                         : folder->old_arrived;
+    return (is_over && (folder->old_arrived >= (int64_t)size || free_bytes < OLD_FREE_BYTES_MIN)) ||
+           (own->pending > 0 && own->old_bytes > 0 &&
+            msy_cstore_totals(folder->contents, &store) == MESHSYNC_OK &&
+            store.queued_bytes > store.spare_bytes &&
+            (folder->old_arrived >= 0 || (uint64_t)-folder->old_arrived < store.queued_bytes));
 }
 
-/* Removes the oldest files while there are too many. */
-static void old_trim(struct msy_folder *folder, bool spares_deleted)
+/* Displaces the files with a minimum stay of up to `limit_ms`, if that has ended. Returns the limit
+ * for the next pass, which takes similar stays together, or UINT64_MAX if none is needed. */
+static uint64_t old_trim(struct msy_folder *folder, uint64_t limit_ms, uint64_t *rows)
 {
-    struct msy_row row;
-    old_seek(&row, spares_deleted ? folder->old_spared : 0);
-    while (old_is_full(folder) && msy_folder_next(folder, &row)) {
+    uint64_t next_ms = UINT64_MAX;
+    for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row); ++*rows) {
         struct msy_folder_old old;
         msy_folder_old_decode(&folder->rows, row.key, row.value, &old);
-        if (!msy_folder_old_is_shed(&old) && !(spares_deleted && old_is_deleted(folder, &old))) {
-            old_visit(folder, &row, true);
+        const uint64_t stay_ms = old_stay_ms(folder, &old);
+        const uint64_t before = folder->progress.totals.old_bytes;
+        if (old.copy.stamp.size == 0 ||
+            (stay_ms > 0 && msy_clock_unix_ms() < (old.slot >> MSY_FOLDER_SLOT_SHIFT) + stay_ms)) {
+            continue;
         }
-        folder->old_spared = spares_deleted ? old.slot : folder->old_spared;
+        if (stay_ms > limit_ms) {
+            msy_folder_due(&next_ms, stay_ms + stay_ms / 4);
+        } else if (old_must_yield(folder, old.copy.stamp.size)) {
+            old_visit(folder, &row, true);
+            folder->old_arrived -= (int64_t)(before - folder->progress.totals.old_bytes);
+        } else {
+            return UINT64_MAX;
+        }
     }
+    return next_ms;
 }
 
 void msy_folder_old_expire(struct msy_folder *folder)
@@ -351,10 +394,15 @@ void msy_folder_old_expire(struct msy_folder *folder)
         old_visit(folder, &row, true);
     }
     old_shed(folder);
-    if (old_is_full(folder)) {
+    if (old_must_yield(folder, 1) && msy_clock_mono_ms() >= folder->old_trim_ms) {
+        uint64_t rows = 0;
         old_index(folder);
-        old_trim(folder, true);
-        old_trim(folder, false);
+        for (uint64_t limit_ms = 0; limit_ms != UINT64_MAX;) {
+            limit_ms = old_trim(folder, limit_ms, &rows);
+        }
+        folder->old_trim_ms = rows > MSY_FOLDER_GROUP_FILES_MAX
+                                  ? msy_clock_mono_ms() + rows / OLD_TRIM_ROWS_PER_MS
+                                  : 0;
     }
 }
 
@@ -384,11 +432,11 @@ static void old_remove_unknown(struct msy_folder *folder)
 
 void msy_folder_old_review(struct msy_folder *folder)
 {
-    folder->old_indexed = 0; /* The rows may have been voided, */
-    folder->old_spared = 0;  /* and a deleted file may have returned. */
+    folder->old_indexed = 0; /* The rows may have been voided. */
     for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
         old_visit(folder, &row, false);
     }
+    msy_deleted_review(folder, false);
     old_remove_unknown(folder);
 }
 
@@ -407,9 +455,19 @@ void msy_folder_old_rescue(struct msy_folder *folder)
     }
 }
 
-void msy_folder_old_discard(struct msy_folder *folder)
+void msy_folder_old_clean(struct msy_folder *folder, meshsync_content_report *report)
 {
     for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
+        const uint64_t before = folder->progress.totals.old_bytes;
         old_visit(folder, &row, true);
+        report->count += before > folder->progress.totals.old_bytes;
+        report->bytes += before - folder->progress.totals.old_bytes;
     }
+    folder->retry_ms = 0;
+}
+
+void msy_folder_old_discard(struct msy_folder *folder)
+{
+    msy_folder_old_clean(folder, &(meshsync_content_report){.count = 0});
+    msy_deleted_review(folder, true);
 }

@@ -19,12 +19,13 @@ bool msy_folder_old_is_expired(uint64_t slot);
 bool msy_folder_old_is_shed(const struct msy_folder_old *old);
 /* Writes such a file again if `path` names its slot, and then returns true. */
 bool msy_folder_old_get(struct msy_folder *folder, const char *path);
-/* Gives up the files of split contents. Then removes the oldest files while they are too old or too
- * many, but the last versions of deleted files after all others. */
+/* Gives up the files of split contents, and removes those that have expired or are displaced. */
 void msy_folder_old_expire(struct msy_folder *folder);
 /* Looks at every file. One that a program has written to since it was synced returns to the folder
  * under a new name. During an erasure, those that have left the history are removed. */
 void msy_folder_old_review(struct msy_folder *folder);
+/* Removes all files at the user's request, and adds them to the report. */
+void msy_folder_old_clean(struct msy_folder *folder, meshsync_content_report *report);
 /* Removes all files, because the folder is being removed. */
 void msy_folder_old_discard(struct msy_folder *folder);
 /* Only returns the files that a program has written to. Needs no space and no content store. */

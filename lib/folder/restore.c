@@ -1,10 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Restores what peers took away from .meshsync/old, and what was changed here from the history. */
+/* Restores files from the history, the list of deleted paths, or .meshsync/old. */
 #include "folder/restore.h"
 
 #include <meshsync/version.h>
 
 #include "base/path_encoding.h"
+#include "folder/deleted.h"
 #include "folder/install.h"
 #include "folder/observe.h"
 #include "folder/old.h"
@@ -63,22 +64,23 @@ static bool restore_old(struct msy_folder_batch *batch, struct msy_folder_entry 
     return restore_file(batch, entry, old.path, &old.copy);
 }
 
-enum { RESTORE_PUT_BYTES = 8 + MSY_FOLDER_HINT_BYTES };
+enum { RESTORE_PUT_BYTES = 16 + MSY_FOLDER_HINT_BYTES };
 
-static meshsync_bytes restore_put_key(uint64_t lsn, const struct msy_folder_content *content,
+static meshsync_bytes restore_put_key(uint64_t lsn, const struct msy_folder_version *version,
                                       uint8_t key[RESTORE_PUT_BYTES])
 {
     msy_put_be64(key, lsn);
-    (void)msy_folder_hint(content, key + 8);
+    msy_put_be64(key + 8, (uint64_t)version->mtime_ns);
+    (void)msy_folder_hint(&version->content, key + 16);
     return msy_bytes(key, RESTORE_PUT_BYTES);
 }
 
-static bool restore_is_recent(int32_t is_local, uint64_t hlc)
+static bool restore_is_recent(uint64_t hlc)
 {
-    return is_local != 0 && !msy_folder_old_is_expired(hlc >> 16 << MSY_FOLDER_SLOT_SHIFT);
+    return !msy_folder_old_is_expired(hlc >> 16 << MSY_FOLDER_SLOT_SHIFT);
 }
 
-/* Lists the keys that this node has deleted lately, and its puts, which reveal the renames. */
+/* Lists the keys that were deleted lately, and the puts, which reveal the renames. */
 static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
 {
     const meshsync_feed_options options = {.size = sizeof options,
@@ -92,13 +94,14 @@ static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
         struct msy_folder_version version;
         meshsync_bytes key;
         meshsync_bytes data;
-        if (!restore_is_recent(event.local, event.hlc) || !msy_path_next(&event.key, bytes, &key)) {
+        if (!restore_is_recent(event.hlc) || !msy_path_next(&event.key, bytes, &key)) {
             continue;
         }
         if (event.type == MESHSYNC_EVENT_PUT && event.ops_count > 1 &&
-            msy_folder_decode(folder, &event.value, event.hlc, &version, &data)) {
-            msy_rows_put(&folder->rows, MSY_ROW_PUT,
-                         restore_put_key(event.lsn, &version.content, bytes), msy_key_name(""));
+            msy_folder_decode(folder, &event.value, event.hlc, &version, &data) &&
+            version.content.kind != MSY_CONTENT_DIRECTORY) {
+            msy_rows_put(&folder->rows, MSY_ROW_PUT, restore_put_key(event.lsn, &version, bytes),
+                         msy_key_name(""));
         } else if (event.type == MESHSYNC_EVENT_DELETE &&
                    (key.len > MSY_FILE_KEY_PREFIX_BYTES ||
                     msy_file_path_is_selected(pattern, msy_rows_text(&folder->rows, key)))) {
@@ -109,8 +112,9 @@ static void restore_list_deleted(struct msy_folder *folder, const char *pattern)
     (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_TIMEOUT ? MESHSYNC_OK : status, NULL);
 }
 
-/* If the key's last change is recent and local, returns its LSN and the value before it. */
-static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key,
+/* If the key's last change is recent, and is local or a deletion, returns its LSN and the value
+ * before it. */
+static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key, bool is_deleted,
                                    meshsync_value *value)
 {
     meshsync_history_change change = {.size = sizeof change};
@@ -119,7 +123,9 @@ static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key
                                                    &(meshsync_path){&key, 1}, &history, NULL);
     status = status == MESHSYNC_OK ? meshsync_history_next(history, &change, NULL) : status;
     const uint64_t lsn =
-        status == MESHSYNC_OK && restore_is_recent(change.local, change.hlc) ? change.lsn : 0;
+        status == MESHSYNC_OK && (change.local || is_deleted) && restore_is_recent(change.hlc)
+            ? change.lsn
+            : 0;
     while (lsn != 0 && (status = meshsync_history_next(history, &change, NULL)) == MESHSYNC_OK) {
         if (!change.excluded && change.ops_count > 0 && change.ops[0].type == MESHSYNC_EVENT_PUT) {
             *value = change.ops[0].value;
@@ -132,8 +138,21 @@ static uint64_t restore_last_value(struct msy_folder *folder, meshsync_bytes key
 }
 
 /* A reference to bytes that nobody has would stay pending on every machine. */
-static bool restore_is_available(struct msy_folder *folder, const meshsync_value *value)
+static bool restore_is_available(struct msy_folder *folder, const struct msy_content_root *root)
 {
+    const struct msy_reference reference = {.root = *root};
+    msy_buf_reset(&folder->rows.value);
+    if (root->size <= MSY_CONTENT_INLINE_BYTES_MAX ||
+        !msy_rows_check(&folder->rows, msy_cstore_check_copies(folder->contents, root), NULL) ||
+        !msy_rows_check(&folder->rows, msy_reference_encode(&reference, &folder->rows.value),
+                        NULL)) {
+        return false;
+    }
+    if (msy_folder_content_info(folder, root).is_complete) {
+        return true;
+    }
+    const meshsync_value value = {.bytes = msy_buf_bytes(&folder->rows.value),
+                                  .type = MESHSYNC_VALUE_CONTENT};
     const meshsync_content_options options = {.size = sizeof options,
                                               .flags = MESHSYNC_CONTENT_HOLDERS};
     meshsync_content_info *info = msy_rows_take(&folder->rows, sizeof *info);
@@ -143,12 +162,26 @@ static bool restore_is_available(struct msy_folder *folder, const meshsync_value
     memset(info, 0, sizeof *info);
     info->size = sizeof *info;
     msy_folder_close_snapshot(folder);
-    return meshsync_content_get_info(folder->space->handle, value, &options, info, NULL) ==
+    return meshsync_content_get_info(folder->space->handle, &value, &options, info, NULL) ==
                MESHSYNC_OK &&
            info->holders_count > 0;
 }
 
-/* Adds a put of the value that this node's change `lsn` has deleted or replaced. */
+/* Returns false, and reports the file, if nobody has its bytes. */
+static bool restore_copy(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
+                         const struct msy_folder_copy *copy, const char *data)
+{
+    if (data == NULL && !restore_is_available(batch->folder, &copy->content.root)) {
+        (void)msy_fail(&batch->folder->reason, MESHSYNC_E_NOT_FOUND,
+                       "not all files were restored, because no connected peer has \"%.120s\": "
+                       "connect one that had it, or restore it there",
+                       copy->local);
+        return false;
+    }
+    return restore_add(batch, entry, copy->local, copy, data);
+}
+
+/* Adds a put of the value that the change `lsn` has deleted or replaced. */
 static bool restore_value(struct msy_folder_batch *batch, struct msy_folder_entry *entry,
                           const char *pattern, uint64_t lsn, meshsync_value value)
 {
@@ -161,8 +194,7 @@ static bool restore_value(struct msy_folder_batch *batch, struct msy_folder_entr
         !msy_file_path_of(entry->record.key, &value, &path) ||
         msy_folder_version_find(&entry->facts, &version.content) >= 0 ||
         (entry->dots_count == 0 &&
-         msy_rows_get(&folder->rows, MSY_ROW_PUT, restore_put_key(lsn, &version.content, key),
-                      NULL))) {
+         msy_rows_get(&folder->rows, MSY_ROW_PUT, restore_put_key(lsn, &version, key), NULL))) {
         return false;
     }
     const struct msy_folder_copy copy = {.local = msy_rows_text(&folder->rows, path),
@@ -178,15 +210,7 @@ static bool restore_value(struct msy_folder_batch *batch, struct msy_folder_entr
             &folder->rows, msy_cstore_add_bytes(folder->contents, data, &added, NULL), NULL);
         data.data = NULL;
     }
-    if (data.data == NULL && !msy_folder_content_info(folder, &copy.content.root).is_complete &&
-        !restore_is_available(folder, &value)) {
-        (void)msy_fail(&folder->reason, MESHSYNC_E_NOT_FOUND,
-                       "not all files were restored, because no connected peer has \"%.120s\": "
-                       "connect one that had it",
-                       copy.local);
-        return false;
-    }
-    return restore_add(batch, entry, copy.local, &copy, (const char *)data.data);
+    return restore_copy(batch, entry, &copy, (const char *)data.data);
 }
 
 /* A file that exists goes back only if the pattern is its path. Restoring a directory to recover
@@ -213,9 +237,21 @@ static bool restore_key(struct msy_folder_batch *batch, struct msy_folder_entry 
                               : msy_folder_has_children(batch->folder, record->path)) {
         return false;
     }
-    const uint64_t lsn = restore_last_value(batch->folder, record->key, &value);
+    const uint64_t lsn =
+        restore_last_value(batch->folder, record->key, entry->dots_count == 0, &value);
     if (lsn != 0 && restore_value(batch, entry, pattern, lsn, value)) {
         return true;
+    }
+    struct msy_folder_deleted deleted;
+    if (lsn == 0 && entry->dots_count == 0 &&
+        msy_deleted_get(batch->folder, record->key, &deleted) &&
+        msy_file_path_is_selected(pattern, deleted.copy.local)) {
+        /* An old file with an earlier slot is an earlier version, and so the last resort. */
+        const bool is_old = row->value.len == 8 && msy_get_be64(row->value.data) >= deleted.slot;
+        if ((is_old && restore_old(batch, entry, row)) ||
+            restore_copy(batch, entry, &deleted.copy, deleted.data)) {
+            return true;
+        }
     }
     return (lsn == 0 || entry->dots_count == 0) && restore_old(batch, entry, row);
 }
@@ -233,6 +269,13 @@ uint64_t msy_folder_restore_versions(struct msy_folder *folder, struct msy_folde
                      msy_key_name(""));
     }
     restore_list_deleted(folder, pattern);
+    for (struct msy_row gone = {.kind = MSY_ROW_DELETED}; msy_folder_next(folder, &gone);) {
+        struct msy_folder_deleted deleted;
+        if (msy_deleted_get(folder, gone.key, &deleted) &&
+            msy_file_path_is_selected(pattern, deleted.copy.local)) {
+            msy_rows_put(&folder->rows, MSY_ROW_RESTORE, gone.key, msy_key_name(""));
+        }
+    }
     /* A file whose deletion waits is not in .meshsync/old yet. */
     for (struct msy_row gate = {.kind = MSY_ROW_GATE}; msy_folder_next(folder, &gate);) {
         if (msy_file_path_is_selected(pattern, (const char *)gate.bytes)) {

@@ -48,6 +48,7 @@ enum msy_row_kind {
     MSY_ROW_GUARD = 23,     /* "net": the losses. "k/" key: in a hold. "p" device: a peer. */
     MSY_ROW_LAST_OLD = 24,  /* key: the slot of its newest old version. Filled on demand. */
 
+    MSY_ROW_DELETED = 27,     /* key: its last version (folder/deleted.h). */
     MSY_ROW_GATE = 28,        /* key: a change from a peer that waits (folder/order.h). */
     MSY_ROW_SKIPPED = 29,     /* key: the gate of a version that never came. */
     MSY_ROW_NOTICED = 30,     /* key: the be64 Unix time since which a local change waits. */

@@ -156,7 +156,9 @@ bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap
     const uint64_t now_ms = msy_clock_unix_ms();
     const uint64_t now_slot = now_ms << MSY_FOLDER_SLOT_SHIFT;
     for (enum msy_row_kind kind = MSY_ROW_RECORD; kind < MSY_ROW_PERMISSIONS; kind++) {
-        msy_folder_clear(folder, kind);
+        if (kind != MSY_ROW_DELETED) {
+            msy_folder_clear(folder, kind);
+        }
     }
     progress->totals = (struct msy_folder_totals){.old_bytes = progress->totals.old_bytes};
     progress->copy_ms = serial_new_from(folder, serial, now_ms);

@@ -436,6 +436,9 @@ static void step_clean(struct msy_folder *folder, uint64_t erasure)
     }
     msy_folder_old_expire(folder);
     msy_layout_clean(folder);
+    if (folder->progress.totals.pending == 0) { /* After a failure, garbage collection does it. */
+        (void)msy_cstore_release_packs(folder->contents, true);
+    }
     if (folder->is_erasing) {
         (void)msy_rows_check_errno(&folder->rows,
                                    msy_disk_sync_parents(&folder->disk, MSY_FOLDER_OLD "/"),

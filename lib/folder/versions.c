@@ -295,8 +295,8 @@ const char *msy_folder_deleted_parent(struct msy_folder *folder, const char *pat
     return deleted;
 }
 
-bool msy_folder_is_live(struct msy_folder *folder, const char *path,
-                        const struct msy_folder_content *content)
+const char *msy_folder_live_data(struct msy_folder *folder, const char *path,
+                                 const struct msy_folder_content *content)
 {
     uint8_t store_id[MSY_CONTEXT_STORE_BYTES];
     struct msy_file_key key;
@@ -310,10 +310,18 @@ bool msy_folder_is_live(struct msy_folder *folder, const char *path,
         if (versions_sibling(folder, view, i, &sibling) &&
             msy_folder_decode(folder, &sibling.value, 0, &version, &data) &&
             msy_folder_content_equal(&version.content, content)) {
-            return true;
+            return data.data != NULL && data.len <= MSY_CONTENT_INLINE_BYTES_MAX
+                       ? msy_rows_text(&folder->rows, data)
+                       : "";
         }
     }
-    return view != NULL && content == NULL;
+    return view != NULL && content == NULL ? "" : NULL;
+}
+
+bool msy_folder_is_live(struct msy_folder *folder, const char *path,
+                        const struct msy_folder_content *content)
+{
+    return msy_folder_live_data(folder, path, content) != NULL;
 }
 
 bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,

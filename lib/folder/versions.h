@@ -46,6 +46,9 @@ const char *msy_folder_deleted_parent(struct msy_folder *folder, const char *pat
 /* True if the path has a key with this content, or with any value if `content` is NULL. */
 bool msy_folder_is_live(struct msy_folder *folder, const char *path,
                         const struct msy_folder_content *content);
+/* The same, but returns the bytes of an inline content, "" for another, or NULL for false. */
+const char *msy_folder_live_data(struct msy_folder *folder, const char *path,
+                                 const struct msy_folder_content *content);
 /* True if the history of a path has the copy's content. If `since_ms` is not 0, this node must have
  * committed this very file since that Unix time. */
 bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,

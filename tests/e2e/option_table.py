@@ -41,6 +41,7 @@ SPAN = Option("30d", "12h", "long")
 GRANTED_LABEL = Option("eu", "us", "e u", shown_by="tests/e2e/test_residency.py", alone=True)
 VERSIONS = "tests/e2e/cli_branches.py"
 RELAYED = "tests/e2e/test_relayed_spaces.py"
+RETENTION = "tests/e2e/test_folder_retention.py"
 FILES = "tests/e2e/test_files.py"
 PROFILES = "bindings/python/tests/test_profile.py"
 TASKS = "tests/e2e/test_federated.py"
@@ -415,7 +416,8 @@ COMMANDS = {
         **FETCHING, "prefix": replace(PREFIX, shown_by=FILES), "at": replace(AT, shown_by=FILES)}),
     "content unpin": Command("content unpin s p"),
     "content verify": Command("content verify s", {"verbose": PROGRESS}),
-    "content clean": Command("content clean s", {"cache": ON_FILES, "replaced": ON_FILES}),
+    "content clean": Command("content clean s", {"cache": ON_FILES, "replaced": ON_FILES,
+                                                 "old": Option(shown_by=RETENTION)}),
     "content flush": Command("content flush s", FETCHING),
     "wait": Command("wait s", {
         "content": ON_FILES, "verbose": PROGRESS,
@@ -515,4 +517,5 @@ COMMANDS["share"] = Command("share absent", {
     "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})
 COMMANDS["clone"] = Command("clone {ticket} .", {
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
+    "current": Option(shown_by=RETENTION),
     "links": Option("all", "inside", "some", shown_by=SHARING)})

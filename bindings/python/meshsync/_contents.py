@@ -14,7 +14,7 @@ from typing import Any, BinaryIO, Literal, NamedTuple, TypeVar, cast
 from . import _core
 from ._arguments import U32_MAX, U64_MAX, flag, integer, size, text, warn
 from ._errors import Busy, Invalid, ReadOnly, Refused
-from ._file_io import DROP_CACHE, DROP_REPLACED, HOLDERS, Reader
+from ._file_io import DROP_CACHE, DROP_OLD, DROP_REPLACED, HOLDERS, Reader
 from ._progress import Meter, Reporter
 from ._space_base import SpaceBase
 from ._values import Content
@@ -368,12 +368,15 @@ class Contents:
         with Meter(None, progress) as meter:
             return ContentReport(*_core.content_check(self._space, False, meter.options()))
 
-    def clean(self, *, cache: bool = False, replaced: bool = False) -> ContentReport:
+    def clean(self, *, cache: bool = False, replaced: bool = False,
+              old: bool = False) -> ContentReport:
         """Run garbage collection now.
 
         Args:
             cache: Also remove all cached contents.
             replaced: Also remove replaced contents that no tag, pin or history policy retains.
+            old: Also remove this node's copies of the deleted and overwritten files of folders.
         """
         flags = DROP_CACHE * flag("cache", cache) | DROP_REPLACED * flag("replaced", replaced)
+        flags |= DROP_OLD * flag("old", old)
         return ContentReport(*_core.content_check(self._space, True, Meter().options(flags)))

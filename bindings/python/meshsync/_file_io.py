@@ -25,6 +25,7 @@ from ._values import Content
 
 # The bits of the library's enum meshsync_content_flag.
 NO_METADATA, NO_SYNC, LINK, LOCAL, HOLDERS, DROP_CACHE, DROP_REPLACED = (1 << n for n in range(7))
+DROP_OLD = 128
 COPY_BYTES = 1 << 20
 _BLOCK_BYTES = 32 << 10  # The smallest chunk, so buffering fetches at most one more.
 _MEMORY_BYTES_MAX = 8 << 20

@@ -454,7 +454,7 @@ CALLS = {
     "Contents.unpin": lambda w: dict(name=w.content and "pin"),
     "Contents.flush": lambda w: dict(WAIT),
     "Contents.verify": lambda w: dict(progress=False),
-    "Contents.clean": lambda w: dict(cache=True, replaced=True),
+    "Contents.clean": lambda w: dict(cache=True, replaced=True, old=True),
     "Space.add_folder": lambda w: dict(directory=w.folder / "new", table="new", ignore=["*.o"],
                                        all_links=True, all_modes=True, receive_only=False,
                                        guard=False, guard_bytes="5GB", reset=False),

@@ -147,6 +147,7 @@ static int content_maintain(struct cli_context *ctx, const char *name, bool clea
         cli_given(&ctx->args, CLI_OPT_CACHE) ? MESHSYNC_CONTENT_DROP_CACHE : 0;
     progress.options.flags |=
         cli_given(&ctx->args, CLI_OPT_REPLACED) ? MESHSYNC_CONTENT_DROP_REPLACED : 0;
+    progress.options.flags |= cli_given(&ctx->args, CLI_OPT_OLD) ? MESHSYNC_CONTENT_DROP_OLD : 0;
     const meshsync_status status = (cleans ? meshsync_content_clean : meshsync_content_verify)(
         space, &progress.options, &report, &error);
     progress_clear(&progress);

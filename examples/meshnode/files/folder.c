@@ -561,6 +561,9 @@ static int folder_apply(struct progress *progress, const struct folder_action *a
     }
     if (call.count == 0 && pattern != NULL) {
         cli_warn(ctx, "no %s matches '%s' in %s", action->candidate, pattern, info->directory);
+    } else if (call.count == 0 && action->call == meshsync_folder_restore && !ctx->json) {
+        cli_warn(ctx, "no deletion is held; to restore deleted files, name their directory, or "
+                      "'**' for all of the last seven days");
     }
     *total += call.count;
     return CLI_EXIT_DONE;

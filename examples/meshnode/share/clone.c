@@ -12,6 +12,7 @@
 #include "commands/pasted_ticket.h"
 #include "commit.h"
 #include "files/folder.h"
+#include "files/want.h"
 #include "input.h"
 #include "share/destination.h"
 #include "share/marker.h"
@@ -97,7 +98,9 @@ static int clone_join(struct clone *clone)
                           "access grant'");
         }
     }
-    return sharing_check(sharing, status);
+    return status == MESHSYNC_OK && cli_given(&ctx->args, CLI_OPT_CURRENT)
+               ? want_only_current(ctx)
+               : sharing_check(sharing, status);
 }
 
 static int clone_unreachable(struct clone *clone)

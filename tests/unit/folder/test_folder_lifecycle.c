@@ -149,6 +149,47 @@ static void test_deleted_files_outrank_versions(void **state)
     shim.free_bytes = 0;
 }
 
+static int32_t append_initial(void *user, const meshsync_folder_item *item)
+{
+    char *initials = user;
+    initials[strlen(initials)] = item->path[0];
+    return 0;
+}
+
+static void test_arrivals_displace_old_files(void **state)
+{
+    static const char *const names[] = {"a", "b", "c", "d"};
+    static const int minutes_old[] = {600, 3, 1, 600};
+    static const char *const left[] = {"abcd", "abc", "ab", "a", "a"};
+    (void)state;
+    hosts_begin(2);
+    shim.free_bytes = 2 << 20;
+    for (int i = 0; i < 4; i++) {
+        user_write_sized(A, names[i], names[i], 300000);
+        set_mtime(A, names[i], -minutes_old[i]);
+    }
+    hosts_settle();
+    for (int i = 0; i < 3; i++) {
+        user_remove(A, names[i]);
+    }
+    hosts_settle();
+    user_write(A, "d", "small");
+    hosts_settle();
+    shim.minutes_ahead = 5;
+    for (int i = 0; i < 5; i++) {
+        char initials[8] = "";
+        const char name[] = {(char)('0' + i), 0};
+        host_sync(B);
+        API_OK(meshsync_folder_list(hosts[B].space, "f", MESHSYNC_FOLDER_OLD, append_initial,
+                                    initials, &error));
+        assert_string_equal(initials, left[i]);
+        user_write_sized(A, name, name, 300000);
+        hosts_settle();
+    }
+    shim.free_bytes = 0;
+    shim.minutes_ahead = 0;
+}
+
 static void test_old_files_stay_for_a_week(void **state)
 {
     (void)state;
@@ -538,6 +579,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_teardown(test_open_files, hosts_end),
         cmocka_unit_test_teardown(test_an_old_copy_arrives_slowly, hosts_end),
         cmocka_unit_test_teardown(test_old_files_stay_for_a_week, hosts_end),
+        cmocka_unit_test_teardown(test_arrivals_displace_old_files, hosts_end),
         cmocka_unit_test_teardown(test_deleted_files_outrank_versions, hosts_end),
         cmocka_unit_test_teardown(test_the_directory_of_another_node, hosts_end),
         cmocka_unit_test_teardown(test_patterns_with_any_line_ending, hosts_end),

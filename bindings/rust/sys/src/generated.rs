@@ -247,6 +247,7 @@ pub const MESHSYNC_CONTENT_LOCAL: meshsync_content_flag = 8;
 pub const MESHSYNC_CONTENT_HOLDERS: meshsync_content_flag = 16;
 pub const MESHSYNC_CONTENT_DROP_CACHE: meshsync_content_flag = 32;
 pub const MESHSYNC_CONTENT_DROP_REPLACED: meshsync_content_flag = 64;
+pub const MESHSYNC_CONTENT_DROP_OLD: meshsync_content_flag = 128;
 pub type meshsync_holding = i32;
 pub const MESHSYNC_HOLDING_PART: meshsync_holding = 1;
 pub const MESHSYNC_HOLDING_RETAINED: meshsync_holding = 2;

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'content want' command, which edits and lists this node's rules for files. */
+#include "files/want.h"
+
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -211,10 +213,29 @@ static int want_load(struct cli_context *ctx, struct want_list *list)
     return CLI_EXIT_DONE;
 }
 
-int cmd_content_want(struct cli_context *ctx, int argc, char **argv)
+/* Loads the rules, and applies `rule` to them unless it is NULL. */
+static int want_update(struct cli_context *ctx, struct want_list *list,
+                       const meshsync_content_rule *rule)
 {
     /* Concurrent commands in a running node must not lose each other's rules. */
     static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+    (void)pthread_mutex_lock(&lock);
+    int code = want_load(ctx, list);
+    code = code == CLI_EXIT_DONE && rule != NULL ? want_edit(ctx, list, rule) : code;
+    (void)pthread_mutex_unlock(&lock);
+    return code;
+}
+
+int want_only_current(struct cli_context *ctx)
+{
+    const meshsync_content_rule rule = {
+        .size = sizeof rule, .want = MESHSYNC_WANT_ASK, .pattern = "//tagged"};
+    struct want_list list;
+    return want_update(ctx, &list, &rule);
+}
+
+int cmd_content_want(struct cli_context *ctx, int argc, char **argv)
+{
     meshsync_content_rule rule = {.size = sizeof rule};
     meshsync_space *space = NULL;
     struct want_list list;
@@ -227,10 +248,7 @@ int cmd_content_want(struct cli_context *ctx, int argc, char **argv)
     if (code != CLI_EXIT_DONE) {
         return code;
     }
-    (void)pthread_mutex_lock(&lock);
-    code = want_load(ctx, &list);
-    code = code == CLI_EXIT_DONE && edits ? want_edit(ctx, &list, &rule) : code;
-    (void)pthread_mutex_unlock(&lock);
+    code = want_update(ctx, &list, edits ? &rule : NULL);
     if (code == CLI_EXIT_DONE && rule.until > 0) {
         copies_warn_of_route(ctx, false);
     }
