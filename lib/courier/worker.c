@@ -28,6 +28,7 @@ struct worker {
     uint64_t lease_ms;
     uint64_t round; /* The request of the current sync round, or 0. */
     uint64_t round_bytes, round_ms, round_in, round_out;
+    meshsync_error outage; /* Why the current step cannot reach the relay, if it cannot. */
 
     /* The results of the last step. */
     bool described, reached;
@@ -89,11 +90,22 @@ static void shift_drop_client(struct shift *shift)
 {
     couriers_lock(shift->worker->node);
     shift->worker->client = NULL;
+    shift->worker->outage.status = MESHSYNC_OK;
     couriers_unlock(shift->worker->node);
     if (shift->courier.client != NULL) {
         msy_mailbox_free(shift->courier.client);
         shift->courier.client = NULL;
     }
+}
+
+static void worker_on_connect(void *user, const meshsync_error *outcome)
+{
+    struct worker *worker = user;
+    couriers_lock(worker->node);
+    worker->outage = outcome->status == MESHSYNC_E_UNREACHABLE
+                         ? *outcome
+                         : (meshsync_error){.status = MESHSYNC_OK};
+    couriers_unlock(worker->node);
 }
 
 /* Creates a client for the courier's place, unless there is one. */
@@ -110,6 +122,9 @@ static meshsync_status shift_prepare(struct shift *shift, bool cancelled)
     }
     const meshsync_status status =
         msy_courier_new_client(courier, worker->node->identity, &courier->client, &shift->error);
+    if (status == MESHSYNC_OK) {
+        msy_mailbox_on_connect(courier->client, worker_on_connect, worker);
+    }
     couriers_lock(worker->node);
     worker->client = courier->client;
     if (worker->cancelled) {
@@ -167,6 +182,7 @@ static void shift_publish(struct shift *shift, meshsync_status status, bool hurr
         worker->done = status == MESHSYNC_OK && courier->complete ? shift->serial : worker->done;
     }
     worker->reached = status == MESHSYNC_OK || waits;
+    worker->outage.status = MESHSYNC_OK;
     worker->state = shift_state(shift, status);
     worker->problem = status == MESHSYNC_OK ? (meshsync_error){.status = status} : shift->error;
     worker->in_bytes += courier->in_bytes - shift->reported_in;
@@ -547,6 +563,7 @@ void msy_couriers_round_get(meshsync_node *node, bool ends, struct msy_relay_rou
             round->report.out_bytes += at->out_bytes - at->round_out;
             round->report.more = round->report.more != 0 || at->done < at->round;
             round->error = !busy && !at->reached ? at->problem : round->error;
+            round->error = busy && at->outage.status != MESHSYNC_OK ? at->outage : round->error;
         }
         if (ends && busy) {
             worker_cancel(at);
@@ -577,6 +594,10 @@ meshsync_status msy_couriers_describe(meshsync_space *space, struct msy_ledger *
         (void)snprintf(relay->problem, sizeof relay->problem, "%s", worker->problem.message);
         ledger->at = worker->at;
         status = msy_vector_copy(&ledger->held, &worker->held);
+    }
+    if (worker != NULL && worker->outage.status != MESHSYNC_OK) {
+        relay->state = MESHSYNC_SPACE_RELAY_UNREACHABLE;
+        (void)snprintf(relay->problem, sizeof relay->problem, "%s", worker->outage.message);
     }
     couriers_unlock(node);
     return status;

@@ -139,7 +139,8 @@ void msy_mesh_link_bytes(struct msy_mesh *mesh, struct msy_mesh_link *link, mesh
     msy_flow_count(&link->flow_in, bytes.len, mesh->now_ms);
     link->heard_ms = mesh->now_ms;
     link->heard_unix_ms = mesh->unix_ms;
-    link->probed_ms = bytes.len > 0 ? 0 : link->probed_ms;
+    /* An event without bytes says that the link is congested, so the answer may still come. */
+    link->probed_ms = bytes.len > 0 || link->probed_ms == 0 ? 0 : mesh->now_ms;
     while (bytes.len > 0 && (link->state == MSY_LINK_GREETING || link->state == MSY_LINK_LIVE)) {
         size_t need = link_need(link);
         if (need == 0) {

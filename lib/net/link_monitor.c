@@ -15,6 +15,8 @@
 enum {
     MONITOR_LOOK_MS = 1000,
     MONITOR_LOOKS = 20,           /* After the last large read or write. */
+    MONITOR_SILENT_MS = 3000,     /* Longer than the default interval of heartbeats. */
+    MONITOR_SILENT_LOOKS = 3,     /* After a write to a link that has been silent for so long. */
     MONITOR_BYTES_MIN = 500,      /* Less than a full packet, and more than a heartbeat. */
     MONITOR_RTT_US_MIN = 2000,    /* On a shorter path, the processor is the limit. */
     MONITOR_ROUND_TRIPS = 3,      /* The shortest measurement. A limited sender sends in bursts. */
@@ -22,22 +24,39 @@ enum {
     MONITOR_REMEMBER_MS = 600000, /* Long enough to ask why a transfer was slow. */
 };
 
-void msy_link_monitor_note(struct msy_link *link, size_t bytes)
+static void monitor_start(struct msy_link *link, uint32_t looks)
+{
+    link->monitor.looks_left = looks > link->monitor.looks_left ? looks : link->monitor.looks_left;
+    if (link->net->monitor_at_ms == UINT64_MAX) {
+        link->net->monitor_at_ms = msy_clock_mono_ms() + MONITOR_LOOK_MS;
+    }
+}
+
+void msy_link_monitor_on_read(struct msy_link *link, size_t bytes)
+{
+    link->monitor.has_read = true;
+    link->monitor.read_ms = msy_clock_mono_ms();
+    if (bytes >= MONITOR_BYTES_MIN) {
+        monitor_start(link, MONITOR_LOOKS);
+    }
+}
+
+void msy_link_monitor_on_write(struct msy_link *link, size_t bytes)
 {
     if (bytes >= MONITOR_BYTES_MIN) {
-        link->monitor.looks_left = MONITOR_LOOKS;
-        if (link->net->monitor_at_ms == UINT64_MAX) {
-            link->net->monitor_at_ms = msy_clock_mono_ms() + MONITOR_LOOK_MS;
-        }
+        monitor_start(link, MONITOR_LOOKS);
+    } else if (msy_clock_mono_ms() - link->monitor.read_ms >= MONITOR_SILENT_MS) {
+        monitor_start(link, MONITOR_SILENT_LOOKS);
     }
 }
 
 /* ---- Liveness ---- */
 
-static bool monitor_address_is_gone(const struct msy_link *link)
+bool msy_link_address_is_gone(int link_fd)
 {
     struct msy_address own = {.sockaddr_len = sizeof own.sockaddr};
-    if (getsockname(link->fd, (struct sockaddr *)&own.sockaddr, &own.sockaddr_len) != 0) {
+    if (getsockname(link_fd, (struct sockaddr *)&own.sockaddr, &own.sockaddr_len) != 0 ||
+        own.sockaddr.ss_family == AF_UNIX) {
         return false;
     }
     msy_address_set_port(&own, 0);
@@ -58,9 +77,7 @@ static bool monitor_address_is_gone(const struct msy_link *link)
 static bool monitor_is_alive(const struct msy_link_monitor *monitor,
                              const struct msy_tcp_info *info)
 {
-    return info->segments_in != monitor->segments_in ||
-
-           info->silent_ms < info->rtt_us / 1000 * 2;
+    return info->segments_in != monitor->segments_in || info->silent_ms < info->rtt_us / 1000 * 2;
 }
 
 /* ---- Buffers ---- */
@@ -151,13 +168,13 @@ enum msy_link_health msy_link_monitor_look(struct msy_link *link, uint64_t now_m
     /* Peers of release 0.4 report no progress, but their kernel does. It also acknowledges the
      * heartbeats to a frozen peer, so only a backlog counts. */
     monitor->draining_bytes = info.acked_bytes != monitor->acked_bytes ? info.unsent_bytes : 0;
-    if (info.silent_ms >= MONITOR_LOOK_MS / 2 && monitor_address_is_gone(link)) {
+    if (info.silent_ms >= MONITOR_LOOK_MS / 2 && msy_link_address_is_gone(link->fd)) {
         health = MSY_LINK_ADDRESS_GONE;
     } else if (!link->net->paused && (monitor->draining_bytes > 0 ||
                                       (!monitor->has_read && monitor_is_alive(monitor, &info)))) {
         health = MSY_LINK_CONGESTED;
-    } else {
-        monitor->looks_left -= 1;
+    } else if (!monitor->has_read || info.rtt_us / 1000 < MONITOR_SILENT_MS) {
+        monitor->looks_left -= 1; /* A link with a long queue stays monitored while it answers. */
     }
     link->net->monitor_at_ms = now_ms + MONITOR_LOOK_MS;
     monitor->has_read = false;

@@ -19,6 +19,7 @@ struct msy_tcp_sample {
 
 struct msy_link_monitor {
     uint32_t looks_left;
+    uint64_t read_ms;                     /* Time of the last read, or 0. */
     bool has_read;                        /* Since the last look. */
     uint32_t segments_in;                 /* At the last look. */
     uint64_t acked_bytes;                 /* At the last look. */
@@ -27,8 +28,11 @@ struct msy_link_monitor {
     uint32_t limited[MSY_TCP_DIRECTIONS]; /* Consecutive measurements that a buffer has limited. */
 };
 
-/* Call this for each read and write. A large one starts the monitor. */
-void msy_link_monitor_note(struct msy_link *link, size_t bytes);
+/* A large read or write starts the monitor, and so does any write to a new or silent link. */
+void msy_link_monitor_on_read(struct msy_link *link, size_t bytes);
+void msy_link_monitor_on_write(struct msy_link *link, size_t bytes);
+/* True if the machine no longer has the local address of the socket. */
+bool msy_link_address_is_gone(int link_fd);
 /* Looks at the link if it is monitored, and then sets net->monitor_at_ms. */
 enum msy_link_health msy_link_monitor_look(struct msy_link *link, uint64_t now_ms);
 /* Sets the statistics on TCP buffers. Any thread may call it. */

@@ -287,7 +287,7 @@ static void link_resolved(struct msy_link *link, int result, const struct addrin
         link->targets_len[link->targets_count] = at->ai_addrlen;
         link->targets_count += 1;
     }
-    link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_CONNECT_MS_MAX);
+    link_set_deadline(link, msy_clock_mono_ms() + link->connect_ms);
     link_connect(link);
 }
 
@@ -315,7 +315,7 @@ static void link_dial_directly(struct msy_link *link)
 {
     struct msy_address address;
     meshsync_error error;
-    link_set_deadline(link, msy_clock_mono_ms() + MSY_LINK_CONNECT_MS_MAX);
+    link_set_deadline(link, msy_clock_mono_ms() + link->connect_ms);
     if (msy_address_parse(link->text, &address, &error) != MESHSYNC_OK) {
         link_fail(link, MESHSYNC_E_INVALID, error.message);
     } else if (address.numeric) {
@@ -329,13 +329,14 @@ static void link_dial_directly(struct msy_link *link)
     msy_link_mark(link);
 }
 
-bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text)
+bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text, uint64_t failures)
 {
     struct msy_address address;
     struct msy_link *link = link_new(net, number, text);
     if (link == NULL) {
         return false;
     }
+    link->connect_ms = msy_link_connect_ms(failures);
     const enum msy_proxy_use use = msy_address_parse(text, &address, NULL) == MESHSYNC_OK
                                        ? msy_proxy_use_for(net->proxy, &address)
                                        : MSY_PROXY_NEVER;
@@ -459,7 +460,7 @@ static void link_flush(struct msy_link *link)
         }
         link->out_sent += (size_t)sent;
         link->sent_since += (uint64_t)sent;
-        msy_link_monitor_note(link, (size_t)sent);
+        msy_link_monitor_on_write(link, (size_t)sent);
     }
     if (link->out_sent == link->out.len) {
         /* A heartbeat after a catch-up frees the large buffer. */
@@ -503,8 +504,7 @@ bool msy_link_read(struct msy_link *link)
     if (link->closing) {
         return true; /* The state machine has closed the link, so discard the data. */
     }
-    link->monitor.has_read = true;
-    msy_link_monitor_note(link, (size_t)got);
+    msy_link_monitor_on_read(link, (size_t)got);
     struct msy_mesh_event event = {.type = MSY_MESH_LINK_BYTES,
                                    .link = link->number,
                                    .bytes = msy_bytes(net->read_buffer, (size_t)got)};
@@ -615,7 +615,7 @@ uint64_t msy_link_deadlines(struct msy_network *net, uint64_t now_ms)
         } else if (link->deadline_ms <= now_ms && link->state == MSY_LINK_CONNECTING &&
                    !link->closing && link->target_next < link->targets_count) {
             /* A name may have an address of a family that the network drops silently. */
-            link_set_deadline(link, now_ms + MSY_LINK_CONNECT_MS_MAX);
+            link_set_deadline(link, now_ms + link->connect_ms);
             link_connect_failed(link, ETIMEDOUT);
             next_ms = msy_min_u64(next_ms, link->deadline_ms);
         } else if (link->deadline_ms <= now_ms) {

@@ -34,8 +34,9 @@
 /* Timeout for the DNS lookup before connecting, in ms. The timeout is long because the system
  * resolver waits 5 s for each name server. */
 #define MSY_LINK_DNS_MS_MAX 30000
-/* Timeout for connecting a link, in ms. */
-#define MSY_LINK_CONNECT_MS_MAX 5000
+/* Timeouts for connecting a link, in ms; see msy_link_connect_ms(). */
+#define MSY_LINK_CONNECT_MS_MIN 5000
+#define MSY_LINK_CONNECT_MS_MAX 15000
 /* Pause between direct attempts while a proxy has not answered, in ms. */
 #define MSY_LINK_REDIAL_MS 1000
 /* Timeout for closing a link gracefully, in ms. */
@@ -80,6 +81,7 @@ struct msy_link {
     struct msy_buf out;
     size_t out_sent;      /* Number of leading bytes of `out` that have been sent. */
     uint64_t sent_since;  /* Bytes sent since the last LINK_DRAINED event. */
+    uint64_t connect_ms;  /* The timeout for each target. */
     uint64_t deadline_ms; /* 0 if there is no deadline. */
     struct sockaddr_storage targets[MSY_LINK_TARGETS_MAX]; /* Addresses to try. */
     socklen_t targets_len[MSY_LINK_TARGETS_MAX];
@@ -90,11 +92,18 @@ struct msy_link {
     bool tunnel_alone;         /* True if a direct attempt has failed, or none is made. */
 };
 
+/* Short and long attempts alternate. A short one reports a failure soon. A long one gets through
+ * the queue of a slow link that another transfer has filled. */
+static inline uint64_t msy_link_connect_ms(uint64_t failures)
+{
+    return failures % 2 == 0 ? MSY_LINK_CONNECT_MS_MIN : MSY_LINK_CONNECT_MS_MAX;
+}
+
 /* Returns the link with this number, or NULL. */
 struct msy_link *msy_link_find(struct msy_network *net, uint32_t number);
 /* Creates a link and starts connecting. Connection failures are reported later as events. Returns
  * false if out of memory. */
-bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text);
+bool msy_link_dial(struct msy_network *net, uint32_t number, const char *text, uint64_t failures);
 /* Passes the result of a DNS lookup to the links that are waiting for that host name. `result` is
  * the return value of getaddrinfo(). */
 void msy_link_resolved(struct msy_network *net, const char *text, int result,

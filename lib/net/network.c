@@ -96,7 +96,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
     }
     switch (effect->type) {
     case MSY_MESH_DIAL:
-        if (!msy_link_dial(net, effect->link, effect->text)) {
+        if (!msy_link_dial(net, effect->link, effect->text, effect->id)) {
             msy_network_restart(net);
         }
         return;

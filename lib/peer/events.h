@@ -210,7 +210,7 @@ static inline struct msy_mesh_event msy_mesh_transfer_event(const struct msy_con
 }
 
 enum msy_mesh_effect_type {
-    MSY_MESH_DIAL = 1,   /* Connect to `text`. `link` is the odd number of the new link. */
+    MSY_MESH_DIAL = 1,   /* Connect the new, odd `link` to `text`, which has failed `id` times. */
     MSY_MESH_SEND = 2,   /* Write `bytes` to `link`, in order. */
     MSY_MESH_CLOSE = 3,  /* Close `link` once its output is sent; its LINK_DOWN will be ignored. If
                             the link no longer exists, do nothing. */

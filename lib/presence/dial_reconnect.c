@@ -27,9 +27,9 @@
 /* Time for which the address of a bridge that has ended is exempt from that interval. */
 #define MSY_RECHECK_BRIDGE_MS 3600000u
 
-/* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 5 s to connect. */
-enum { ADDRESS_DIAL_MS_MAX = 8 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
-/* Unanswered dials take 5 s each, so these outlast the default timeout of a wait. */
+/* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 15 s to connect. */
+enum { ADDRESS_DIAL_MS_MAX = 10 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
+/* Unanswered dials take 5 s or more, so these outlast the default timeout of a wait. */
 enum { ADDRESS_PROMPT_DIALS = 5 };
 
 /* True if the address is dormant: the device itself advertised the address, but repeated dials have
@@ -136,6 +136,7 @@ static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address
     }
     effect->link = link->number;
     effect->text = text;
+    effect->id = address->failures;
 }
 
 /* True if the address's device already has a session. For a user-supplied address (a seed), the

@@ -25,6 +25,8 @@
 
 enum { DIAL_LOOK_MS = 250 }; /* No event tells that the kernel has delivered part of an upload. */
 
+enum { DIAL_CHECK_MS = 1000 }; /* After this silence, the local address may have changed. */
+
 static struct msy_relay_dial *dial_owner(struct msy_relay_dial *dial)
 {
     return dial->owner != NULL ? dial->owner : dial;
@@ -108,17 +110,31 @@ static meshsync_status dial_check_silence(struct msy_relay_dial *dial)
     return MESHSYNC_E_UNREACHABLE;
 }
 
-/* Waits once, and moves bytes in both directions. */
-static meshsync_status dial_pump(struct msy_relay_dial *dial, uint64_t until_ms)
+static bool dial_has_roamed(struct msy_relay_dial *dial)
+{
+    const bool gone = msy_link_address_is_gone(dial->stream.fd);
+    dial->checked_ms = msy_clock_mono_ms();
+    dial->errno_value = gone ? ENETRESET : dial->errno_value;
+    return gone;
+}
+
+/* Waits once, and moves bytes in both directions. An idle device expects only heartbeats. */
+static meshsync_status dial_pump(struct msy_relay_dial *dial, uint64_t until_ms, bool is_idle)
 {
     struct msy_relay_stream *stream = &dial->stream;
     const uint64_t silent_ms = dial->active_ms + dial_silence_ms(dial);
     const uint64_t end_ms = msy_min_u64(until_ms, silent_ms);
-    const uint64_t look_ms = dial->is_uploading ? msy_clock_mono_ms() + DIAL_LOOK_MS : UINT64_MAX;
+    const uint64_t known_ms =
+        dial->active_ms > dial->checked_ms ? dial->active_ms : dial->checked_ms;
+    const uint64_t check_ms = is_idle ? UINT64_MAX : known_ms + DIAL_CHECK_MS;
+    const uint64_t look_ms = dial->is_uploading ? msy_clock_mono_ms() + DIAL_LOOK_MS : check_ms;
     dial_count(dial);
     meshsync_status status =
         msy_relay_dial_poll(dial, msy_relay_queued(&stream->out) > 0 ? POLLIN | POLLOUT : POLLIN,
                             msy_min_u64(end_ms, look_ms));
+    if (status == MESHSYNC_E_TIMEOUT && msy_clock_mono_ms() >= check_ms && dial_has_roamed(dial)) {
+        return MESHSYNC_E_UNREACHABLE;
+    }
     if (status == MESHSYNC_E_TIMEOUT && look_ms < end_ms) {
         return MESHSYNC_OK;
     }
@@ -157,7 +173,7 @@ meshsync_status msy_relay_dial_ready(struct msy_relay_dial *dial, uint64_t until
     size_t len = 0;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && (status = dial_peek(dial, &reply, &len)) == MESHSYNC_E_BUSY) {
-        status = dial_pump(dial, until_ms);
+        status = dial_pump(dial, until_ms, false);
     }
     return status;
 }
@@ -168,9 +184,11 @@ meshsync_status msy_relay_dial_receive(struct msy_relay_dial *dial, uint64_t unt
     size_t len = 0;
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && (status = dial_peek(dial, reply, &len)) == MESHSYNC_E_BUSY) {
-        status = dial_pump(dial, until_ms == 0               ? UINT64_MAX
-                                 : atomic_load(&dial->woken) ? 0
-                                                             : until_ms);
+        status = dial_pump(dial,
+                           until_ms == 0               ? UINT64_MAX
+                           : atomic_load(&dial->woken) ? 0
+                                                       : until_ms,
+                           until_ms != 0);
     }
     dial->stream.plain.at += status == MESHSYNC_OK ? len : 0;
     return status;
@@ -198,11 +216,16 @@ static meshsync_status dial_connect(struct msy_relay_dial *dial, const struct so
     msy_inherit_register(fd);
     dial->stream.fd = fd;
     if (dial->errno_value == EINPROGRESS) {
-        const uint64_t until_ms = msy_clock_mono_ms() + MSY_LINK_CONNECT_MS_MAX;
+        const uint64_t until_ms = msy_clock_mono_ms() + msy_link_connect_ms(dial->timeouts);
         socklen_t len = sizeof dial->errno_value;
         meshsync_status status = MESHSYNC_E_BUSY;
         while (status == MESHSYNC_E_BUSY) {
-            status = dial_await(dial, POLLOUT, until_ms);
+            const uint64_t check_ms = msy_clock_mono_ms() + DIAL_CHECK_MS;
+            status = dial_await(dial, POLLOUT, msy_min_u64(until_ms, check_ms));
+            if (status == MESHSYNC_E_TIMEOUT && dial_has_roamed(dial)) {
+                return MESHSYNC_E_UNREACHABLE;
+            }
+            status = status == MESHSYNC_E_TIMEOUT && check_ms < until_ms ? MESHSYNC_E_BUSY : status;
         }
         dial->errno_value = ETIMEDOUT;
         if (status != MESHSYNC_OK) {
@@ -304,13 +327,15 @@ static meshsync_status dial_write(struct msy_relay_dial *dial, struct msy_noise 
 static meshsync_status dial_read(struct msy_relay_dial *dial, struct msy_noise *noise,
                                  struct msy_buf *payload)
 {
-    const uint64_t until_ms = dial->active_ms + (uint64_t)2 * MSY_HANDSHAKE_MS_MAX;
+    struct msy_relay_packets packets;
+    const uint64_t rtt_ms = msy_relay_stream_packets(&dial->stream, &packets) ? packets.rtt_ms : 0;
+    const uint64_t until_ms = dial->active_ms + (uint64_t)2 * MSY_HANDSHAKE_MS_MAX + 3 * rtt_ms;
     const size_t len = sizeof MSY_LINK_PREAMBLE - 1;
     struct msy_relay_queue *raw = &dial->stream.raw;
     meshsync_bytes record = {NULL, 0};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && msy_relay_queued(raw) < len) {
-        status = dial_pump(dial, until_ms);
+        status = dial_pump(dial, until_ms, false);
     }
     if (status != MESHSYNC_OK || memcmp(raw->buf.data, MSY_LINK_PREAMBLE, len) != 0) {
         return status != MESHSYNC_OK ? status : MESHSYNC_E_PROTOCOL;
@@ -318,7 +343,7 @@ static meshsync_status dial_read(struct msy_relay_dial *dial, struct msy_noise *
     raw->at = len;
     while (status == MESHSYNC_OK &&
            (status = msy_relay_stream_record(&dial->stream, &record)) == MESHSYNC_E_BUSY) {
-        status = dial_pump(dial, until_ms);
+        status = dial_pump(dial, until_ms, false);
     }
     return status == MESHSYNC_OK ? msy_noise_read(noise, record, payload) : status;
 }
@@ -403,7 +428,8 @@ meshsync_status msy_relay_dial_open(struct msy_relay_dial *dial)
     status = status == MESHSYNC_OK ? dial_handshake(dial) : status;
     if (status == MESHSYNC_E_TIMEOUT) {
         dial->errno_value = ETIMEDOUT;
-        return MESHSYNC_E_UNREACHABLE;
+        status = MESHSYNC_E_UNREACHABLE;
     }
+    dial->timeouts = dial->errno_value == ETIMEDOUT ? dial->timeouts + 1 : 0;
     return status;
 }

@@ -18,7 +18,9 @@ struct msy_relay_dial {
     uint64_t cancel_ms;           /* When to cancel, or 0. */
     uint64_t active_ms;           /* When bytes last moved. */
     uint64_t beat_ms;             /* Interval of the relay's heartbeats, or 0 if it sends none. */
-    uint32_t failures; /* Of the oldest request. Each doubles the silence that is tolerated. */
+    uint32_t failures;   /* Of the oldest request. Each doubles the silence that is tolerated. */
+    uint32_t timeouts;   /* Consecutive attempts to connect that got no answer. */
+    uint64_t checked_ms; /* When the local address was last checked. */
     _Atomic uint64_t *moved_ms; /* If set, it gets the time whenever a transfer advances. */
     uint64_t counted;           /* Bytes that had arrived at either end at the last look. */
     bool is_uploading;

@@ -64,6 +64,12 @@ void msy_mailbox_set_progress(struct msy_mailbox *client, _Atomic uint64_t *move
     client->dial.moved_ms = moved_ms;
 }
 
+void msy_mailbox_on_connect(struct msy_mailbox *client, msy_mailbox_connect_fn report, void *user)
+{
+    client->on_connect = report;
+    client->user = user;
+}
+
 void msy_mailbox_set_budget(struct msy_mailbox *client, uint64_t bytes)
 {
     client->window_max = bytes > 0 ? bytes / 4 + 1 : MSY_MAILBOX_WINDOW_BYTES_MAX;

@@ -83,6 +83,9 @@ void msy_mailbox_set_proxy(struct msy_mailbox *client, const struct msy_proxy *p
 void msy_mailbox_set_keepalive(struct msy_mailbox *client, uint64_t keepalive_ms);
 /* Stores the monotonic time in *moved_ms whenever bytes of a transfer arrive at either end. */
 void msy_mailbox_set_progress(struct msy_mailbox *client, _Atomic uint64_t *moved_ms);
+/* Reports the outcome of each attempt to connect, because one call may wait out a long outage. */
+typedef void (*msy_mailbox_connect_fn)(void *user, const meshsync_error *outcome);
+void msy_mailbox_on_connect(struct msy_mailbox *client, msy_mailbox_connect_fn report, void *user);
 /* Keeps the data in flight small beside a metered budget. 0 means that there is none. */
 void msy_mailbox_set_budget(struct msy_mailbox *client, uint64_t bytes);
 /* What the client has measured. */

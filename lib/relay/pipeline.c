@@ -240,12 +240,29 @@ static meshsync_status pipeline_connect(struct msy_mailbox *client, uint64_t end
     client->retry_at_ms =
         client->connected_ms + client->retry_ms - msy_pipeline_random() % (client->retry_ms / 2);
     client->retry_ms = msy_relay_min(2 * client->retry_ms, MSY_MAILBOX_RETRY_MS_MAX);
+    if (client->on_connect != NULL) {
+        meshsync_error outcome = {.status = MESHSYNC_OK};
+        (void)msy_pipeline_explain(client, status, &outcome);
+        client->on_connect(client->user, &outcome);
+    }
     return status;
 }
 
 meshsync_status msy_pipeline_connect(struct msy_mailbox *client)
 {
     return pipeline_connect(client, client->asked);
+}
+
+/* True if a failed attempt to connect is not worth repeating at once. A short outage or a new
+ * address says nothing about the relay. */
+static bool pipeline_is_down(const struct msy_relay_dial *dial)
+{
+    if (dial->lookup_result != 0 || dial->proxy_problem[0] != '\0') {
+        return true;
+    }
+    return dial->errno_value == ETIMEDOUT
+               ? dial->timeouts > 0 && dial->timeouts % 2 == 0 /* The long attempt has failed. */
+               : dial->errno_value != 0 && dial->errno_value != ENETRESET;
 }
 
 meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
@@ -270,9 +287,7 @@ meshsync_status msy_pipeline_receive(struct msy_mailbox *client)
     for (int tries = 1; status == MESHSYNC_OK || status == MESHSYNC_E_TIMEOUT; tries++) {
         const bool connects = !msy_mailbox_connected(client);
         status = connects ? pipeline_connect(client, end) : MESHSYNC_OK;
-        const bool is_down = status != MESHSYNC_OK &&
-                             ((client->dial.errno_value | client->dial.lookup_result) != 0 ||
-                              client->dial.proxy_problem[0] != '\0');
+        const bool is_down = status != MESHSYNC_OK && pipeline_is_down(&client->dial);
         if (status == MESHSYNC_OK && !(connects && is_state)) {
             status = msy_pipeline_take(client, 0);
         }

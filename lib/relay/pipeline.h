@@ -42,6 +42,8 @@ struct msy_mailbox {
     uint64_t beat_ms;    /* The interval of heartbeats to ask for. */
     bool is_moving; /* A transfer has advanced since the last wait, so an outage is waited out. */
     bool was_cut;   /* The last connection ended within a reply. */
+    msy_mailbox_connect_fn on_connect; /* May be NULL. */
+    void *user;
 
     struct msy_buf page_bytes;
     struct msy_mailbox_page page;

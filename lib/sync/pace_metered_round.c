@@ -232,6 +232,29 @@ static struct msy_mesh_link *round_next(struct msy_mesh *mesh, uint64_t *soon_ms
     return NULL;
 }
 
+/* A session may die before it is ready for its turn, and metered heartbeats would notice that only
+ * after minutes. Asks the silent ones for an answer, and returns when to look again. */
+static uint64_t round_probe(struct msy_mesh *mesh)
+{
+    uint64_t next_ms = mesh->pace->round.ends_ms;
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *link = mesh->links[i];
+        if (link->state != MSY_LINK_LIVE || link->probed_ms != 0 ||
+            link->pace->terms.round == mesh->pace->round.id) {
+            continue;
+        }
+        if (mesh->now_ms < link->heard_ms + mesh->keepalive_ms) {
+            next_ms = msy_min_u64(next_ms, link->heard_ms + mesh->keepalive_ms);
+        } else {
+            link->probed_ms = mesh->now_ms;
+            msy_mesh_link_wake(mesh, link, &link->heartbeat_at_ms,
+                               mesh->now_ms + mesh->keepalive_ms);
+            msy_session_ping(mesh, link);
+        }
+    }
+    return next_ms;
+}
+
 void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *event)
 {
     struct msy_pace_round *round = &mesh->pace->round;
@@ -309,7 +332,7 @@ void msy_pace_round_advance(struct msy_mesh *mesh)
             round->at_ms = soon_ms;
             return;
         } else if (!late && !spent && mesh->now_ms < round->rejoin_ms) {
-            round->at_ms = msy_min_u64(round->rejoin_ms, round->ends_ms);
+            round->at_ms = msy_min_u64(round->rejoin_ms, round_probe(mesh));
             return;
         } else if (late || round->peers > 0) {
             round->more = round->more || round->rejoin_ms != 0;
@@ -320,7 +343,7 @@ void msy_pace_round_advance(struct msy_mesh *mesh)
         }
     }
     round->at_ms = round->idle_ms != 0 ? round->idle_ms + round_idle_ms(mesh) : round->ends_ms;
-    round->at_ms = msy_min_u64(round->at_ms, round->ends_ms);
+    round->at_ms = msy_min_u64(round->at_ms, round->link == 0 ? round_probe(mesh) : round->ends_ms);
 }
 
 meshsync_status msy_pace_round_get(const struct msy_mesh *mesh, uint64_t id,

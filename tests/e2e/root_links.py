@@ -9,7 +9,7 @@ import queue
 import struct
 import threading
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from network_namespaces import Networks, again, inside, run
@@ -32,7 +32,7 @@ def only_ipv6(checks, place, networks):
     checks.that(until(lambda: "listen on [::]:7001" in log.read_text(), 20), "0.0.0.0 is reported")
 
 
-def carry(source, sink, bytes_per_s):
+def carry(source, sink, bytes_per_s, delay_s):
     """Delays the packets from one tunnel device to another."""
     line = queue.SimpleQueue()
 
@@ -41,7 +41,7 @@ def carry(source, sink, bytes_per_s):
         with suppress(OSError):
             while packet := os.read(source, 65536):
                 free_at = max(free_at, time.monotonic()) + len(packet) / bytes_per_s
-                line.put((free_at + DELAY_S, packet))
+                line.put((free_at + delay_s, packet))
 
     def write():
         for due, packet in iter(line.get, None):
@@ -52,8 +52,8 @@ def carry(source, sink, bytes_per_s):
         threading.Thread(target=step, daemon=True).start()
 
 
-def transfer(place, networks, name, setting, bytes_per_s):
-    """Starts a long download between two machines with a small buffer, and returns their nodes."""
+def machines(place, networks, name, bytes_per_s, delay_s=DELAY_S):
+    """Returns the nodes of two machines, 10.7.0.1 and 10.7.0.2."""
     nodes, ends = [place.node(name + side) for side in "ab"], []
     for number, node in enumerate(nodes, 1):
         node.within = networks.add(f"{name}{number}")
@@ -62,9 +62,16 @@ def transfer(place, networks, name, setting, bytes_per_s):
         run(f"ip link set wan netns {node.within[2]}")
         run("ip link set wan mtu 9000 up", node.within)
         run(f"ip address add 10.7.0.{number}/24 dev wan", node.within)
+    carry(*ends, bytes_per_s, delay_s)
+    carry(*ends[::-1], bytes_per_s, delay_s)
+    return nodes
+
+
+def transfer(place, networks, name, setting, bytes_per_s):
+    """Starts a long download between two machines with a small buffer, and returns their nodes."""
+    nodes = machines(place, networks, name, bytes_per_s)
+    for node in nodes:
         set_buffer(node, setting, 131072)
-    carry(*ends, bytes_per_s)
-    carry(*ends[::-1], bytes_per_s)
     sender, receiver = nodes
     sender.run("space", "create", "lab")
     sender.run("collection", "lab", "c", "--type", "register")
@@ -104,6 +111,38 @@ def distant_links(checks, place, networks):
     checks.that("address has changed" in Path(full[1].log).read_text(), "without a timeout")
 
 
+def add_relay(relay, device):
+    assert relay.start(listen=("10.7.0.1:7001",))
+    device.run("space", "create", "relayed")
+    device.run("relay", "add", "relayed", relay.run("relay", "create", "box").out.strip())
+
+
+def roaming_to_a_relay(checks, place, networks):
+    relay, device = machines(place, networks, "roam", 1e5)
+    add_relay(relay, device)
+    device.run("collection", "relayed", "c", "--type", "register")
+    device.run("put", "relayed", "c", "k", "--content", "--file", place.path("file"))
+    assert device.start(listen=(), extra=("--keepalive-ms", "60000"))
+    assert until(lambda: '"live"' in device.json("relay", "status", "relayed").out, 30, 0.5)
+    run("ip address flush dev wan", device.within)
+    checks.that(until(lambda: "cannot reach" in device.run("relay", "status", "relayed").out, 20, 0.5),
+                "a relay's client notices that its address is gone, without a heartbeat")
+
+
+@contextmanager
+def congested(checks, place, networks):
+    """A full queue makes a round trip take 6 seconds. Other tests run meanwhile."""
+    there, here = machines(place, networks, "queue", 1e5, 3)
+    add_relay(there, here)
+    there.run("space", "create", "lab")
+    here.run("space", "join", there.run("space", "invite", "lab").out.strip())
+    assert here.start(listen=())
+    yield
+    checks.that(until(lambda: "10.7.0.2" in there.run("peers").out, 60, 1), "a peer connects")
+    checks.that(until(lambda: "unreachable" not in here.json("relay", "status", "relayed").out, 60, 1),
+                "and so does a relay's client")
+
+
 def test(checks):
     if not inside():
         again(checks)
@@ -111,7 +150,9 @@ def test(checks):
     with Networks() as networks, Place("links") as place:
         only_ipv6(checks, place, networks)
         if os.access("/dev/net/tun", os.W_OK):
-            distant_links(checks, place, networks)
+            with congested(checks, place, networks):
+                distant_links(checks, place, networks)
+                roaming_to_a_relay(checks, place, networks)
         else:
             print("skipped: distant links need /dev/net/tun")
 

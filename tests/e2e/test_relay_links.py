@@ -50,6 +50,8 @@ class Connection(socketserver.BaseRequestHandler):
                 with link.lock:
                     link.in_flight[way] -= len(data)
                     link.bytes[way] += len(data)
+                    if link.bytes[UP] > link.silent_after:
+                        link.silenced, link.silent_after = self.number, math.inf
                 if self.number > link.silenced:
                     sink.sendall(data)
                 if (total := total + len(data)) > link.cut_after:
@@ -65,7 +67,7 @@ class Link(socketserver.ThreadingTCPServer):
     def __init__(self, address):
         super().__init__(("127.0.0.1", 0), Connection)
         self.target, self.lock = ("127.0.0.1", int(address.rpartition(":")[2])), threading.Lock()
-        self.rate = self.cut_after = math.inf
+        self.rate = self.cut_after = self.silent_after = math.inf
         self.delay = self.bursts = self.connections = self.silenced = 0
         self.bytes, self.in_flight, self.most = [0, 0], [0, 0], [0, 0]
         threading.Thread(target=self.serve_forever, args=(0.1,), daemon=True).start()
@@ -176,5 +178,39 @@ def dead(scene, checks):
                     "an idle device misses the heartbeats, and reconnects")
 
 
+def unanswered(scene, checks):
+    with linked(scene) as (link, a, b):
+        do(a, "put", "s", "c", "k", "news")
+        link.silenced = link.connections + 1
+        sync(a, b)
+        checks.equal(value(b, "k"), "news", "sync outlasts one unanswered attempt")
+
+
+def outage(scene, checks):
+    with linked(scene) as (link, a, _):
+        put(scene, a, "file", os.urandom(2 * MB))
+        link.rate = 100_000
+        assert a.start(listen=()) and until(lambda: link.bytes[UP] > 400_000, SECONDS)
+        link.cut_after = 0
+        checks.that(until(lambda: "cannot reach" in a.run("relay", "status", "s").out, 30, 0.5),
+                    "an outage is reported while a transfer waits for its end")
+        link.rate = link.cut_after = math.inf
+        do(a, "wait", "s", "--relay", seconds=SECONDS)
+        checks.equal(do(a, "relay", "status", "s")["state"], "live", "and no longer afterwards")
+
+
+def dead_before_its_turn(scene, checks):
+    """A direct connection goes silent after the answer to its first handshake message."""
+    a, b = scene.founder(), scene.place.node("b")
+    do(a, "put", "s", "c", "k", "news")
+    do(b, "space", "join", do(a, "space", "invite", "s")["ticket"])  # It names no address.
+    assert a.start()
+    with Link(a.address()) as link:
+        link.silent_after = 64
+        do(b, "sync", "--peer", f"127.0.0.1:{link.server_address[1]}", seconds=SECONDS)
+        checks.that(value(b, "k") == "news" and link.connections > 1, "sync reconnects")
+
+
 if __name__ == "__main__":
-    main(lambda checks: run_scenes(checks, distant, dropping, overtaking, slow, dead))
+    main(lambda checks: run_scenes(checks, distant, dropping, overtaking, slow, dead, unanswered,
+                                   outage, dead_before_its_turn))
