@@ -48,14 +48,28 @@ bool msy_want_peer_is_busy(const struct msy_channel *channel)
     return channel->fetch->peer_busy && msy_channel_is(channel, MSY_DIR_OUT);
 }
 
+/* True if the peer has a change that we have requested on another link, which may be dead. */
+static bool want_is_elsewhere(const struct msy_mesh_space *space, const struct msy_mesh_link *link,
+                              const struct msy_channel *channel)
+{
+    for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
+        const struct msy_want *want = &space->fetch->wants[i];
+        if (want->link != 0 && want->link != link->number &&
+            msy_channel_advertises(channel, &want->tip)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* A metered peer ends its sync round when the link falls silent, as it does while this node
  * installs an image or checks a tag. So tell the peer whether more requests will follow. */
 static void want_tell_busy(struct msy_mesh *mesh, const struct msy_mesh_space *space,
                            struct msy_mesh_link *link, struct msy_channel *channel)
 {
-    const bool busy = link->peer_heartbeat_ms > 0 &&
-                      (link->features & MSY_FEATURE_SNAPSHOTS) != 0 &&
-                      msy_want_is_busy(mesh, space, link, channel);
+    const bool busy =
+        link->peer_heartbeat_ms > 0 && (link->features & MSY_FEATURE_SNAPSHOTS) != 0 &&
+        (msy_want_is_busy(mesh, space, link, channel) || want_is_elsewhere(space, link, channel));
     if (busy != channel->fetch->told_busy) {
         const struct msy_tag_page page = {.type = busy ? MSY_PAGE_BUSY : MSY_PAGE_IDLE};
         channel->fetch->told_busy = busy;

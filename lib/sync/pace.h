@@ -19,6 +19,7 @@ struct msy_pace_space {
 struct msy_pace {
     struct msy_pace_round round;
     uint64_t round_confirm_bytes; /* Sending more than this in a turn needs a confirmation. */
+    bool round_lost;              /* True if a session has timed out during the round. */
 };
 
 #endif

@@ -23,6 +23,7 @@
 #include "sync/pace.h"
 #include "sync/pace_metered.h"
 #include "sync/pace_rate_limit.h"
+#include "sync/replication_lag.h"
 #include "sync/serve_content.h"
 #include "sync/serve_image.h"
 
@@ -151,6 +152,8 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
 
 void msy_pace_round_on_lost(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
+    mesh->pace->round_lost =
+        mesh->pace->round_lost || round_awaits_return(&mesh->pace->round, link);
     if (link->number == mesh->pace->round.link) {
         round_leave(mesh, link);
     }
@@ -189,6 +192,15 @@ static void round_enter(struct msy_mesh *mesh, struct msy_mesh_link *link)
     msy_mesh_link_wake(mesh, link, &link->serve_at_ms, mesh->now_ms);
 }
 
+/* A peer before release 0.5 does not say that its request still waits on our lost session. */
+static bool round_awaits_request(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    const struct msy_pace_metered *terms = &link->pace->terms;
+    const bool unasked = mesh->pace->round_lost && terms->out_bytes > 0 && terms->sent_bytes == 0;
+    const uint64_t lag = unasked ? msy_sync_lag(mesh, link) : 0;
+    return lag != 0 && lag != UINT64_MAX;
+}
+
 /* Returns true if the peer's turn in the sync round is complete. That requires that we know the
  * peer's vector on every inbound channel, and that nothing is in flight. */
 static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_link *link)
@@ -203,7 +215,7 @@ static bool round_turn_complete(struct msy_mesh *mesh, const struct msy_mesh_lin
                    !channel->serving && !channel->fetching && msy_submit_is_idle(channel) &&
                    (!msy_channel_is(channel, MSY_DIR_IN) || channel->vector_known);
     }
-    return complete;
+    return complete && !round_awaits_request(mesh, link);
 }
 
 /* Returns the next peer for the sync round, or NULL. The peer must have a space to sync and must
@@ -266,6 +278,7 @@ void msy_pace_round_start(struct msy_mesh *mesh, const struct msy_mesh_event *ev
         return; /* Ignore a duplicate. If another round is running, the caller will retry. */
     }
     const struct msy_deadline deadline = msy_deadline_of(mesh->now_ms, event->lsn_last);
+    mesh->pace->round_lost = false;
     *round = (struct msy_pace_round){.id = event->id,
                                      .bytes_max = event->out_bytes,
                                      .ends_ms = deadline.at_ms,
@@ -378,6 +391,19 @@ void msy_pace_round_on_meter(struct msy_mesh *mesh, const struct msy_mesh_event 
     }
 }
 
+/* A peer that has reconnected may have left a dead session here. Requests for changes and files
+ * would wait on that one, and the peer would end its round without having been asked. */
+static void round_close_stale(struct msy_mesh *mesh, const struct msy_mesh_link *link)
+{
+    for (uint32_t i = 0; i < mesh->links_count; i++) {
+        struct msy_mesh_link *old = mesh->links[i];
+        if (old->state == MSY_LINK_LIVE && old->heard_ms < link->live_ms &&
+            memcmp(old->device, link->device, sizeof old->device) == 0) {
+            msy_mesh_link_close(mesh, old, MESHSYNC_E_UNREACHABLE, "replaced by a newer session");
+        }
+    }
+}
+
 meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                         meshsync_bytes content)
 {
@@ -397,6 +423,7 @@ meshsync_status msy_pace_round_on_terms(struct msy_mesh *mesh, struct msy_mesh_l
          mesh->now_ms - link->pace->terms.again_ms < MSY_PACE_METERED_AGAIN_MS)) {
         return MESHSYNC_OK;
     }
+    round_close_stale(mesh, link);
     link->pace->terms.again_ms = mesh->now_ms;
     link->pace->terms.paused_ms = 0;
     msy_advertise_flush(mesh, link); /* Lets the peer see what it can request. */

@@ -8,6 +8,7 @@ import os
 import queue
 import socket
 import socketserver
+import subprocess
 import threading
 import time
 
@@ -26,8 +27,11 @@ class Connection(socketserver.BaseRequestHandler):
         with link.lock:
             self.number = link.connections = link.connections + 1
         with contextlib.suppress(OSError), socket.create_connection(link.target) as far:
-            threading.Thread(target=self.carry, args=(self.request, far, UP), daemon=True).start()
+            up = threading.Thread(target=self.carry, args=(self.request, far, UP), daemon=True)
+            up.start()
             self.carry(far, self.request, DOWN)
+            if self.number <= link.silenced:  # Not even the other end's timeout gets through.
+                up.join()
 
     def read(self, source, line, way):
         link = self.server
@@ -211,6 +215,31 @@ def dead_before_its_turn(scene, checks):
         checks.that(value(b, "k") == "news" and link.connections > 1, "sync reconnects")
 
 
+def upload_again(scene, checks, *options):
+    """The receiver's requests still wait on the connection of a killed sync."""
+    a, b = scene.founder(), scene.place.node("b")
+    do(b, "space", "join", do(a, "space", "invite", "s")["ticket"])
+    with Link(":0") as link:
+        words = "sync", "--peer", f"127.0.0.1:{link.server_address[1]}"
+        assert a.start(extra=("--advertise", words[2]))
+        link.target = "127.0.0.1", int(a.address().rpartition(":")[2])
+        do(b, *words)
+        data = os.urandom(400_000).hex()
+        do(b, "put", "s", "c", "k", "--file", scene.place.write("in", data.encode()), *options)
+        link.silent_after = link.bytes[UP] + 150_000
+        with subprocess.Popen([b.program, "-d", b.folder, *words]) as first:
+            until(lambda: link.silenced, SECONDS)
+            first.kill()
+        assert link.silenced
+        checks.that(not do(b, *words, seconds=SECONDS)["more"], "the next sync finishes", options)
+        checks.that(until(lambda: a.run("get", "s", "c", "k").out.strip() == data, 10, 0.5),
+                    "and has delivered the data", options)
+
+
+def upload_file_again(scene, checks):
+    upload_again(scene, checks, "--content")
+
+
 if __name__ == "__main__":
     main(lambda checks: run_scenes(checks, distant, dropping, overtaking, slow, dead, unanswered,
-                                   outage, dead_before_its_turn))
+                                   outage, dead_before_its_turn, upload_again, upload_file_again))
