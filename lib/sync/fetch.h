@@ -63,6 +63,7 @@ struct msy_fetch_channel {
     uint32_t wants_count; /* Number of wanted tips that are assigned to this peer. */
     uint64_t progress_ms;
     uint64_t offered_sum; /* Checksum of our last RESUME. */
+    bool discarded;       /* True if the stream had a change whose skipped bytes we lacked. */
     uint64_t failed_ms;   /* When the peer last failed to deliver a wanted tip, or 0 if never. */
     struct msy_pull pull;
     struct msy_pruned_set pruned; /* Devices whose changes we asked the peer not to push. */

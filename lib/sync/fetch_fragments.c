@@ -225,6 +225,7 @@ static void incoming_discard(struct msy_mesh *mesh, struct msy_mesh_link *link,
         return;
     }
     fetch->fetch_credit -= (int64_t)in->payload_len + 4;
+    fetch->discarded = true;
     fetch->in_flight += 1;
     msy_want_batch_done(mesh, link, in->channel, in->payload_len + 4);
 }

@@ -680,6 +680,11 @@ static void want_stream_ended(struct msy_mesh *mesh, struct msy_mesh_link *link,
     struct msy_tip undelivered = {.seq = 0};
     const bool dropped = channel->fetch->dropped;
     gap = msy_gap_end_dropping(mesh, link, channel, space) || gap;
+    if (channel->fetch->discarded && !gap && !dropped) {
+        /* The peer believes that it has delivered, so ask again before it ends its sync round. */
+        msy_want_release(mesh, link, channel, mesh->now_ms);
+    }
+    channel->fetch->discarded = false;
     for (uint32_t i = 0; i < space->fetch->wants_count; i++) {
         struct msy_want *want = &space->fetch->wants[i];
         if (want->link != link->number) {

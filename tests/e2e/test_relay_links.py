@@ -226,9 +226,11 @@ def upload_again(scene, checks, *options):
         do(b, *words)
         data = os.urandom(400_000).hex()
         do(b, "put", "s", "c", "k", "--file", scene.place.write("in", data.encode()), *options)
+        with contextlib.suppress(FileNotFoundError):  # It may know a way around the proxy.
+            os.remove(os.path.join(b.folder, "addresses.txt"))
         link.silent_after = link.bytes[UP] + 150_000
         with subprocess.Popen([b.program, "-d", b.folder, *words]) as first:
-            until(lambda: link.silenced, SECONDS)
+            until(lambda: link.silenced or first.poll() is not None, SECONDS)
             first.kill()
         assert link.silenced
         checks.that(not do(b, *words, seconds=SECONDS)["more"], "the next sync finishes", options)
