@@ -27,7 +27,7 @@
 /* Time for which the address of a bridge that has ended is exempt from that interval. */
 #define MSY_RECHECK_BRIDGE_MS 3600000u
 
-/* The dial timeout exceeds the worst case of the network layer: 30 s for DNS and 15 s to connect. */
+/* The dial timeout exceeds the network layer's worst case: 30 s for DNS and 15 s to connect. */
 enum { ADDRESS_DIAL_MS_MAX = 10 * MSY_HANDSHAKE_MS_MAX, ADDRESS_SHIFT_MAX = 16 };
 /* Unanswered dials take 5 s or more, so these outlast the default timeout of a wait. */
 enum { ADDRESS_PROMPT_DIALS = 5 };

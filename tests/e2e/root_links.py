@@ -117,15 +117,19 @@ def add_relay(relay, device):
     device.run("relay", "add", "relayed", relay.run("relay", "create", "box").out.strip())
 
 
+def relay_status(device):
+    return device.json("relay", "status", "relayed").out
+
+
 def roaming_to_a_relay(checks, place, networks):
     relay, device = machines(place, networks, "roam", 1e5)
     add_relay(relay, device)
     device.run("collection", "relayed", "c", "--type", "register")
     device.run("put", "relayed", "c", "k", "--content", "--file", place.path("file"))
     assert device.start(listen=(), extra=("--keepalive-ms", "60000"))
-    assert until(lambda: '"live"' in device.json("relay", "status", "relayed").out, 30, 0.5)
+    assert until(lambda: '"live"' in relay_status(device), 30, 0.5)
     run("ip address flush dev wan", device.within)
-    checks.that(until(lambda: "cannot reach" in device.run("relay", "status", "relayed").out, 20, 0.5),
+    checks.that(until(lambda: "cannot reach" in relay_status(device), 20, 0.5),
                 "a relay's client notices that its address is gone, without a heartbeat")
 
 
@@ -139,7 +143,7 @@ def congested(checks, place, networks):
     assert here.start(listen=())
     yield
     checks.that(until(lambda: "10.7.0.2" in there.run("peers").out, 60, 1), "a peer connects")
-    checks.that(until(lambda: "unreachable" not in here.json("relay", "status", "relayed").out, 60, 1),
+    checks.that(until(lambda: "unreachable" not in relay_status(here), 60, 1),
                 "and so does a relay's client")
 
 
