@@ -23,7 +23,7 @@ check="$demo $drivers openssl git g++ cmake binutils clang python3 libcmocka-dev
 sysroot="make pkg-config gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user"
 manylinux="$sysroot gcc libc6-dev dpkg-dev automake jq tcl python3-venv"
 campaign="$check $servers $sysroot clang-tidy cppcheck libclang-rt-14-dev valgrind gcovr
-    e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
+    bindfs fuse3 e2fsprogs xfsprogs btrfs-progs tzdata prometheus debhelper systemd
     iproute2 iptables tinyproxy-bin runsc
     zsh fish curl nodejs npm chromium nginx procps libsqlite3-0 libsqlcipher0"
 # A toolchain from elsewhere, such as rustup, is used if it is complete and recent enough.

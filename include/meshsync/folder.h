@@ -54,12 +54,12 @@ typedef struct meshsync_folder_options {
     uint64_t reset;       /**< A set of meshsync_folder_reset. Since 0.4. */
     uint64_t guard_bytes; /**< Hold deletions while the net loss exceeds this many bytes, or
                                UINT64_MAX for no such limit. Since 0.5. */
-    const char *
-        work_dir; /**< Where to keep staged and old files, or NULL. This makes .meshsync a file, also in a known folder. Since 0.5. */
-    int32_t
-        marker_file; /**< 1 to give a new folder the node's directory as its default `work_dir`, if the node's format allows it. Since 0.5. */
-    int32_t
-        rebuilt; /**< 1 if a known directory that has lost its .meshsync is no backup. It resumes at once, or the call returns MESHSYNC_E_STATE. Since 0.5. */
+    const char *work_dir; /**< Where to keep staged and old files, or NULL. This makes .meshsync
+                               a file, also in a known folder. Since 0.5. */
+    int32_t marker_file;  /**< 1 to make the node's directory the default `work_dir` of a new
+                               folder, if the node's format allows it. Since 0.5. */
+    int32_t rebuilt;      /**< 1 if a known directory without its .meshsync is no backup. It
+                               resumes at once, or MESHSYNC_E_STATE is returned. Since 0.5. */
     uint64_t copy_links;  /**< 1 to sync the targets of links that lead outside, which are never
                                written. Excludes `all_links`, and is reset with it. Since 0.5. */
 } meshsync_folder_options;
@@ -232,7 +232,7 @@ typedef enum meshsync_folder_item_kind {
     MESHSYNC_FOLDER_ABSENT = 16,  /**< A file that is left out by a rule or was released. */
     MESHSYNC_FOLDER_RENAMED = 32, /**< A file whose name is taken. `detail` is its local path. */
     MESHSYNC_FOLDER_OLD = 64      /**< A version that a peer replaced or deleted. `detail` is its
-                                       path, in .meshsync/old or absolute. If no file is there, pass that path to
+                                       relative or absolute path. If no file is there, pass that to
                                        meshsync_folder_get() or `meshnode folder get`. */
 } meshsync_folder_item_kind;
 

@@ -369,6 +369,16 @@ int msy_disk_read(struct msy_disk *disk, const char *path, char *out, size_t siz
     return result;
 }
 
+int msy_disk_read_marker(struct msy_disk *disk, char *out, size_t size)
+{
+    size_t len = 0;
+    const int result = msy_disk_read(
+        disk, disk->has_marker_file ? MSY_FOLDER_META : MSY_FOLDER_META "/id", out, size - 1, &len);
+    const char *end = memchr(out, '\n', len);
+    out[result != 0 ? 0 : end != NULL ? (size_t)(end - out) + 1 : len] = 0;
+    return result;
+}
+
 int msy_disk_read_link(struct msy_disk *disk, const char *path, char *out, size_t size, size_t *len)
 {
     int parent = -1;

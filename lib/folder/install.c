@@ -43,6 +43,8 @@ static int install_expect(const struct install *at, const char *path,
 {
     struct msy_disk_stamp stamp;
     const int result = msy_disk_stat(at->disk, path, &stamp);
+    /* Some remote mounts give a renamed file another inode. */
+    stamp.inode = at->disk->is_remote && path == at->old ? copy->stamp.inode : stamp.inode;
     return result == 0 && !msy_disk_same(&stamp, &copy->stamp) ? ESTALE : result;
 }
 
@@ -123,7 +125,7 @@ static int install_archive(const struct install *at)
 {
     struct msy_folder *folder = at->folder;
     const struct msy_folder_action *action = at->action;
-    struct msy_folder_old old = {action->slot, action->path, action->previous};
+    struct msy_folder_old old = {action->slot, action->path, action->previous, NULL};
     int result = 0;
     if (!action->has_previous) {
         return ENOENT;

@@ -19,6 +19,7 @@
 enum {
     LAYOUT_SYNCED_FILES = 16,      /* Further copies share one sync of the file system. */
     LAYOUT_SPARE_BYTES = 64 << 20, /* Stay free for the node's stores. */
+    LAYOUT_ASKED_MS = 600 * 1000,  /* Time to copy a file that was decrypted on request. */
     LAYOUT_REST = 20               /* Files that must stay take this fraction of the time. */
 };
 
@@ -112,11 +113,20 @@ static int layout_take_out(void *user, int dir_fd, const char *name)
     if (!msy_folder_ok(folder) || msy_disk_is_open(disk, path, false)) {
         return 0;
     }
-    if (old.slot != 0 &&
-        (stamp.size != old.copy.stamp.size || stamp.mtime_ns != old.copy.stamp.mtime_ns)) {
+    const bool is_sealed = pass->removes && msy_folder_old_is_shed(&old);
+    if (old.slot != 0 && ((stamp.size != old.copy.stamp.size && !is_sealed) ||
+                          stamp.mtime_ns != old.copy.stamp.mtime_ns)) {
         folder->old_ms = 0; /* The review decides whether a program has written to it. */
-    } else if (disk->is_sealed) {
-        return 0;
+    } else if (is_sealed) {
+        (void)unlinkat(dir_fd, name, 0);
+    } else if (disk->is_sealed && (stamp.size > 0 || !msy_work_is_temporary(disk, path))) {
+        /* A file that the user has asked for has no ctime in its row. */
+        if (!pass->removes && old.slot != 0 && stamp.size > 0 &&
+            (old.copy.stamp.ctime_ns != 0 ||
+             (uint64_t)(stamp.ctime_ns / 1000000) + LAYOUT_ASKED_MS < msy_clock_unix_ms())) {
+            msy_folder_old_seal(folder, &old);
+            pass->copied++;
+        }
     } else if (!pass->removes && layout_fits(folder, stamp.size)) {
         (void)msy_work_copy(disk->alloc, disk->temporary, disk->work, path,
                             ++pass->copied <= LAYOUT_SYNCED_FILES);
@@ -151,10 +161,19 @@ void msy_layout_remove_temporary(struct msy_disk *disk)
     }
 }
 
+static int layout_empty(struct msy_folder *folder, int directory)
+{
+    struct layout_pass pass = {.folder = folder};
+    msy_folder_close_snapshot(folder);
+    const int result = directory >= 0 ? msy_fs_each(directory, "old", layout_take_out, &pass) : 0;
+    pass.removes = result == 0 && pass.copied > 0 && msy_folder_save(folder) &&
+                   (pass.copied <= LAYOUT_SYNCED_FILES || msy_work_sync(&folder->disk) == 0);
+    return pass.removes ? msy_fs_each(directory, "old", layout_take_out, &pass) : result;
+}
+
 void msy_layout_clean(struct msy_folder *folder)
 {
     struct msy_disk *disk = &folder->disk;
-    struct layout_pass pass = {.folder = folder};
     const uint64_t began_ms = msy_clock_mono_ms();
     if (!disk->has_marker_file || !disk->is_split ||
         (began_ms < folder->layout_ms && !folder->is_erasing && !folder->is_hurried)) {
@@ -164,18 +183,10 @@ void msy_layout_clean(struct msy_folder *folder)
     if (folder->is_erasing || !folder->layout_ms) { /* A crash, or a later encryption. */
         (void)msy_fs_remove_tree(disk->work, "new");
         (void)mkdirat(disk->work, "new", 0700);
-        result = disk->is_sealed ? msy_fs_each(disk->work, "old", layout_take_out, &pass) : 0;
+        result = disk->is_sealed ? layout_empty(folder, disk->work) : 0;
         folder->layout_ms = 1;
     }
-    if (result == 0 && disk->temporary >= 0) {
-        msy_folder_close_snapshot(folder);
-        result = msy_fs_each(disk->temporary, "old", layout_take_out, &pass);
-        pass.removes =
-            pass.copied > 0 && (pass.copied <= LAYOUT_SYNCED_FILES || msy_work_sync(disk) == 0);
-    }
-    if (result == 0 && pass.removes) {
-        result = msy_fs_each(disk->temporary, "old", layout_take_out, &pass);
-    }
+    result = result == 0 ? layout_empty(folder, disk->temporary) : result;
     if (!msy_rows_check_errno(&folder->rows, result, "clean " MSY_FOLDER_TEMPORARY) ||
         disk->temporary < 0) {
         return;
@@ -208,7 +219,9 @@ void msy_layout_convert(struct msy_folder *folder, bool to_marker_file)
         return;
     }
     const uint64_t serial = msy_serial_read(folder);
-    msy_patterns_mirror(folder);
+    if (to_marker_file || disk->work >= 0) {
+        msy_patterns_mirror(folder);
+    }
     disk->wants_marker_file = disk->is_split = true;
     msy_folder_put_settings(folder);
     if (!msy_folder_save(folder)) {

@@ -23,6 +23,7 @@ enum {
     OLD_FREE_BYTES_MIN = 1 << 20, /* With less, the folder cannot even note what is arriving. */
     OLD_TRIM_ROWS_PER_MS = 10,    /* As the next. */
     OLD_SHED_ROWS_PER_MS = 20,    /* Bounds the share of time that goes into reading the rows. */
+    OLD_REREAD_MS = 10000,
     OLD_RESCUE_NAMES = 1000
 };
 
@@ -30,6 +31,18 @@ static void old_code(struct msy_row_codec *codec, struct msy_folder_old *old)
 {
     old->path = msy_row_text(codec, old->path);
     msy_folder_copy_code(codec, &old->copy, old->path);
+    const size_t size = old->copy.content.root.size % MESHSYNC_FILE_PATH_BYTES_MAX;
+    const bool has_data =
+        codec->is_decoding ? msy_cursor_left(&codec->cursor) > 0 : old->data != NULL;
+    char *data = has_data ? msy_rows_take(codec->rows, size + 1) : NULL;
+    if (data != NULL) {
+        if (old->data != NULL) {
+            memcpy(data, old->data, size);
+        }
+        msy_row_bytes(codec, data, size);
+        data[size] = 0;
+        old->data = data;
+    }
 }
 
 void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_bytes value,
@@ -42,7 +55,7 @@ void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_b
 
 bool msy_folder_old_is_shed(const struct msy_folder_old *old)
 {
-    return old->copy.stamp.size == 0 && old->copy.content.root.size >= MSY_CSTORE_SPLIT_BYTES_MIN;
+    return old->copy.stamp.size == 0 && old->copy.content.root.size > 0;
 }
 
 static void old_mark(struct msy_folder *folder, const struct msy_folder_old *old)
@@ -141,16 +154,25 @@ static bool old_is_written(struct msy_folder *folder, const struct msy_folder_ol
     return *result == 0 && !msy_disk_same(&stamp, &old->copy.stamp);
 }
 
-/* A copy of the directory may give a file another mtime. Rescuing it would publish it again. */
+/* A copy or a remote mount may give a file another stamp, so only other bytes prove a write. Sets
+ * *result to EAGAIN if they cannot be read now. */
 static bool old_is_only_copied(struct msy_folder *folder, struct msy_folder_old *old,
-                               const char *file)
+                               const char *file, int *result)
 {
     struct msy_observation seen = {.found.local = file};
-    if (old->copy.stamp.mode == 0 || msy_disk_stat(&folder->disk, file, &seen.found.stamp) != 0 ||
-        seen.found.stamp.size !=
-            (msy_folder_old_is_shed(old) ? old->copy.content.root.size : old->copy.stamp.size) ||
-        msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT ||
-        !msy_folder_content_equal(&seen.found.content, &old->copy.content)) {
+    const bool exists = msy_disk_stat(&folder->disk, file, &seen.found.stamp) == 0;
+    const uint64_t size =
+        msy_folder_old_is_shed(old) ? old->copy.content.root.size : old->copy.stamp.size;
+    if (exists && (!(S_ISREG(seen.found.stamp.mode) || S_ISLNK(seen.found.stamp.mode)) ||
+                   (seen.found.stamp.size != size && !folder->disk.is_remote))) {
+        return false;
+    }
+    if (!exists || msy_folder_ingest(folder, &seen) != MSY_SEEN_PRESENT) {
+        msy_folder_due(&folder->old_ms, msy_clock_mono_ms() + OLD_REREAD_MS);
+        *result = folder->is_erasing ? 0 : EAGAIN;
+        return true;
+    }
+    if (!msy_folder_content_equal(&seen.found.content, &old->copy.content)) {
         return false;
     }
     folder->progress.totals.old_bytes -= old->copy.stamp.size;
@@ -229,7 +251,8 @@ static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool
     }
     const struct msy_content_root *root = &old.copy.content.root;
     struct msy_cstore_info info = {.is_complete = false};
-    if (!removes && root->size >= MSY_CSTORE_SPLIT_BYTES_MIN) {
+    if (!removes && old.data == NULL &&
+        (root->size >= MSY_CSTORE_SPLIT_BYTES_MIN || msy_folder_old_is_shed(&old))) {
         info = msy_folder_content_info(folder, root);
     }
     if (info.is_complete && !info.is_old) { /* Its index was rebuilt, or is of release 0.3. */
@@ -237,15 +260,16 @@ static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool
     }
     folder->old_splits = info.is_split ? UINT64_MAX : folder->old_splits;
     int result = 0;
-    if (old_is_written(folder, &old, file, &result) && !old_is_only_copied(folder, &old, file)) {
+    if (old_is_written(folder, &old, file, &result) &&
+        !old_is_only_copied(folder, &old, file, &result)) {
         result = old_rescue(folder, &old, file);
-    } else if (result == ENOENT &&
-               (info.is_split || (info.is_stored && msy_folder_old_is_shed(&old)))) {
+    } else if (result == ENOENT && (info.is_split || (old.data != NULL && !removes) ||
+                                    (info.is_stored && msy_folder_old_is_shed(&old)))) {
         old_note_shed(folder, &old, file);
         return;
     } else if (result == 0 && removes && old_hand_over(folder, &old, file)) {
         result = msy_disk_remove(&folder->disk, file, false);
-    } else if (result == 0) {
+    } else if (result == 0 || result == EAGAIN) {
         return;
     }
     if (result == ENOENT || msy_rows_check_errno(&folder->rows, result, "clean " MSY_FOLDER_OLD)) {
@@ -274,6 +298,37 @@ static void old_shed_one(struct msy_folder *folder, struct msy_folder_old *old)
         !msy_disk_is_open(&folder->disk, file, true) &&
         !old_is_written(folder, old, file, &result) && result == 0 &&
         msy_disk_remove(&folder->disk, file, false) == 0) {
+        old_note_shed(folder, old, file);
+    }
+}
+
+void msy_folder_old_seal(struct msy_folder *folder, struct msy_folder_old *old)
+{
+    const struct msy_content_root *root = &old->copy.content.root;
+    const char *file = msy_folder_slot(folder, MSY_FOLDER_OLD, old->slot);
+    int result = 0;
+    if (msy_folder_is_shared(&old->copy)) {
+        const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
+        struct msy_observation seen = {.found.local = file};
+        if (!msy_folder_share(folder, &old->copy, file) &&
+            msy_disk_stat(&folder->disk, file, &seen.found.stamp) == 0) {
+            (void)msy_folder_ingest(folder, &seen);
+        }
+        if (msy_cstore_copy_in(folder->contents, root, &progress, NULL) != MESHSYNC_OK) {
+            return;
+        }
+    } else {
+        char *data = msy_rows_take(&folder->rows, root->size);
+        size_t len = 0;
+        if (data == NULL ||
+            (S_ISLNK(old->copy.stamp.mode) ? msy_disk_read_link : msy_disk_read)(
+                &folder->disk, file, data, root->size, &len) != 0 ||
+            len != root->size) {
+            return;
+        }
+        old->data = data;
+    }
+    if (!old_is_written(folder, old, file, &result)) {
         old_note_shed(folder, old, file);
     }
 }
@@ -320,13 +375,20 @@ bool msy_folder_old_get(struct msy_folder *folder, const char *path)
         const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
         const char *staged = msy_folder_slot(folder, MSY_FOLDER_NEW, old.slot);
         folder->has_leftovers = true;
-        int result = msy_disk_create(&folder->disk, staged, 0600, &fd);
-        if (result == 0 &&
-            msy_rows_check(&folder->rows,
-                           msy_cstore_save(folder->contents, root, fd, &progress, &error),
-                           &error)) {
-            result = msy_fs_sync_data(fd);
-            result = result == 0 ? msy_disk_stat_at(fd, "", &old.copy.stamp) : result;
+        const bool is_link = S_ISLNK(old.copy.stamp.mode) && old.data != NULL;
+        int result = is_link ? msy_disk_make_link(&folder->disk, staged, old.data)
+                             : msy_disk_create(&folder->disk, staged,
+                                               0600 | (old.copy.stamp.mode & 0100), &fd);
+        if (result == 0 && !is_link && old.data != NULL) {
+            result = msy_fs_write(fd, msy_bytes(old.data, root->size));
+        }
+        if (result == 0 && msy_rows_check(&folder->rows,
+                                          old.data != NULL ? MESHSYNC_OK
+                                                           : msy_cstore_save(folder->contents, root,
+                                                                             fd, &progress, &error),
+                                          &error)) {
+            result = is_link ? 0 : msy_fs_sync_data(fd);
+            result = result == 0 ? msy_disk_stat(&folder->disk, staged, &old.copy.stamp) : result;
             result = result == 0
                          ? msy_disk_rename(&folder->disk, staged,
                                            msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot))
@@ -336,6 +398,7 @@ bool msy_folder_old_get(struct msy_folder *folder, const char *path)
         (void)msy_rows_check_errno(&folder->rows, result, "write to " MSY_FOLDER_OLD);
     }
     old.copy.stamp.ctime_ns = 0;
+    old.data = NULL;
     folder->progress.totals.old_bytes -= counted;
     msy_folder_old_add(folder, &old);
     return true;

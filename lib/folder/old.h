@@ -9,14 +9,17 @@ struct msy_folder_old {
     uint64_t slot;
     const char *path;
     struct msy_folder_copy copy; /* As it was in the folder. */
+    const char *data;            /* The bytes of a sealed link or inline file, or NULL. */
 };
 void msy_folder_old_decode(struct msy_rows *rows, meshsync_bytes key, meshsync_bytes value,
                            struct msy_folder_old *old);
 /* Records a file that has been moved to its slot. */
 void msy_folder_old_add(struct msy_folder *folder, struct msy_folder_old *old);
 bool msy_folder_old_is_expired(uint64_t slot);
-/* True if the file was given up, because the content store has its bytes as shared pieces. */
+/* True if the file was given up, because the stores have its bytes, sealed or as shared pieces. */
 bool msy_folder_old_is_shed(const struct msy_folder_old *old);
+/* Copies a file into the encrypted stores, if it fits. The caller saves, and then removes it. */
+void msy_folder_old_seal(struct msy_folder *folder, struct msy_folder_old *old);
 /* Writes such a file again if `path` names its slot, and then returns true. */
 bool msy_folder_old_get(struct msy_folder *folder, const char *path);
 /* Gives up the files of split contents, and removes those that have expired or are displaced. */

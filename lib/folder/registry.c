@@ -15,6 +15,7 @@
 #include "folder/moved.h"
 #include "folder/old.h"
 #include "folder/patterns.h"
+#include "folder/places.h"
 #include "folder/rebuild.h"
 #include "folder/serial.h"
 #include "folder/stall.h"
@@ -22,7 +23,6 @@
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
-#include "log/format_features.h"
 #include "node/catch_up.h"
 #include "store/store.h"
 
@@ -44,19 +44,6 @@ bool msy_folders_exist(meshsync_node *node)
         (void)close(fd);
     }
     return exists;
-}
-
-/* Returns the node's directory, whose path in the options may be relative. */
-static const char *registry_home(struct msy_rows *rows, const meshsync_node *node)
-{
-    const char *contents = msy_files_directory(node);
-    return msy_rows_text(rows, msy_bytes(contents, (size_t)(msy_file_name(contents) - contents)));
-}
-
-static void registry_locate(const struct msy_folders *folders, struct msy_folder *folder)
-{
-    msy_layout_locate(folder, registry_home(&folder->rows, folders->node),
-                      msy_node_store_key(folders->node) != NULL);
 }
 
 /* Ends a use of rows, and returns its result. */
@@ -255,7 +242,7 @@ static meshsync_status registry_load_one(struct msy_folders *folders, uint32_t n
     }
     struct msy_folder *folder = slot->folder;
     meshsync_status status = msy_folder_load(folder) ? MESHSYNC_OK : MESHSYNC_E_STORE_CORRUPT;
-    registry_locate(folders, folder);
+    msy_places_locate(folders, folder);
     for (uint32_t i = 0; status == MESHSYNC_OK && folder->space == NULL; i++) {
         meshsync_space *space = NULL;
         status = msy_spaces_at(folders->node, i, &space, NULL);
@@ -292,7 +279,7 @@ static meshsync_status registry_load_restored(struct msy_folders *folders, meshs
     folder->progress = folder->saved;
     folder->space = space;
     folder->is_restored = true;
-    registry_locate(folders, folder);
+    msy_places_locate(folders, folder);
     if (registry_result(&folder->rows, error) == MESHSYNC_OK) {
         (void)msy_folder_step(folder, &folders->entry);
         registry_insert(folders, slot);
@@ -341,7 +328,7 @@ static void registry_open(struct msy_folders *folders, struct msy_rows *rows, me
     msy_folder_due(&options.map_bytes, node->options.store_map_bytes);
     options.bytes_max = options.map_bytes;
     msy_rows_init(rows, &node->alloc, NULL, MSY_TXN_READ);
-    options.path = msy_rows_join(rows, registry_home(rows, node), MSY_FILES_FOLDERS);
+    options.path = msy_rows_join(rows, msy_places_home(rows, node), MSY_FILES_FOLDERS);
     if (folders->store == NULL && msy_rows_ok(rows)) {
         if (mkdirat(node->folder_fd, MSY_FILES_FOLDERS, 0700) ==
             0) { /* The store reports errors. */
@@ -420,38 +407,6 @@ meshsync_status msy_folders_load(struct msy_folders *folders, void *user, meshsy
 
 /* ---- Adding ---- */
 
-/* Gets the canonical form of a path that need not exist. `*existing` is the length of the part that
- * does. The result is in the arena. */
-static const char *registry_resolve(struct msy_folder *folder, const char *path, size_t *existing)
-{
-    struct msy_rows *rows = &folder->rows;
-    char *resolved = msy_rows_take(rows, MESHSYNC_FILE_PATH_BYTES_MAX);
-    const char *rest = "";
-    path = msy_rows_join(rows, path[0] == '/' ? "/." : ".", path);
-    while (msy_rows_ok(rows) && msy_fs_realpath(path, resolved) == NULL) {
-        const int result = errno;
-        const char *name = msy_file_name(path);
-        if (result != ENOENT || name == path || strcmp(name, "..") == 0) {
-            (void)msy_rows_check_errno(rows, result, "find the directory");
-        } else if (name[0] != 0 && strcmp(name, ".") != 0) {
-            rest = rest[0] != 0 ? msy_rows_join(rows, name, rest) : name;
-        }
-        path = msy_folder_parent(folder, path);
-    }
-    *existing = msy_rows_ok(rows) ? strlen(resolved) : 0;
-    const char *whole = *existing == 0 ? ""
-                        : rest[0] == 0 ? resolved
-                                       : msy_rows_join(rows, resolved, rest);
-    return whole + (strncmp(whole, "//", 2) == 0);
-}
-
-static bool registry_overlaps(const char *a, const char *b)
-{
-    const size_t len = strlen(a) < strlen(b) ? strlen(a) : strlen(b);
-    return len == 1 || (strncmp(a, b, len) == 0 && (a[len] == 0 || a[len] == '/') &&
-                        (b[len] == 0 || b[len] == '/'));
-}
-
 /* A folder that waits for its space will resume, unless its marker is replaced or deleted. */
 static void registry_check_unlisted(struct msy_folders *folders, struct msy_folder *folder,
                                     const char *directory)
@@ -466,7 +421,7 @@ static void registry_check_unlisted(struct msy_folders *folders, struct msy_fold
         msy_buf_reset(&other->local_ignore);
         if (!registry_is_listed(folders, other->rows.number) && msy_folder_load(other) &&
             strcmp(directory, other->directory) != 0 &&
-            registry_overlaps(directory, other->directory) && msy_folder_attach(other)) {
+            msy_places_overlaps(directory, other->directory) && msy_folder_attach(other)) {
             (void)msy_fail(
                 &folder->rows.error, MESHSYNC_E_EXISTS,
                 "the directory overlaps %.100s, which is synced once its space is joined "
@@ -482,21 +437,21 @@ static void registry_check_unlisted(struct msy_folders *folders, struct msy_fold
 static void registry_check_overlap(struct msy_folders *folders, struct msy_folder *folder,
                                    const char *directory)
 {
-    const char *const own[] = {registry_home(&folder->rows, folders->node),
+    const char *const own[] = {msy_places_home(&folder->rows, folders->node),
                                msy_files_directory(folders->node)};
     for (uint32_t i = 0; i < folders->count + 2; i++) {
         size_t existing = 0;
-        const char *other = i < 2 ? registry_resolve(folder, own[i], &existing)
+        const char *other = i < 2 ? msy_places_resolve(folder, own[i], &existing)
                                   : folders->slots[i - 2]->folder->directory;
         if (msy_folder_ok(folder) && other != folder->directory &&
             (i < 2 || !folders->slots[i - 2]->folder->is_restored) &&
-            registry_overlaps(directory, other)) {
+            msy_places_overlaps(directory, other)) {
             (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                            "the directory overlaps %s %.140s: choose a directory beside it",
                            i < 2 ? "the node's data in" : "the synced folder", other);
         }
         if (i >= 2 && msy_folder_ok(folder) && folders->slots[i - 2]->folder->work_dir[0] != 0 &&
-            registry_overlaps(directory, folders->slots[i - 2]->folder->disk.work_path)) {
+            msy_places_overlaps(directory, folders->slots[i - 2]->folder->disk.work_path)) {
             (void)msy_fail(&folder->rows.error, MESHSYNC_E_EXISTS,
                            "the directory contains the working directory of %.140s: choose another",
                            other);
@@ -632,77 +587,12 @@ static int registry_mark(struct msy_folder *folder, size_t existing)
     return result;
 }
 
-/* Returns the canonical work_dir, "" for the node's directory, or NULL if no marker file is wanted. */
-static const char *registry_work_dir(struct msy_folders *folders, struct msy_folder *folder,
-                                     const meshsync_folder_options *options)
-{
-    struct msy_store_txn *txn = NULL;
-    meshsync_error error = {0};
-    size_t existing = 0;
-    const bool is_given = options->work_dir != NULL && options->work_dir[0] != 0;
-    if ((!is_given && options->marker_file == 0) || !msy_folder_ok(folder) ||
-        !msy_rows_check(&folder->rows, msy_node_begin_read(folders->node, &txn, NULL), NULL)) {
-        return NULL;
-    }
-    const meshsync_status status = msy_format_permit(txn, MSY_USES_MARKER_FILE, false, &error);
-    msy_node_end_read(txn);
-    if (!is_given || !msy_rows_check(&folder->rows, status, &error)) {
-        return status == MESHSYNC_OK ? "" : NULL;
-    }
-    const char *path = registry_resolve(folder, options->work_dir, &existing);
-    for (uint32_t i = 0; i <= folders->count && msy_folder_ok(folder); i++) {
-        const char *other = (i < folders->count ? folders->slots[i]->folder : folder)->directory;
-        if (strlen(path) >= strlen(other) && registry_overlaps(path, other)) {
-            (void)msy_fail(
-                &folder->rows.error, MESHSYNC_E_INVALID,
-                "the working directory is inside the synced folder %.140s: choose one beside it",
-                other);
-        }
-    }
-    for (size_t len = existing + 1; len <= strlen(path) && msy_folder_ok(folder); len++) {
-        if (path[len] == '/' || path[len] == 0) {
-            (void)mkdir(msy_rows_text(&folder->rows, msy_bytes(path, len)), 0777);
-        }
-    }
-    (void)msy_rows_check_errno(
-        &folder->rows, access(msy_rows_join(&folder->rows, path, "."), W_OK) == 0 ? 0 : errno,
-        "write to the working directory");
-    const char *home =
-        registry_resolve(folder, registry_home(&folder->rows, folders->node), &existing);
-    return !msy_folder_ok(folder) ? NULL : strcmp(path, home) == 0 ? "" : path;
-}
-
-/* Gives a folder the working directory of the options, if they have one. */
-static void registry_move_work(struct msy_folders *folders, struct msy_folder *folder,
-                               meshsync_folder_options options)
-{
-    options.marker_file = 0;
-    const char *path = registry_work_dir(folders, folder, &options);
-    if (path == NULL || (folder->disk.wants_marker_file && strcmp(path, folder->work_dir) == 0)) {
-        return;
-    }
-    if (!msy_folder_attach(folder) || msy_rows_any(&folder->rows, MSY_ROW_JOURNAL)) {
-        (void)msy_fail(&folder->rows.error, MESHSYNC_E_STATE,
-                       "the folder is paused or was interrupted: run 'meshnode folder sync' before "
-                       "changing its working directory");
-    } else if (msy_folder_open_contents(folder)) {
-        msy_layout_convert(folder, false);
-    }
-    if ((path = registry_work_dir(folders, folder, &options)) != NULL) {
-        (void)snprintf(folder->work_dir, sizeof folder->work_dir, "%s", path);
-        registry_locate(folders, folder);
-        msy_layout_convert(folder, true);
-        msy_layout_clean(folder);
-    }
-    msy_disk_detach(&folder->disk);
-}
-
 static void registry_create(struct msy_folders *folders, struct msy_folder *folder,
                             const struct msy_folder *restored,
                             const struct msy_folder_request *request)
 {
     size_t existing = 0;
-    const char *directory = registry_resolve(folder, request->directory, &existing);
+    const char *directory = msy_places_resolve(folder, request->directory, &existing);
     if (strlen(directory) >= sizeof folder->directory) {
         (void)msy_rows_check_errno(&folder->rows, ENAMETOOLONG, "use the directory");
     }
@@ -716,14 +606,14 @@ static void registry_create(struct msy_folders *folders, struct msy_folder *fold
     registry_set_options(folder, restored != NULL ? restored : folder, &request->options);
     registry_check_overlap(folders, folder, directory);
     registry_check_owner(folder, restored);
-    const char *work_dir = registry_work_dir(folders, folder, &request->options);
+    const char *work_dir = msy_places_work_dir(folders, folder, &request->options);
     const bool inherits = restored != NULL && restored->disk.wants_marker_file;
     folder->disk.wants_marker_file = inherits || work_dir != NULL;
     (void)snprintf(folder->work_dir, sizeof folder->work_dir, "%s",
                    inherits && (work_dir == NULL || work_dir[0] == 0) ? restored->work_dir
                    : work_dir != NULL                                 ? work_dir
                                                                       : "");
-    registry_locate(folders, folder);
+    msy_places_locate(folders, folder);
     for (uint32_t i = 0; i < folders->count && msy_folder_ok(folder); i++) {
         if (!folders->slots[i]->folder->is_restored &&
             registry_has_moved(folders->slots[i]->folder, directory)) {
@@ -777,7 +667,7 @@ static void registry_update(struct msy_folders *folders, struct msy_folder *fold
                             const struct msy_folder_request *request)
 {
     size_t existing = 0;
-    const char *directory = registry_resolve(folder, request->directory, &existing);
+    const char *directory = msy_places_resolve(folder, request->directory, &existing);
     if (registry_has_moved(folder, directory)) {
         registry_check_overlap(folders, folder, directory);
         if (msy_folder_ok(folder)) {
@@ -825,7 +715,7 @@ meshsync_status msy_folders_add(struct msy_folders *folders, void *user, meshsyn
     } else {
         registry_update(folders, folder, request);
     }
-    registry_move_work(folders, folder, request->options);
+    msy_places_move_work(folders, folder, request->options);
     msy_patterns_announce(folder);
     msy_folder_copy_settings(folder, true);
     msy_folder_put_settings(folder);

@@ -52,7 +52,12 @@ static bool restore_old(struct msy_folder_batch *batch, struct msy_folder_entry 
     }
     msy_folder_old_decode(&folder->rows, row->value, value, &old);
     old.copy.local = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
-    if (msy_folder_old_is_shed(&old)) {
+    if (old.data != NULL && old.copy.content.root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {
+        return restore_add(batch, entry, old.path, &old.copy, old.data);
+    }
+    if (old.data != NULL) {
+        (void)msy_folder_old_get(folder, old.copy.local);
+    } else if (msy_folder_old_is_shed(&old)) {
         const struct msy_content_root *root = &old.copy.content.root;
         const struct msy_cstore_progress progress = msy_folder_long_call(folder, root->size);
         /* Without the flag, it cannot be evicted before the commit. */

@@ -72,7 +72,8 @@ static bool rollback_is_shed(struct msy_migration *migration, struct msy_folder 
                              migration->error);
     }
     return msy_folder_ok(folder) &&
-           msy_folder_content_info(folder, &old->copy.content.root).is_stored;
+           (old->data != NULL ||
+            msy_folder_content_info(folder, &old->copy.content.root).is_stored);
 }
 
 static void rollback_old_versions(struct msy_migration *migration, struct msy_folder *folder,

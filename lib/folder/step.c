@@ -37,6 +37,7 @@ enum {
     STEP_OLD_MS = 3600 * 1000
 };
 
+#define STEP_UNMARKED_TEXT "the directory has just lost its " MSY_FOLDER_META ": try again"
 #define STEP_FIRST_SYNC_TEXT                                                                       \
     "waiting for the first sync with a peer: start the node and connect one"
 
@@ -96,6 +97,7 @@ static bool step_pause(struct msy_folder *folder, int32_t state, const char *rea
     folder->state = state;
     (void)msy_fail(&folder->reason, MESHSYNC_E_STATE, "%s", reason);
     msy_folder_restart(folder);
+    msy_layout_remove_temporary(&folder->disk);
     return false;
 }
 
@@ -182,6 +184,9 @@ static bool step_check_space(struct msy_folder *folder)
                          state.cause == MESHSYNC_GAP_REPAIRED ? state.since_ms : 0)) {
         msy_folder_restart(folder);
     }
+    if (msy_serial_read(folder) < folder->progress.serial) {
+        return step_pause(folder, MESHSYNC_FOLDER_WAITING, STEP_UNMARKED_TEXT);
+    }
     const char *behind = is_unreconciled ? STEP_FIRST_SYNC_TEXT : step_why_behind(folder, &state);
     if (behind != NULL) {
         return step_pause(folder, MESHSYNC_FOLDER_WAITING, behind);
@@ -231,7 +236,10 @@ static void step_recover(struct msy_folder *folder)
 {
     if (!msy_folder_open_contents(folder) ||
         !msy_rows_check_errno(&folder->rows, msy_disk_prepare(&folder->disk),
-                              "write to " MSY_FOLDER_META)) {
+                              folder->disk.has_marker_file
+                                  ? "write to the folder or its working directory (mount that, or "
+                                    "add the folder with another --work-dir)"
+                                  : "write to " MSY_FOLDER_META)) {
         return;
     }
     msy_cstore_limit_resident(folder->contents);
@@ -299,6 +307,11 @@ meshsync_status msy_folder_end(struct msy_folder *folder)
         folder->has_queued = false;
         msy_error_clear(&folder->rows.error);
         msy_folder_restart(folder);
+        /* Losing the marker during a batch is no failure. The next step decides. */
+        if (folder->reason.status == MESHSYNC_E_STATE && !msy_folder_attach(folder)) {
+            (void)step_pause(folder, MESHSYNC_FOLDER_WAITING, STEP_UNMARKED_TEXT);
+        }
+        msy_error_clear(&folder->rows.error);
     }
     msy_disk_detach(&folder->disk);
     msy_rows_reset(&folder->rows);

@@ -170,13 +170,3 @@ int msy_work_sync(const struct msy_disk *disk)
 {
     return syncfs(disk->work) == 0 ? 0 : errno;
 }
-
-int msy_disk_read_marker(struct msy_disk *disk, char *out, size_t size)
-{
-    size_t len = 0;
-    const int result = msy_disk_read(
-        disk, disk->has_marker_file ? MSY_FOLDER_META : MSY_FOLDER_META "/id", out, size - 1, &len);
-    const char *end = memchr(out, '\n', len);
-    out[result != 0 ? 0 : end != NULL ? (size_t)(end - out) + 1 : len] = 0;
-    return result;
-}

@@ -298,13 +298,16 @@ bool msy_git_hide_marker(const char *directory)
     char *path = msy_new(&alloc, PATH_MAX);
     char *below = NULL;
     const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    /* The directory of a clone does not exist yet. */
+    const bool has_path =
+        path != NULL &&
+        (msy_fs_realpath(directory, path) != NULL ||
+         (directory[0] == '/' && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX));
+    const int git_fd = has_path ? git_find(path, &below) : -1;
     struct git_patterns patterns = {.lines = lines,
-                                    .node_fd = fd,
+                                    .node_fd = fd >= 0 ? fd : git_fd,
                                     .dir_fd = fd,
                                     .heading = "# The marker of a folder that meshsync syncs.\n"};
-    const int git_fd = path != NULL && fd >= 0 && msy_fs_realpath(directory, path) != NULL
-                           ? git_find(path, &below)
-                           : -1;
     if (git_fd >= 0) {
         git_exclude(&patterns, git_fd, below);
     }

@@ -395,6 +395,7 @@ COMMANDS = {
         **FOLDER, "ignore": Option("a", "b", "", shown_by=FILES), "modes": ON_FILES,
         "links": Option("all", "inside", "some", shown_by=FILES), "receive-only": ON_FILES,
         "no-guard": ON_FILES,
+        "work-dir": Option("a", "b", shown_by="tests/e2e/test_folder_layout.py"),
         "guard-bytes": Option("1MB", "none", "0", shown_by="tests/e2e/test_folder_deletions.py"),
         "reset": ON_FILES}),
     "folder remove": Command("folder remove s", FOLDER),
@@ -507,6 +508,7 @@ HOSTING = borrowed("run", "listen advertise peer lan lan-group map-ports router 
                           "verbose")
 # Both command lines fail at their path, before they start a node.
 COMMANDS["share"] = Command("share absent", {
+    **borrowed("folder add", "work-dir"),
     **HOSTING, **borrowed("import", "key format encoding separator decimal skip-lines comment "
                                     "quote short-rows list duplicates skip-missing-keys missing "
                                     "date-order spreadsheet"),
@@ -516,6 +518,7 @@ COMMANDS["share"] = Command("share absent", {
     "copy-links": Option(shown_by="tests/e2e/test_share_results.py"),
     "relay": Option("a", "b", shown_by="tests/e2e/test_share_hosts.py")})
 COMMANDS["clone"] = Command("clone {ticket} .", {
+    **borrowed("folder add", "work-dir"),
     **HOSTING, "follow": Option(shown_by=SHARING), "timeout": replace(SECONDS, shown_by=SHARING),
     "current": Option(shown_by=RETENTION),
     "links": Option("all", "inside", "some", shown_by=SHARING)})

@@ -75,7 +75,7 @@ MAY_INCLUDE = {
               "content_store/deleted.h", "content_store/migrate.h"),
     "relay": (*DATA, "system", "net", "node", "api", "content_store/disk.h", "fs",
               "content_store/content_store.h", "store/lmdb_carve.h"),
-    "folder": ("content_store/deleted.h",
+    "folder": ("content_store/deleted.h", "log/format_features.h",
                *STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h",

@@ -23,9 +23,10 @@ static PyObject *folder_add(PyObject *module, PyObject *args)
     unsigned reset = 0;
     unsigned long long guard_bytes = 0;
     (void)module;
-    if (!PyArg_ParseTuple(args, "O!syypppp|IK", core.space, &space, &table, &directory,
+    if (!PyArg_ParseTuple(args, "O!syypppp|IKy", core.space, &space, &table, &directory,
                           &options.ignore, &options.all_links, &options.all_modes,
-                          &options.receive_only, &options.no_guard, &reset, &guard_bytes) ||
+                          &options.receive_only, &options.no_guard, &reset, &guard_bytes,
+                          &options.work_dir) ||
         core_check(space->node) != 0) {
         return NULL;
     }

@@ -210,7 +210,7 @@ class FoldersMixin(SpaceBase):
                    ignore: str | Sequence[str] = (), all_links: bool | None = None,
                    all_modes: bool | None = None, receive_only: bool | None = None,
                    guard: bool | None = None, guard_bytes: int | str | None = None,
-                   reset: bool = False) -> Folder:
+                   work_dir: LocalPath | None = None, reset: bool = False) -> Folder:
         """Keep a directory in sync with a table, in the background, whenever the node is open.
 
         Both are created if necessary. Repeating the call changes only the options that it gives.
@@ -225,6 +225,7 @@ class FoldersMixin(SpaceBase):
             receive_only: Commit no local changes.
             guard: Pass False to give the table no delete guard, and to hold no deletions by size.
             guard_bytes: Hold deletions while the net loss exceeds this size, such as "5GB".
+            work_dir: Keep staged and old files there, so that `.meshsync` is only a file.
             reset: Reset the options that are not given, including the ignore patterns.
         """
         if self._in_txn():
@@ -242,7 +243,8 @@ class FoldersMixin(SpaceBase):
                          os.fsencode("\n".join(_arguments.texts("ignore", ignore))),
                          links, modes, receives, unguarded, 31 if flag("reset", reset) else given,
                          0 if guard_bytes is None else
-                         _arguments.size("guard_bytes", guard_bytes, 1, 1 << 50))
+                         _arguments.size("guard_bytes", guard_bytes, 1, 1 << 50),
+                         b"" if work_dir is None else os.fsencode(local_path(work_dir)))
         return Folder(space, *_core.folder_info(space, name, 0)[:2])
 
     def folders(self) -> dict[str, Folder]:

@@ -457,7 +457,8 @@ CALLS = {
     "Contents.clean": lambda w: dict(cache=True, replaced=True, old=True),
     "Space.add_folder": lambda w: dict(directory=w.folder / "new", table="new", ignore=["*.o"],
                                        all_links=True, all_modes=True, receive_only=False,
-                                       guard=False, guard_bytes="5GB", reset=False),
+                                       guard=False, guard_bytes="5GB", reset=False,
+                                       work_dir=w.folder / "work"),
     "Folder.list": lambda w: dict(kinds=["old"]),
     "Folder.sync": lambda w: dict(peers=0, **WAIT),
     **{f"Folder.{name}": lambda w: dict(pattern="*")

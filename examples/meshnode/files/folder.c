@@ -21,6 +21,7 @@
 #include "files/progress.h"
 #include "fs/kernel.h"
 #include "lookup.h"
+#include "node/git_ignore.h"
 #include "values/values.h"
 
 /* ---- Selection ---- */
@@ -244,6 +245,23 @@ static void folder_warn_of_patterns(struct cli_context *ctx, const char *collect
     }
 }
 
+static void folder_warn_of_marker(struct cli_context *ctx, const meshsync_folder_info *info)
+{
+    char marker[sizeof info->directory + sizeof "/.meshsync/id"];
+    (void)snprintf(marker, sizeof marker, "%s/.meshsync/id", info->directory);
+    if (access(marker, F_OK) != 0 && errno != ENOTDIR) { /* .meshsync may be the marker. */
+        cli_warn(ctx, "the folder is paused, because its marker is missing; mount its disk, or run "
+                      "'meshnode folder sync' if it was rebuilt");
+    }
+}
+
+void folder_hide_marker(struct cli_context *ctx, const char *directory)
+{
+    if (msy_git_hide_marker(directory)) {
+        cli_warn(ctx, MSY_GIT_MARKER_TEXT);
+    }
+}
+
 int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -270,6 +288,9 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     folder_warn_of_patterns(ctx, collection);
+    if (cli_given(&ctx->args, CLI_OPT_WORK_DIR)) {
+        folder_hide_marker(ctx, argv[1]);
+    }
     char *ignore = folder_ignore_lines(&ctx->args);
     meshsync_folder_options options = {.size = sizeof options,
                                        .ignore = ignore,
@@ -296,12 +317,7 @@ int cmd_folder_add(struct cli_context *ctx, int argc, char **argv)
         return cli_error(ctx, status, &error);
     }
     folder_warn_of_name(ctx, collection);
-    char marker[sizeof info.directory + sizeof "/.meshsync/id"];
-    (void)snprintf(marker, sizeof marker, "%s/.meshsync/id", info.directory);
-    if (access(marker, F_OK) != 0 && errno != ENOTDIR) { /* .meshsync may be the marker. */
-        cli_warn(ctx, "the folder is paused, because its marker is missing; mount its disk, or run "
-                      "'meshnode folder sync' if it was rebuilt");
-    }
+    folder_warn_of_marker(ctx, &info);
     if (ctx->json) {
         return folder_print_identity(ctx, &info);
     }
@@ -548,6 +564,20 @@ static void folder_call_watch(struct progress *progress, struct folder_call *cal
     progress_clear(progress);
 }
 
+struct folder_old_search {
+    struct cli_context *ctx;
+    const char *name;
+};
+
+static int32_t folder_print_old(void *user, const meshsync_folder_item *item)
+{
+    const struct folder_old_search *search = user;
+    if (item->detail[0] == '/' && strcmp(strrchr(item->detail, '/'), search->name) == 0) {
+        io_printf(&search->ctx->io, "%s\n", item->detail);
+    }
+    return 0;
+}
+
 static int folder_apply(struct progress *progress, const struct folder_action *action,
                         const meshsync_folder_info *info, const char *pattern, uint64_t *total)
 {
@@ -564,6 +594,15 @@ static int folder_apply(struct progress *progress, const struct folder_action *a
     } else if (call.count == 0 && action->call == meshsync_folder_restore && !ctx->json) {
         cli_warn(ctx, "no deletion is held; to restore deleted files, name their directory, or "
                       "'**' for all of the last seven days");
+    }
+    if (action->call == meshsync_folder_get && !ctx->json && pattern != NULL &&
+        strstr(pattern, ".meshsync/old/") != NULL) { /* The file may be in the working directory. */
+        struct folder_old_search search = {ctx, strrchr(pattern, '/')};
+        call.status = meshsync_folder_list(ctx->space, info->collection, MESHSYNC_FOLDER_OLD,
+                                           folder_print_old, &search, &call.error);
+        if (call.status != MESHSYNC_OK) {
+            return cli_error(ctx, call.status, &call.error);
+        }
     }
     *total += call.count;
     return CLI_EXIT_DONE;

@@ -34,4 +34,7 @@ void folder_print_summary(struct cli_context *ctx, const meshsync_folder_info *i
 /* Returns the same as a new JSON object, or NULL. */
 json_t *json_of_folder(const struct cli_context *ctx, const meshsync_folder_info *info);
 
+/* Call this before adding a folder with a marker file. A running node would only log it. */
+void folder_hide_marker(struct cli_context *ctx, const char *directory);
+
 #endif

@@ -276,6 +276,9 @@ static int clone_add_folder(struct clone *clone)
         return code;
     }
     update_begin(&sharing->update, sharing->path);
+    if (!resumes) {
+        folder_hide_marker(ctx, sharing->path);
+    }
     const meshsync_folder_options options = {
         .size = sizeof options,
         .ignore = resumes ? NULL : SHARING_NODE_NAME "/\n",

@@ -15,6 +15,7 @@
 #include "commands.h"
 #include "commands/pasted_ticket.h"
 #include "durations.h"
+#include "files/folder.h"
 #include "fs/kernel.h"
 #include "fs/tree.h"
 #include "home_paths.h"
@@ -189,6 +190,9 @@ static int share_folder(struct sharing *sharing)
     struct cli_context *ctx = sharing->ctx;
     struct manifest *manifest = &sharing->manifest;
     meshsync_folder_info info = {.size = sizeof info};
+    if (sharing->is_new) {
+        folder_hide_marker(ctx, sharing->path);
+    }
     const meshsync_folder_options options = {
         .size = sizeof options,
         .ignore = sharing->is_new ? SHARING_NODE_NAME "/\n" : NULL,
@@ -530,6 +534,9 @@ static int share_open(struct sharing *sharing, const char *given)
     }
     if (sharing->fd < 0 && !S_ISDIR(about.st_mode)) {
         return cli_usage(ctx, "'%s' is neither a folder nor a regular file; save it to one", given);
+    }
+    if (sharing->fd >= 0 && cli_given(&ctx->args, CLI_OPT_WORK_DIR)) {
+        return cli_usage(ctx, "--work-dir applies only to a folder; omit it");
     }
     if (!keyed && sharing->fd >= 0) {
         char path[PATH_MAX];
