@@ -171,9 +171,8 @@ typedef struct meshsync_folder_info {
     char reason[MESHSYNC_ERROR_MESSAGE_BYTES_MAX]; /**< Why the folder cannot proceed, or "". */
     char collection[MESHSYNC_NAME_BYTES_MAX + 1];  /**< The name of the collection. */
     uint8_t watch;                                 /**< enum meshsync_folder_watch. @since 0.4 */
-    /** From the lowest bit on, whether `ignore`, `all_links`, `all_modes`, `receive_only`,
-     * `no_guard` and `guard_bytes` are set. Since 0.5. */
-    uint8_t options;
+    uint8_t options;     /**< From the lowest bit on, whether `ignore`, `all_links`, `all_modes`,
+                          `receive_only`, `no_guard` and `guard_bytes` are set. Since 0.5. */
     uint8_t reserved[1]; /**< Always 0. */
     uint32_t open_files; /**< Problems that are only files being written. Since 0.5. */
 } meshsync_folder_info;

@@ -10,7 +10,8 @@ enum {
     GUARD_BYTES_MAX = 1 << 30,  /* every larger one, */
     GUARD_BYTES_SHARE = 10,     /* and in between, this fraction of the folder. */
     GUARD_MINUTES = 10,
-    GUARD_PAUSE_MS = 2000, /* A deletion that has not grown for this long is complete. */
+    GUARD_REBUILD_SHARE = 10, /* A new generation may be smaller by this fraction. */
+    GUARD_PAUSE_MS = 2000,    /* A deletion that has not grown for this long is complete. */
     GUARD_PAUSES_MAX = 30,
     GUARD_PAUSE_BYTES = 1 << 18, /* A few smaller files are not worth a pause. */
     GUARD_TICK_MS = 10,          /* The times of files lag behind the clock by up to one tick. */
@@ -50,6 +51,7 @@ struct guard_member {
 struct guard_count {
     struct guard_sum lost, gained, queued, peak;
     uint64_t held;
+    bool is_default;    /* The collection's guard. */
     uint64_t synced_ms; /* The Unix time at which the last of the queued files was synced. */
 };
 
@@ -282,6 +284,8 @@ static void guard_count_members(struct msy_folder *folder, struct guard_count *c
             msy_folder_stat(folder, member.path, &stamp) == 0) {
             count->gained = guard_plus(count->gained, guard_size(&stamp));
             guard->waiting += waits && !S_ISDIR(stamp.mode);
+        } else if (record.copies_count == 0 && member.lost.files == 0) {
+            msy_rows_delete(&folder->rows, row.kind, row.key); /* A temporary file has gone. */
         }
     }
 }
@@ -308,11 +312,11 @@ static bool guard_exceeds_policy(struct msy_folder *folder, struct guard_count *
     const struct guard_sum now = {info.entries, folder->progress.totals.bytes};
     const struct guard_sum net = guard_net(guard, count);
     const uint64_t percent = policy.guard_percent > 0 ? policy.guard_percent : MSY_GUARD_PERCENT;
-    const bool is_default = policy.guard_keys == MSY_GUARD_KEYS && percent == MSY_GUARD_PERCENT;
+    count->is_default = policy.guard_keys == MSY_GUARD_KEYS && percent == MSY_GUARD_PERCENT;
     count->peak = guard->peak.files > 0 ? guard->peak : guard_plus(now, guard_recent(guard).drop);
     return policy.guard_keys > 0 && net.files > policy.guard_keys &&
            net.files * 100 > percent * count->peak.files &&
-           (!is_default || net.bytes >= count->peak.bytes / 2);
+           (!count->is_default || net.bytes >= count->peak.bytes / 2);
 }
 
 /* Returns the limit in bytes, or UINT64_MAX. */
@@ -354,7 +358,7 @@ static uint64_t guard_replaced_bytes(struct msy_folder *folder, const struct gua
 
 /* ---- New files ---- */
 
-/* True during a hold, and before the decision about deletions that would cause one by themselves. */
+/* True during a hold, and before the decision about deletions that alone would cause one. */
 static bool guard_blocks(struct msy_folder *folder)
 {
     struct msy_folder_guard *guard = folder->guard;
@@ -523,9 +527,12 @@ static bool guard_judge(struct msy_folder *folder, struct msy_folder_entry *entr
     if (may_pause && !was_holding && guard_pauses(guard, count.queued, limit != UINT64_MAX)) {
         return false;
     }
-    const uint64_t replaced =
-        net > limit && !was_holding ? guard_min(guard_replaced_bytes(folder, &count), net) : 0;
-    const bool holds = exceeds || net - replaced > limit;
+    const uint64_t replaced = (exceeds || net > limit) && !was_holding
+                                  ? guard_min(guard_replaced_bytes(folder, &count), net)
+                                  : 0;
+    /* Writing a generation before deleting the previous one loses almost exactly half the peak. */
+    const bool is_rebuild = count.is_default && net - replaced < net / GUARD_REBUILD_SHARE;
+    const bool holds = (exceeds && !is_rebuild) || net - replaced > limit;
     if (holds && !was_holding) {
         guard->peak = count.peak;
         guard->is_blocking = true;

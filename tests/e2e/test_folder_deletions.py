@@ -110,7 +110,8 @@ def without_sessions(checks: support.Checks, place: support.Place) -> None:
         return int(do(target, "folder", "sync", "lab").one()["folders"][0]["held_deletions"])
 
     do(writer, "space", "create", "lab")
-    do(reader, "space", "join", writer.run("space", "invite", "lab", "--role", "reader").out.strip())
+    ticket = writer.run("space", "invite", "lab", "--role", "reader").out.strip()
+    do(reader, "space", "join", ticket)
     write_large(data / "large", 20)
     do(writer, "folder", "add", "lab", data)
     do(reader, "folder", "add", "lab", place.path("d/data"), "--ignore", "large")

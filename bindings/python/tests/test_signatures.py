@@ -542,7 +542,8 @@ def nonsense(parameter):
     if types & {"bool", "Progress", "Reporter"}:
         found += ["false", ["a"]]
     if "int" in types:
-        found += [-2, 1.5, "1M" if parameter.name.startswith("bytes_") else "1"]  # "1" is a size.
+        is_size = parameter.name.startswith(("bytes_", "guard_bytes"))
+        found += [-2, 1.5, "1M" if is_size else "1"]
     if types & {"float", "Span", "History"}:
         found += [math.nan, "soon"]
     if "datetime" in types:

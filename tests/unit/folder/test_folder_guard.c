@@ -103,6 +103,13 @@ static void test_the_default_needs_half_of_the_bytes(void **state)
 {
     (void)state;
     begin();
+    save_many("old/", 0, 130, 50);
+    assert_int_equal(held(), 0);
+    save_many("new/", 0, 125, 50);
+    assert_int_equal(held(), 0);
+    assert_int_equal(held_after_removing("old"), 0);
+    assert_int_equal(held_after_removing("new"), 125);
+    API_OK(meshsync_folder_approve(hosts[A].space, "f", NULL, NULL, &error));
     save("pack", MIB);
     save_many("loose/", 0, 150, 50);
     assert_int_equal(held(), 0);
