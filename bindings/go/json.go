@@ -59,8 +59,10 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 	case needsMethods(v) && !traitsOf(v.Type()).time:
 		return forJSON(c, reflect.ValueOf(ownValue(c, v)), depth+1)
 	case hasJSONTags(v.Type()):
+		checkConcealed(c, v)
 		return taggedForJSON(c, v, depth)
 	case v.Kind() == reflect.Struct:
+		checkConcealed(c, v)
 		return forJSON(c, reflect.ValueOf(simplifyContainer(c, v)), depth)
 	case isList(v):
 		items := make([]any, v.Len())

@@ -56,6 +56,7 @@ func owns[I any](t reflect.Type) bool {
 // The traits of a type decide how it is stored.
 type traits struct {
 	text, sql, json, binary bool
+	valuer                  bool  // It has Value, with or without Scan.
 	time                    bool  // It is time.Time, or is defined as one without MarshalText.
 	private                 bool  // It is a struct with unexported fields and a way to encode them.
 	opaque                  bool  // It is private, and has no exported fields.
@@ -69,7 +70,7 @@ func traitsOf(t reflect.Type) *traits {
 		return cached.(*traits)
 	}
 	is := &traits{text: owns[encoding.TextMarshaler](t), sql: owns[sqlCodec](t),
-		json: owns[jsonCodec](t), binary: owns[binaryCodec](t)}
+		json: owns[jsonCodec](t), binary: owns[binaryCodec](t), valuer: owns[driver.Valuer](t)}
 	if t.Kind() == reflect.Struct {
 		var exported []reflect.StructField
 		var hidden, indirect bool
@@ -146,23 +147,58 @@ func ownValue(c *raw.Call, v reflect.Value) any {
 	return value
 }
 
+func sqlValue(v reflect.Value) (value driver.Value, err error) {
+	err = probe(func() error {
+		value, err = pointerTo(v).(driver.Valuer).Value()
+		return err
+	})
+	return value, err
+}
+
+func reveals(stored, given []byte) bool {
+	stored = bytes.ToLower(stored)
+	return bytes.Contains(stored, bytes.ToLower(bytes.TrimSpace(given))) ||
+		bytes.Contains(stored, hex.AppendEncode(nil, given))
+}
+
+// concealsFields reports whether a struct's Value has room for its texts, but shows none of them.
+func concealsFields(v reflect.Value) bool {
+	if is := traitsOf(v.Type()); !is.valuer || is.text || needsMethods(v) {
+		return false
+	}
+	value, _ := sqlValue(v)
+	own := reflect.ValueOf(value)
+	if !own.IsValid() || !own.CanConvert(bytesType) {
+		return false
+	}
+	stored, size := own.Convert(bytesType).Bytes(), 0
+	for i := range v.NumField() {
+		if f := v.Field(i); isStored(v.Type().Field(i)) && f.CanConvert(bytesType) && f.Len() > 0 {
+			if size += f.Len(); reveals(stored, f.Convert(bytesType).Bytes()) {
+				return false
+			}
+		}
+	}
+	return size > 0 && len(stored) >= size && !json.Valid(stored)
+}
+
 // checkConcealed refuses to store text or bytes as they are if their Value method hides them, as
 // encryption does. Calling Value instead would pass the rows of release 0.4 to Scan.
 func checkConcealed(c *raw.Call, v reflect.Value) {
+	if v.Kind() == reflect.Struct && concealsFields(v) {
+		c.Failf(raw.E_TYPE, "%v would be stored without its Value method, which may encrypt it; "+
+			"tag its column `meshsync:\",bytes\"`, unexport its fields, or use a type without "+
+			"the method", v.Type())
+	}
 	if v.Kind() != reflect.String && v.Kind() != reflect.Slice || v.Len() == 0 ||
 		v.Type().PkgPath() == "" || !v.CanConvert(bytesType) ||
 		!implements[driver.Valuer](v.Type()) || isText(v.Type()) {
 		return
 	}
-	var value any
-	mismatch(c, probe(func() (err error) {
-		value, err = pointerTo(v).(driver.Valuer).Value()
-		return err
-	}))
+	value, err := sqlValue(v)
+	mismatch(c, err)
 	if own := reflect.ValueOf(value); own.IsValid() && own.CanConvert(bytesType) {
-		given, stored := v.Convert(bytesType).Bytes(), bytes.ToLower(own.Convert(bytesType).Bytes())
-		if !bytes.Contains(stored, bytes.ToLower(bytes.TrimSpace(given))) &&
-			!bytes.Contains(stored, hex.AppendEncode(nil, given)) {
+		if !reveals(own.Convert(bytesType).Bytes(), v.Convert(bytesType).Bytes()) {
 			c.Failf(raw.E_TYPE, "%v would be stored without its Value method, which may encrypt it; "+
 				"tag a string's column `meshsync:\",bytes\"`, make the type a struct with an "+
 				"unexported field, or use a plain string or []byte", v.Type())

@@ -5,6 +5,7 @@
 package meshsync
 
 import (
+	"database/sql/driver"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -34,7 +35,7 @@ func findPlain(t reflect.Type, above []reflect.Type) bool {
 	plain := func(inner reflect.Type) bool { return findPlain(inner, append(above, t)) }
 	switch is, kind := traitsOf(t), t.Kind(); {
 	case t == timeType, kind == reflect.Func, slices.Contains(above, t):
-	case t == numberType, is.sql, is.private, implements[json.Marshaler](t), is.text,
+	case t == numberType, is.valuer, is.private, implements[json.Marshaler](t), is.text,
 		implements[json.Unmarshaler](t), implements[encoding.TextUnmarshaler](t):
 		return false
 	case kind == reflect.Interface:
@@ -95,12 +96,16 @@ func compare(c *raw.Call, given, back reflect.Value, depth int) {
 			compare(c, given.Elem(), back.Elem(), depth+1)
 		}
 	case is.valid != nil && isUnset(back):
-		same, remedy = false, "its content is stored as missing, so clear Valid or use another type"
+		same, remedy = false, "its content would read as missing, so clear Valid, use a sql.Null, "+
+			"or tag a new column `meshsync:\",json\"`"
 	case isScalar(t):
 		same = given.Equal(back) ||
 			given.CanFloat() && math.IsNaN(given.Float()) && math.IsNaN(back.Float())
 	case !given.CanInterface(): // An unexported embedded struct.
 		compareFields(c, given, back, depth)
+	case is.valuer && mayOmit(t) && !sameForSQL(c, given, back):
+		same, remedy = false, "its Value method sees data that is not stored, so export that "+
+			"data, or give the type a Scan method and tag its column `meshsync:\",bytes\"`"
 	case is.text && implements[encoding.TextUnmarshaler](t), is.json:
 		// A pair of marshalers defines what the type's value is.
 	case is.private && reflect.DeepEqual(given.Interface(), back.Interface()):
@@ -130,6 +135,46 @@ func compare(c *raw.Call, given, back reflect.Value, depth int) {
 	if !same {
 		c.Failf(raw.E_TYPE, "the %v would read back as another value; %s", t, remedy)
 	}
+}
+
+// mayOmit selects the types of which a comparison of the stored fields could miss a part.
+func mayOmit(t reflect.Type) bool {
+	is := traitsOf(t)
+	return is.text || is.json || t.Kind() == reflect.Struct &&
+		slices.ContainsFunc(reflect.VisibleFields(t), func(f reflect.StructField) bool {
+			return !isStored(f) && f.Tag.Get("meshsync") != "-"
+		})
+}
+
+// sameForSQL reports whether a database would keep the same data of two Valuers.
+func sameForSQL(c *raw.Call, given, back reflect.Value) bool {
+	if reflect.DeepEqual(given.Interface(), back.Interface()) {
+		return true
+	}
+	a, errA := sqlValue(given)
+	b, errB := sqlValue(back)
+	if errA != nil || errB != nil {
+		return errA != nil
+	} else if at, ok := a.(time.Time); ok {
+		other, ok := b.(time.Time)
+		return ok && at.Equal(other)
+	} else if reflect.DeepEqual(a, b) || sameDocument(a, b) {
+		return true
+	} else if !traitsOf(given.Type()).sql {
+		return false
+	}
+	// Value may encrypt with a random nonce.
+	x, y := reflect.New(given.Type()).Elem(), reflect.New(given.Type()).Elem()
+	decodeOwn(c, x, a)
+	decodeOwn(c, y, b)
+	return reflect.DeepEqual(x.Interface(), y.Interface())
+}
+
+// sameDocument ignores the spacing and the escapes of JSON, which Marshal changes.
+func sameDocument(a, b driver.Value) bool {
+	x, errX := json.Marshal(json.RawMessage(fmt.Sprintf("%s", a)))
+	y, errY := json.Marshal(json.RawMessage(fmt.Sprintf("%s", b)))
+	return errX == nil && errY == nil && slices.Equal(x, y)
 }
 
 func compareFields(c *raw.Call, given, back reflect.Value, depth int) {
