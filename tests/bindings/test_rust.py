@@ -91,7 +91,7 @@ def main(folder: Path) -> None:
                           LD_LIBRARY_PATH="", CARGO_TARGET_DIR=str(folder / "target"))
         elif "--more-crates" in sys.argv:
             print(run("cargo", "test", "-q", "--locked", "--test=api", "--", "round_trip::",
-                      "structs::", cwd=RUST, RUSTFLAGS="--cfg more_crates",
+                      "structs::", "omitted::", cwd=RUST, RUSTFLAGS="--cfg more_crates",
                       CARGO_TARGET_DIR=str(OUT / "rust-more-crates")))
         else:
             check_remedies()

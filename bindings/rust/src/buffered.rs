@@ -13,7 +13,7 @@ use serde::de::{self, Expected, IgnoredAny, Unexpected};
 
 use crate::reshape::Refusal;
 use crate::value::{from_msgpack, to_msgpack};
-use crate::{Error, Result};
+use crate::{Error, Result, padding};
 
 pub const LOST: &str = "the number would be rounded or lost within a flattened struct or an enum; \
                         use a wider type that also serializes it";
@@ -143,6 +143,16 @@ impl<E: de::Error> std::error::Error for Watched<E> {}
 impl<E: de::Error> de::Error for Watched<E> {
     fn custom<T: fmt::Display>(message: T) -> Self {
         Self(E::custom(message))
+    }
+
+    fn missing_field(name: &'static str) -> Self {
+        padding::report_missing(name);
+        Self(E::custom(format_args!("missing field `{name}`; use an Option or #[serde(default)]")))
+    }
+
+    fn duplicate_field(name: &'static str) -> Self {
+        padding::report_repeated(name);
+        Self(E::duplicate_field(name))
     }
 
     fn invalid_type(found: Unexpected<'_>, wanted: &dyn Expected) -> Self {

@@ -16,7 +16,7 @@ pub const TIME_FIELDS: [&str; 2] = ["secs_since_epoch", "nanos_since_epoch"];
 pub const DURATION_FIELDS: [&str; 2] = ["secs", "nanos"];
 /// The name and the only field of the struct as which a `serde_json::value::RawValue` serializes.
 pub const RAW_JSON: &str = "$serde_json::private::RawValue";
-const DURATION_KINDS: [i32; 2] = [sys::MESHSYNC_KIND_DURATION, sys::MESHSYNC_KIND_DURATION_NS];
+pub const DURATION_KINDS: [i32; 2] = [sys::MESHSYNC_KIND_DURATION, sys::MESHSYNC_KIND_DURATION_NS];
 pub const TIME_KINDS: [i32; 2] = [sys::MESHSYNC_KIND_TIME, sys::MESHSYNC_KIND_TIME_NS];
 
 /// An owned row, key or cell.

@@ -8,6 +8,7 @@ use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::error::MISSING;
 use crate::exact::{WideIntegers, exact, visitor};
 use crate::ffi::slice;
+use crate::padding::{self, Level};
 use crate::{Error, Result, sys};
 
 /// More than the text of any time, duration or decimal needs.
@@ -131,7 +132,12 @@ impl Cell {
             ("newtype_struct", _) => to.visit_newtype_struct(self),
             ("enum", Self::Str(name)) => to.visit_enum(name.as_str().into_deserializer()),
             ("enum", Self::Map(cells)) if present(cells).count() == 1 => {
-                to.visit_enum(MapAccessDeserializer::new(MapDeserializer::new(present(cells))))
+                let _level = Level::enter();
+                let variant = present(cells).inspect(|(name, _)| {
+                    padding::report_scalar(&name.as_name().unwrap_or_default());
+                    padding::report_key();
+                });
+                to.visit_enum(MapAccessDeserializer::new(MapDeserializer::new(variant)))
             }
             ("unit_struct", _) if self.to_bytes().is_some_and(|data| data.is_empty()) => {
                 to.visit_unit()
@@ -164,9 +170,16 @@ impl Cell {
                 | Self::Decimal(text)
                 | Self::Clock(text)
                 | Self::Temporal { text, .. },
-            ) => to.visit_str(text),
+            ) => {
+                padding::report_scalar(text);
+                to.visit_str(text)
+            }
             (_, Self::Bytes(data) | Self::Json(data)) => to.visit_borrowed_bytes(data),
-            (_, Self::List(items)) => SeqDeserializer::new(items.iter()).deserialize_any(to),
+            (_, Self::List(items)) => {
+                let _level = Level::enter();
+                let items = items.iter().inspect(|_| padding::report_item());
+                SeqDeserializer::new(items).deserialize_any(to)
+            }
             (_, Self::Map(cells)) => {
                 check_names(cells, fields)?;
                 let mut column = None;
@@ -176,9 +189,11 @@ impl Cell {
                     column = next.map(|(name, _)| name);
                     next
                 });
-                to.visit_map(MapDeserializer::new(cells)).map_err(|error: Error| match column {
-                    Some(Self::Str(name)) => error.within(format_args!("column {name:?}")),
-                    _ => error,
+                padding::visit_map(to, MapDeserializer::new(cells)).map_err(|error: Error| {
+                    match column {
+                        Some(Self::Str(name)) => error.within(format_args!("column {name:?}")),
+                        _ => error,
+                    }
                 })
             }
         }

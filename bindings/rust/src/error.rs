@@ -5,7 +5,7 @@ use std::{fmt, io, mem::MaybeUninit};
 
 use serde::de::{Expected, Unexpected};
 
-use crate::{ErrorKind, buffered, ffi::text_at, remedies, reshape::Refusal, sys};
+use crate::{ErrorKind, buffered, ffi::text_at, padding, remedies, reshape::Refusal, sys};
 
 pub(crate) const MISSING: &str = "it is missing; use an Option or #[serde(default)]";
 
@@ -92,6 +92,7 @@ impl serde::de::Error for Error {
     }
 
     fn duplicate_field(name: &'static str) -> Self {
+        padding::report_repeated(name);
         buffered::report_refusal(Refusal::Duplicate(name));
         Self::mismatch(format_args!(
             "column {name:?} and its alias disagree; move or clear the old cell with update()"
@@ -104,6 +105,7 @@ impl serde::de::Error for Error {
     }
 
     fn missing_field(name: &'static str) -> Self {
+        padding::report_missing(name);
         Self::missing(name)
     }
 }

@@ -8,6 +8,7 @@ use serde::de::{self, Deserialize, DeserializeSeed, Deserializer, Visitor};
 
 use crate::buffered::{self, Action, LOST, Number, Route, Watched};
 use crate::cell::RAW_JSON;
+use crate::padding::{self, Level};
 
 const ROUNDED: &str = "the number would be rounded; use a wider type";
 
@@ -174,8 +175,15 @@ macro_rules! visits {
             self.inner.$method($($name)?)
         }
     )*};
+    (keys: $($method:ident($type:ty),)*) => {$(
+        fn $method<E: de::Error>(self, x: $type) -> Result<T::Value, E> {
+            padding::report_scalar(&x);
+            self.inner.$method(x)
+        }
+    )*};
     (integers: $($method:ident($type:ty),)*) => {$(
         fn $method<E: de::Error>(self, n: $type) -> Result<T::Value, E> {
+            padding::report_scalar(&n);
             let wide = n.into();
             if !self.keeps_integer(wide) {
                 return Err(E::custom(ROUNDED));
@@ -183,8 +191,9 @@ macro_rules! visits {
             self.deliver(Number::Whole(wide), |to| to.keeps_integer(wide), |to| to.$method(n))
         }
     )*};
-    (nested: $($method:ident($access:ident),)*) => {$(
+    (nested: $($method:ident($access:ident) $(in $level:expr)?,)*) => {$(
         fn $method<A: de::$access<'de>>(self, from: A) -> Result<T::Value, A::Error> {
+            $(let _level = $level;)?
             self.inner.$method(exact(from, self.json)).map_err(|error| error.0)
         }
     )*};
@@ -217,15 +226,23 @@ impl<'de, T: Visitor<'de>> Visitor<'de> for Exact<'_, T> {
         visit_u8(u8), visit_u16(u16), visit_u32(u32), visit_u64(u64),
     }
 
+    visits! { keys:
+        visit_bool(bool), visit_i128(i128), visit_u128(u128),
+        visit_str(&str), visit_borrowed_str(&'de str), visit_string(String),
+    }
+
     visits! { plain:
-        visit_none(), visit_unit(), visit_bool(x: bool), visit_i128(x: i128), visit_u128(x: u128),
-        visit_str(x: &str), visit_borrowed_str(x: &'de str), visit_string(x: String),
+        visit_none(), visit_unit(),
         visit_bytes(x: &[u8]), visit_borrowed_bytes(x: &'de [u8]), visit_byte_buf(x: Vec<u8>),
     }
 
     visits! { nested:
-        visit_some(Deserializer), visit_newtype_struct(Deserializer), visit_seq(SeqAccess),
-        visit_map(MapAccess), visit_enum(EnumAccess),
+        visit_some(Deserializer), visit_newtype_struct(Deserializer),
+        visit_seq(SeqAccess) in Level::enter(), visit_enum(EnumAccess) in Level::enter(),
+    }
+
+    fn visit_map<A: de::MapAccess<'de>>(self, from: A) -> Result<T::Value, A::Error> {
+        padding::visit_map(self.inner, exact(from, self.json)).map_err(|error| error.0)
     }
 }
 
@@ -238,8 +255,9 @@ impl<'de, T: DeserializeSeed<'de>> DeserializeSeed<'de> for Exact<'_, T> {
 }
 
 macro_rules! pass_seed {
-    ($($method:ident -> $result:ty,)*) => {
+    ($($method:ident -> $result:ty $(=> $first:expr)?,)*) => {
         $(fn $method<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<$result, Self::Error> {
+            $($first;)?
             self.inner.$method(exact(seed, self.json)).map_err(Watched)
         })*
 
@@ -251,7 +269,7 @@ macro_rules! pass_seed {
 
 impl<'de, T: de::SeqAccess<'de>> de::SeqAccess<'de> for Exact<'_, T> {
     type Error = Watched<T::Error>;
-    pass_seed! { next_element_seed -> Option<S::Value>, }
+    pass_seed! { next_element_seed -> Option<S::Value> => padding::report_item(), }
 }
 
 impl<'de, T: de::MapAccess<'de>> de::MapAccess<'de> for Exact<'_, T> {
@@ -267,7 +285,8 @@ impl<'a, 'de, T: de::EnumAccess<'de>> de::EnumAccess<'de> for Exact<'a, T> {
         self,
         seed: S,
     ) -> Result<(S::Value, Self::Variant), Self::Error> {
-        let (name, content) = self.inner.variant_seed(seed).map_err(Watched)?;
+        let (name, content) = self.inner.variant_seed(exact(seed, self.json)).map_err(Watched)?;
+        padding::report_key();
         Ok((name, exact(content, self.json)))
     }
 }

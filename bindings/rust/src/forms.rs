@@ -9,6 +9,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::buffered::verified_with_refusals;
 use crate::cell::{Cell, NANOS_PER_SECOND};
+use crate::omitted::restoring;
 use crate::reshape::{Attempt, Read, Refusal, attempt, settle};
 use crate::{Error, Result};
 
@@ -142,9 +143,11 @@ impl Search<'_> {
         let maps = |of: &Attempt| of.refusals.iter().filter(|one| **one == Refusal::Map).count();
         let (taken, mut open): (Vec<_>, Vec<_>) =
             (0..self.stored.len()).partition(|&at| self.output(attempt, at).is_some());
+        // An empty map would start a search for the fields of a SystemTime.
+        let probe = Cell::Map(vec![(Cell::Str(String::new()), Cell::Bool(false))]);
         open.retain(|&at| {
             self.forms(at).next().is_some()
-                && maps(&settle(self.read, replaced(row, at, Cell::Map(vec![]))).1) > maps(attempt)
+                && maps(&settle(self.read, replaced(row, at, probe.clone())).1) > maps(attempt)
         });
         ((attempt.output.is_ok(), taken.len(), open.len()), open)
     }
@@ -201,7 +204,7 @@ pub fn fit(read: Read, row: &Cell) -> Result<Cell> {
 
 /// Converts a row or a key to the user's type.
 pub fn convert<T: Serialize + DeserializeOwned>(row: &Cell) -> Result<T> {
-    let read = |row: &Cell| verified_with_refusals(|| T::deserialize(row));
+    let read = |row: &Cell| restoring(row, || verified_with_refusals(|| T::deserialize(row)));
     match read(row) {
         (Ok(value), refusals) if refusals.is_empty() => Ok(value),
         _ => read(&fit(attempt::<T>, row)?).0,

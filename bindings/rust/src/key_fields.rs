@@ -6,6 +6,7 @@ use serde::{Serialize, forward_to_deserialize_any};
 
 use crate::cell::Cell;
 use crate::forms::fit;
+use crate::padding::exempting;
 use crate::reshape::{Read, attempt};
 use crate::skipped::{Outline, outline};
 use crate::{Error, Result, missing};
@@ -63,11 +64,12 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
     }
 
     // Enums and structs that use flatten hide their fields, and a map must not receive the key.
-    let result = missing::convert::<R>(row.clone());
+    let result = exempting(names, || missing::convert::<R>(row.clone()));
     if result.as_ref().is_ok_and(|row| matches!(outline(row), Outline::Other)) {
         return result;
     }
-    let is_filled = key().is_ok_and(|key| fill(attempt::<R>, &mut row, names, &key));
+    let is_filled =
+        key().is_ok_and(|key| exempting(names, || fill(attempt::<R>, &mut row, names, &key)));
     if is_filled { missing::convert(row) } else { result }
 }
 

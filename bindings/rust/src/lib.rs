@@ -28,6 +28,8 @@ mod key_fields;
 mod missing;
 mod node;
 mod nulls;
+mod omitted;
+mod padding;
 mod range;
 mod remedies;
 mod reshape;

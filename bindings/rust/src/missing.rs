@@ -1,53 +1,89 @@
 // SPDX-License-Identifier: Apache-2.0
-//! Reads a missing value as the value that its field stores in that way.
+//! A column has one missing value, but a field may be both skipped and null, as with
+//! `double_option`. The missing value then stands for the skipped state.
+
+use std::collections::BTreeSet;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::cell::Cell;
 use crate::nulls::Place;
-use crate::skipped::{Outline, outline};
+use crate::padding::exempting;
+use crate::skipped::{Outline, custom_nulls, field_types, outline};
 use crate::{Error, Result, forms};
 
-/// Returns the position of the missing value that has caused an error.
-fn blamed(cells: &[(Cell, Cell)], error: &Error) -> Option<usize> {
-    cells.iter().position(|(name, cell)| {
-        *cell == Cell::Null && name.as_name().is_some_and(|name| error.is_in_column(name))
+/// The fields that have been seen skipped. One value does not show that: `double_option` serializes
+/// `Some(None)` with the same calls as any other `with` module serializes `None`.
+fn skippable() -> MutexGuard<'static, BTreeSet<u64>> {
+    static FIELDS: Mutex<BTreeSet<u64>> = Mutex::new(BTreeSet::new());
+    FIELDS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn field_id<R>(row: &R, name: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    (std::any::type_name::<R>(), std::mem::discriminant(row), name).hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Refuses a null that is known to read back as the skipped state.
+pub fn check<R: Serialize>(row: &R, outline: &Outline, cells: &[(Cell, Cell)]) -> Result<()> {
+    if let Outline::Struct(skipped) = outline {
+        for name in skipped {
+            skippable().insert(field_id(row, name));
+        }
+    }
+    let mut nulls =
+        cells.iter().filter(|cell| cell.1 == Cell::Null).flat_map(|cell| cell.0.as_name());
+    let is_lost = |name: &&str| {
+        let is_skippable = skippable().contains(&field_id(row, name));
+        is_skippable && custom_nulls(row).iter().any(|null| null == name)
+    };
+    nulls.find(is_lost).map_or(Ok(()), |name| {
+        Err(Error::mismatch(format!(
+            "column {name:?}: a null, such as Some(None), would read back as the skipped field; \
+             write None, or nest the field in a column of the type json"
+        )))
     })
 }
 
-/// Offers empty values to the fields without a default, and accepts those that they would skip.
-fn with_skipped<R: Serialize + DeserializeOwned>(
-    cells: &[(Cell, Cell)],
-    error: &Error,
-) -> Option<R> {
-    use Cell::{Bool, Int, List, Map, Str};
-    let at = blamed(cells, error)?;
-    let name = cells[at].0.as_name()?;
-    let mut cells = cells.to_vec();
-    let result = [List(vec![]), Str(String::new()), Map(vec![]), Int(0), Bool(false)]
-        .into_iter()
-        .map(|empty| {
-            cells[at].1 = empty;
-            forms::convert::<R>(&Map(cells.clone()))
-        })
-        .find(|result| !result.as_ref().is_err_and(|error| error.is_in_column(name)))?;
-    let row = result.map_or_else(|error| with_skipped(&cells, &error), Some)?;
-    matches!(outline(&row), Outline::Struct(skipped) if skipped.contains(&name)).then_some(row)
+fn without(cells: &[(Cell, Cell)], is_chosen: impl Fn(&str) -> bool) -> Option<Cell> {
+    let kept =
+        cells.iter().filter(|one| one.1 != Cell::Null || !one.0.as_name().is_some_and(&is_chosen));
+    Some(Vec::from_iter(kept.cloned())).filter(|kept| kept.len() < cells.len()).map(Cell::Map)
 }
 
 pub fn convert<R: Serialize + DeserializeOwned>(mut row: Cell) -> Result<R> {
-    let result = forms::convert::<R>(&row);
-    let Cell::Map(cells) = &mut row else { return result };
-    if cells.iter().all(|(_, cell)| *cell != Cell::Null) {
-        return result;
-    }
-    let read = result.or_else(|error| with_skipped(cells, &error).ok_or(error))?;
-    // An insert refuses Some(None), so a field that has read that was None.
-    match read.serialize(Place::Row).err().and_then(|error| blamed(cells, &error)) {
-        Some(at) => {
-            cells.remove(at);
-            Ok(convert(row).unwrap_or(read))
+    let read = forms::convert::<R>;
+    let mut value = read(&row)?;
+    loop {
+        let Cell::Map(cells) = &row else { return Ok(value) };
+        if cells.iter().all(|(_, cell)| *cell != Cell::Null) {
+            return Ok(value);
         }
-        None => Ok(read),
+        // What an insert refuses was not written: Some(None), or a null in a flattened map.
+        let refused = value.serialize(Place::Row).err().and_then(|error| {
+            let rest = without(cells, |name| error.is_in_column(name))?;
+            Some((read(&rest).ok()?, rest))
+        });
+        let skipped = |name: String| {
+            let rest = without(cells, |column| column == name)?;
+            let other = exempting(std::slice::from_ref(&name), || read(&rest)).ok()?;
+            let id = field_id(&other, &name);
+            let is_skipped = field_types(&other).iter().all(|field| field.0 != name);
+            (is_skipped && id == field_id(&value, &name)).then(|| {
+                skippable().insert(id);
+                (other, rest)
+            })
+        };
+        let nulls = || match outline(&value) {
+            Outline::Other => vec![],
+            _ => custom_nulls(&value),
+        };
+        match refused.or_else(|| nulls().into_iter().find_map(skipped)) {
+            Some(better) => (value, row) = better,
+            None => return Ok(value),
+        }
     }
 }

@@ -9,16 +9,23 @@ use crate::{Error, Result};
 
 const NESTED: &str = "Some(None) or Some(null) would read back as None; write None, or use an enum";
 const UNIT: &str = "a flattened variant without data leaves no cell; give its enum a serde tag";
+const ENTRY: &str = "a null in a flattened map would read back as no entry; remove the entry";
 
 /// Where a value is stored. As a serializer, it returns whether the value is null.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Place {
     Document,
     Row,
+    /// A row that uses `flatten`.
+    FlatRow,
     /// The cells of an update.
     Patch,
     /// One of those, which `Some(None)` clears.
     PatchCell,
+    /// Serde's buffer, which has no 128-bit integers.
+    Buffer,
+    /// A duration column, which returns seconds.
+    Duration,
 }
 
 /// `packed` is the value's MessagePack, in which most values show that they have no null.
@@ -29,12 +36,20 @@ pub fn check(value: &(impl Serialize + ?Sized), packed: &[u8], place: Place) -> 
 
 impl Place {
     fn item<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {
-        let inner = if self == Self::Patch { Self::PatchCell } else { Self::Document };
+        let inner = match self {
+            Self::Patch => Self::PatchCell,
+            Self::Buffer | Self::Duration => self,
+            _ => Self::Document,
+        };
         value.serialize(inner).map(drop)
     }
 
     fn locate(self, name: impl std::fmt::Display, error: Error) -> Error {
-        let noun = if matches!(self, Self::Row | Self::Patch) { "column" } else { "field" };
+        let noun = if matches!(self, Self::Row | Self::FlatRow | Self::Patch) {
+            "column"
+        } else {
+            "field"
+        };
         error.within(format_args!("{noun} {name}"))
     }
 
@@ -60,6 +75,28 @@ macro_rules! methods {
 impl Serializer for Place {
     type Ok = bool;
     type Error = Error;
+    type SerializeMap = Self;
+
+    fn serialize_map(self, len: Option<usize>) -> Result<Self> {
+        Ok(if self == Self::Row && len.is_none() { Self::FlatRow } else { self })
+    }
+
+    fn serialize_i128(self, _: i128) -> Result<bool> {
+        if self == Self::Buffer { Err(Error::mismatch("128 bits")) } else { Ok(false) }
+    }
+
+    fn serialize_u128(self, _: u128) -> Result<bool> {
+        self.serialize_i128(0)
+    }
+
+    fn collect_str<T: std::fmt::Display + ?Sized>(self, value: &T) -> Result<bool> {
+        let name = type_name::<T>();
+        let is_span = self == Self::Duration && name.contains("jiff") && name.ends_with("::Span");
+        if is_span && value.to_string().contains(['Y', 'W', 'D', 'H', 'M']) {
+            return Err(Error::mismatch("units"));
+        }
+        Ok(false)
+    }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<bool> {
         match value.serialize(self)? {
@@ -91,14 +128,13 @@ impl Serializer for Place {
     methods! { false:
         serialize_i8(i8), serialize_i16(i16), serialize_i32(i32), serialize_i64(i64),
         serialize_u8(u8), serialize_u16(u16), serialize_u32(u32), serialize_u64(u64),
-        serialize_i128(i128), serialize_u128(u128), serialize_f32(f32), serialize_f64(f64),
+        serialize_f32(f32), serialize_f64(f64),
         serialize_bool(bool), serialize_char(char), serialize_str(&str), serialize_bytes(&[u8]),
         serialize_unit_struct(&str), serialize_unit_variant(&str, u32, &str),
     }
 
     methods! {
         serialize_seq(Option<usize>) -> SerializeSeq,
-        serialize_map(Option<usize>) -> SerializeMap,
         serialize_tuple(usize) -> SerializeTuple,
         serialize_struct(&str, usize) -> SerializeStruct,
         serialize_tuple_struct(&str, usize) -> SerializeTupleStruct,
@@ -143,8 +179,19 @@ compounds! {
             K: Serialize + ?Sized,
             V: Serialize + ?Sized,
         {
-            let is_variant = *self == Self::Row && type_name::<V>() == type_name::<()>();
-            let checked = if is_variant { Err(Error::mismatch(UNIT)) } else { self.item(value) };
+            let is_row = matches!(self, Self::Row | Self::FlatRow);
+            // The name of a struct's field is a str, which a map cannot have as its key.
+            let is_entry = *self == Self::FlatRow && type_name::<K>() != type_name::<str>();
+            // As in release 0.4, a map of the user's own nullable type receives every column.
+            let kind = type_name::<V>().trim_start_matches('&');
+            let is_entry = is_entry && (kind.starts_with("core::") || kind.starts_with("serde"));
+            let checked = if is_row && type_name::<V>() == type_name::<()>() {
+                Err(Error::mismatch(UNIT))
+            } else if is_entry && matches!(value.serialize(Self::Document), Ok(true)) {
+                Err(Error::mismatch(ENTRY))
+            } else {
+                self.item(value)
+            };
             checked.map_err(|e| self.locate(serde_json::to_string(key).unwrap_or_default(), e))
         }
     },

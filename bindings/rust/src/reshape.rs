@@ -11,6 +11,7 @@ use serde::de::{DeserializeOwned, Expected, Unexpected};
 use crate::buffered::with_refusals;
 use crate::cell::{Cell, DURATION_FIELDS, NANOS_PER_SECOND, TIME_FIELDS};
 use crate::extension::{TIMESTAMP, TIMESTAMP_EXPECTED};
+use crate::omitted::restoring;
 use crate::{Error, Result, forms};
 
 /// A form that a field has refused. A time has its text.
@@ -90,7 +91,7 @@ pub struct Attempt {
 pub type Read = fn(&Cell) -> Attempt;
 
 pub fn attempt<T: Serialize + DeserializeOwned>(row: &Cell) -> Attempt {
-    let (result, refusals) = with_refusals(|| T::deserialize(row));
+    let (result, refusals) = restoring(row, || with_refusals(|| T::deserialize(row)));
     Attempt { output: result.map(|value| Cell::of(&value).unwrap_or(Cell::Null)), refusals }
 }
 

@@ -7,6 +7,8 @@ use std::fmt::Error;
 
 use serde::ser::{Impossible, Serialize, SerializeMap, SerializeStruct, Serializer};
 
+use crate::nulls::Place;
+
 type Names = Vec<&'static str>;
 type Types = Vec<(String, &'static str)>;
 type Other = Impossible<Names, Error>;
@@ -22,7 +24,12 @@ pub enum Outline {
 
 pub fn outline(row: &impl Serialize) -> Outline {
     let mut flattened = false;
-    match row.serialize(Skipped { names: Vec::new(), flattened: &mut flattened, types: None }) {
+    match row.serialize(Skipped {
+        names: Vec::new(),
+        flattened: &mut flattened,
+        types: None,
+        filter: Filter::All,
+    }) {
         Ok(names) => Outline::Struct(names),
         Err(_) if flattened => Outline::Flattened,
         Err(_) => Outline::Other,
@@ -31,9 +38,50 @@ pub fn outline(row: &impl Serialize) -> Outline {
 
 /// Returns the name and the type of each field that a struct or a map serializes.
 pub fn field_types(row: &impl Serialize) -> Types {
+    select(row, Filter::All)
+}
+
+/// Returns the fields that serialize as null, other than those of the type `Option`.
+pub fn custom_nulls(row: &impl Serialize) -> Vec<String> {
+    select(row, Filter::CustomNull).into_iter().map(|field| field.0).collect()
+}
+
+/// Returns the fields whose values a place cannot hold.
+pub fn unfit(row: &impl Serialize, place: Place) -> Vec<String> {
+    select(row, Filter::Unfit(place)).into_iter().map(|field| field.0).collect()
+}
+
+#[derive(Clone, Copy)]
+enum Filter {
+    All,
+    CustomNull,
+    Unfit(Place),
+}
+
+impl Filter {
+    fn accepts<T: Serialize + ?Sized>(self, value: &T) -> bool {
+        match self {
+            Self::All => true,
+            Self::CustomNull => {
+                !type_name::<T>().starts_with("core::option::")
+                    && matches!(value.serialize(Place::Document), Ok(true))
+            }
+            Self::Unfit(place) => {
+                value.serialize(place).is_err() && value.serialize(Place::Document).is_ok()
+            }
+        }
+    }
+}
+
+fn select(row: &impl Serialize, filter: Filter) -> Types {
     let mut types = Vec::new();
-    row.serialize(Skipped { names: Vec::new(), flattened: &mut false, types: Some(&mut types) })
-        .ok();
+    row.serialize(Skipped {
+        names: Vec::new(),
+        flattened: &mut false,
+        types: Some(&mut types),
+        filter,
+    })
+    .ok();
     types
 }
 
@@ -41,6 +89,7 @@ struct Skipped<'a> {
     names: Names,
     flattened: &'a mut bool,
     types: Option<&'a mut Types>,
+    filter: Filter,
 }
 
 impl SerializeMap for Skipped<'_> {
@@ -49,12 +98,21 @@ impl SerializeMap for Skipped<'_> {
 
     fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Error> {
         let name = serde_json::to_value(key).map_err(|_| Error)?;
-        self.types.as_mut().ok_or(Error)?.push((name.as_str().ok_or(Error)?.into(), ""));
+        self.types
+            .as_mut()
+            .ok_or(Error)?
+            .push((name.as_str().ok_or(Error)?.into(), type_name::<T>()));
         Ok(())
     }
 
-    fn serialize_value<T: ?Sized>(&mut self, _: &T) -> Result<(), Error> {
-        self.types.as_mut().and_then(|types| types.last_mut()).ok_or(Error)?.1 = type_name::<T>();
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
+        let types = self.types.as_mut().ok_or(Error)?;
+        let (name, key) = types.pop().ok_or(Error)?;
+        // The entries of a flattened map are not fields.
+        if matches!(self.filter, Filter::CustomNull) && key != type_name::<str>() {
+            return Ok(());
+        }
+        types.extend(self.filter.accepts(value).then_some((name, type_name::<T>())));
         Ok(())
     }
 
@@ -67,8 +125,12 @@ impl SerializeStruct for Skipped<'_> {
     type Ok = Names;
     type Error = Error;
 
-    fn serialize_field<T: ?Sized>(&mut self, name: &str, _: &T) -> Result<(), Error> {
-        if let Some(types) = &mut self.types {
+    fn serialize_field<T: Serialize + ?Sized>(
+        &mut self,
+        name: &str,
+        value: &T,
+    ) -> Result<(), Error> {
+        if let Some(types) = self.types.as_mut().filter(|_| self.filter.accepts(value)) {
             types.push((name.into(), type_name::<T>()));
         }
         Ok(())

@@ -6,17 +6,18 @@ use std::{borrow::Borrow, collections::HashMap, marker::PhantomData};
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use crate::cell::{Arena, Cell, TIME_KINDS};
+use crate::cell::{Arena, Cell, DURATION_KINDS, TIME_KINDS};
 use crate::ffi::{bytes, c_string, slice, text_at, unless};
-use crate::field_types::{has_offset, is_bare_variant, needs_offset};
+use crate::field_types::{has_offset, is_bare_variant, is_buffered, is_wide, needs_offset};
 use crate::nulls::Place;
 use crate::range::{ALL, Bounds, Scan, prefix_bounds};
-use crate::skipped::{Outline, outline};
+use crate::skipped::{Outline, outline, unfit};
 use crate::transaction::Source;
 use crate::value::with_path;
 use crate::{Collection, Condition, Entry, Error, ErrorKind, Path, Range, Result, Sibling, Value};
 use crate::{
-    ReadTransaction, Space, Version, WriteTransaction, decode, forms, key_fields, sys, verify,
+    ReadTransaction, Space, Version, WriteTransaction, decode, forms, key_fields, missing, sys,
+    verify,
 };
 
 /// Pairs of a column's name and its type, such as `("embedding", "f4[384]")`.
@@ -133,6 +134,18 @@ unsafe fn copy_row(row: &sys::meshsync_table_row) -> Result<Cell> {
             .map(|cell| Ok((Cell::Str(text_at(cell.name)), decode::copy(cell)?)))
     };
     cells.collect::<Result<_>>().map(Cell::Map)
+}
+
+/// A flattened field serializes as the row's own do, so only a verified table can tell them apart.
+fn check_wide(row: &impl Serialize, cells: &[(Cell, Cell)]) -> Result<()> {
+    if !cells.iter().any(|cell| is_wide(&cell.1)) || !is_buffered(row) {
+        return Ok(());
+    }
+    let Some(name) = unfit(row, Place::Buffer).pop() else { return Ok(()) };
+    Err(Error::mismatch(format!(
+        "column {name:?}: serde cannot read an i128 or a u128 within flatten or an enum; serialize \
+         it as text, or keep it in the outer struct and call TableDefinition::verified"
+    )))
 }
 
 fn join_key(mut parts: Vec<Cell>) -> Cell {
@@ -313,13 +326,20 @@ impl Handle {
     fn row(&self, key: &[u8], row: &impl Serialize, place: Place) -> Result<Cell> {
         let stored = Cell::to_store(row, place).and_then(|mut stored| {
             self.check_offsets(row, &stored)?;
+            self.check_spans(row)?;
             // A map would not read the key back, so the library refuses it as an unknown column.
             if let (Cell::Map(cells), outline @ (Outline::Struct(_) | Outline::Flattened)) =
                 (&mut stored, outline(row))
             {
+                if place == Place::Row && self.read_back.is_none() {
+                    missing::check(row, &outline, cells)?;
+                    check_wide(row, cells)?;
+                }
                 self.strip_key(key, cells)?;
-                if place == Place::Row {
-                    self.clear_skipped(outline, cells)?;
+                if let (Place::Row, Outline::Struct(mut names)) = (place, outline) {
+                    names.retain(|name| self.columns.contains_key(*name));
+                    cells
+                        .extend(names.into_iter().map(|name| (Cell::Str(name.into()), Cell::Null)));
                 }
             }
             Ok(stored)
@@ -343,21 +363,19 @@ impl Handle {
         Ok(())
     }
 
-    fn clear_skipped(&self, outline: Outline, cells: &mut Vec<(Cell, Cell)>) -> Result<()> {
-        if let Outline::Struct(mut names) = outline {
-            names.retain(|name| self.columns.contains_key(*name));
-            cells.extend(names.into_iter().map(|name| (Cell::Str(name.into()), Cell::Null)));
-        } else if self.insert_mode == sys::MESHSYNC_ROW_UPDATE {
-            let has =
-                |column| cells.iter().any(|(name, _)| matches!(name, Cell::Str(n) if n == column));
-            if let Some(column) = self.columns.keys().filter(|column| !has(*column)).min() {
-                return Err(Error::mismatch(format!(
-                    "column {column:?}: the row omits it, and flatten hides whether to clear it; \
-                     declare the row's columns(), or keep it with update()"
-                )));
-            }
+    fn check_spans(&self, row: &impl Serialize) -> Result<()> {
+        let is_duration = |column: &sys::meshsync_type| DURATION_KINDS.contains(&column.kind);
+        if !self.columns.values().any(is_duration) {
+            return Ok(());
         }
-        Ok(())
+        let mut names = unfit(row, Place::Duration).into_iter();
+        let Some(name) = names.find(|name| self.columns.get(name).is_some_and(is_duration)) else {
+            return Ok(());
+        };
+        Err(Error::mismatch(format!(
+            "column {name:?}: the Span would lose its units; use a SignedDuration, or a column of \
+             the type str"
+        )))
     }
 
     fn cells(&self, arena: &mut Arena, row: Cell) -> Result<Vec<sys::meshsync_cell>> {
@@ -554,12 +572,20 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
         unsafe { call!(meshsync_table_put(table.raw, txn.raw, &write)) }
     }
 
-    /// Without declared columns, a cell may be the previous variant's or another program's.
-    fn check_variant(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
+    /// Without declared columns, a cell that the row omits may be outdated or another program's.
+    fn check_omitted(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
         let table = &self.handle;
-        if table.insert_mode != sys::MESHSYNC_ROW_UPDATE || !is_bare_variant(row) {
+        if table.insert_mode != sys::MESHSYNC_ROW_UPDATE {
             return Ok(());
         }
+        let omits = || table.columns.keys().any(|name| cells.field(name).is_none());
+        let doubt = if is_bare_variant(row) {
+            "the cell may belong to the previous variant"
+        } else if matches!(outline(row), Outline::Flattened) && omits() {
+            "the row omits it, and flatten hides whether to clear it"
+        } else {
+            return Ok(());
+        };
         let snapshot = self.values.source.snapshot()?;
         // SAFETY: the row is copied at once.
         let old = unsafe {
@@ -570,8 +596,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
             old.iter().filter(|old| old.1 != Cell::Null).filter_map(|old| old.0.as_name());
         let Some(name) = names.find(|name| cells.field(name).is_none()) else { return Ok(()) };
         let message = format!(
-            "column {name:?}: the cell may belong to the previous variant; declare the row's \
-             columns(), or keep it with update()"
+            "column {name:?}: {doubt}; declare the row's columns(), or keep it with update()"
         );
         Err(table.name_key(key, Error::mismatch(message)))
     }
@@ -591,7 +616,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
 
     /// Replaces the columns that the definition declares or the row names, and keeps all others.
     /// A field that `skip_serializing_if` omits becomes missing. In a struct that uses `flatten`,
-    /// omitting a column causes [`ErrorKind::Type`] unless the definition declares columns.
+    /// omitting a stored cell causes [`ErrorKind::Type`] unless the definition declares columns.
     pub fn insert<Q: Serialize + ?Sized>(&mut self, key: &Q, row: &R) -> Result<()>
     where
         K: Borrow<Q>,
@@ -611,7 +636,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     {
         let key = self.key(key)?;
         let cells = self.handle.row(&key, row, Place::Row)?;
-        self.check_variant(&key, row, &cells)?;
+        self.check_omitted(&key, row, &cells)?;
         self.verify(&key, row, &cells)?;
         self.put(self.values.transaction, &key, cells, self.handle.insert_mode, condition)
     }

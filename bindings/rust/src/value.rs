@@ -6,10 +6,12 @@ use std::borrow::Cow;
 use serde::{Deserialize, Serialize};
 
 use crate::buffered::verified;
+use crate::cell::Cell;
 use crate::error::checked;
 use crate::exact::{WideIntegers, exact};
 use crate::ffi::{bytes, list, slice, text_at};
 use crate::nulls::{self, Place};
+use crate::omitted::restoring;
 use crate::{Error, ErrorKind, FileRef, Result, sys};
 
 /// A key (`"a"`, `b"a"`), or a key with nested map fields (`("a", "size", "width")`, [`Path`]).
@@ -219,11 +221,12 @@ impl Value<'_> {
     /// Decodes MessagePack or JSON. A number that does not fit causes [`ErrorKind::Type`].
     /// `Serialize` is needed to check the numbers in flattened structs and in enums.
     pub fn unpack<'v, T: Serialize + Deserialize<'v>>(&'v self) -> Result<T> {
-        match self {
+        let read = || match self {
             Self::Msgpack(packed) => verified(|| from_msgpack(packed)),
             Self::Json(text) => verified(|| from_json(text).map_err(Error::mismatch)),
             _ => Err(Error::mismatch("expected a Value::Msgpack or a Value::Json")),
-        }
+        };
+        restoring(&Cell::Null, || (read(), ())).0
     }
 
     /// Encodes an array.

@@ -15,7 +15,7 @@ use ErrorKind::Type;
 type Columns<'a> = &'a [(&'a str, &'a str)];
 
 /// Writes each row over the one before, in a table stored by row and in one stored by column.
-fn same<K, R>(key_columns: Columns<'_>, columns: Columns<'_>, key: K, rows: &[R]) -> Result<()>
+pub fn same<K, R>(key_columns: Columns<'_>, columns: Columns<'_>, key: K, rows: &[R]) -> Result<()>
 where
     K: Serialize + DeserializeOwned + Debug,
     R: Serialize + DeserializeOwned + Debug,
@@ -35,7 +35,7 @@ where
     Ok(())
 }
 
-fn same_rows<R: Serialize + DeserializeOwned + Debug>(
+pub fn same_rows<R: Serialize + DeserializeOwned + Debug>(
     columns: Columns<'_>,
     rows: &[R],
 ) -> Result<()> {
