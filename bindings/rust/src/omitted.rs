@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::Result;
 use crate::cell::Cell;
 use crate::padding::{
-    Class, Json, Name, Plan, Step, Trace, Trail, is_exempt, traced, without_positions,
+    Class, Json, Name, Plan, Step, Trace, Trail, exempts, is_exempt, traced, without_positions,
 };
 use crate::skipped::{Outline, outline};
 
@@ -200,6 +200,18 @@ pub fn restoring<T: Serialize, Notes>(
     let (first, trace) = traced(None, &read);
     if trace.missing.is_empty() || first.0.as_ref().is_err_and(is_exempt) {
         return first;
+    }
+    // An untagged enum usually keeps every cell in a later variant.
+    if let (Ok(value), Cell::Map(cells)) = (&first.0, row) {
+        let kept = Cell::of(value).unwrap_or(Cell::Null);
+        let is_kept = |(name, cell): &(Cell, Cell)| match cell {
+            Cell::Null => true,
+            Cell::Json(_) | Cell::List(_) => false,
+            _ => name.as_name().is_some_and(|name| kept.field(name).is_some() || exempts(name)),
+        };
+        if cells.iter().all(is_kept) {
+            return first;
+        }
     }
     let output = || Ok(Output::of(&read().0?));
     let search = Search { read: &output, row, plan: Plan::default(), reads: 0..READS_MAX };

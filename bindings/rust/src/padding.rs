@@ -81,6 +81,10 @@ pub fn is_exempt(error: &crate::Error) -> bool {
     with_trace(|trace| trace.exempt.iter().any(|name| error.is_in_column(name))) == Some(true)
 }
 
+pub fn exempts(column: &str) -> bool {
+    with_trace(|trace| trace.exempt.iter().any(|name| name == column)) == Some(true)
+}
+
 fn with_trace<T>(then: impl FnOnce(&mut Trace) -> T) -> Option<T> {
     TRACE.with(|trace| trace.borrow_mut().as_mut().map(then))
 }
