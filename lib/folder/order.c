@@ -6,7 +6,6 @@
 #include <stdio.h>
 
 #include "base/dynamic_array.h"
-#include "files/series.h"
 #include "folder/past.h"
 #include "folder/patterns.h"
 
@@ -114,12 +113,6 @@ static bool order_keeps_changing(struct msy_folder *folder, const struct msy_fol
                               : record->subject.size;
     return (record->copies_count > 0 || size < ORDER_STATUS_BYTES) &&
            msy_past_read(folder, record->key, ORDER_CHANGING_PUTS).puts >= ORDER_CHANGING_PUTS;
-}
-
-uint32_t msy_order_series(const char *path, bool keeps_name)
-{
-    return msy_series_id(msy_key_name(path), 0,
-                         keeps_name ? (size_t)(msy_file_name(path) - path) : strlen(path));
 }
 
 static struct order_gate order_gate_of(struct msy_folder *folder,

@@ -6,9 +6,6 @@
 
 #include "folder/versions.h"
 
-/* Identifies the paths that differ only in numbers. Those in the name of a file may tell the shards
- * of a directory apart. */
-uint32_t msy_order_series(const char *path, bool keeps_name);
 /* Updates the gate of a key whose versions have just been read. */
 void msy_order_note(struct msy_folder *folder, const struct msy_folder_entry *entry,
                     bool needs_work);

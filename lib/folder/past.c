@@ -21,7 +21,6 @@ static meshsync_status past_walk(struct msy_keylog *log, struct msy_store_txn *t
         }
         if (type == MESHSYNC_EVENT_PUT) {
             found->puts += found->puts == i;
-            found->put_hlc = found->put_hlc == 0 ? change.hlc : found->put_hlc;
         }
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;

@@ -7,7 +7,6 @@
 
 struct msy_past {
     uint32_t puts;         /* Since the key was last deleted. */
-    uint64_t put_hlc;      /* Of the last put, or 0. */
     uint64_t deletion_hlc; /* Of the last change if that is a deletion, or 0. */
     uint64_t deleter;      /* The start of the id of its device. */
     bool has_erasure;
