@@ -376,14 +376,17 @@ void msy_live_note(struct msy_folder *folder, struct msy_folder_record *record,
                                      msy_disk_is_open(&folder->disk, seen->found.local, false))) {
         return;
     }
-    const bool continues = seen->open_ms != 0 && !(seen->is_growing && result == MSY_SEEN_OPEN);
+    const bool continues = seen->open_ms != 0 && !seen->is_growing;
     record->note = MESHSYNC_FOLDER_PROBLEM;
     record->detail = seen->is_database ? LIVE_DATABASE_TEXT
                      : seen->is_idle   ? LIVE_IDLE_TEXT
                                        : LIVE_OPEN_TEXT;
     record->is_retried = true;
     record->wait = MSY_WAIT_OPEN;
-    record->wait_time = continues ? seen->open_ms : msy_clock_unix_ms();
+    /* The interval of a synced file starts again with its next write. */
+    record->wait_time = result == MSY_SEEN_PRESENT ? 0
+                        : continues                ? seen->open_ms
+                                                   : msy_clock_unix_ms();
     record->subject = (struct msy_content_root){.size = seen->found.stamp.size};
     msy_folder_due(&record->subject.size, continues ? seen->open_bytes : UINT64_MAX);
 }

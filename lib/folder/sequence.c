@@ -72,8 +72,9 @@ static void sequence_survey(struct msy_folder *folder, bool deletes, struct msy_
          i++) {
         struct msy_folder_record record;
         msy_folder_record_get(&folder->rows, row.key, &record);
-        if (record.wait_time < found->open_ms && msy_live_is_awaited(folder, &record)) {
-            found->open_ms = record.wait_time;
+        const uint64_t open_ms = msy_live_was_idle(&record) ? 0 : record.wait_time;
+        if (open_ms < found->open_ms && msy_live_is_awaited(folder, &record)) {
+            found->open_ms = open_ms;
             (void)snprintf(found->open, sizeof found->open, "%s", record.path);
         }
     }
