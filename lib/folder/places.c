@@ -99,7 +99,8 @@ void msy_places_move_work(struct msy_folders *folders, struct msy_folder *folder
     if (path == NULL || (folder->disk.wants_marker_file && strcmp(path, folder->work_dir) == 0)) {
         return;
     }
-    if (!msy_folder_attach(folder) || msy_rows_any(&folder->rows, MSY_ROW_JOURNAL)) {
+    if (!msy_folder_attach(folder) ||
+        msy_rows_get(&folder->rows, MSY_ROW_JOURNAL, msy_key_name(""), NULL)) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_STATE,
                        "the folder is paused or was interrupted: run 'meshnode folder sync' before "
                        "changing its working directory");

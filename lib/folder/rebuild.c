@@ -11,6 +11,7 @@
 #include "folder/serial.h"
 #include "fs/identity.h"
 #include "fs/kernel.h"
+#include "fs/tree.h"
 #include "secure/crypto.h"
 
 enum {
@@ -35,7 +36,7 @@ static uint64_t rebuild_identify(const char *path, bool needs_birth)
     }
     msy_put_be64(key, found.st_ino);
     msy_put_be64(key + 8, (uint64_t)birth_ns ^ system.f_fsid);
-    return msy_hash_short(key, msy_key_name(path)) | 1;
+    return msy_hash_short(key, msy_key_name(needs_birth ? "" : path)) | 1;
 }
 
 static uint64_t rebuild_mount(struct msy_folder *folder)
@@ -149,6 +150,28 @@ static bool rebuild_await_disk(struct msy_folder *folder)
                          "restore' to fill it or 'meshnode folder approve' to sync it as it is");
 }
 
+/* A directory that was only renamed is still the folder. Its successor may not be meant for peers. */
+static int rebuild_find_renamed(void *user, int dir_fd, const char *name)
+{
+    struct msy_folder *folder = user;
+    struct msy_disk_stamp marker;
+    msy_rows_reset(&folder->rows);
+    const char *path =
+        msy_rows_join(&folder->rows, msy_rows_join(&folder->rows, folder->directory, ".."), name);
+    if (msy_disk_stat_at(dir_fd, msy_rows_join(&folder->rows, name, MSY_FOLDER_META), &marker) !=
+            0 ||
+        rebuild_identify(path, true) != folder->progress.directory_id) {
+        return 0;
+    }
+    folder->state = MESHSYNC_FOLDER_UNMOUNTED;
+    (void)msy_fail(
+        &folder->reason, MESHSYNC_E_STATE,
+        "the folder was renamed to %.40s: add it there, or delete it or run 'meshnode folder "
+        "approve' to sync the new directory instead, or run 'meshnode folder remove %s'",
+        name, meshsync_space_name(folder->space->handle));
+    return EEXIST;
+}
+
 static bool rebuild_has_ended(struct msy_folder *folder, bool is_asked, bool *may_be_backup)
 {
     struct msy_folder_rebuild *last = &folder->rebuild;
@@ -158,6 +181,10 @@ static bool rebuild_has_ended(struct msy_folder *folder, bool is_asked, bool *ma
                          progress->directory_id == rebuild_identify(folder->directory, true);
     if (!is_same && (progress->mount_id == 0 || progress->mount_id != rebuild_mount(folder))) {
         return rebuild_await_disk(folder);
+    }
+    if (!is_same && progress->directory_id != 0 &&
+        msy_fs_each(folder->disk.root, "..", rebuild_find_renamed, folder) == EEXIST) {
+        return false;
     }
     if (is_asked || now_ms >= last->survey_ms) {
         struct rebuild_survey survey = {.entries = 0};

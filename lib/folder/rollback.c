@@ -118,7 +118,7 @@ static void rollback_layout(struct msy_migration *migration, struct msy_folder *
                             bool is_mounted)
 {
     struct stat work;
-    if (!is_mounted || msy_rows_any(&folder->rows, MSY_ROW_JOURNAL)) {
+    if (!is_mounted || msy_rows_get(&folder->rows, MSY_ROW_JOURNAL, msy_key_name(""), NULL)) {
         (void)msy_fail(&folder->rows.error, MESHSYNC_E_STATE,
                        "the folder %.110s is paused or was interrupted, and cannot be converted: "
                        "run 'meshnode folder sync' or 'meshnode folder remove'",

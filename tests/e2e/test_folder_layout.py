@@ -155,6 +155,10 @@ def kept_store(checks: Checks, place: Place) -> None:
     (a.home / "data/file").unlink()
     a.must("folder", "sync", "data")
     checks.equal(keys(a, "key", "file", "other"), ["other"], "the kept mark, serial and records")
+    a.must("migrate", "0.4-rollback")
+    a.must("folder", "add", "data", "data", "--work-dir", "work")
+    a.must("folder", "sync", "data")
+    checks.equal(keys(a, "key"), [], "conversions keep the mark")
 
 
 def fuse(checks: Checks, place: Place) -> None:
