@@ -35,7 +35,7 @@ rust_minor=$({ cargo fmt --version && cargo clippy --version; } 2>/dev/null |
 bench="$bench $toolchains"
 campaign="$campaign $toolchains"
 # Torch is large, and wanted by the tests of the Python package alone.
-python="$campaign python3-torch"
+python="$campaign python3-torch python3-torchvision rsync"
 packaging="$campaign musl-tools lintian mmdebstrap qemu-system-x86 buildah etcd-server iproute2
     $manylinux qemu-system-arm cpio"
 case $purpose in

@@ -35,7 +35,7 @@ PYTHON_TESTED = $$(for python in $(PYTHON) /usr/bin/python3; do \
 PYTHON_PACKAGES := polars fsspec mlflow-skinny openlineage-python openpyxl python-calamine gunicorn
 # The test of a real model needs a release of transformers that supports Debian's torch.
 PACKAGES_old := mypy tqdm lmdb 'numpy<2' 'pandas<3' 'pyarrow<19' $(PYTHON_PACKAGES) \
-    'transformers==4.40.2' pillow tensorboard
+    'transformers==4.40.2' pillow tensorboard 'accelerate==0.30.1'
 # The second line has the independent implementations that test_oracle_*.py compare with.
 PACKAGES_new := pytest hypothesis duckdb zarr pandas pyarrow dask $(PYTHON_PACKAGES) \
     jsonschema pydantic scipy scikit-learn networkx dp-accounting

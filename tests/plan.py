@@ -626,9 +626,10 @@ def python_campaign(make):
             on_wheel("new", "python/test_cluster_*", python_files("cluster_*"),
                      PATH=f"{os.path.abspath(BUILD)}/venv-new/bin:{os.environ['PATH']}"),
             on_wheel("feast", "python", python_files("feast*")),
-            script("operate/training_job", "tests/operate/training_job.py",
-                   python=os.path.abspath(f"{BUILD}/venv-old/bin/python"), env=cached_bytecode(),
-                   needs=[venv(make, "old")], targets=plain("meshnode")),
+            *(script(f"operate/{name}", f"tests/operate/{name}.py",
+                     python=os.path.abspath(f"{BUILD}/venv-old/bin/python"), env=cached_bytecode(),
+                     needs=[venv(make, "old")], targets=plain("meshnode"))
+              for name in ("training_job", "real_programs")),
             typing("types", "mypy", "--cache-dir", f"{BUILD}/mypy"),
             typing("stubs", "mypy.stubtest", "meshsync._core", "--ignore-disjoint-bases",
                    env={"PYTHONPATH": f"{BUILD}/python"}),

@@ -2,6 +2,7 @@
 /* Keeps the node's path in a row of the content store, which earlier releases ignore. */
 #include "folder/moved.h"
 
+#include "base/moved_path.h"
 #include "fs/kernel.h"
 
 /* Gets the node's recorded and current paths, or "" for an unknown one. Returns the row's key. */
@@ -36,16 +37,9 @@ const char *msy_moved_directory(struct msy_folder *folder)
     const char *then = NULL;
     const char *now = NULL;
     (void)moved_read(folder, &then, &now);
-    while (then[0] != 0 && now[0] != 0 && strcmp(then, now) != 0) {
-        const size_t len = strlen(then);
-        if (strncmp(folder->directory, then, len) == 0 && folder->directory[len] == '/') {
-            return msy_rows_join(&folder->rows, now, folder->directory + len + 1);
-        }
-        if (strcmp(msy_file_name(then), msy_file_name(now)) != 0) {
-            break;
-        }
-        then = msy_folder_parent(folder, then);
-        now = msy_folder_parent(folder, now);
-    }
-    return NULL;
+    char *path = msy_rows_take(&folder->rows, sizeof folder->directory);
+    return path != NULL &&
+                   msy_moved_path(folder->directory, then, now, path, sizeof folder->directory)
+               ? path
+               : NULL;
 }

@@ -5,16 +5,17 @@ and says what it changed."""
 
 import json
 import os
+import select
 import shutil
 import socket
 import sys
 import urllib.request
 
 from sharers import Machine, first_line
-from support import Place, main
+from support import Place, main, until
 from test_share import refused
 
-SHARES = {"data": (), "t.csv": ("--key", "id")}
+SHARES = {"data": (), "t.csv": ("--key", "id"), "model.bin": ()}
 
 
 def fill(machine, top, generation):
@@ -37,10 +38,17 @@ def contents(machine, top):
             for name in SHARES]
 
 
-def run(machine, *words, **more):
-    node = machine.start("run", *words, **more)
-    assert any(line.startswith(b"ready") for line in node.process.stdout), machine.text(node.log)
+def await_ready(machine, node):
+    output, said = node.process.stdout, b""
+    while b"ready" not in said:
+        more = output.read1() if select.select([output], [], [], 60)[0] else b""
+        assert more, machine.text(node.log)
+        said += more
     return node
+
+
+def run(machine, *words, **more):
+    return await_ready(machine, machine.start("run", *words, **more))
 
 
 def restarts(checks, a, b, c):
@@ -59,7 +67,7 @@ def restarts(checks, a, b, c):
     node.stop()
     node = run(a, "--shares", cwd="new")
     for ticket in tickets.values():
-        c.must("clone", ticket)
+        checks.equal(c.must("clone", ticket).err, "", "the sharer has found its data")
         checks.that("up to date" in c.must("clone", ticket).out, "nothing has changed")
     checks.equal(contents(c, "."), contents(a, "new"), "old tickets reach a renamed project")
     checks.equal(a.text(node.log), "", "without a warning")
@@ -74,6 +82,20 @@ def restarts(checks, a, b, c):
     c.must("clone", tickets["data"], "moved")
     c.must("clone", tickets["data"])
     checks.equal((c.tree("moved"), c.tree("data")), (a.tree("new/data"), {}), "a moved copy")
+
+
+def running(checks, a, b, _):
+    fill(a, "1", 1)
+    node, _ = a.serve("data", cwd="1")
+    tickets = share_all(a, "1")
+    for old, new in "12", "23":
+        (a.home / old).rename(a.home / new)
+        await_ready(a, node)
+    a.write("3/data/new", os.urandom(20_000))
+    a.write("3/model.bin", "new")
+    checks.that(until(lambda: all(b.must("clone", ticket) for ticket in tickets.values())
+                      and contents(b, ".") == contents(a, "3"), 60), "a running sharer follows")
+    checks.equal(node.stop(), 0, "in the same process")
 
 
 def outside(checks, a, b, _):
@@ -106,7 +128,9 @@ def outside(checks, a, b, _):
 def takeover(checks, a, b, c):
     fill(a, ".", 1)
     a.serve("data")
-    readers, writers = share_all(a, "."), share_all(a, ".", "--write")
+    readers = share_all(a, ".")
+    writers = readers | {name: a.share(name, *SHARES[name], "--write")
+                         for name in ("data", "t.csv")}
     refused(checks, a.run("clone", readers["data"], "-d", "second"), "sharer's own")
     for generation, job in (2, "one"), (3, "two"), (4, "one"):
         for machine, tickets in (b, readers), (c, writers):
@@ -155,7 +179,7 @@ def names(checks, a, b, _):
 
 
 def test(checks):
-    for case in (restarts, outside, takeover, names):
+    for case in (restarts, running, outside, takeover, names):
         if case.__name__ in sys.argv or len(sys.argv) == 1:
             with Place("lasting") as place:
                 case(checks, *(Machine(place, name) for name in "abc"))

@@ -33,6 +33,7 @@
 #include "output_queue.h"
 #include "secret/unlock.h"
 #include "share/marker.h"
+#include "share/project.h"
 #include "share/serving.h"
 #include "share/source.h"
 #include "tier/setup.h"
@@ -324,7 +325,7 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
     const uint64_t check_ms = monotonic_ms() + RUN_CONNECT_MS;
     bool checked = ctx->guest != NULL;
     uint64_t erasures_ms = 0;
-    while (taken.ssi_signo == 0 || taken.ssi_signo == SIGHUP) {
+    while ((taken.ssi_signo == 0 || taken.ssi_signo == SIGHUP) && !project_has_moved()) {
         meshsync_event event = {.size = sizeof event};
         while (meshsync_queue_next(queue, 0, &event, NULL) == MESHSYNC_OK) {
             services_event(ctx->daemon, &event);
@@ -343,7 +344,9 @@ static int run_until_signal(struct cli_context *ctx, meshsync_queue *queue, cons
         }
     }
     (void)close(fd);
-    daemon_log(MESHSYNC_LOG_INFO, "node", "stopping on signal %u", taken.ssi_signo);
+    if (taken.ssi_signo != 0) {
+        daemon_log(MESHSYNC_LOG_INFO, "node", "stopping on signal %u", taken.ssi_signo);
+    }
     return CLI_EXIT_DONE;
 }
 
@@ -579,6 +582,7 @@ int cmd_run(struct cli_context *ctx, int argc, char **argv)
         run_block_signals(&signals, path != NULL);
         code = code == CLI_EXIT_DONE ? run_node(ctx, settings, &flags, &signals) : code;
         ctx->args = flags;
+        code = code == CLI_EXIT_DONE ? project_restart(ctx) : code;
     }
     daemon_settings_release(settings);
     return code;

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "daemon/daemon.h"
+#include "share/project.h"
 
 #define SERVING_RECORDS "addresses"
 #define SERVING_TICKET_RECORDS "ticket-addresses"
@@ -185,14 +186,17 @@ int serving_load(struct cli_context *ctx, bool *reopens)
     struct cli_args *args = &ctx->args;
     meshsync_status status = MESHSYNC_OK;
     meshsync_space *space = NULL;
-    for (uint32_t i = 0; status == MESHSYNC_OK && ctx->guest == NULL &&
-                         meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK;
-         i++) {
-        status = serving_read(&sharing, space);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && meshsync_space_at(ctx->node, i, &space) == MESHSYNC_OK; i++) {
+        ctx->space = space;
+        (void)project_follow_file(&sharing); /* After a failure, the file is reported as missing. */
+        status = ctx->guest == NULL ? serving_read(&sharing, space) : MESHSYNC_OK;
     }
+    ctx->space = NULL;
     if (!cli_given(args, CLI_OPT_SHARES)) {
         return CLI_EXIT_DONE; /* The records serve only for a hint. */
     }
+    project_watch(ctx->dir);
     for (cli_options option = SERVING_OPTIONS; *option != CLI_OPT_COUNT; option++) {
         const bool advertises = *option == CLI_OPT_ADVERTISE;
         int left = cli_given(args, *option) ? 0 : advertises ? SERVING_ADVERTISED_MAX : 1;

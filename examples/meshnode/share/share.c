@@ -21,6 +21,7 @@
 #include "home_paths.h"
 #include "http/server.h"
 #include "share/marker.h"
+#include "share/project.h"
 #include "share/serving.h"
 #include "share/sharing.h"
 #include "share/source.h"
@@ -498,6 +499,10 @@ static int share_invite(struct sharing *sharing)
         code = share_await_relay(sharing);
     }
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, serving_record(sharing, ticket)) : code;
+    code = code == CLI_EXIT_DONE ? sharing_check(sharing, project_follow_file(sharing)) : code;
+    if (code == CLI_EXIT_DONE && !ctx->beside) {
+        project_watch(ctx->dir);
+    }
     code = code == CLI_EXIT_DONE ? share_print(sharing, &invite, ticket) : code;
     explicit_bzero(ticket, sizeof ticket);
     return code;
