@@ -99,11 +99,12 @@ static meshsync_status files_init(meshsync_node *node, meshsync_error *error)
     if (node->simulation != NULL) {
         return MESHSYNC_OK;
     }
-    char real[PATH_MAX];
-    /* The working directory may change later, or be renamed. */
-    if (strncmp(path, "../", 3) == 0 && msy_fs_realpath(path, real) != NULL) {
-        path = real;
-    } else if (path[0] != '/' && getcwd(directory, sizeof directory) != NULL) {
+    /* The working directory may change later, or be renamed, so the path must not need it. */
+    if (path[0] != '/' && getcwd(directory, sizeof directory) != NULL) {
+        for (char *last = NULL; strncmp(path, "../", 3) == 0 && (last = strrchr(directory, '/'));
+             path += 3) {
+            *last = 0;
+        }
         (void)msy_buf_append(&files->path, directory, strlen(directory));
         (void)msy_buf_append_u8(&files->path, '/');
     }
