@@ -81,6 +81,9 @@ def links(checks, a, b, _):
     sharer, ticket = a.serve("model", "--write")
     checks.that(all(word in a.text(sharer.log) for word in ("'w.bin'", "'images'", "--copy-links")),
                 "the links are named", a.text(sharer.log))
+    (a.home / "model/node").symlink_to("../meshnode-data")
+    refused(checks, a.run("share", "model", "--copy-links"), "secret key")
+    (a.home / "model/node").unlink()
     checks.that("warning" not in a.must("share", "model", "--copy-links").err, "or copied")
     b.must("clone", ticket, "copy")
     checks.equal(b.tree("copy") == wanted, True, "the targets arrive as files")

@@ -236,6 +236,7 @@ struct share_search {
     char path[PATH_MAX]; /* The directory being searched, and in the end the node's. */
     dev_t device;
     bool has_found;
+    bool follows; /* Follows the first link of each path, which cannot lead in circles. */
 };
 
 static int share_search_entry(void *user, int dir_fd, const char *name);
@@ -254,12 +255,21 @@ static int share_search_entry(void *user, int dir_fd, const char *name)
 {
     struct share_search *search = user;
     const size_t len = strlen(search->path);
+    const bool follows = search->follows;
+    const dev_t device = search->device;
     struct stat entry;
+    const bool is_link = follows && fstatat(dir_fd, name, &entry, AT_SYMLINK_NOFOLLOW) == 0 &&
+                         S_ISLNK(entry.st_mode);
     if (!search->has_found && strcmp(name, SHARING_NODE_NAME) != 0 &&
         len + 1 + strlen(name) < sizeof search->path &&
-        fstatat(dir_fd, name, &entry, AT_SYMLINK_NOFOLLOW) == 0 && S_ISDIR(entry.st_mode)) {
+        fstatat(dir_fd, name, &entry, is_link ? 0 : AT_SYMLINK_NOFOLLOW) == 0 &&
+        S_ISDIR(entry.st_mode)) {
         (void)snprintf(search->path + len, sizeof search->path - len, "/%s", name);
+        search->follows = follows && !is_link;
+        search->device = is_link ? entry.st_dev : device;
         share_search(search, entry.st_dev);
+        search->follows = follows;
+        search->device = device;
         search->path[len] = search->has_found ? '/' : 0;
     }
     return 0;
@@ -268,7 +278,7 @@ static int share_search_entry(void *user, int dir_fd, const char *name)
 /* Another node's directory holds its secret key and all its spaces. */
 static int share_refuse_nodes(struct sharing *sharing)
 {
-    struct share_search search = {.has_found = false};
+    struct share_search search = {.follows = cli_given(&sharing->ctx->args, CLI_OPT_COPY_LINKS)};
     struct stat root;
     if (stat(sharing->path, &root) == 0 && S_ISDIR(root.st_mode)) {
         (void)snprintf(search.path, sizeof search.path, "%s", sharing->path);
