@@ -79,7 +79,7 @@ MAY_INCLUDE = {
                *STATE, "system", "node", "api", "content/content.h", "store/resident.h",
                "content_store/content_store.h", "files/files.h", "files/ignore.h", "fs",
                "log/compact_collections.h", "state/erasure_list.h",
-               "state/key_history.h", "files/series.h", "files/holders_poll.h"),
+               "state/key_history.h", "files/holders_poll.h"),
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
                 "relay/partial.h", "presence/address_book.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
