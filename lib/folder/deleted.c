@@ -4,9 +4,12 @@
  * release removes in an erasure or after a week. */
 #include "folder/deleted.h"
 
+#include <unistd.h>
+
 #include "base/date.h"
 #include "folder/old.h"
 #include "folder/versions.h"
+#include "folder/work.h"
 #include "secure/crypto.h"
 
 enum { DELETED_KEY_LETTERS = 64, DELETED_BLOCK_BYTES = 64 };
@@ -15,6 +18,17 @@ static const char *deleted_key_file(struct msy_folder *folder, uint64_t slot)
 {
     const uint64_t midnight_ms = ((slot >> MSY_FOLDER_SLOT_SHIFT) / MSY_DAY_MS + 1) * MSY_DAY_MS;
     return msy_folder_slot(folder, MSY_FOLDER_OLD, (midnight_ms << MSY_FOLDER_SLOT_SHIFT) - 1);
+}
+
+/* The key reveals nothing by itself, and must not keep a temporary directory among the data. */
+static int deleted_write_key(struct msy_disk *disk, const char *file, const char *key)
+{
+    const int result = msy_disk_write(disk, file, key);
+    if (result == 0 && disk->has_marker_file && msy_work_is_temporary(disk, file) &&
+        msy_work_copy(disk->alloc, disk->temporary, disk->work, file, true) == 0) {
+        (void)unlinkat(disk->temporary, file + sizeof MSY_FOLDER_META, 0);
+    }
+    return result;
 }
 
 /* Returns the encrypted or decrypted `data`, or NULL without the key. The hash is the nonce. */
@@ -35,7 +49,7 @@ static const char *deleted_crypt(struct msy_folder *folder,
         for (size_t i = 0; i < DELETED_KEY_LETTERS; i++) {
             key[i] = (char)('a' + (uint8_t)key[i] % 16);
         }
-        if (!creates_key || msy_disk_write(&folder->disk, file, key) != 0) {
+        if (!creates_key || deleted_write_key(&folder->disk, file, key) != 0) {
             return NULL;
         }
     }

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/date.h"
@@ -404,12 +405,23 @@ bool msy_folder_old_get(struct msy_folder *folder, const char *path)
     return true;
 }
 
+/* Across mounts, old files may be on either file system. */
+static uint64_t old_free_bytes(struct msy_disk *disk)
+{
+    struct statvfs work;
+    const uint64_t bytes = msy_disk_free_bytes(disk);
+    return disk->has_marker_file && disk->is_split && fstatvfs(disk->work, &work) == 0 &&
+                   work.f_blocks > 0 && work.f_bavail * work.f_frsize < bytes
+               ? work.f_bavail * work.f_frsize
+               : bytes;
+}
+
 /* True if an old file of this size must make room. Downloads that do not fit displace their bytes
  * in advance. */
 static bool old_must_yield(struct msy_folder *folder, uint64_t size)
 {
     const struct msy_folder_totals *own = &folder->progress.totals;
-    const uint64_t free_bytes = own->old_bytes > 0 ? msy_disk_free_bytes(&folder->disk) : 0;
+    const uint64_t free_bytes = own->old_bytes > 0 ? old_free_bytes(&folder->disk) : 0;
     const bool is_over = own->old_bytes > free_bytes / OLD_FREE_SPACE_DIVISOR;
     const int64_t most = is_over ? (int64_t)own->old_bytes : 0;
     struct msy_cstore_totals store;

@@ -42,6 +42,7 @@ def fill(checks: support.Checks, place: support.Place) -> None:
         filler.write(bytes(shutil.disk_usage(there).free))
     do(second, "content", "clean", "lab", "--old")
     os.unlink(filler.name)
+    assert support.until((there / "next").exists, SECONDS)
     arrives("the download continues after a clean")
 
 
