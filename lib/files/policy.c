@@ -193,6 +193,27 @@ meshsync_status msy_policy_list_review(struct msy_files_space *own,
     return msy_files_row_put(own, MSY_ROW_REVIEW, msy_root_write(root, key), msy_bytes(NULL, 0));
 }
 
+/* A tag may have been scanned just before the rule for tags was set. A copy that was promised to a
+ * peer, or that several collections use, must stay. */
+static meshsync_status policy_cancel_copy(struct msy_files_space *own,
+                                          const struct msy_cstore_info *info)
+{
+    const uint32_t flags = MSY_CSTORE_OWN_COPY | MSY_CSTORE_VERIFY | MSY_CSTORE_VERIFIED;
+    struct msy_cstore_use use = {.replaced_ms = 0};
+    uint8_t bytes[sizeof use.bytes];
+    meshsync_bytes name = {bytes, 0};
+    meshsync_status status = MESHSYNC_OK;
+    while ((info->flags & flags) == MSY_CSTORE_OWN_COPY && !info->has_copies &&
+           (status = msy_cstore_use_next(own->store, &info->root, &use)) == MESHSYNC_OK &&
+           (name.len == 0 || msy_bytes_equal(name, use.place.collection))) {
+        name.len = use.place.collection.len;
+        memcpy(bytes, use.place.collection.data, name.len);
+    }
+    return status == MESHSYNC_E_END
+               ? msy_cstore_set_flags(own->store, &info->root, 0, MSY_CSTORE_OWN_COPY)
+               : status;
+}
+
 meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_content_root *root)
 {
     struct msy_cstore_info info;
@@ -206,6 +227,9 @@ meshsync_status msy_policy_note(struct msy_files_space *own, const struct msy_co
     if (status == MESHSYNC_OK && is_tagged) { /* Before eviction or a folder can take the copy. */
         status = msy_cstore_set_flags(own->store, root, copies_tagged ? MSY_CSTORE_OWN_COPY : 0,
                                       MSY_CSTORE_EXPENDABLE);
+    }
+    if (status == MESHSYNC_OK && is_tagged && !copies_tagged) {
+        status = policy_cancel_copy(own, &info);
     }
     const bool needs_copy =
         (copies_tagged || info.is_pinned || (info.flags & MSY_CSTORE_OWN_COPY) != 0) &&

@@ -117,7 +117,7 @@ def compaction(checks: support.Checks, place: support.Place) -> None:
 
 def one_copy(checks: support.Checks, place: support.Place) -> None:
     owner, reader = Machine(place, "owner"), Machine(place, "reader")
-    versions = [[os.urandom(100_000) for _ in range(10)] for _ in range(2)]
+    versions = [[os.urandom(300_000) for _ in range(10)] for _ in range(2)]
     owner.write("data/0", b"")
     ticket = owner.serve("data")[1]
     for tag, files in enumerate(versions):
