@@ -6,6 +6,7 @@
 - The identifiers and make targets that a page mentions exist.
 - Status codes and limits have the right values, and all of them are listed, as are all options.
 - Each link leads to an existing file, and its #anchor to a heading in that file.
+- The indexes list every page and every module.
 - The benchmark tables and the chart agree with the stored results.
 - The C API reference agrees with the headers, and has every exported function.
 
@@ -43,7 +44,7 @@ HEADING = re.compile(r"^#{1,6} +(.*?) *$", re.MULTILINE)
 
 def documents():
     found = glob.glob("*.md") + glob.glob("docs/**/*.md", recursive=True)
-    found += glob.glob("bench/results/*.md") + glob.glob("examples/*.md")
+    found += glob.glob("bench/results/*.md") + glob.glob("examples/*.md") + glob.glob("lib/*.md")
     return sorted(found + glob.glob("bindings/**/*.md", recursive=True))
 
 
@@ -296,6 +297,19 @@ def check_all_options():
                 yield f"{OPTIONS_PAGE}: no row for {struct}.{name}"
 
 
+def check_indexes():
+    """A page is in the site's navigation if its folder's README, or else the index, lists it."""
+    for path in glob.glob("docs/*/**/*.md", recursive=True):
+        index = os.path.join(os.path.dirname(path), "README.md")
+        if index == path or not os.path.exists(index):
+            index = "docs/README.md"
+        if f"]({os.path.relpath(path, os.path.dirname(index))})" not in read(index):
+            yield f"{index}: no row for {path}"
+    for module in {path.split("/")[1] for path in glob.glob("lib/*/*")}:
+        if f"| `{module}` |" not in read("lib/README.md"):
+            yield f"lib/README.md: no row for {module}"
+
+
 def check_figures():
     return subprocess.run([sys.executable, "-B", "bench/pages.py", "--check"], check=True,
                           stdout=subprocess.PIPE, text=True).stdout.splitlines()
@@ -319,7 +333,7 @@ def main():
         for check in [check_links] if path.startswith(c_reference.FOLDER) else checks:
             found += [f"{path}:{line}: {message}" for line, message in check(path, text)]
     found += [*check_all_statuses(), *check_all_limits(), *check_all_options(), *check_figures(),
-              *c_reference.check()]
+              *check_indexes(), *c_reference.check()]
     for line in found:
         print(line)
     print(f"docs: {len(paths)} documents, {len(found)} problems")
