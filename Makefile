@@ -50,7 +50,7 @@ include mk/cross.mk
 PYTHON_GOALS := python-check python-campaign python-released python-tables-released
 BARE_GOALS := help deps% check campaign soak demo asan ubsan tsan coverage fuzz valgrind lint \
     tidy format clean dist uninstall abi-accept packaging bench bench-% $(PYTHON_GOALS) \
-    $(O)/venv-% aarch64 aarch64-guest wheels images extended
+    $(O)/venv-% aarch64 aarch64-guest wheels images extended docs
 # The core library needs no Jansson, PCRE2, inih or SQLite, and only tests need cmocka.
 LIB_GOALS := lib pc install-lib
 ML_GOALS := $(LIB_GOALS) ml install-ml
@@ -82,6 +82,7 @@ include mk/qemu.mk
 include mk/install.mk
 include mk/deploy.mk
 include mk/python.mk
+include mk/docs.mk
 include mk/check.mk
 
 all: lib ml pc meshnode drivers examples
@@ -102,6 +103,7 @@ help:
 	@echo '  bench-links     measure slow and distant links (needs root)'
 	@echo '  bench-ml     compare the ML features with other libraries'
 	@echo '  python       build the Python package in $(O)/python; python-check tests it'
+	@echo '  docs         build the manual as a site with search in $(O)/site'
 	@echo '  install      install into $$DESTDIR$$PREFIX (PREFIX=$(PREFIX)); uninstall reverses it'
 	@echo '  install-lib  install only the core library, its headers and the manual'
 	@echo '  install-ml   the same, and libmeshsync-ml'

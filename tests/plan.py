@@ -830,6 +830,8 @@ def beyond_check(make):
     return [*slow, *python_campaign(make), *compatibility(make), *consumers(make), *tooling(),
             # Real HTTP clients, Prometheus and a browser.
             *scripts("operate", stems("tests/operate/test_*.py")),
+            script("docs site", "tests/docs/test_site.py", BUILD, *make.argv("docs"),
+                   targets=plain("python")),
             *scripts("portability", ["test_systems"]),
             # Each of these skips itself without the right to mount or to create namespaces.
             *scripts("e2e", stems("tests/e2e/root_*.py")),

@@ -1,0 +1,83 @@
+#!/usr/bin/env python3
+# SPDX-License-Identifier: Apache-2.0
+"""Shows that 'make docs' builds a site that renders as on GitHub, covers the Python package, and
+can be searched from file:// without a network.
+
+usage: tests/docs/test_site.py BUILD MAKE..."""
+
+import re
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+BUILD = Path(sys.argv[1]).resolve()
+SITE = BUILD / "site"
+sys.path += [str(ROOT / "tests/operate"), str(BUILD / "python")]
+import meshsync  # noqa: E402
+import web_tools  # noqa: E402
+
+SEARCHES = {"how do I roll back": "docs/guides/upgrading.html#roll-back",
+            "meshsync_node_open()": "docs/c-api/node.html#meshsync_node_open",
+            "C++": "docs/reference/cpp.html#c-api",
+            "Table.load": "docs/reference/python-signatures/table.html#tableload"}
+
+
+def check_rendering():
+    """Each page has the same blocks as with an independent CommonMark renderer."""
+    sys.path += map(str, BUILD.glob("venv-docs/lib/*/site-packages"))
+    from markdown_it import MarkdownIt
+
+    def blocks(html):
+        return Counter(re.findall(r"<(ol|ul|li|pre|table|td|h\d|blockquote)\b", html))
+
+    renderer = MarkdownIt().enable("table")
+    for source in [*ROOT.glob("docs/**/*.md"), ROOT / "README.md"]:
+        if source.stem == "python-signatures":  # The build extends this page.
+            continue
+        name = source.relative_to(ROOT).with_name(source.stem.replace("README", "index") + ".html")
+        found = blocks((SITE / name).read_text("utf-8"))
+        wanted = blocks(renderer.render(source.read_text("utf-8")))
+        if found != wanted:
+            yield f"{name} lacks {dict(wanted - found)}, and adds {dict(found - wanted)}"
+
+
+def check_python():
+    """The reference has the names that the imported package has."""
+    text = "".join(page.read_text("utf-8")
+                   for page in SITE.glob("docs/reference/python-signatures/*.html"))
+    for name in meshsync.__all__:
+        methods = {f"{name}.{key}" for base in getattr(getattr(meshsync, name), "__mro__", ())
+                   if base.__module__.startswith("meshsync")
+                   for key, value in vars(base).items() if callable(value) and key[0] != "_"}
+        for wanted in (f"meshsync.{name}", *methods):
+            if f"<code>{wanted}</code>" not in text:
+                yield f"the Python reference lacks {wanted}"
+
+
+def check_search():
+    errors = []
+    with web_tools.playwright().sync_playwright() as driver:
+        page = web_tools.chromium(driver).new_page(offline=True)
+        page.set_default_timeout(120_000)
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        page.on("requestfailed", lambda request: errors.append(f"cannot load {request.url}"))
+        page.goto((SITE / "index.html").as_uri())
+        for query, wanted in SEARCHES.items():
+            page.fill("input", query)
+            page.press("input", "Enter")
+            page.click(f"#results li:nth-child(-n+5) a[href='{wanted}']")
+            page.wait_for_url(f"{SITE.as_uri()}/{wanted}")
+    return errors
+
+
+def main():
+    subprocess.run(sys.argv[2:], check=True)
+    problems = [*check_rendering(), *check_python(), *check_search()]
+    print(*problems, f"site: {len(problems)} problems", sep="\n")
+    return 1 if problems else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
