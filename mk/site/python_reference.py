@@ -3,6 +3,7 @@
 needs neither the C extension nor the optional dependencies."""
 
 import re
+import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -18,9 +19,21 @@ OPERATORS = {f"__{name}__" for name in
 Kind = griffe.ParameterKind
 
 
+def section(match: re.Match[str]) -> str:
+    """Formats a section such as "Args:", with a list item for each name."""
+    title, body = match[1], textwrap.dedent(match[2])
+    if title.startswith("Example"):
+        body = match[2]
+    elif title not in ("Returns", "Yields"):
+        body = re.sub(r"^([\w*][\w*., ]*):", r"- `\1`:", re.sub(r"\n +", " ", body),
+                      flags=re.MULTILINE)
+    return f"\n{title}:\n\n{body}\n"
+
+
 def docstring(item: Any) -> str:
-    """Docstrings are plain text, apart from indented examples and `code`."""
+    """Docstrings are plain text, apart from Google-style sections, indented examples and `code`."""
     text = item.docstring.value if item.docstring else ""
+    text = re.sub(r"^(\w+):\n((?:    .*\n?)+)", section, text, flags=re.MULTILINE)
     return re.sub(r"(?<=\n\n)(?:    .*\n?)+|`[^`]*`|([<*_\[\\])",
                   lambda match: f"&#{ord(match[1])};" if match[1] else match[0], text)
 
@@ -46,8 +59,10 @@ def signature(name: str, function: Any) -> str:
 
 
 def members(owner: Any) -> dict[str, Any]:
-    return {name: member for name, member in owner.all_members.items()
-            if not name.startswith("_") or name in OPERATORS}
+    """Includes inherited members, except for exceptions, which name their public bases."""
+    found = owner.members if is_exception(owner) else owner.all_members
+    return {name: member for name, member in found.items()
+            if not name.startswith("_") or (name in OPERATORS and member.is_function)}
 
 
 def describe(name: str, item: Any, level: int) -> Iterator[str]:
@@ -56,7 +71,8 @@ def describe(name: str, item: Any, level: int) -> Iterator[str]:
         yield signature(item.name, item)
     elif item.is_attribute and item.annotation:
         yield f"```python\n{item.name}: {item.annotation}\n```"
-    yield docstring(item)
+    text = docstring(item)
+    yield text
     if not item.is_class:
         return
     if is_exception(item):
@@ -68,7 +84,7 @@ def describe(name: str, item: Any, level: int) -> Iterator[str]:
     public = members(item)
     fields = {key: one for key, one in public.items() if one.is_attribute and not one.docstring}
     yield "\n".join(f"- `{key}: {one.annotation}`" if one.annotation else f"- `{key}`"
-                    for key, one in fields.items())
+                    for key, one in fields.items() if f"- `{key}`:" not in text)
     for key in sorted(public.keys() - fields.keys(), key=lambda key: (key in OPERATORS, key)):
         yield from describe(f"{item.name}.{key}", public[key], level + 1)
 

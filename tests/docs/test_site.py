@@ -47,6 +47,8 @@ def check_python():
     """The reference has the names that the imported package has."""
     text = "".join(page.read_text("utf-8")
                    for page in SITE.glob("docs/reference/python-signatures/*.html"))
+    if re.search(r"(Args|Raises|Attributes):\s", text):
+        yield "a section of a docstring is rendered as running text"
     for name in meshsync.__all__:
         methods = {f"{name}.{key}" for base in getattr(getattr(meshsync, name), "__mro__", ())
                    if base.__module__.startswith("meshsync")
