@@ -19,7 +19,9 @@ bool msy_moved_path(const char *path, const char *then, const char *now, char *o
     if (strcmp(now + above, then + common) != 0 || above + rest > size) {
         return false;
     }
-    memcpy(out, now, above);
+    for (size_t i = 0; i < above; i++) {
+        out[i] = now[i];
+    }
     memcpy(out + above, path + common, rest);
     return true;
 }

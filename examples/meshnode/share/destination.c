@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "commit.h"
 #include "share/marker.h"
 
 int destination_choose(struct sharing *sharing)
