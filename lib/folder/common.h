@@ -146,6 +146,7 @@ struct msy_folder {
         uint64_t entries, changed_ms, survey_ms;
     } rebuild;
     uint64_t layout_ms, git_ms;
+    int64_t exclude_ns; /* The ctime with which .git/info/exclude was last checked. */
 
     /* What folder/stale.h goes by. */
     uint64_t erased_ms;  /* The Unix time of the collection's last erasure, or 0, */

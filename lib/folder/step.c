@@ -426,10 +426,17 @@ static void step_hide_marker(struct msy_folder *folder)
         return;
     }
     folder->git_ms = msy_clock_mono_ms() + STEP_TICK_MS;
-    if ((msy_disk_stat(&folder->disk, ".git", &git) != 0 ||
-         msy_folder_is_ignored(folder, ".git", true) ||
-         (folder->may_write && folder->progress.totals.pending == 0 && !folder->is_settling)) &&
-        msy_git_hide_marker(folder->directory)) {
+    if (msy_disk_stat(&folder->disk, ".git", &git) == 0 && S_ISDIR(git.mode) &&
+        !msy_folder_is_ignored(folder, ".git", true)) {
+        /* Merely opening the file for writing would wake the folder. */
+        if (!folder->may_write || folder->progress.totals.pending > 0 || folder->is_settling ||
+            msy_disk_stat(&folder->disk, ".git/info/exclude", &git) != 0 ||
+            git.ctime_ns == folder->exclude_ns) {
+            return;
+        }
+        folder->exclude_ns = git.ctime_ns;
+    }
+    if (msy_git_hide_marker(folder->directory)) {
         msy_folder_notify(folder, MSY_GIT_MARKER_TEXT);
     }
 }

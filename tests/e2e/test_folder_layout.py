@@ -122,6 +122,9 @@ def rebuilds(checks: Checks, place: Place) -> None:
     data.mkdir()
     a.must("folder", "approve", "data")
     checks.equal(keys(a, "3"), [], "or its deletion is approved")
+    tool("git", "init", data)
+    checks.that(until(lambda: not tool("git", "-C", data, "status", "-s"), SECONDS, 0.5),
+                "a later repository ignores the marker")
 
 
 def private_files(checks: Checks, place: Place) -> None:
