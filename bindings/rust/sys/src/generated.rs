@@ -1857,9 +1857,17 @@ pub struct meshsync_folder_options {
     pub reset: u64,
     /// Hold deletions while the net loss exceeds this many bytes, or UINT64_MAX for no such limit. Since 0.5.
     pub guard_bytes: u64,
+    /// Where to keep staged and old files, or NULL. This makes .meshsync a file, also in a known folder. Since 0.5.
+    pub work_dir: *const c_char,
+    /// 1 to make the node's directory the default `work_dir` of a new folder, if the node's format allows it. Since 0.5.
+    pub marker_file: i32,
+    /// 1 if a known directory without its .meshsync is no backup. It resumes at once, or MESHSYNC_E_STATE is returned. Since 0.5.
+    pub rebuilt: i32,
+    /// 1 to sync the targets of links that lead outside, which are never written. Excludes `all_links`, and is reset with it. Since 0.5.
+    pub copy_links: u64,
 }
 default!(meshsync_folder_options, size);
-layout!(meshsync_folder_options 48: size 0, ignore 8, all_links 16, all_modes 20, receive_only 24, no_guard 28, reset 32, guard_bytes 40);
+layout!(meshsync_folder_options 72: size 0, ignore 8, all_links 16, all_modes 20, receive_only 24, no_guard 28, reset 32, guard_bytes 40, work_dir 48, marker_file 56, rebuilt 60, copy_links 64);
 /// Information about a folder.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3938,7 +3946,7 @@ unsafe extern "C" {
     pub fn meshsync_erasure_survivors(space: *mut meshsync_space, callback: meshsync_survivor_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
     /// Sync a directory with a collection. Both are created if they do not exist, and both may already hold files. Unless the collection has a delete guard, it gets one of 100 keys and 50 percent, if this device may set it. Repeating the call changes only the options that are given or reset. The node option `compat` resets more; see docs/reference/compatibility.md.
     pub fn meshsync_folder_add(space: *mut meshsync_space, collection: *const c_char, directory: *const c_char, options: *const meshsync_folder_options, error: *mut meshsync_error) -> meshsync_status;
-    /// Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The directory's .meshsync subdirectory is deleted, with the earlier versions in it.
+    /// Stop syncing a folder. The files stay in the directory, and the collection is unchanged. The directory's .meshsync is deleted, and so are the earlier versions of its files.
     pub fn meshsync_folder_remove(space: *mut meshsync_space, collection: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Read the whole index of a node's synced folders, to find damage. No file is read or changed.
     pub fn meshsync_folder_verify(node: *mut meshsync_node, error: *mut meshsync_error) -> meshsync_status;
