@@ -429,7 +429,8 @@ static void step_hide_marker(struct msy_folder *folder)
     if (msy_disk_stat(&folder->disk, ".git", &git) == 0 && S_ISDIR(git.mode) &&
         !msy_folder_is_ignored(folder, ".git", true)) {
         /* Merely opening the file for writing would wake the folder. */
-        if (!folder->may_write || folder->progress.totals.pending > 0 || folder->is_settling ||
+        if (!folder->may_write || folder->progress.totals.pending > 0 ||
+            msy_folder_is_unsettled(folder, ".git/info/exclude") ||
             msy_disk_stat(&folder->disk, ".git/info/exclude", &git) != 0 ||
             git.ctime_ns == folder->exclude_ns) {
             return;
