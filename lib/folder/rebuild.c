@@ -150,7 +150,7 @@ static bool rebuild_await_disk(struct msy_folder *folder)
                          "restore' to fill it or 'meshnode folder approve' to sync it as it is");
 }
 
-/* A directory that was only renamed is still the folder. Its successor may not be meant for peers. */
+/* A renamed directory is still the folder. Its successor may not be meant for peers. */
 static int rebuild_find_renamed(void *user, int dir_fd, const char *name)
 {
     struct msy_folder *folder = user;
