@@ -41,7 +41,9 @@ static bool series_is_letter(meshsync_bytes path, size_t at)
     return at < path.len && (path.data[at] | 0x20) >= 'a' && (path.data[at] | 0x20) <= 'z';
 }
 
-size_t msy_series_number_len(meshsync_bytes path, size_t at)
+/* Returns the length of the number that begins at an offset, or 0. A number is a run of digits, a
+ * hexadecimal word, or a metric as in "loss=-1.5e-05". */
+static size_t series_number_len(meshsync_bytes path, size_t at)
 {
     const bool is_metric = at > 0 && path.data[at - 1] == '=';
     size_t len = series_span(path, at, is_metric ? "0123456789.e+-" : "0123456789");
@@ -86,28 +88,13 @@ static uint32_t series_without(uint32_t crc, meshsync_bytes path, uint32_t numbe
 {
     size_t first = 0;
     for (size_t at = 0, end = 0; at<path.len; at = end> at ? end : at + 1) {
-        end = at + msy_series_number_len(path, at);
+        end = at + series_number_len(path, at);
         if (end > at && (series_classify(path, at, end) & numbers) != 0) {
             crc = msy_crc32c(crc, path.data + first, at - first);
             first = end;
         }
     }
     return first > 0 ? msy_crc32c(crc, path.data + first, path.len - first) : 0;
-}
-
-bool msy_series_has(const char *path, enum msy_series_number numbers)
-{
-    return series_without(1, msy_bytes(path, strlen(path)), numbers) != 0;
-}
-
-uint32_t msy_series_id(meshsync_bytes path, size_t from, size_t to)
-{
-    const uint32_t head = msy_crc32c(1, path.data, from);
-    /* The inversion keeps "data" out of the series of "data1". */
-    const uint32_t crc =
-        series_without(~head, msy_bytes(path.data + from, to - from), MSY_SERIES_ANY);
-    return crc != 0 ? msy_crc32c(crc, path.data + to, path.len - to)
-                    : msy_crc32c(head, path.data + from, path.len - from);
 }
 
 /* Returns the checksum that names a series, or 0 if the content has none of this kind. */

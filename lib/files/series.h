@@ -15,12 +15,6 @@ enum msy_series_number {
     MSY_SERIES_OTHER = 4,
     MSY_SERIES_ANY = 7
 };
-/* Returns the length of the number that begins at an offset, or 0. A number is a run of digits, a
- * hexadecimal word, or a metric as in "loss=-1.5e-05". */
-size_t msy_series_number_len(meshsync_bytes path, size_t at);
-bool msy_series_has(const char *path, enum msy_series_number numbers);
-/* Identifies the paths that differ only in the numbers between two offsets. */
-uint32_t msy_series_id(meshsync_bytes path, size_t from, size_t to);
 
 /* Makes a content the latest of its series, if it is complete. A NULL place selects any use. */
 void msy_series_note(struct msy_cstore *store, struct msy_alloc *alloc,

@@ -51,8 +51,8 @@ struct guard_member {
 struct guard_count {
     struct guard_sum lost, gained, queued, peak;
     uint64_t held;
-    bool is_default;    /* The collection's guard. */
-    uint64_t synced_ms; /* The Unix time at which the last of the queued files was synced. */
+    bool is_default;     /* The collection's guard. */
+    uint64_t synced_hlc; /* When the last of the queued files was synced. */
 };
 
 static uint64_t guard_min(uint64_t a, uint64_t b)
@@ -240,7 +240,15 @@ static enum guard_deletion guard_read(struct msy_folder *folder, const struct ms
     return is_lost ? GUARD_LOSS : missing > 0 ? GUARD_HARMLESS : GUARD_DECIDED;
 }
 
-/* `entry` is NULL unless `synced_ms` is needed. */
+static uint64_t guard_commit_hlc(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                 const struct msy_folder_record *record)
+{
+    entry->record = *record;
+    msy_folder_read_versions(folder, entry);
+    return entry->facts.versions_count > 0 ? entry->facts.versions[0].hlc : 0;
+}
+
+/* `entry` is NULL unless `synced_hlc` is needed. */
 static void guard_count_queued(struct msy_folder *folder, struct msy_folder_entry *entry,
                                struct guard_count *count)
 {
@@ -252,13 +260,11 @@ static void guard_count_queued(struct msy_folder *folder, struct msy_folder_entr
             continue;
         }
         const struct msy_disk_stamp *stamp = &record.copies[0].stamp;
-        const uint64_t latest_ms = (uint64_t)stamp->ctime_ns / 1000000 + GUARD_PAUSE_MS;
+        const uint64_t latest = ((uint64_t)stamp->ctime_ns / 1000000 + GUARD_PAUSE_MS) << 16;
         count->queued = guard_plus(count->queued, guard_size(stamp));
-        if (entry != NULL && latest_ms > count->synced_ms) {
-            entry->record = record;
-            msy_folder_read_versions(folder, entry);
-            count->synced_ms = guard_max(count->synced_ms,
-                                         guard_min(entry->facts.versions[0].hlc >> 16, latest_ms));
+        if (entry != NULL && latest > count->synced_hlc) {
+            count->synced_hlc = guard_max(
+                count->synced_hlc, guard_min(guard_commit_hlc(folder, entry, &record), latest));
         }
     }
     count->lost = guard_plus(count->lost, count->queued);
@@ -338,7 +344,8 @@ static uint64_t guard_limit(struct msy_folder *folder, const struct guard_count 
 
 /* Returns the folder's recent growth since the queued files were synced. Otherwise a limit in bytes
  * would hold every job that saves a new file before it deletes the previous one. */
-static uint64_t guard_replaced_bytes(struct msy_folder *folder, const struct guard_count *count)
+static uint64_t guard_replaced_bytes(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                     const struct guard_count *count)
 {
     const uint64_t most = guard_min(guard_recent(folder->guard).rise_bytes, count->queued.bytes);
     uint64_t bytes = 0;
@@ -348,7 +355,8 @@ static uint64_t guard_replaced_bytes(struct msy_folder *folder, const struct gua
         msy_folder_record_get(&folder->rows, row.key, &record);
         if (record.copies_count > 0 &&
             (uint64_t)record.copies[0].stamp.ctime_ns / 1000000 + GUARD_TICK_MS >
-                count->synced_ms &&
+                count->synced_hlc >> 16 &&
+            guard_commit_hlc(folder, entry, &record) > count->synced_hlc &&
             !msy_rows_get(&folder->rows, MSY_ROW_REMOVED, row.key, NULL)) {
             bytes += record.copies[0].content.root.size;
         }
@@ -528,7 +536,7 @@ static bool guard_judge(struct msy_folder *folder, struct msy_folder_entry *entr
         return false;
     }
     const uint64_t replaced = (exceeds || net > limit) && !was_holding
-                                  ? guard_min(guard_replaced_bytes(folder, &count), net)
+                                  ? guard_min(guard_replaced_bytes(folder, entry, &count), net)
                                   : 0;
     /* Writing a generation before deleting the previous one loses almost exactly half the peak. */
     const bool is_rebuild = count.is_default && net - replaced < net / GUARD_REBUILD_SHARE;
