@@ -139,7 +139,7 @@ CONNECT_TSAN = ("exec", "schedule")
 # The make targets that a script needs besides meshnode and its drivers.
 SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
-                  "e2e/root_gvisor": ("python",),
+                  "e2e/root_gvisor": ("python",), "e2e/test_share_evidence": ("python",),
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
                   "operate/test_operating": ("lib", "ml"), "portability/test_systems": ("python",)}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
@@ -172,7 +172,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_relayed_files", "e2e/test_outlook", "e2e/test_repair_state", "e2e/test_rotation",
         "unit/files/test_cold_recovery", "unit/folder/test_folders", "python/test_files_faults",
         "e2e/test_http_retries", "e2e/test_networks", "e2e/test_share", "e2e/test_share_hosts",
-        "e2e/test_share_lasting",
+        "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",
         "e2e/test_share_results",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
         "e2e/test_relay_links",

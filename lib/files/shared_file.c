@@ -15,6 +15,14 @@ void msy_shared_file_stamp(const char *path, char stamp[MSY_SHARED_FILE_STAMP_BY
                        (long long)found.st_size, (long long)found.st_mtim.tv_sec,
                        (int)found.st_mtim.tv_nsec, (long long)found.st_ctim.tv_sec,
                        (int)found.st_ctim.tv_nsec);
+        /* A link may get another target of the same size and age. Other inodes are left out,
+         * because some mounts renumber them. */
+        struct stat link;
+        const size_t len = strlen(stamp);
+        if (lstat(path, &link) == 0 && S_ISLNK(link.st_mode)) {
+            (void)snprintf(stamp + len, MSY_SHARED_FILE_STAMP_BYTES - len, " %llx",
+                           (unsigned long long)found.st_ino);
+        }
     }
 }
 

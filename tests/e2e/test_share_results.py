@@ -54,9 +54,11 @@ def table(checks, a, b, _):
     _, ticket = a.serve("t.csv", "--key", "id")
     for name in ("t.parquet", "t.XLSX", "t.csv.gz"):
         refused(checks, b.run("clone", ticket, name), "change the extension")
-    for words in (("backup", "x.zip"), ("bundle", "create", "t", "x.tar"),
-                  ("audit", "export", "t", "x.csv"), ("get", "t", "t", "a.csv", "--file", "x.npy")):
-        refused(checks, a.run(*words), "change the extension")
+    for words in (("backup", "own.zip"), ("bundle", "create", "t", "own.tar"),
+                  ("audit", "export", "t", "own.csv")):
+        checks.that("change the extension" in a.must(*words).err and (a.home / words[-1]).exists(),
+                    "a container of meshsync is written with a warning")
+    refused(checks, a.run("get", "t", "t", "a.csv", "--file", "x.npy"), "change the extension")
     checks.equal([*a.home.glob("x.*"), *b.home.glob("t.*")], [], "nothing is written")
     for name in ("out.csv", "out.jsonl"):
         with open(a.home / name, "w") as out:

@@ -16,6 +16,7 @@
 #include "files/copies.h"
 #include "files/progress.h"
 #include "home_paths.h"
+#include "share/confirmation.h"
 #include "share/source.h"
 #include "tier/setup.h"
 #include "values/values.h"
@@ -284,7 +285,8 @@ static bool sync_warn_of_differences(struct cli_context *ctx)
 }
 
 /* Runs a round. Folders commit their changes before it, and install what arrived after it. */
-static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout_ms)
+static int sync_round(struct cli_context *ctx, uint64_t begin_ms, uint64_t budget,
+                      uint64_t timeout_ms)
 {
     meshsync_sync_report report = {.size = sizeof report};
     meshsync_error error = {.status = MESHSYNC_OK};
@@ -299,14 +301,18 @@ static int sync_round(struct cli_context *ctx, uint64_t budget, uint64_t timeout
     }
     struct sync_watch watch;
     sync_watch_start(&watch, &progress);
-    const meshsync_status status = sync_exchange(ctx, budget, timeout_ms, &report, &error);
+    meshsync_status status = sync_exchange(ctx, budget, timeout_ms, &report, &error);
     sync_watch_stop(&watch);
+    bool differs = false;
+    if (status == MESHSYNC_OK && budget == 0) {
+        status = confirmations_sync(&progress, begin_ms, &report, &differs, &error);
+    }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);
     }
     sync_warn_of_admission(ctx, budget != 0 && report.more != 0 && report.in_bytes > 0);
     report.more = !sync_folders(&progress, true) || report.more != 0;
-    return sync_print_result(ctx, &report, sync_warn_of_differences(ctx));
+    return sync_print_result(ctx, &report, sync_warn_of_differences(ctx) || differs);
 }
 
 int cmd_sync(struct cli_context *ctx, int argc, char **argv)
@@ -324,13 +330,14 @@ int cmd_sync(struct cli_context *ctx, int argc, char **argv)
         return cli_usage(
             ctx, "--peer applies only when no node is running; use 'meshnode peer add' instead");
     }
+    const uint64_t begin_ms = monotonic_ms();
     meshsync_queue *alarms = NULL;
     if (code == CLI_EXIT_DONE && !ctx->running) {
         code = alarms_begin(ctx, &alarms);
         code = code == CLI_EXIT_DONE ? sync_start(ctx) : code;
     }
     if (code == CLI_EXIT_DONE) {
-        code = sync_round(ctx, budget, timeout_ms);
+        code = sync_round(ctx, begin_ms, budget, timeout_ms);
     }
     return alarms_end(ctx, alarms, code);
 }

@@ -79,6 +79,17 @@ int output_format_check(struct cli_context *ctx, const char *name, const char *f
                           named, format);
 }
 
+/* meshsync reads its own containers under any name, and scripts rely on that. */
+static void output_check_container(struct cli_context *ctx, const char *name, const char *kind)
+{
+    const char *named = output_format_of(name);
+    if (named != NULL) {
+        cli_warn(ctx,
+                 "the name '%s' says %s, but only meshsync can read this %s; change the extension",
+                 name, named, kind);
+    }
+}
+
 /* The shell has created this file, and scripts rely on what arrives there, so this only warns. */
 static void output_check_redirection(struct cli_context *ctx, const char *usual)
 {
@@ -109,8 +120,9 @@ int output_format_check_command(struct cli_context *ctx)
         return output_format_check(ctx, file, output_format_of(argv[ctx->args.argc - 1]));
     }
     if ((ctx->command->flags & CLI_FILE_1) != 0) {
-        return output_format_check(ctx, argv[1], "a meshsync bundle");
+        output_check_container(ctx, argv[1], "bundle");
+    } else if (handler == cmd_backup) {
+        output_check_container(ctx, argv[0], "backup");
     }
-    return handler == cmd_backup ? output_format_check(ctx, argv[0], "a meshsync backup")
-                                 : CLI_EXIT_DONE;
+    return CLI_EXIT_DONE;
 }

@@ -11,6 +11,7 @@
 #include "values/values.h"
 
 enum { PROGRESS_QUIET_MS = 500, PROGRESS_REDRAW_MS = 200, PROGRESS_LINE_MS = 1000 };
+enum { PROGRESS_SUSPENDED_MS = 10000 }; /* Longer than any step of a wait. */
 
 static int32_t progress_callback(void *user, const meshsync_content_progress *now)
 {
@@ -29,6 +30,7 @@ int progress_begin(struct progress *progress, struct cli_context *ctx, const cha
                     .progress = progress_callback,
                     .user = progress},
         .begin_ms = now_ms,
+        .awake_ms = now_ms,
         .deadline_ms = timeout_ms < UINT64_MAX - now_ms ? now_ms + timeout_ms : UINT64_MAX,
         .due_ms = now_ms + (cli_given(&ctx->args, CLI_OPT_VERBOSE) ? 0 : PROGRESS_QUIET_MS)};
     return code;
@@ -55,12 +57,31 @@ bool progress_is_moving(struct cli_context *ctx)
            stats.transfer_idle_ms < PROGRESS_STALL_MS;
 }
 
-bool progress_is_late(const struct progress *progress, uint64_t moved_ms)
+bool progress_was_suspended(struct progress *progress)
+{
+    const uint64_t now_ms = monotonic_ms();
+    if (now_ms - progress->awake_ms >= PROGRESS_SUSPENDED_MS) {
+        progress->resumed_ms = now_ms;
+    }
+    progress->awake_ms = now_ms;
+    return progress->resumed_ms != 0 && now_ms - progress->resumed_ms < PROGRESS_STALL_MS;
+}
+
+bool progress_should_repeat(struct progress *progress, meshsync_status status)
+{
+    const bool repeats = status == MESHSYNC_E_TIMEOUT && progress->deadline_ms == UINT64_MAX &&
+                         progress_was_suspended(progress);
+    progress->resumed_ms = 0; /* The next call has its own time limit. */
+    return repeats;
+}
+
+bool progress_is_late(struct progress *progress, uint64_t moved_ms)
 {
     const uint64_t now_ms = monotonic_ms();
     return progress->deadline_ms != UINT64_MAX
                ? now_ms >= progress->deadline_ms
-               : now_ms >= moved_ms + PROGRESS_STALL_MS && !progress_is_moving(progress->ctx);
+               : !progress_was_suspended(progress) && now_ms >= moved_ms + PROGRESS_STALL_MS &&
+                     !progress_is_moving(progress->ctx);
 }
 
 void progress_estimate(const struct progress *progress, meshsync_content_progress *now)
@@ -138,6 +159,7 @@ bool progress_report(struct progress *progress, const meshsync_content_progress 
     struct cli_context *ctx = progress->ctx;
     const bool redraws = ctx->io.err_is_tty && !ctx->json;
     const uint64_t now_ms = monotonic_ms();
+    (void)progress_was_suspended(progress);
     if (now_ms < progress->due_ms || !(redraws || cli_given(&ctx->args, CLI_OPT_VERBOSE))) {
         return io_alive(&ctx->io);
     }

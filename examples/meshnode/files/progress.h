@@ -17,6 +17,8 @@ struct progress {
     uint64_t begin_ms;
     uint64_t deadline_ms; /* From --timeout, or UINT64_MAX. */
     uint64_t due_ms;      /* When to report next. */
+    uint64_t awake_ms;    /* When the command last reported or checked its time. */
+    uint64_t resumed_ms;  /* When it last continued after a suspension, or 0. */
     bool visible;         /* True if the terminal shows an unfinished line. */
 };
 
@@ -29,7 +31,11 @@ bool progress_report(struct progress *progress, const meshsync_content_progress 
 /* Returns true if a transfer of the node has made progress within PROGRESS_STALL_MS. */
 bool progress_is_moving(struct cli_context *ctx);
 /* Returns true if --timeout has passed or, without it, nothing has moved for too long. */
-bool progress_is_late(const struct progress *progress, uint64_t moved_ms);
+bool progress_is_late(struct progress *progress, uint64_t moved_ms);
+/* Returns true for PROGRESS_STALL_MS after the process was suspended, so that it can reconnect. */
+bool progress_was_suspended(struct progress *progress);
+/* Returns true if a library call has timed out only because the process was suspended. */
+bool progress_should_repeat(struct progress *progress, meshsync_status status);
 /* Derives the rate and the time left from the bytes done since progress_begin(). */
 void progress_estimate(const struct progress *progress, meshsync_content_progress *now);
 /* Erases the progress line. Call this before printing anything else. */

@@ -14,6 +14,7 @@
 #include "files/folder.h"
 #include "files/want.h"
 #include "input.h"
+#include "share/confirmation.h"
 #include "share/destination.h"
 #include "share/marker.h"
 #include "share/sharing.h"
@@ -33,7 +34,7 @@ struct clone {
     struct sharing sharing; /* First, so that a callback can cast it. */
     uint8_t ticket[TICKET_HEAD_BYTES];
     meshsync_space_relay relay;
-    struct clone_patience patience;
+    struct confirmation_wait confirmation;
     meshsync_folder_info folder;
     meshsync_snapshot *snapshot; /* During the check of a folder. */
     uint64_t connected_ms;       /* When a source of the data was last connected. */
@@ -80,7 +81,7 @@ static int clone_join(struct clone *clone)
     sharing_space_name(sharing, sharing->path[0] != '\0' ? sharing->path : suggested, name);
     if (known != NULL && meshsync_space_get_info(known, &info, NULL) == MESHSYNC_OK &&
         meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
-        memcmp(self, info.founder, sizeof self) == 0) {
+        sharing_is_sharer(known, self, sizeof self)) {
         return cli_fail(ctx, MESHSYNC_E_EXISTS,
                         "the node in '%s' is the one that shares this data; to clone on the same "
                         "machine, add -d DIR for a second node",
@@ -124,8 +125,12 @@ static int clone_unreachable(struct clone *clone)
                       clone->relay.problem[0] != '\0' ? clone->relay.problem : "no answer");
     }
     const int code =
-        fclose(out) != 0
-            ? no_memory(ctx)
+        fclose(out) != 0 ? no_memory(ctx)
+        : clone->was_connected
+            ? cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
+                       "cannot reach the sharer any more: %scheck the network and that 'meshnode "
+                       "share' is running, and repeat this command to resume",
+                       tried)
             : cli_fail(ctx, MESHSYNC_E_UNREACHABLE,
                        "cannot reach the sharer: %scheck that 'meshnode share' is running and that "
                        "no firewall blocks its port, and repeat this command. If the sharer has "
@@ -147,6 +152,19 @@ static int clone_check_access(struct sharing *sharing)
         return cli_fail(sharing->ctx, MESHSYNC_E_REFUSED, "%s", refusal.message);
     }
     return sharing_check(sharing, status);
+}
+
+/* True if every address has answered that nothing listens there. Silence may be an outage. */
+static bool clone_is_turned_away(struct clone *clone)
+{
+    meshsync_peer_info peer = {.size = sizeof peer};
+    const char *refused = strerror(ECONNREFUSED);
+    for (uint32_t i = 0; meshsync_peer_at(clone->sharing.ctx->node, i, &peer) == MESHSYNC_OK; i++) {
+        if (peer.state != MESHSYNC_PEER_IDLE || strcasestr(peer.last_error_text, refused) == NULL) {
+            return false;
+        }
+    }
+    return clone->relay.address[0] == '\0' || strcasestr(clone->relay.problem, refused) != NULL;
 }
 
 /* Shows progress, and fails if waiting longer is futile. `moved` changes with any progress. */
@@ -178,7 +196,7 @@ static int clone_keep_waiting(struct clone *clone, uint64_t moved, meshsync_cont
     if (code != CLI_EXIT_DONE ||
         !(progress_is_late(&sharing->progress, clone->moved_ms) ||
           (!patient && now_ms - clone->connected_ms >= SHARING_CONNECT_MS &&
-           !progress_is_moving(ctx)))) {
+           clone_is_turned_away(clone)))) {
         return code;
     }
     progress_clear(&sharing->progress);
@@ -226,8 +244,10 @@ static int clone_await_manifest(struct clone *clone)
                 "so continue with 'meshnode folder add' or 'meshnode export'",
                 info.name);
         }
-        if (status != MESHSYNC_OK || (current && !clone_awaits_source(sharing, &clone->patience) &&
-                                      sharing->manifest.ready && io_alive(&sharing->ctx->io))) {
+        const bool ready = current && sharing->manifest.ready;
+        if (status != MESHSYNC_OK ||
+            (ready && !confirmation_is_awaited(&clone->confirmation, sharing) &&
+             io_alive(&sharing->ctx->io))) {
             progress_clear(&sharing->progress);
             return status == MESHSYNC_OK ? clone_check_access(sharing)
                                          : sharing_check(sharing, status);
@@ -257,6 +277,10 @@ static int clone_prepare(struct sharing *sharing)
     struct clone *clone = (struct clone *)sharing;
     const uint8_t *id = clone->ticket + TICKET_SPACE_AT;
     meshsync_space *known = sharing_space(sharing->ctx->node, id);
+    clone->confirmation.was_online = sharing->ctx->beside;
+    if (known != NULL) {
+        confirmation_prepare(&clone->confirmation, known);
+    }
     if (known != NULL && meshsync_folder_at(known, 0, &clone->folder, NULL) == MESHSYNC_OK &&
         marker_read(clone->folder.directory, id, NULL)) {
         update_begin(&sharing->update, clone->folder.directory);
@@ -457,6 +481,8 @@ static int clone_work(struct sharing *sharing)
         }
         if (code == CLI_EXIT_DONE && complete) {
             code = clone_conclude(sharing, clone_is_folder(clone) ? &clone->folder : NULL);
+            code = code == CLI_EXIT_DONE ? confirmation_report(&clone->confirmation, sharing->ctx)
+                                         : code;
         }
         clone->is_done = code == CLI_EXIT_DONE && complete;
         code = clone->is_done ? clone_print(clone) : code;

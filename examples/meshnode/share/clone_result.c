@@ -1,26 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Decides whether a complete copy is also the sharer's data, and whether the sharer has ours. */
-#include <string.h>
-
+#include "commit.h"
 #include "files/copies.h"
 #include "share/source.h"
-
-bool clone_awaits_source(struct sharing *sharing, struct clone_patience *patience)
-{
-    char notice[SOURCE_NOTICE_BYTES];
-    if (!source_notice_read(sharing->ctx->space, notice)) {
-        return false;
-    }
-    const bool busy = source_is_busy(notice);
-    if (patience->since_ms == 0 ||
-        (!patience->has_waited && strcmp(notice, patience->notice) != 0)) {
-        patience->has_waited = source_is_busy(patience->notice) && !busy;
-        patience->since_ms = monotonic_ms();
-        memcpy(patience->notice, notice, sizeof notice);
-    }
-    return monotonic_ms() - patience->since_ms <
-           (busy ? 3 * SOURCE_HEARTBEAT_MS : SOURCE_REACTION_MS);
-}
 
 static int clone_upload(struct sharing *sharing, bool has_files)
 {
@@ -35,15 +17,16 @@ static int clone_upload(struct sharing *sharing, bool has_files)
     meshsync_status status = meshsync_space_version(space, &token, &sharing->error);
     for (bool waits = status == MESHSYNC_OK; waits;) {
         status = relayed ? meshsync_space_relay_wait(space, SHARING_CONNECT_MS, &sharing->error)
-                         : meshsync_wait(space, &token, 1, SOURCE_REACTION_MS, &sharing->error);
+                         : meshsync_wait(space, &token, 1, WAIT_SLICE_MS, &sharing->error);
         waits = status == MESHSYNC_E_TIMEOUT && io_alive(&sharing->ctx->io) &&
                 !progress_is_late(progress, begin_ms);
     }
-    if (status == MESHSYNC_OK && has_files && !relayed) {
+    for (bool waits = status == MESHSYNC_OK && has_files && !relayed; waits;) {
         progress->action = "sending";
         progress->options.collection = sharing->manifest.collection;
         status =
             meshsync_content_wait(space, &token, 1, progress_options(progress), &sharing->error);
+        waits = progress_should_repeat(progress, status);
     }
     progress_clear(progress);
     return status == MESHSYNC_E_TIMEOUT
@@ -70,7 +53,7 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
     for (uint32_t i = 0; folder != NULL && meshsync_folder_stall_at(ctx->space, folder->collection,
                                                                     i, &stall, NULL) == MESHSYNC_OK;
          i++) {
-        if (memcmp(stall.device, info.founder, sizeof stall.device) == 0) {
+        if (sharing_is_sharer(ctx->space, stall.device, sizeof stall.device)) {
             return cli_fail(ctx, MESHSYNC_E_STATE, "the copy differs from the shared folder: %s",
                             stall.message);
         }
@@ -84,6 +67,5 @@ int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder)
                  "conflict copies",
                  info.name);
     }
-    (void)source_warn(ctx, ctx->space);
     return code;
 }

@@ -13,7 +13,7 @@
 #include "commands.h"
 #include "files/output_file.h"
 #include "files/output_format.h"
-#include "share/sharing.h"
+#include "share/source.h"
 #include "tables/tables.h"
 #include "transfer/import.h"
 #include "values/values.h"
@@ -149,7 +149,10 @@ static bool saving_find_version(struct sharing *sharing, const uint8_t hash[SHAR
         while (status == MESHSYNC_OK && !found && left > 0 &&
                meshsync_history_next(history, &change, NULL) == MESHSYNC_OK) {
             uint8_t other[SHARING_HASH_BYTES];
-            if (change.hlc >> 16 <= written_ms + (shared ? SAVING_SKEW_MS : 0)) {
+            const bool is_confirmation = !shared && change.collections_count == 1 &&
+                                         strcmp(change.collections[0], SHARING_MANIFEST) == 0;
+            if (!is_confirmation &&
+                change.hlc >> 16 <= written_ms + (shared ? SAVING_SKEW_MS : 0)) {
                 left--;
                 meshsync_token_format(&change.version, version);
                 found = saving_export(sharing, version, -1, other) == CLI_EXIT_DONE &&
@@ -210,9 +213,10 @@ static int saving_copy(struct sharing *sharing, const meshsync_value *value, int
     int failure = 0;
     sharing->progress.action = "cloning";
     meshsync_status status = meshsync_content_describe(value, &about, &sharing->error);
-    if (status == MESHSYNC_OK) {
+    for (bool waits = status == MESHSYNC_OK; waits;) {
         status = meshsync_content_fetch(space, value, 1, progress_options(&sharing->progress),
                                         &sharing->error);
+        waits = progress_should_repeat(&sharing->progress, status);
     }
     status = status == MESHSYNC_OK
                  ? meshsync_content_open(space, value, NULL, &content, &sharing->error)
@@ -238,20 +242,8 @@ static int saving_copy(struct sharing *sharing, const meshsync_value *value, int
 
 static int saving_bytes(struct sharing *sharing, int fd, uint8_t hash[SHARING_HASH_BYTES])
 {
-    const meshsync_bytes key = meshsync_bytes_of(sharing->manifest.name);
     struct owned_value value = {.memory = NULL};
-    meshsync_snapshot *snapshot = NULL;
-    meshsync_entry entry;
-    meshsync_status status =
-        meshsync_snapshot_open(sharing->ctx->space, &snapshot, &sharing->error);
-    if (status == MESHSYNC_OK) {
-        status = meshsync_get(snapshot, sharing->manifest.collection, &(meshsync_path){&key, 1},
-                              &entry, &sharing->error);
-    }
-    if (status == MESHSYNC_OK && !owned_value_copy(&value, &entry.value)) {
-        status = MESHSYNC_E_NO_MEMORY;
-    }
-    meshsync_snapshot_close(snapshot);
+    const meshsync_status status = source_get_value(sharing, &value);
     const int code = status == MESHSYNC_OK ? saving_copy(sharing, &value.value, fd, hash)
                                            : sharing_check(sharing, status);
     owned_value_fini(&value);
@@ -336,6 +328,10 @@ static bool saving_place(struct sharing *sharing)
         (void)mkdir(path, 0777); /* Creating the file reports a failure. */
         *slash = '/';
     }
+    if (sharing->names_directory) {
+        (void)mkdir(path, 0777);
+        sharing->names_directory = false;
+    }
     (void)snprintf(name, sizeof name, "/%s.%s", sharing->manifest.collection,
                    sharing->manifest.format);
     if (manifest_is_file(&sharing->manifest)) {
@@ -350,9 +346,8 @@ int clone_table(struct sharing *sharing, bool *written)
     struct file_record now = {.space = {0}};
     struct output_file file;
     uint8_t before[SHARING_HASH_BYTES];
-    uint8_t after[SHARING_HASH_BYTES];
-    meshsync_status status = sharing_digest(sharing, SHARING_MANIFEST, before);
-    status = status == MESHSYNC_OK ? manifest_read(sharing) : status;
+    const meshsync_status status = manifest_read(sharing);
+    memcpy(before, sharing->manifest.version, sizeof before);
     *written = false;
     if (status != MESHSYNC_OK || !sharing->manifest.ready) {
         return sharing_check(sharing, status);
@@ -374,10 +369,10 @@ int clone_table(struct sharing *sharing, bool *written)
            : is_file ? saving_bytes(sharing, fd, now.file)
                      : saving_export(sharing, NULL, fd, now.file);
     if (code == CLI_EXIT_DONE) {
-        code = sharing_check(sharing, sharing_digest(sharing, SHARING_MANIFEST, after));
+        code = sharing_check(sharing, manifest_read(sharing));
     }
     if (code == CLI_EXIT_DONE && io_alive(&sharing->ctx->io) &&
-        (is_file || memcmp(before, after, sizeof after) == 0)) {
+        (is_file || memcmp(before, sharing->manifest.version, sizeof before) == 0)) {
         code = saving_publish(sharing, &file, fd, &now);
         *written = true;
     }

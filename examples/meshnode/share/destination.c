@@ -20,6 +20,9 @@ int destination_choose(struct sharing *sharing)
     const bool is_folder = strcmp(manifest->format, "folder") == 0;
     meshsync_folder_info known = {.size = sizeof known};
     struct stat about;
+    if (!is_folder && cli_given(&ctx->args, CLI_OPT_WORK_DIR)) {
+        return cli_usage(ctx, "--work-dir applies only to a folder; omit it");
+    }
     if (sharing->path[0] != '\0') {
         return CLI_EXIT_DONE;
     }
@@ -61,7 +64,8 @@ static int destination_take_over(struct sharing *sharing, struct marker *marker)
     struct cli_context *ctx = sharing->ctx;
     meshsync_space_info info = {.size = sizeof info};
     int code = sharing_check(sharing, meshsync_space_get_info(ctx->space, &info, &sharing->error));
-    if (code == CLI_EXIT_DONE && memcmp(marker->owner, info.founder, sizeof marker->owner) == 0) {
+    if (code == CLI_EXIT_DONE &&
+        sharing_is_sharer(ctx->space, marker->owner, sizeof marker->owner)) {
         return cli_fail(ctx, MESHSYNC_E_EXISTS,
                         "%s is the sharer's own folder, or was copied from it; choose a new "
                         "directory",

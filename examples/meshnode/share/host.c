@@ -79,6 +79,7 @@ int sharing_locate(struct sharing *sharing, const char *path)
     if (path[0] == '\0') {
         return cli_usage(ctx, "the path is empty; name a folder or a file");
     }
+    sharing->names_directory = path[strlen(path) - 1] == '/';
     if (!host_resolve(home_path(path, &expanded), sharing->path)) {
         return cli_fail(ctx, MESHSYNC_E_INVALID, "'%s': %s", path, strerror(errno));
     }

@@ -73,6 +73,27 @@ meshsync_space *sharing_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPA
     return NULL;
 }
 
+bool sharing_is_sharer(meshsync_space *space, const uint8_t *id, size_t len)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    uint8_t current[MESHSYNC_NODE_ID_BYTES];
+    uint8_t earlier[MESHSYNC_NODE_ID_BYTES];
+    if (meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK) {
+        return false;
+    }
+    bool found = memcmp(id, info.founder, len) == 0;
+    if (found || meshsync_access_current(space, info.founder, current, NULL) != MESHSYNC_OK) {
+        return found;
+    }
+    found = memcmp(id, current, len) == 0;
+    for (uint32_t i = 0;
+         !found && meshsync_access_inherited_at(space, current, i, earlier, NULL) == MESHSYNC_OK;
+         i++) {
+        found = memcmp(id, earlier, len) == 0;
+    }
+    return found;
+}
+
 bool sharing_has(const char *directory, const char *name)
 {
     char path[2 * PATH_MAX];
@@ -167,7 +188,11 @@ meshsync_status manifest_read(struct sharing *sharing)
         status = meshsync_get(snapshot, SHARING_MANIFEST, &(meshsync_path){&key, 1}, &entry,
                               &sharing->error);
     }
-    status = status == MESHSYNC_OK ? manifest_parse(sharing, entry.value.bytes) : status;
+    if (status == MESHSYNC_OK) {
+        (void)crypto_generichash(sharing->manifest.version, SHARING_HASH_BYTES, entry.context.data,
+                                 entry.context.len, NULL, 0);
+        status = manifest_parse(sharing, entry.value.bytes);
+    }
     meshsync_snapshot_close(snapshot);
     return status;
 }

@@ -512,6 +512,7 @@ static int share_invite(struct sharing *sharing)
     code = code == CLI_EXIT_DONE ? sharing_check(sharing, project_follow_file(sharing)) : code;
     if (code == CLI_EXIT_DONE && !ctx->beside) {
         project_watch(ctx->dir);
+        sources_search();
     }
     code = code == CLI_EXIT_DONE ? share_print(sharing, &invite, ticket) : code;
     explicit_bzero(ticket, sizeof ticket);

@@ -30,6 +30,8 @@ struct manifest {
     char name[NAME_MAX + 1]; /* The default path of a copy, and the key of a "file". */
     bool ready;              /* False while the sharer scans or imports. */
     json_t *omitted;         /* Some paths that the sharer could not commit, or NULL. Owned. */
+    /* Changes with each write, even of the same text. */
+    uint8_t version[SHARING_HASH_BYTES];
 };
 
 /* What this node remembers about a table's file, in its local space "_shares". */
@@ -57,6 +59,8 @@ struct sharing {
     int fd;      /* The file of a table that is being shared, or -1. */
     int retries; /* How often the work may still restart because the node's owner has ended. */
     bool is_new; /* True if this command has created the space. */
+    /* True if the path was given with a final slash. */
+    bool names_directory;
 };
 
 /* ---- host.c ---- */
@@ -79,6 +83,8 @@ void sharing_space_name(struct sharing *sharing, const char *path,
                         char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 /* Returns NULL if the node does not have the space. */
 meshsync_space *sharing_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
+/* True if `id` starts an id that the space's founder has now, or had before a key rotation. */
+bool sharing_is_sharer(meshsync_space *space, const uint8_t *id, size_t len);
 bool sharing_has(const char *directory, const char *name);
 /* Returns false and sets errno on failure. */
 bool sharing_hash(int fd, uint8_t hash[SHARING_HASH_BYTES]);

@@ -3,15 +3,10 @@
 #include "share/source.h"
 
 #include <fcntl.h>
-#include <libgen.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/kernel.h"
-
-#define SOURCE_PLACES "source-places"
 #define SOURCE_KEY "source"
 
 bool source_notice_read(meshsync_space *space, char notice[SOURCE_NOTICE_BYTES])
@@ -59,62 +54,33 @@ bool source_describe(struct msy_shared_file *file)
     return hashed;
 }
 
-/* Where a shared file lay, relative to the node. */
-struct source_place {
-    char node[PATH_MAX];
-    char inode[24]; /* Of the file's directory. */
-};
-
-static void source_locate(const char *node, const char *path, struct source_place *place)
-{
-    char directory[PATH_MAX];
-    struct stat about;
-    memset(place, 0, sizeof *place);
-    (void)snprintf(directory, sizeof directory, "%s", path);
-    if (msy_fs_realpath(node, place->node) != NULL && stat(dirname(directory), &about) == 0) {
-        (void)snprintf(place->inode, sizeof place->inode, "%ju", (uintmax_t)about.st_ino);
-    }
-}
-
 meshsync_status source_remember(struct sharing *sharing, const struct msy_shared_file *file)
 {
     const meshsync_bytes key = {meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
-    struct source_place place;
-    source_locate(sharing->ctx->dir, file->path, &place);
-    const meshsync_status status = local_record_write(
-        sharing, SOURCE_PLACES, key, (meshsync_bytes){(const uint8_t *)&place, sizeof place});
-    return status != MESHSYNC_OK
-               ? status
-               : local_record_write(sharing, MSY_SHARED_FILE_COLLECTION, key,
-                                    (meshsync_bytes){(const uint8_t *)file, sizeof *file});
+    return local_record_write(sharing, MSY_SHARED_FILE_COLLECTION, key,
+                              (meshsync_bytes){(const uint8_t *)file, sizeof *file});
 }
 
-void source_follow_rename(struct sharing *sharing, struct msy_shared_file *file)
+meshsync_status source_get_value(struct sharing *sharing, struct owned_value *value)
 {
-    const meshsync_bytes key = {meshsync_space_id(sharing->ctx->space), MESHSYNC_SPACE_ID_BYTES};
-    struct source_place then = {.node = ""};
-    struct source_place now;
-    struct msy_shared_file moved = *file;
-    size_t common = 0;
-    if (access(file->path, F_OK) == 0 ||
-        local_record_read(sharing, SOURCE_PLACES, key, &then, sizeof then - 1) != MESHSYNC_OK) {
-        return;
+    const meshsync_bytes key = meshsync_bytes_of(sharing->manifest.name);
+    meshsync_snapshot *snapshot = NULL;
+    meshsync_entry entry;
+    meshsync_status status =
+        meshsync_snapshot_open(sharing->ctx->space, &snapshot, &sharing->error);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_get(snapshot, sharing->manifest.collection, &(meshsync_path){&key, 1},
+                              &entry, &sharing->error);
     }
-    source_locate(sharing->ctx->dir, file->path, &now);
-    for (size_t i = 0; then.node[i] != '\0' && then.node[i] == file->path[i]; i++) {
-        common = then.node[i] == '/' ? i : common;
+    if (status == MESHSYNC_OK && !owned_value_copy(value, &entry.value)) {
+        status = MESHSYNC_E_NO_MEMORY;
     }
-    const int len = (int)strlen(now.node) - (int)strlen(then.node + common);
-    if (len < 0 ||
-        snprintf(moved.path, sizeof moved.path, "%.*s%s", len, now.node, file->path + common) >=
-            (int)sizeof moved.path ||
-        access(moved.path, F_OK) != 0) {
-        return;
-    }
-    source_locate(sharing->ctx->dir, moved.path, &now);
-    if (strcmp(now.inode, then.inode) == 0 && source_remember(sharing, &moved) == MESHSYNC_OK) {
-        *file = moved;
-    }
+    meshsync_snapshot_close(snapshot);
+    return status != MESHSYNC_E_NOT_FOUND
+               ? status
+               : daemon_fail(&sharing->error, status,
+                             "the sharer has deleted or erased the file; delete any earlier copy, "
+                             "or ask the sharer to repeat 'meshnode share'");
 }
 
 meshsync_status source_store(struct sharing *sharing, const struct msy_shared_file *file,
@@ -148,8 +114,7 @@ bool source_warn(struct cli_context *ctx, meshsync_space *space)
         problem = msy_shared_file_problem(&file);
     }
     if (problem != NULL) {
-        cli_warn(ctx, "'%s' may be outdated, because on the sharer's machine %s",
-                 meshsync_space_name(space), problem);
+        cli_warn(ctx, SOURCE_WARNING, meshsync_space_name(space), problem);
     }
     return problem != NULL;
 }

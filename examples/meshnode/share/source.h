@@ -7,16 +7,13 @@
 #include "daemon/daemon.h"
 #include "files/shared_file.h"
 #include "share/sharing.h"
+#include "values/values.h"
 
 /* Starts the notice while the sharer reads its source. A number follows as a heartbeat. */
 #define SOURCE_BUSY "reading "
+#define SOURCE_WARNING "'%s' may be outdated, because on the sharer's machine %s"
 
-enum {
-    SOURCE_NOTICE_BYTES = 1024,
-    SOURCE_POLL_MS = 150,
-    SOURCE_REACTION_MS = 400, /* A clone gives the sharer this long to notice a change. */
-    SOURCE_HEARTBEAT_MS = 3000
-};
+enum { SOURCE_NOTICE_BYTES = 1024, SOURCE_POLL_MS = 150, SOURCE_HEARTBEAT_MS = 3000 };
 
 /* ---- source.c ---- */
 /* Returns false, with an empty notice, if the sharer publishes none. */
@@ -29,8 +26,8 @@ bool source_is_busy(const char *notice);
 bool source_describe(struct msy_shared_file *file);
 /* Records that the share agrees with the file as it was described. */
 meshsync_status source_remember(struct sharing *sharing, const struct msy_shared_file *file);
-/* Updates the path of a missing file whose directory has moved together with the node. */
-void source_follow_rename(struct sharing *sharing, struct msy_shared_file *file);
+/* Copies the reference to a single file. Returns E_NOT_FOUND if it was deleted or erased. */
+meshsync_status source_get_value(struct sharing *sharing, struct owned_value *value);
 /* Stores the bytes of a described file as the only key of the share. */
 meshsync_status source_store(struct sharing *sharing, const struct msy_shared_file *file,
                              const meshsync_content_options *options);
@@ -39,6 +36,8 @@ bool source_warn(struct cli_context *ctx, meshsync_space *space);
 
 /* ---- source_watch.c ---- */
 extern const struct daemon_service sources_service;
+/* Makes the running service look for new shares. */
+void sources_search(void);
 /* Call this before the node goes online, so that clones wait for edits made while it was down. */
 void sources_prepare(struct daemon *daemon);
 /* Updates the notices of a node that runs only for one round, after its folders were synced. */
@@ -49,13 +48,6 @@ void sources_publish(meshsync_node *node);
 meshsync_status share_warn_of_links(struct sharing *sharing);
 
 /* ---- clone_result.c ---- */
-struct clone_patience {
-    uint64_t since_ms; /* When the notice last changed, or 0. */
-    char notice[SOURCE_NOTICE_BYTES];
-    bool has_waited; /* A source that never rests is awaited only once. */
-};
-/* Returns true while a clone that has caught up should wait for the sharer to read its source. */
-bool clone_awaits_source(struct sharing *sharing, struct clone_patience *patience);
 /* Finishes a writer's uploads, and reports how a complete copy differs from the source. */
 int clone_conclude(struct sharing *sharing, const meshsync_folder_info *folder);
 

@@ -11,14 +11,19 @@
 #include <unistd.h>
 
 #include "files/copies.h"
+#include "share/confirmation.h"
+#include "share/project.h"
 #include "share/source.h"
 #include "system/file_writers.h"
 #include "system/thread.h"
 #include "values/values.h"
 
 enum {
-    WATCHER_SEARCH_MS = 10000,  /* For new shares, if no peer connects earlier. */
+    WATCHER_SEARCH_MS = 4000,   /* For new shares, if no peer connects earlier. */
     WATCHER_TAKEOVER_MS = 4000, /* Then the node finishes the scan of a 'share' that may be gone. */
+    WATCHER_SLICE_MS = 500,     /* A shorter scan commits no heartbeat. */
+    WATCHER_WAITS_MAX = 16,     /* Slices for a folder that is not reading, but never rests. */
+    WATCHER_RESCAN_MS = 1100,   /* Until then, a sync after a timeout would not scan again. */
     WATCHER_RETRY_MS = 60000    /* For a file that could not be stored, as on a full disk. */
 };
 
@@ -30,12 +35,14 @@ struct watcher {
     struct watcher *next;
     struct cli_context ctx;
     struct sharing sharing;
+    struct confirmation_writer confirmation;
     pthread_t thread;
     atomic_bool has_ended;
     unsigned sessions; /* The count at the last scan. */
     uint64_t ready_ms; /* When the manifest was last seen ready. */
     uint64_t retry_ms; /* Until then, the file is not read again with the stamp `tried`. */
     char tried[MSY_SHARED_FILE_STAMP_BYTES];
+    unsigned waits; /* The slices of this scan that ended in waiting. */
     const char *notice;
     json_t *omitted; /* The manifest's omitted paths that still have a problem. */
 };
@@ -61,6 +68,14 @@ static void watcher_say_busy(meshsync_space *space)
     (void)source_notice_write(space, notice, NULL);
 }
 
+static void watcher_say(struct watcher *watcher, const char *problem)
+{
+    (void)source_notice_write(watcher->ctx.space, problem, NULL);
+    if (watcher->sharing.manifest.ready) {
+        confirmation_write(&watcher->confirmation, watcher->ctx.space, problem, false);
+    }
+}
+
 /* ---- Files ---- */
 
 static int32_t watcher_on_progress(void *user, const meshsync_content_progress *now)
@@ -80,6 +95,25 @@ static bool watcher_is_closed(const char *path)
     return is_closed;
 }
 
+/* An erased file must not return by itself. The bytes of an unchanged one are missing after a
+ * restore from a backup without contents. */
+static bool watcher_must_read(struct watcher *watcher, bool has_changed)
+{
+    struct owned_value value = {.memory = NULL};
+    meshsync_content_info info = {.size = sizeof info};
+    if (!manifest_is_file(&watcher->sharing.manifest) ||
+        !(has_changed || watcher->confirmation.is_due)) {
+        return has_changed;
+    }
+    const bool must =
+        source_get_value(&watcher->sharing, &value) == MESHSYNC_OK &&
+        (has_changed || (meshsync_content_get_info(watcher->ctx.space, &value.value, NULL, &info,
+                                                   NULL) == MESHSYNC_OK &&
+                         info.complete == 0));
+    owned_value_fini(&value);
+    return must;
+}
+
 /* Only 'share' imports a table, since that may need options or overwrite the rows of others. */
 static void watcher_check_file(struct watcher *watcher, struct msy_shared_file *file)
 {
@@ -89,7 +123,7 @@ static void watcher_check_file(struct watcher *watcher, struct msy_shared_file *
         .size = sizeof options, .progress = watcher_on_progress, .user = space};
     struct msy_shared_file now = *file;
     msy_shared_file_stamp(now.path, now.stamp);
-    if (now.stamp[0] != '\0' && strcmp(now.stamp, file->stamp) != 0 &&
+    if (now.stamp[0] != '\0' && watcher_must_read(watcher, strcmp(now.stamp, file->stamp) != 0) &&
         (strcmp(now.stamp, watcher->tried) != 0 || monotonic_ms() >= watcher->retry_ms) &&
         watcher_is_closed(now.path)) {
         const bool is_table = !manifest_is_file(&sharing->manifest);
@@ -101,11 +135,13 @@ static void watcher_check_file(struct watcher *watcher, struct msy_shared_file *
             (void)source_remember(sharing, &now);
         }
         memcpy(watcher->tried, now.stamp, sizeof watcher->tried);
-        watcher->retry_ms = is_table && !agrees ? UINT64_MAX : monotonic_ms() + WATCHER_RETRY_MS;
+        watcher->retry_ms = agrees ? 0 : is_table ? UINT64_MAX : monotonic_ms() + WATCHER_RETRY_MS;
         (void)msy_shared_file_get(watcher->ctx.node, space, file);
     }
     const char *problem = msy_shared_file_problem(file);
-    (void)source_notice_write(space, problem != NULL ? problem : "", NULL);
+    if (watcher_pause(0)) {
+        watcher_say(watcher, problem != NULL ? problem : "");
+    }
 }
 
 /* ---- Folders ---- */
@@ -115,18 +151,27 @@ static bool watcher_scan(struct watcher *watcher, meshsync_folder_info *info)
 {
     meshsync_space *space = watcher->ctx.space;
     const char *name = watcher->sharing.manifest.collection;
+    int rounds = 0;
     /* A sync would resume a directory without a marker, which may be only half rebuilt. */
     while (watcher_pause(0) && meshsync_folder_get_info(space, name, info, NULL) == MESHSYNC_OK &&
            sharing_has(info->directory, ".meshsync")) {
-        const meshsync_status status = meshsync_folder_sync(space, name, SHARING_POLL_MS * 2, NULL);
+        /* A sync joins a scan that is under way, which may have passed a file before its edit. */
+        rounds = rounds > 0 ? rounds : info->state == MESHSYNC_FOLDER_IDLE ? 1 : 2;
+        const meshsync_status status = meshsync_folder_sync(space, name, WATCHER_SLICE_MS, NULL);
         if (meshsync_folder_get_info(space, name, info, NULL) != MESHSYNC_OK ||
             info->state == MESHSYNC_FOLDER_WAITING) {
             return false;
         }
-        if (status != MESHSYNC_E_TIMEOUT || (info->pending_files > 0 && info->reason[0] != '\0')) {
+        if (status == MESHSYNC_E_TIMEOUT && (info->pending_files == 0 || info->reason[0] == '\0')) {
+            if (info->reason[0] != '\0' && ++watcher->waits >= WATCHER_WAITS_MAX) {
+                return true;
+            }
+            watcher_say_busy(space);
+        } else if (--rounds == 0) {
             return info->state <= MESHSYNC_FOLDER_SYNCING;
+        } else if (status == MESHSYNC_E_TIMEOUT) {
+            (void)watcher_pause(WATCHER_RESCAN_MS);
         }
-        watcher_say_busy(space);
     }
     return false;
 }
@@ -155,27 +200,33 @@ static void watcher_check_folder(struct watcher *watcher)
     struct manifest *manifest = &sharing->manifest;
     meshsync_space *space = watcher->ctx.space;
     meshsync_folder_info info = {.size = sizeof info};
-    const unsigned sessions = atomic_load(&watchers.sessions);
+    const bool answers = watcher->confirmation.is_due && manifest->ready;
     watcher->ready_ms = manifest->ready ? monotonic_ms() : watcher->ready_ms;
     const bool takes_over = monotonic_ms() - watcher->ready_ms >= WATCHER_TAKEOVER_MS;
-    const bool scanned =
-        (takes_over || sessions != watcher->sessions) && watcher_scan(watcher, &info);
-    watcher->sessions = sessions;
+    watcher->waits = 0;
+    const bool scanned = (takes_over || answers) && watcher_scan(watcher, &info);
     if (!watcher_pause(0) || manifest_read(sharing) != MESHSYNC_OK) {
         return;
     }
     if (meshsync_folder_get_info(space, manifest->collection, &info, NULL) != MESHSYNC_OK ||
         info.state == MESHSYNC_FOLDER_WAITING) {
-        (void)source_notice_write(space, "the folder is not syncing; repeat 'meshnode share'",
-                                  NULL);
+        watcher_say(watcher, "the folder is not syncing; repeat 'meshnode share'");
         return;
     }
-    if (info.work_done_bytes < info.work_total_bytes && info.pending_files == 0) {
+    if (answers && (!scanned || info.held_deletions > 0)) {
+        confirmation_write(&watcher->confirmation, space,
+                           scanned
+                               ? "it holds deletions; run 'meshnode folder approve' or 'meshnode "
+                                 "folder restore' there"
+                               : "it is paused; run 'meshnode folder status' there",
+                           true);
+    }
+    if (!scanned && info.work_done_bytes < info.work_total_bytes && info.pending_files == 0) {
         watcher_say_busy(space);
         return;
     }
     (void)snprintf(sharing->path, sizeof sharing->path, "%s", info.directory);
-    watcher->notice = "";
+    watcher->notice = watcher->waits < WATCHER_WAITS_MAX ? "" : "files are still changing";
     watcher->omitted = json_array();
     if (meshsync_folder_list(space, manifest->collection, MESHSYNC_FOLDER_PROBLEM,
                              watcher_note_problem, watcher, NULL) == MESHSYNC_OK) {
@@ -186,6 +237,9 @@ static void watcher_check_folder(struct watcher *watcher)
             (void)manifest_write(sharing, true);
         }
         (void)source_notice_write(space, watcher->notice, NULL);
+        if (answers) {
+            confirmation_write(&watcher->confirmation, space, watcher->notice, false);
+        }
     }
     json_decref(watcher->omitted);
 }
@@ -202,8 +256,21 @@ static bool watcher_is_needed(meshsync_node *node, meshsync_space *space)
     return meshsync_collection_find(space, SHARING_MANIFEST, &manifest, NULL) == MESHSYNC_OK &&
            meshsync_space_get_info(space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
            meshsync_node_id(node, self) == MESHSYNC_OK &&
-           (memcmp(self, info.founder, sizeof self) == 0 ||
+           (sharing_is_sharer(space, self, sizeof self) ||
             msy_shared_file_get(node, space, &file) == MESHSYNC_OK);
+}
+
+/* A new session asks for a confirmation, but only of the shares that have a peer. */
+static void watcher_note_requests(struct watcher *watcher)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    const unsigned sessions = atomic_load(&watchers.sessions);
+    if (sessions != watcher->sessions &&
+        meshsync_space_peer_at(watcher->ctx.space, 0, &peer, NULL) == MESHSYNC_OK) {
+        watcher->sessions = sessions;
+        watcher->confirmation.is_due = true;
+    }
+    confirmation_begin(&watcher->confirmation, watcher->ctx.space);
 }
 
 static void *watcher_run(void *user)
@@ -212,20 +279,25 @@ static void *watcher_run(void *user)
     struct cli_context *ctx = &watcher->ctx;
     struct msy_shared_file file;
     watcher->ready_ms = monotonic_ms();
+    watcher->confirmation.is_due = true;
     for (int wait_ms = 0; watcher_pause(wait_ms) && watcher_is_needed(ctx->node, ctx->space) &&
                           manifest_read(&watcher->sharing) == MESHSYNC_OK;
          wait_ms = SOURCE_POLL_MS) {
+        watcher_note_requests(watcher);
         if (strcmp(watcher->sharing.manifest.format, "folder") == 0) {
             watcher_check_folder(watcher);
         } else if (msy_shared_file_get(ctx->node, ctx->space, &file) == MESHSYNC_OK) {
-            source_follow_rename(&watcher->sharing, &file);
+            if (access(file.path, F_OK) != 0 &&
+                project_follow_file(&watcher->sharing) == MESHSYNC_OK) {
+                (void)msy_shared_file_get(ctx->node, ctx->space, &file);
+            }
             watcher_check_file(watcher, &file);
         } else {
-            (void)source_notice_write(ctx->space,
-                                      "the file is not watched; repeat 'meshnode share'", NULL);
+            watcher_say(watcher, "the file is not watched; repeat 'meshnode share'");
         }
     }
     json_decref(watcher->sharing.manifest.omitted);
+    confirmation_writer_fini(&watcher->confirmation);
     atomic_store(&watcher->has_ended, true);
     return NULL;
 }
@@ -289,6 +361,11 @@ static void *watchers_run(void *user)
     return NULL;
 }
 
+void sources_search(void)
+{
+    (void)eventfd_write(watchers.wake_fd, 1);
+}
+
 void sources_prepare(struct daemon *daemon)
 {
     meshsync_space *space = NULL;
@@ -320,7 +397,6 @@ static meshsync_status sources_start(struct daemon *daemon, const struct setting
                                      meshsync_error *error)
 {
     (void)settings;
-    atomic_store(&watchers.sessions, 1); /* Each watcher begins with a scan. */
     watchers.wake_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     watchers.stop_fd = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     return watchers.wake_fd < 0 || watchers.stop_fd < 0
@@ -335,7 +411,9 @@ static void sources_event(struct daemon *daemon, const meshsync_event *event)
     (void)daemon;
     if (event->type == MESHSYNC_EVENT_PEER_UP) {
         atomic_fetch_add(&watchers.sessions, 1);
-        (void)eventfd_write(watchers.wake_fd, 1);
+    }
+    if (event->type == MESHSYNC_EVENT_PEER_UP || event->type == MESHSYNC_EVENT_SYNCED) {
+        sources_search();
     }
 }
 
