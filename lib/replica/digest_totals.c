@@ -13,10 +13,11 @@ bool msy_totals_in(void *replica, uint32_t space)
     return state != NULL && state->row.totals;
 }
 
-/* Finds the first collection that contains a counter, starting at *collection, and stores its
- * number there. Returns E_END if there is none. */
+/* Finds the first collection with leaves, starting at *collection, and stores its number there.
+ * Returns E_END if there is none. Sets *stale if its digest may include counter ops. A leaf has no
+ * counter once those are all undone, but the digest then has more entries than the leaves. */
 static meshsync_status totals_next(struct msy_replica *replica, uint32_t space,
-                                   uint32_t *collection)
+                                   uint32_t *collection, bool *stale)
 {
     uint8_t from[MSY_STATE_PREFIX_BYTES];
     struct msy_leaf *leaf = &replica->scratch_leaf;
@@ -24,19 +25,31 @@ static meshsync_status totals_next(struct msy_replica *replica, uint32_t space,
                                  .table = MSY_TABLE_STATE,
                                  .prefix = msy_bytes(from, 4),
                                  .from = msy_bytes(from, sizeof from)};
+    uint64_t entries = 0, summed = 0;
+    uint32_t deltas = 0;
     bool found = false;
     msy_put_be32(from, space);
     msy_put_be32(from + 4, *collection);
     while (msy_store_each(&row)) {
         row.status =
             msy_store_flag_leaf(replica->txn, row.key, msy_leaf_read(leaf, row.key, row.value));
-        if (row.status == MESHSYNC_OK && (leaf->has_counter || msy_leaf_is_folded(leaf))) {
+        if (row.status == MESHSYNC_OK && found && msy_get_be32(row.key.data + 4) != *collection) {
+            row.status = MESHSYNC_E_END;
+        } else if (row.status == MESHSYNC_OK) {
             *collection = msy_get_be32(row.key.data + 4);
             found = true;
-            row.status = MESHSYNC_E_END;
+            entries += leaf->entries_count;
+            *stale = leaf->has_counter || msy_leaf_is_folded(leaf);
+            row.status = *stale ? MESHSYNC_E_END : MESHSYNC_OK;
         }
     }
-    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+    if (row.status != MESHSYNC_OK || !found || *stale) {
+        return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+    }
+    const meshsync_status status =
+        msy_sums_count(replica->txn, space, *collection, &summed, &deltas);
+    *stale = status == MESHSYNC_E_STORE_CORRUPT || summed != entries;
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
 }
 
 static meshsync_status totals_sum(struct msy_replica *replica, uint32_t space)
@@ -45,12 +58,13 @@ static meshsync_status totals_sum(struct msy_replica *replica, uint32_t space)
     for (uint32_t collection = 0; status == MESHSYNC_OK; collection++) {
         struct msy_lthash sum;
         uint64_t entries = 0;
-        status = totals_next(replica, space, &collection);
-        if (status == MESHSYNC_OK) {
+        bool stale = false;
+        status = totals_next(replica, space, &collection, &stale);
+        if (status == MESHSYNC_OK && stale) {
             status =
                 msy_cut_sum_leaves(replica->alloc, replica->txn, space, collection, &sum, &entries);
         }
-        if (status == MESHSYNC_OK) {
+        if (status == MESHSYNC_OK && stale) {
             status = msy_sums_write(replica->txn, space, collection, entries, &sum);
         }
     }
