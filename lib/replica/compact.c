@@ -42,6 +42,8 @@ static void compact_free(struct msy_compaction *own)
     msy_change_fini(&own->change);
     msy_trim_job_free(own->trim);
     msy_buf_fini(&own->bytes);
+    msy_buf_fini(&own->links);
+    msy_pathlog_fini(&own->history);
     msy_vector_fini(&own->vector);
     msy_leaf_fini(&own->leaf);
     msy_free(own->alloc, own, sizeof *own);
@@ -67,6 +69,8 @@ static meshsync_status compact_new(struct msy_replica *replica)
     made->alloc = alloc;
     msy_change_init(&made->change, alloc);
     msy_buf_init(&made->bytes, alloc, MSY_CHANGE_BYTES_MAX);
+    msy_buf_init(&made->links, alloc, MSY_CHANGE_BYTES_MAX);
+    msy_pathlog_init(&made->history, alloc, NULL, 0);
     msy_vector_init(&made->vector, alloc);
     msy_leaf_init(&made->leaf, alloc);
     made->liveness = msy_liveness_new(replica);

@@ -4,6 +4,7 @@
 
 #include "replica/common.h"
 #include "replica/compact_clear.h"
+#include "replica/compact_counter.h"
 #include "replica/compact_discard.h"
 
 meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn)
@@ -32,7 +33,13 @@ meshsync_status msy_compact_load(struct msy_compact_step *at, uint64_t lsn)
     }
     own->tip = (struct msy_tip){.actor = own->change.header.actor, .seq = own->change.header.seq};
     memcpy(own->tip.hash, record.hash, sizeof own->tip.hash);
-    status = msy_liveness_offer(own->liveness, lsn, &record, &own->change);
+    msy_buf_reset(&own->links);
+    if (at->space->row.version < 3) {
+        status = msy_buf_append(&own->links, record.trailer.data, record.trailer.len);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_liveness_offer(own->liveness, lsn, &record, &own->change);
+    }
     own->slice.parsed = status == MESHSYNC_OK;
     if (own->bytes.len > MSY_SLICE_BYTES) {
         (void)msy_compact_enough(at, 0);
@@ -71,23 +78,6 @@ static meshsync_status mark_kill(struct msy_compact_step *at, const struct msy_k
                                                            : status;
 }
 
-/* Sets *has if the path holds a counter that is not folded, whose history must have no holes. */
-static meshsync_status mark_has_counter(const struct msy_compact_step *at,
-                                        const struct msy_liveness_op *op, bool *has)
-{
-    struct msy_store_txn *txn = at->replica->txn;
-    uint8_t bytes[MSY_KEY_BYTES_MAX];
-    meshsync_bytes value;
-    const meshsync_bytes key = msy_key_state(bytes, at->space->number, op->collection, op->path);
-    msy_leaf_reset(&at->own->leaf);
-    meshsync_status status = msy_store_get(txn, MSY_TABLE_STATE, key, &value);
-    if (status == MESHSYNC_OK) {
-        status = msy_store_flag_leaf(txn, key, msy_leaf_read(&at->own->leaf, key, value));
-    }
-    *has = status == MESHSYNC_OK && at->own->leaf.has_counter;
-    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
-}
-
 static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint32_t collection,
                                bool own)
 {
@@ -103,10 +93,9 @@ static meshsync_status mark_op(struct msy_compact_step *at, uint32_t index, uint
         return MESHSYNC_OK;
     }
     const bool folds = at->space->row.version >= 3;
-    /* A leaf has no counter once all increments are undone, but a later reset must list them. */
-    bool counter = !folds && (op->kind == MSY_OP_ADD || op->kind == MSY_OP_RESET);
+    bool counter = false;
     meshsync_status status =
-        folds || counter ? MESHSYNC_OK : mark_has_counter(at, &target, &counter);
+        folds ? MESHSYNC_OK : msy_compact_counter_needs(at, collection, index, &counter);
     if (status != MESHSYNC_OK || counter) {
         at->own->slice.incomplete = true;
         return status;

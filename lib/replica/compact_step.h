@@ -9,6 +9,7 @@
 #include "replica/compact_trim.h"
 #include "replica/machine.h"
 #include "replica/step_limit.h"
+#include "state/state.h"
 #include "wire/change_slice.h"
 
 /* A step consults its limiter after this many ops of a change. */
@@ -20,6 +21,9 @@ struct msy_compact_slice {
     uint32_t next;       /* The next op whose references become dead marks. */
     uint32_t kill;       /* Its next reference. */
     uint32_t cleared;    /* The next op to look up in the index of CLEAR ops. */
+    uint32_t searched;   /* The next op to check for being a counter op. */
+    uint32_t link;       /* The op whose link is at offset `link_at` of `links`. */
+    size_t link_at;
     struct msy_record_check check;
     struct msy_parsing parsing;
     bool parsed;
@@ -30,10 +34,12 @@ struct msy_compact_slice {
 struct msy_compaction {
     struct msy_alloc *alloc;
     struct msy_liveness *liveness;
-    uint64_t lsn;             /* LSN of `change`, or 0. */
-    struct msy_change change; /* The change that is being processed. */
-    struct msy_buf bytes;     /* Copy of its bytes, because a store write invalidates borrowed
+    uint64_t lsn;               /* LSN of `change`, or 0. */
+    struct msy_change change;   /* The change that is being processed. */
+    struct msy_buf bytes;       /* Copy of its bytes, because a store write invalidates borrowed
                                  bytes. */
+    struct msy_buf links;       /* Before version 3, a copy of its record's trailer. */
+    struct msy_pathlog history; /* See compact_counter.h. */
     struct msy_tip tip;
     struct msy_compact_slice slice;
     struct msy_trim_job *trim;     /* The unfinished trim of a large change, or NULL. Owned. */
