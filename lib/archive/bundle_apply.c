@@ -396,12 +396,29 @@ static meshsync_status bundle_read_snapshots(struct msy_bundle *bundle, const me
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-static meshsync_status bundle_apply_all(struct msy_bundle *bundle, const meshsync_space *space)
+static meshsync_status bundle_install_all(struct msy_bundle *bundle, const meshsync_space *space)
 {
     bool waits = false;
     meshsync_status status = bundle_read_snapshots(bundle, space, BUNDLE_INSTALL, &waits);
     if (status == MESHSYNC_OK && waits) { /* A later image may have brought the erasure. */
         status = bundle_read_snapshots(bundle, space, BUNDLE_FINISH, &waits);
+    }
+    return status;
+}
+
+static meshsync_status bundle_apply_all(struct msy_bundle *bundle, const meshsync_space *space)
+{
+    /* Each running erasure deletes a staged image that has its value. The pauses grow, and allow
+     * the erasures about 10 seconds in all. */
+    enum { TRIES_MAX = 12 };
+    bool waits = false;
+    meshsync_status status = bundle_install_all(bundle, space);
+    for (uint32_t i = 1; i < TRIES_MAX && status == MESHSYNC_E_BUSY; i++) {
+        status = MESHSYNC_OK;
+        for (uint32_t polls = 0; polls < 1U << (i - 1) && status == MESHSYNC_OK; polls++) {
+            status = msy_bundle_pause(space, polls, bundle->error);
+        }
+        status = status == MESHSYNC_OK ? bundle_install_all(bundle, space) : status;
     }
     status = status == MESHSYNC_OK ? bundle_read_all(bundle, space) : status;
     return status == MESHSYNC_OK ? bundle_read_snapshots(bundle, space, BUNDLE_ADOPT, &waits)

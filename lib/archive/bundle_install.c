@@ -207,5 +207,7 @@ meshsync_status msy_bundle_await(const meshsync_space *space, meshsync_bytes cer
     *waits = status == MESHSYNC_OK && !view.held && view.staging.state == MSY_STAGING_COMPLETE;
     return status != MESHSYNC_OK || view.held || *waits
                ? status
-               : install_failed(space, &view, view.staging.state != MSY_STAGING_NONE, error);
+               : install_failed(space, &view,
+                                view.staging.state != MSY_STAGING_NONE || view.note.failures > 0,
+                                error);
 }

@@ -77,6 +77,9 @@ static meshsync_status scrub_drop(struct msy_replica *replica, struct msy_space_
     if (staging != NULL) {
         meshsync_status status = msy_install_abandon(replica, space->number);
         status = status == MESHSYNC_OK ? msy_staged_drop(replica, space->number, staging) : status;
+        if (status == MESHSYNC_OK) {
+            status = msy_staged_note_interrupted(replica, space->number, staging, true);
+        }
         return status == MESHSYNC_OK
                    ? msy_staged_report(replica, space->number, staging, MSY_STAGED_RESUME, 0)
                    : status;

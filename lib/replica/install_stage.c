@@ -82,6 +82,22 @@ meshsync_status msy_staged_drop(struct msy_replica *replica, uint32_t space,
     return status == MESHSYNC_OK ? msy_staging_put(replica->txn, space, staging) : status;
 }
 
+meshsync_status msy_staged_note_interrupted(struct msy_replica *replica, uint32_t space,
+                                            const struct msy_staging *staging, bool interrupted)
+{
+    struct msy_install_note note;
+    const meshsync_status status = msy_install_note_get(replica->txn, space, &note);
+    if (status != MESHSYNC_OK ||
+        (!interrupted &&
+         (note.failures == 0 || memcmp(note.id, staging->id, sizeof note.id) != 0))) {
+        return status;
+    }
+    note = (struct msy_install_note){
+        .failures = interrupted ? 1 : 0, .kept = note.kept, .hidden = note.hidden};
+    memcpy(note.id, staging->id, sizeof note.id);
+    return msy_install_note_put(replica->txn, space, &note);
+}
+
 meshsync_status msy_staged_refuse(struct msy_replica *replica, const struct msy_space_state *space,
                                   struct msy_staging *staging, const char *reason,
                                   enum msy_staged_result *result)
@@ -96,7 +112,10 @@ meshsync_status msy_staged_refuse(struct msy_replica *replica, const struct msy_
                    space->row.name, (unsigned long long)msy_get_be64(staging->sender),
                    staging->mixed ? " and others" : "", reason);
     *result = staging->mixed ? MSY_STAGED_RESUME : MSY_STAGED_REFUSED;
-    return msy_staged_drop(replica, space->number, staging);
+    const meshsync_status status = msy_staged_drop(replica, space->number, staging);
+    return status == MESHSYNC_OK
+               ? msy_staged_note_interrupted(replica, space->number, staging, false)
+               : status;
 }
 
 meshsync_status msy_staged_postpone(struct msy_replica *replica,

@@ -36,5 +36,8 @@ meshsync_status msy_staged_report(struct msy_replica *replica, uint32_t space,
                                   uint64_t delay_ms);
 /* Returns how many bytes are missing for writing `bytes` without the reserve, or 0. */
 uint64_t msy_staged_missing(struct msy_replica *replica, uint64_t bytes);
+/* Records whether a dropped image was valid, so that a bundle can stage it again at once. */
+meshsync_status msy_staged_note_interrupted(struct msy_replica *replica, uint32_t space,
+                                            const struct msy_staging *staging, bool interrupted);
 
 #endif
