@@ -185,7 +185,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "laws/test_undo", "python/test_erased_copies",
         "python/test_federated_names", "python/test_file_links",
         "python/test_branch_history",
-        "python/test_lineage_kept",
+        "python/test_lineage_kept", "python/test_key_histories", "e2e/test_resync",
         "python/test_journal", "python/test_local_program", "python/test_many_writers",
         "python/test_misuse", "python/test_signatures", "python/test_stolen_disk",
         "python/test_tag_promise", "sim/test_checkpoints", "sim/test_contents",
@@ -843,6 +843,8 @@ def beyond_check(make):
                    targets=plain("meshnode", "drivers", "python")),
             *tests("plain", ["fault/test_alloc_api"], MESHSYNC_FIRST=2),  # ASan has the sweep.
             # Seeds that the check has not reached.
+            *(job for job in python_tests("more", MESHSYNC_KEY_SEEDS="2:60")
+              if job.name.endswith("test_key_histories")),
             *tests("plain", DEEP, label="more", effort=2, **CHECK, MESHSYNC_SEED=seed() + 1000000),
             *e2e_encrypted(E2E_ENCRYPTED_SAMPLE), *encrypted_tests(ENCRYPTED_SAMPLE),
             *asan_tests(without(programs(), ASAN_LONG), 0.15),

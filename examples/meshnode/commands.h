@@ -78,6 +78,7 @@ int cmd_space_info(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_join(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_caught_up(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv);
+int cmd_space_resync(struct cli_context *ctx, int argc, char **argv);
 int cmd_space_compact(struct cli_context *ctx, int argc, char **argv);
 /* Returns true if the command does not write to the store with these arguments. */
 bool cmd_space_compact_reads(const struct cli_args *args);

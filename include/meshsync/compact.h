@@ -60,8 +60,13 @@ enum meshsync_compact_flag {
     MESHSYNC_COMPACT_STATUS = 2, /**< Only report what keeps a requested snapshot from being signed,
                                       or needs an operator. This is quick, and sets only `held_by`,
                                       `held_ms`, `device` and `name`. Requires `dry_run`. */
-    MESHSYNC_COMPACT_DROP_PREVIOUS = 4 /**< Only delete the version MESHSYNC_PREVIOUS_COPY
+    MESHSYNC_COMPACT_DROP_PREVIOUS = 4, /**< Only delete the version MESHSYNC_PREVIOUS_COPY
                                             (version.h), if there is one. Takes no other option. */
+    MESHSYNC_COMPACT_REBUILD = 16       /**< Only build the space again from its signed changes and
+                                             snapshots. If the result differs, it replaces the
+                                             current copy, which becomes MESHSYNC_PREVIOUS_COPY.
+                                             That fails with MESHSYNC_E_EXISTS if there is one
+                                             already. Takes no other option. Since 0.5. */
 };
 
 /** Options for meshsync_space_compact(). Set unused members to zero. */

@@ -26,7 +26,13 @@ static meshsync_status compact_check(const meshsync_compact_options *given,
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "dropping the previous copy takes no other option");
     }
-    if (status == MESHSYNC_OK && !drops && (options->flags & ~known) != 0) {
+    const bool rebuilds = (options->flags & MESHSYNC_COMPACT_REBUILD) != 0;
+    if (status == MESHSYNC_OK && rebuilds &&
+        (options->flags != MESHSYNC_COMPACT_REBUILD || options->dry_run != 0 ||
+         options->keep_ms != 0)) {
+        return msy_fail(error, MESHSYNC_E_INVALID, "rebuilding a space takes no other option");
+    }
+    if (status == MESHSYNC_OK && !drops && !rebuilds && (options->flags & ~known) != 0) {
         return msy_fail(error, MESHSYNC_E_INVALID,
                         "options: flags %llu is unknown, or has STATUS without dry_run",
                         (unsigned long long)options->flags);

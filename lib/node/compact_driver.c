@@ -587,13 +587,33 @@ static meshsync_status compact_drop_previous(meshsync_space *space, meshsync_err
     struct msy_throttle steps;
     struct msy_answer answer = {.space = space->number};
     msy_throttle_init(&steps, space->node);
-    const struct msy_replica_event event = {
-        .type = MSY_REPLICA_COMPACT, .space = space->number, .erase = 1, .limiter = &steps.brake};
+    const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
+                                            .space = space->number,
+                                            .erase = MSY_COPY_DROP_PREVIOUS,
+                                            .limiter = &steps.brake};
     meshsync_status status = MESHSYNC_OK;
     while (status == MESHSYNC_OK && answer.space != 0) {
         msy_throttle_begin(&steps);
         status = msy_compact_step(space->node, &event, &answer, error);
         msy_throttle_end(&steps, 0);
+    }
+    return status;
+}
+
+/* The writer rebuilds in the background, and finishes even if this wait is interrupted. */
+static meshsync_status compact_rebuild(meshsync_space *space, meshsync_error *error)
+{
+    enum { POLL_MS = 10 };
+    meshsync_node *node = space->node;
+    struct msy_answer answer = {.space = 0};
+    struct msy_replica_event event = {
+        .type = MSY_REPLICA_COMPACT, .space = space->number, .erase = MSY_COPY_REBUILD};
+    meshsync_status status = msy_compact_step(node, &event, &answer, error);
+    event.erase = MSY_COPY_POLL;
+    while (status == MESHSYNC_OK && answer.space != 0) {
+        status = node->simulation != NULL || msy_progress_sleep(&node->progress, POLL_MS)
+                     ? msy_compact_step(node, &event, &answer, error)
+                     : msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
     return status;
 }
@@ -614,6 +634,9 @@ meshsync_status msy_compact_space(meshsync_space *space, const meshsync_compact_
     }
     if ((options->flags & MESHSYNC_COMPACT_DROP_PREVIOUS) != 0) {
         return compact_drop_previous(space, error);
+    }
+    if ((options->flags & MESHSYNC_COMPACT_REBUILD) != 0) {
+        return compact_rebuild(space, error);
     }
     meshsync_status status =
         (options->flags & MESHSYNC_COMPACT_STATUS) == 0 ? compact_space(&job, error) : MESHSYNC_OK;

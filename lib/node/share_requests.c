@@ -252,7 +252,8 @@ static meshsync_status call_compact(struct call *call)
     meshsync_compact_report report = {.size = sizeof report};
     meshsync_space *space = NULL;
     if (options.flags != 0 && options.flags != MESHSYNC_COMPACT_FORCE &&
-        options.flags != MESHSYNC_COMPACT_DROP_PREVIOUS) {
+        options.flags != MESHSYNC_COMPACT_DROP_PREVIOUS &&
+        options.flags != MESHSYNC_COMPACT_REBUILD) {
         return call_malformed(call);
     }
     meshsync_status status = call_space(call, &space);

@@ -8,6 +8,7 @@
 #include "replica/common.h"
 #include "replica/drop_space.h"
 #include "replica/install_job.h"
+#include "replica/install_rebuild.h"
 #include "replica/install_stage.h"
 #include "replica/step_limit.h"
 #include "replica/tag_pin.h"
@@ -79,6 +80,10 @@ static meshsync_status install_postpone(struct msy_replica *replica, struct msy_
     struct msy_staging list[MSY_STAGING_IMAGES_MAX];
     uint32_t count = 0;
     uint64_t delay_ms = 0;
+    if (msy_install_rebuilding(replica) == space) {
+        replica->install->rebuild.status =
+            missing_bytes > 0 ? MESHSYNC_E_DISK_FULL : MESHSYNC_E_STORE_CORRUPT;
+    }
     msy_store_use_reserve(replica->txn);
     meshsync_status status = msy_install_abandon(replica, space->number);
     if (status == MESHSYNC_OK) {
@@ -104,6 +109,10 @@ static meshsync_status install_fail(struct msy_install_job *job, struct msy_spac
     struct msy_staging culprit = job->staged[job->culprit];
     enum msy_staged_result result = MSY_STAGED_REFUSED;
     meshsync_status status = MESHSYNC_OK;
+    if (job->staged_count == 0 &&
+        (problem == MSY_INSTALL_WAITS || problem == MSY_INSTALL_INVALID)) {
+        return install_postpone(replica, old, 0);
+    }
     if (problem == MSY_INSTALL_WAITS) { /* The other images are installed without it. */
         culprit.waits = true;
         culprit.active_ms = replica->now_ms;
@@ -236,7 +245,7 @@ static meshsync_status install_step(struct msy_replica *replica,
     uint64_t missing = 0;
     replica->worked = true;
     meshsync_status status = MESHSYNC_OK;
-    if (job->images_count == 0) {
+    if (!job->begun) {
         missing = install_missing(job);
         status = missing == 0 ? msy_install_begin(job) : MESHSYNC_OK;
     }
@@ -337,6 +346,7 @@ meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_r
         msy_store_use_reserve(replica->txn);
         return msy_sweep_background(replica, event->limiter != NULL ? event->limiter : &never);
     }
+    space = space != NULL ? space : msy_install_rebuilding(replica);
     *more = space != NULL;
     status = space != NULL ? install_start(replica, space) : MESHSYNC_OK;
     return status == MESHSYNC_OK && space != NULL ? install_step(replica, event->limiter) : status;

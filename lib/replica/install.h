@@ -17,7 +17,7 @@ meshsync_status msy_install_work(struct msy_replica *replica, const struct msy_r
  * was kept for export, and the mapping of the space's first number. */
 meshsync_status msy_install_leave(struct msy_replica *replica, struct msy_space_state *space,
                                   bool erase);
-/* Handles a COMPACT event with `erase`, which deletes the copy that was kept for export. */
+/* Handles a COMPACT event with MSY_COPY_DROP_PREVIOUS. */
 meshsync_status msy_install_drop_previous(struct msy_replica *replica,
                                           struct msy_space_state *space,
                                           const struct msy_replica_event *event);

@@ -52,6 +52,7 @@ enum msy_install_problem {
     MSY_INSTALL_LEAN,     /* History outside the images contradicts them. Start again without it. */
     MSY_INSTALL_WAITS,    /* The image `culprit` has a redacted live op without its erasure. */
     MSY_INSTALL_VERDICTS, /* Other changes are excluded than was assumed. Start again. */
+    MSY_INSTALL_UNWANTED, /* A rebuilt copy is not to replace the current one. */
     MSY_INSTALL_STALE     /* The current copy holds other snapshots now. Start again. */
 };
 
@@ -105,7 +106,8 @@ struct msy_install_job {
     uint8_t from[MSY_KEY_BYTES_MAX + 1]; /* The next key of that table or image. */
     size_t from_len;
     struct msy_staging staged[MSY_STAGING_IMAGES_MAX]; /* The first images are these. */
-    uint32_t staged_count;
+    uint32_t staged_count;                             /* 0 in a rebuild. */
+    bool begun;
     struct msy_install_image *images;
     uint32_t images_count, images_cap;
     uint8_t held[MSY_CERT_ID_BYTES]; /* Identifies the set of slots that the current copy held. */
@@ -155,6 +157,10 @@ struct msy_install {
     uint32_t lean;               /* Number of a copy whose next job must set `lean`, or 0. */
     uint32_t verdicts;           /* The staging area that has MSY_QUEUE_VERDICT rows, or 0. */
     bool postponed;              /* True if an image was postponed since the replica opened. */
+    struct {
+        uint32_t space; /* First number of the space for which one was last requested, or 0. */
+        meshsync_status status; /* E_BUSY until it has ended. */
+    } rebuild;
 };
 
 static inline struct msy_pins msy_install_pins(const struct msy_install_job *job, uint32_t image)
@@ -168,10 +174,11 @@ static inline bool msy_install_is_loading(const struct msy_install_job *job)
     return job->change.parsing.source_bytes != 0 || job->change.check.left != 0;
 }
 
-/* Returns true if this job follows one that ended with MSY_INSTALL_VERDICTS. */
+/* Returns true if this job follows one that ended with MSY_INSTALL_VERDICTS. A rebuild has
+ * the verdicts of the current copy. */
 static inline bool msy_install_has_verdicts(const struct msy_install_job *job)
 {
-    return job->replica->install->verdicts == job->staged[0].area;
+    return job->staged_count == 0 || job->replica->install->verdicts == job->staged[0].area;
 }
 
 /* Records a problem, unless there is one already. Returns MESHSYNC_OK. */

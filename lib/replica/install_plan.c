@@ -209,6 +209,7 @@ meshsync_status msy_install_begin(struct msy_install_job *job)
     struct msy_replica *replica = job->replica;
     const struct msy_space_origin origin = {.first = job->copy.first};
     struct msy_install_note note;
+    job->begun = true;
     job->queued_lsn = replica->lsn_last;
     meshsync_status status = msy_install_note_get(replica->txn, job->old, &note);
     note.hidden = job->copy.number;
@@ -343,7 +344,8 @@ static meshsync_status plan_copy_pin(struct msy_install_job *job)
 
 meshsync_status msy_install_copy_pins(struct msy_install_job *job)
 {
-    return plan_advance(job, plan_copy_pin(job), job->images_count);
+    return job->images_count > 0 ? plan_advance(job, plan_copy_pin(job), job->images_count)
+                                 : MESHSYNC_E_END;
 }
 
 /* ---- Queueing changes ---- */
@@ -397,7 +399,8 @@ static meshsync_status plan_body(struct msy_install_job *job)
 
 meshsync_status msy_install_queue_bodies(struct msy_install_job *job)
 {
-    return plan_advance(job, plan_body(job), job->staged_count);
+    return job->staged_count > 0 ? plan_advance(job, plan_body(job), job->staged_count)
+                                 : MESHSYNC_E_END;
 }
 
 meshsync_status msy_install_record_tip(struct msy_install_job *job, const struct msy_record *record,

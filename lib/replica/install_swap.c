@@ -7,6 +7,7 @@
 #include "replica/clock_held.h"
 #include "replica/common.h"
 #include "replica/install_job.h"
+#include "replica/install_rebuild.h"
 #include "replica/install_stage.h"
 #include "replica/receive_authenticate.h"
 #include "replica/snapshot_seal.h"
@@ -421,7 +422,8 @@ static meshsync_status swap_report(struct msy_install_job *job, bool cloned, boo
         return MESHSYNC_E_NO_MEMORY;
     }
     effect->space = job->copy.first;
-    msy_replica_log(replica, MSY_LOG_INFO, job->copy.first, "installed a snapshot of \"%s\"",
+    msy_replica_log(replica, MSY_LOG_INFO, job->copy.first, "%s \"%s\"",
+                    job->staged_count > 0 ? "installed a snapshot of" : "rebuilt",
                     job->copy.row.name);
     if (!cloned && !job->forced) {
         return MESHSYNC_OK;
@@ -449,6 +451,10 @@ meshsync_status msy_install_swap(struct msy_install_job *job)
         return status == MESHSYNC_OK ? msy_install_problem(job, MSY_INSTALL_STALE, 0, NULL)
                                      : status;
     }
+    status = job->staged_count == 0 ? msy_install_rebuilt(job) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK || job->problem != 0) {
+        return status;
+    }
     status = swap_own(job, old, &cloned);
     status = status == MESHSYNC_OK ? swap_heads(job, old) : status;
     for (uint32_t i = 0; i < job->staged_count && status == MESHSYNC_OK; i++) {
@@ -459,7 +465,7 @@ meshsync_status msy_install_swap(struct msy_install_job *job)
     if (status != MESHSYNC_OK) {
         return status;
     }
-    const bool keep = cloned || (job->forced && !old->row.joining);
+    const bool keep = cloned || job->staged_count == 0 || (job->forced && !old->row.joining);
     swap_memory(job, old);
     status = swap_retire(job, old, keep);
     status = status == MESHSYNC_OK ? swap_publish(job) : status;

@@ -115,6 +115,13 @@ struct msy_replica_limiter {
     bool (*enough)(struct msy_replica_limiter *brake);
 };
 
+/* What a COMPACT event can ask for instead of a compaction. */
+enum msy_copy_request {
+    MSY_COPY_DROP_PREVIOUS = 1, /* Delete the copy that was kept for export. */
+    MSY_COPY_REBUILD,           /* Start to build the space again. */
+    MSY_COPY_POLL               /* The answer's space is 0 once that has ended. */
+};
+
 struct msy_replica_event {
     enum msy_replica_event_type type;
     uint32_t space; /* Unused by CREATE, JOIN, TICK and SWEEP. */
@@ -122,8 +129,8 @@ struct msy_replica_event {
     /* If 1, emit an effect before the store transaction commits. A COMMIT event emits QUEUED. A
      * CHANGES event emits VERIFIED if all of its changes pass their checks. */
     int32_t early;
-    /* LEAVE: nonzero to erase the space's data. COMPACT: nonzero to delete only the copy that was
-     * kept for export. JOIN: nonzero for E_CONFLICT instead of changing to a limited role. */
+    /* LEAVE: nonzero to erase the space's data. COMPACT: 0, or an enum msy_copy_request.
+     * JOIN: nonzero for E_CONFLICT instead of changing to a limited role. */
     int32_t erase;
     struct msy_replica_limiter *limiter; /* SWEEP, COMPACT, WORK: consulted after each row or
                                             change. Borrowed; may be NULL. */

@@ -23,6 +23,7 @@
 #include "replica/forks_rebuild.h"
 #include "replica/image_lease.h"
 #include "replica/install.h"
+#include "replica/install_rebuild.h"
 #include "replica/install_stage.h"
 #include "replica/receive_authenticate.h"
 #include "replica/refusal_note.h"
@@ -282,7 +283,9 @@ static meshsync_status replica_compact(struct msy_replica *replica, struct msy_s
                                        const struct msy_replica_event *event)
 {
     if (event->erase != 0) {
-        return msy_install_drop_previous(replica, space, event);
+        return event->erase == MSY_COPY_DROP_PREVIOUS
+                   ? msy_install_drop_previous(replica, space, event)
+                   : msy_install_rebuild(replica, space, event);
     }
     return replica->hidden != NULL && replica->hidden->first == space->first
                ? msy_replica_answer(replica, MSY_REPLICA_DONE, event->id, 0, NULL, NULL)

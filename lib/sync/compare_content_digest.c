@@ -371,3 +371,17 @@ void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space)
 {
     space->compare->changed_ms = mesh->now_ms;
 }
+
+void msy_digest_swapped(struct msy_mesh *mesh, struct msy_mesh_space *space)
+{
+    uint32_t at = 0;
+    struct msy_mesh_link *link = NULL;
+    struct msy_channel *channel = NULL;
+    msy_digest_changed(mesh, space);
+    while ((channel = msy_channel_next(mesh, space->number, MSY_DIR_BOTH, &at, &link)) != NULL) {
+        if (channel->compare->digest_differs > 0) {
+            channel->compare->digest_again_ms = mesh->now_ms;
+            msy_space_wake(mesh, space, &space->digest_at_ms, mesh->now_ms + MSY_DIGEST_MS);
+        }
+    }
+}

@@ -23,5 +23,7 @@ void msy_digest_changed(struct msy_mesh *mesh, struct msy_mesh_space *space);
  * log position. Returns false if the store is unreadable or ahead of space->vector. */
 bool msy_digest_current_base(struct msy_mesh *mesh, struct msy_store_txn *txn,
                              const struct msy_mesh_space *space, struct msy_base *base);
+/* Like msy_digest_changed(), but also ends the backoff after a mismatch, which may be gone. */
+void msy_digest_swapped(struct msy_mesh *mesh, struct msy_mesh_space *space);
 
 #endif

@@ -55,7 +55,7 @@ void msy_sync_swapped(struct msy_mesh *mesh, struct msy_store_txn *txn,
     msy_offers_repeat(mesh, space, MSY_ANSWERS_OPEN | MSY_ANSWER_BIT(SKIPPED));
     msy_want_swapped(mesh, space, old);
     msy_serve_swapped(mesh, txn, space);
-    msy_digest_changed(mesh, space);
+    msy_digest_swapped(mesh, space);
     msy_advertise_all(mesh, space);
     msy_space_wake(mesh, space, &space->recheck_at_ms, mesh->now_ms);
     mesh->acked = true;

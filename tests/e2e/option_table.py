@@ -202,6 +202,8 @@ COMMANDS = {
     "space caught-up": Command("space caught-up s", {
         "assume": Option(shown_by="tests/connect/test_lifecycle.py"),
         "timeout": replace(SECONDS, shown_by="tests/connect/test_lifecycle.py")}),
+    "space resync": Command("space resync s", {
+        "timeout": replace(SECONDS, shown_by="tests/e2e/test_resync.py")}),
     "space leave": Command("space leave s", {"erase": FLAG}, "space list"),
     "space compact": Command("space compact v1", {
         "keep": SPAN, "dry-run": FLAG,

@@ -596,6 +596,7 @@ def whole(case, space):
     junk = case.place.write("junk", b"no backup")
     answer = case.place.node(f"junk-{case.running}").json("restore", junk)
     case.checks.equal(answer.code, 4, "what is no backup is not restored")
+    case.one("space-resync", "space", "resync", space)
     case.one("space-caught-up", "space", "caught-up", space)
     left = case.one("space-leave", "space", "leave", space)
     case.checks.equal(left.get("erased"), False, "left")

@@ -181,6 +181,7 @@ def cases(world):
         "access replace": [quiet(SPACE, other, world["here"])],
         "access recover": [quiet(SPACE, data=EVIL.encode())],
         "space caught-up": [quiet(SPACE)],
+        "space resync": [quiet(SPACE)],
         "space leave": [Case(SPACE)],
         "key status": [quiet()],
         "key protect": [Case("--secret-file", EVIL, "--secret-file", "other")],

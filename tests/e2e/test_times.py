@@ -25,7 +25,7 @@ LINES = {
     "lineage": "s r", "profile": "s r", "sql": "s SELECT*FROM[r]",
     "share": "no-such-folder", "clone": "no-ticket copy",
     "rules": "s r", "quarantine": "s r",
-    "branch": "s r copy", "space caught-up": "s",
+    "branch": "s r copy", "space caught-up": "s", "space resync": "s",
     "task aggregate": f"s {0:064}", "task submit": f"s {0:064} -", "task result": f"s {0:064} 1",
     "space compact": "s --dry-run", "space invite": "s", "content info": "s files k",
     "content flush": "s",

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The 'diff' command, which lists the differences between two versions of a space. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "commands.h"
+#include "commands/copy_diff.h"
 #include "commands/read_snapshot.h"
 #include "lookup.h"
 #include "print.h"
@@ -146,13 +148,21 @@ int cmd_diff(struct cli_context *ctx, int argc, char **argv)
         return no_memory(ctx);
     }
     options.prefix = prefix.bytes;
-    meshsync_status status =
-        meshsync_diff_open(space, argv[1], argc > 2 ? argv[2] : NULL, &options, &diff, &error);
+    const bool scans = strcmp(argv[1], MESHSYNC_PREVIOUS_COPY) == 0 ||
+                       strcmp(argv[argc - 1], MESHSYNC_PREVIOUS_COPY) == 0;
+    meshsync_status status = scans ? MESHSYNC_OK
+                                   : meshsync_diff_open(space, argv[1], argc > 2 ? argv[2] : NULL,
+                                                        &options, &diff, &error);
     for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) {
         versions[i].space = space;
         status = i + 1 < argc
                      ? meshsync_snapshot_open_at(space, argv[i + 1], &versions[i].snapshot, &error)
                      : meshsync_snapshot_open(space, &versions[i].snapshot, &error);
+    }
+    if (status == MESHSYNC_OK && scans) {
+        struct copy_diff copies = {ctx, versions, &options, diff_print, 0};
+        status = copy_diff_run(&copies, &error);
+        differs = copies.count > 0;
     }
     while (status == MESHSYNC_OK && code == CLI_EXIT_DONE && io_alive(&ctx->io)) {
         meshsync_difference difference = {.size = sizeof difference};

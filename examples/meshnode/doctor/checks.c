@@ -214,9 +214,10 @@ static void check_session(struct probe *probe, const struct device *device)
     if (device->link.agreement == MESHSYNC_AGREEMENT_DIFFERENT) {
         report_add(probe->report, &probe->origin, FINDING_DIGESTS_DIFFER, device->id,
                    "%s has different data", label);
-        report_evidence(probe->report,
-                        "at the last comparison, both nodes had the same changes, but different "
-                        "digests; each is checking its state against its log");
+        report_evidence(
+            probe->report,
+            "at the last comparison, both nodes had the same changes, but different "
+            "digests; each is checking its state against its log; if the difference lasts, resync");
     }
 }
 

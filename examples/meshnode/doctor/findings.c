@@ -78,7 +78,7 @@ static const struct kind {
     [FINDING_CATCHING_UP] = {"catching-up", KIND_SPACE, "peer-stuck", "M wait --agreed S"},
     [FINDING_PEER_BEHIND] = {"peer-behind", KIND_SPACE, "peer-stuck", "M survey S"},
     [FINDING_DIGESTS_DIFFER] = {"digests-differ", KIND_ERROR | KIND_SPACE, "diverged",
-                                "M verify S"},
+                                "M space resync S W"},
     [FINDING_COLD_DETACHED] = {"cold-detached", KIND_ERROR | KIND_SPACE, "cold-tier-failing",
                                "M content info S"},
     [FINDING_COLD_FAILING] = {"cold-failing", KIND_ERROR | KIND_SPACE, "cold-tier-failing",
@@ -158,7 +158,8 @@ void finding_quote(FILE *out, const char *word)
     }
 }
 
-static json_t *finding_next(const struct finding_origin *origin, const char *pattern)
+static json_t *finding_next(const struct finding_origin *origin, const char *pattern,
+                            const char *peer)
 {
     char *text = NULL;
     size_t len = 0;
@@ -175,6 +176,8 @@ static json_t *finding_next(const struct finding_origin *origin, const char *pat
         } else if (*pattern == 'S') {
             (void)fputs(origin->its_space[0] == '-' ? "-- " : "", out);
             finding_quote(out, origin->its_space);
+        } else if (*pattern == 'W') { /* The peer's id, which another node may have reported. */
+            (void)fprintf(out, "%.*s", (int)strspn(peer, "0123456789abcdef"), peer);
         } else if (*pattern == 'N') {
             for (size_t i = 0; origin->node != NULL && i < MESHSYNC_NODE_ID_BYTES; i++) {
                 (void)fprintf(out, "%02x", origin->node[i]);
@@ -219,8 +222,9 @@ json_t *finding_new(const struct finding_origin *origin, const char *code, json_
         "{s:s,s:s,s:o,s:s?,s:O,s:O,s:O,s:o,s:s++}", "code", code, "severity",
         (kind->flags & KIND_ERROR) != 0 ? "error" : "warning", "node", finding_id(origin->node),
         "space", (kind->flags & KIND_SPACE) != 0 ? origin->space : NULL, "peer", peer, "summary",
-        summary, "evidence", evidence, "next", finding_next(origin, kind->next), "runbook",
-        "docs/runbooks/", kind->runbook, ".md");
+        summary, "evidence", evidence, "next",
+        finding_next(origin, kind->next, json_is_string(peer) ? json_string_value(peer) : ""),
+        "runbook", "docs/runbooks/", kind->runbook, ".md");
 }
 
 void report_init(struct report *report)

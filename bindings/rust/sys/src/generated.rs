@@ -351,6 +351,7 @@ pub type meshsync_compact_flag = i32;
 pub const MESHSYNC_COMPACT_FORCE: meshsync_compact_flag = 1;
 pub const MESHSYNC_COMPACT_STATUS: meshsync_compact_flag = 2;
 pub const MESHSYNC_COMPACT_DROP_PREVIOUS: meshsync_compact_flag = 4;
+pub const MESHSYNC_COMPACT_REBUILD: meshsync_compact_flag = 16;
 pub type meshsync_difference_type = i32;
 pub const MESHSYNC_DIFFERENCE_ADDED: meshsync_difference_type = 1;
 pub const MESHSYNC_DIFFERENCE_CHANGED: meshsync_difference_type = 2;

@@ -1,0 +1,16 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Builds a space again from its signed changes and snapshots. */
+#ifndef MSY_REPLICA_INSTALL_REBUILD_H
+#define MSY_REPLICA_INSTALL_REBUILD_H
+
+#include "replica/install_job.h"
+
+/* Handles a COMPACT event with MSY_COPY_REBUILD or MSY_COPY_POLL. */
+meshsync_status msy_install_rebuild(struct msy_replica *replica, struct msy_space_state *space,
+                                    const struct msy_replica_event *event);
+/* Returns the space whose rebuild has not ended, or NULL. */
+struct msy_space_state *msy_install_rebuilding(struct msy_replica *replica);
+/* Ends a rebuild whose copy is complete. Sets job->problem unless the copy is to be swapped in. */
+meshsync_status msy_install_rebuilt(struct msy_install_job *job);
+
+#endif
