@@ -279,6 +279,22 @@ def test_an_upgrade_among_them(tmp_path, seed):
 
 
 def test_an_erasure_can_interrupt_a_snapshot(tmp_path):
+    with contextlib.ExitStack() as stack:
+        mesh = Mesh(stack, tmp_path, 3, True, [("register", "kept")])
+        signer = mesh.table(1, "register")
+        signer["erased"] = "secret"
+        mesh.sync()
+        signer["0"] = "discarded"
+        signer.update({str(n): n for n in range(30000)})  # Installing outlasts a tick.
+        mesh.spaces[1].compact()
+        mesh.spaces[1].create_bundle(tmp_path / "snapshot")
+        mesh.spaces[0].erase("register", "erased")
+        mesh.sync((0, 2))
+        mesh.nodes[2].apply_bundle(tmp_path / "snapshot", trust=True)
+        assert "erased" not in mesh.table(2, "register") and len(mesh.table(2, "register")) == 30000
+
+
+def test_erasures_among_concurrent_snapshots(tmp_path):
     run(tmp_path, 3, *history(138, 3))
 
 
