@@ -322,7 +322,7 @@ static bool guard_exceeds_policy(struct msy_folder *folder, struct guard_count *
     count->peak = guard->peak.files > 0 ? guard->peak : guard_plus(now, guard_recent(guard).drop);
     return policy.guard_keys > 0 && net.files > policy.guard_keys &&
            net.files * 100 > percent * count->peak.files &&
-           (!count->is_default || net.bytes >= count->peak.bytes / 2);
+           (!count->is_default || net.bytes >= count->peak.bytes / 4);
 }
 
 /* Returns the limit in bytes, or UINT64_MAX. */
@@ -540,7 +540,10 @@ static bool guard_judge(struct msy_folder *folder, struct msy_folder_entry *entr
                                   : 0;
     /* Writing a generation before deleting the previous one loses almost exactly half the peak. */
     const bool is_rebuild = count.is_default && net - replaced < net / GUARD_REBUILD_SHARE;
-    const bool holds = (exceeds && !is_rebuild) || net - replaced > limit;
+    /* Packing many files into a few, as `git gc` does, may free up to half of the bytes. */
+    const bool is_packing =
+        count.is_default && net < count.peak.bytes / 2 && replaced + count.gained.bytes > 0;
+    const bool holds = (exceeds && !is_rebuild && !is_packing) || net - replaced > limit;
     if (holds && !was_holding) {
         guard->peak = count.peak;
         guard->is_blocking = true;

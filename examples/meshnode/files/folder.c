@@ -500,7 +500,7 @@ int cmd_folder_sync(struct cli_context *ctx, int argc, char **argv)
     }
     for (uint32_t i = 0; code == CLI_EXIT_DONE && i < folders.count; i++) {
         const meshsync_folder_info *info = &folders.infos[i];
-        if (folder_holds_files(info)) {
+        if (folder_holds_files(info) && !ctx->json) { /* The JSON result has the reason. */
             cli_warn(ctx, "%s is not synced completely: %s", info->directory, info->reason);
         }
         (void)copies_warn_of_stalls(ctx, ctx->space, info->collection);
