@@ -14,7 +14,7 @@ from shell import Mismatch, expect
 
 
 def files_at(step: int) -> dict[str, bytes]:
-    return {"events": b"".join(b"loss %d\n" % i * 3000 for i in range(1, step + 1)),
+    return {"events": b"start\n" + b"".join(b"loss %d\n" % i * 3000 for i in range(1, step + 1)),
             f"step-{step}/model": b"weights\n" * 5000 + b"%d\n" % step,
             f"step-{step}/optimizer": b"moments %d\n" % step * 50}
 
@@ -39,12 +39,14 @@ class Jobs(Feature):
         self.shell.run("mkdir", str(self.top))
         self.shell.append(f"{self.top}/.meshignore", ".env\n*.tmp\n")
         self.shell.append(f"{self.top}/.env", "TOKEN=private\n")
-        self.shell.note(f"exec 9>>{self.top}/events")
-        self.shell.enter_context((self.top / "events").open("a"))
+        self.shell.append(f"{self.top}/events", "start\n")
         self.log = self.shell.enter_context(
             contextlib.closing(sqlite3.connect(self.top / "log.sqlite")))
         self.execute("create table log (step)")
         self.settle(founder)
+        founder.cli(f"folder sync lab {self.top}")  # A log extends its synced version.
+        self.shell.note(f"exec 9>>{self.top}/events")
+        self.shell.enter_context((self.top / "events").open("a"))
         self.act(founder)
 
     def execute(self, statement: str) -> None:
