@@ -5,6 +5,7 @@
 
 #include <stddef.h>
 
+#include "clock/hlc.h"
 #include "node/files_hooks.h"
 #include "state/read_set.h"
 #include "state/rules_filter.h"
@@ -16,6 +17,11 @@
 #define MSY_TXN_IDLE_MAX 4096u
 /* When a transaction object is kept for reuse, any buffer larger than this is freed. */
 #define MSY_TXN_KEEP_BYTES_MAX (256u << 10)
+
+/* Synchronized clocks differ by less. */
+#define TXN_CLOCK_JITTER_MS 1000u
+/* In meshsync_node.warned, above those of enum msy_warning. */
+#define TXN_WARNED_CLOCK (1u << 31)
 
 /* ---- The pool ---- */
 
@@ -120,6 +126,7 @@ meshsync_status msy_txn_begin(meshsync_space *space, meshsync_txn **out, meshsyn
     txn->over_index = 0;
     txn->ttl_ms = 0;
     txn->due_ms = 0;
+    txn->committed_ms = 0;
     txn->ttl_applied = false;
     txn->ttl_missed = false;
     txn->unchecked = false;
@@ -265,6 +272,49 @@ meshsync_status msy_txn_encode(meshsync_txn *txn, const meshsync_value *value,
     return status;
 }
 
+static meshsync_status txn_read_commit_time(meshsync_txn *txn, meshsync_error *error)
+{
+    struct msy_store_txn *read = NULL;
+    meshsync_bytes hlc;
+    meshsync_status status = msy_node_begin_read(txn->work.node, &read, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_store_get(read, MSY_TABLE_META, msy_key_name(MSY_META_HLC), &hlc);
+    if (status == MESHSYNC_OK && hlc.len == 8) {
+        txn->committed_ms = msy_hlc_ms(msy_get_be64(hlc.data));
+    }
+    msy_node_end_read(read);
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND
+               ? MESHSYNC_OK
+               : msy_fail(error, status, "the time of the last commit cannot be read");
+}
+
+/* Returns the time from which a TTL counts. Timestamps also follow the clocks of peers, so a lag
+ * within their tolerance matters only if it would take half of the value's life. */
+static uint64_t txn_ttl_start_ms(const meshsync_txn *txn, uint64_t ttl_ms)
+{
+    meshsync_node *node = txn->work.node;
+    const uint64_t now_ms = msy_node_unix_ms(node);
+    if (txn->committed_ms <= now_ms + TXN_CLOCK_JITTER_MS) {
+        if ((atomic_load(&node->warned) & TXN_WARNED_CLOCK) != 0) {
+            (void)atomic_fetch_and(&node->warned, ~TXN_WARNED_CLOCK);
+        }
+        return now_ms;
+    }
+    const uint64_t lag_ms = txn->committed_ms - now_ms;
+    if (lag_ms <= node->options.clock_ahead_ms_max && lag_ms < ttl_ms / 2) {
+        return now_ms;
+    }
+    if ((atomic_fetch_or(&node->warned, TXN_WARNED_CLOCK) & TXN_WARNED_CLOCK) == 0) {
+        msy_log_write(&node->log, MSY_LOG_WARN, "ttl",
+                      "the clock is %llu s behind this node's last commit, so the time to live of "
+                      "new values counts from that commit; set the clock, or they may expire early",
+                      (unsigned long long)(lag_ms / 1000));
+    }
+    return txn->committed_ms;
+}
+
 meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
                                    meshsync_error *error)
 {
@@ -272,11 +322,15 @@ meshsync_status msy_txn_add_expiry(meshsync_txn *txn, meshsync_bytes *payload,
     if (txn->due_ms == 0 && (ttl_ms == 0 || ttl_ms == MESHSYNC_TTL_NONE)) {
         return MESHSYNC_OK;
     }
-    const uint64_t due_ms = txn->due_ms != 0             ? txn->due_ms
-                            : ttl_ms < MSY_EXPIRY_MS_MAX ? msy_node_unix_ms(txn->work.node) + ttl_ms
-                                                         : MSY_EXPIRY_MS_MAX;
     meshsync_status status =
-        msy_timed_wrap(&txn->value, due_ms < MSY_EXPIRY_MS_MAX ? due_ms : MSY_EXPIRY_MS_MAX);
+        txn->due_ms == 0 && txn->committed_ms == 0 ? txn_read_commit_time(txn, error) : MESHSYNC_OK;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    const uint64_t due_ms = txn->due_ms != 0             ? txn->due_ms
+                            : ttl_ms < MSY_EXPIRY_MS_MAX ? txn_ttl_start_ms(txn, ttl_ms) + ttl_ms
+                                                         : MSY_EXPIRY_MS_MAX;
+    status = msy_timed_wrap(&txn->value, due_ms < MSY_EXPIRY_MS_MAX ? due_ms : MSY_EXPIRY_MS_MAX);
     *payload = msy_buf_bytes(&txn->value);
     return status == MESHSYNC_E_LIMIT
                ? msy_fail(error, status, "a value with a time to live is limited to %u bytes",

@@ -51,6 +51,7 @@ struct meshsync_txn {
                                    msy_txn_type(). */
     uint64_t ttl_ms;            /* Set by meshsync_txn_set_ttl(), or 0. */
     uint64_t due_ms;            /* Expiry time set by meshsync_txn_set_due(), or 0. */
+    uint64_t committed_ms;      /* The time of the last commit, or 0 until a TTL needs it. */
     bool ttl_applied;           /* True if a value was written while `ttl_ms` or `due_ms` was
                                    set. */
     bool ttl_missed;            /* True if a counter or set was updated while `ttl_ms` or `due_ms`

@@ -4,8 +4,11 @@
 exports. An expired value must be hidden while no node runs, and deleted on both nodes once one
 runs."""
 
+import glob
 import json
+import os
 import time
+from unittest import mock
 
 from support import Place, Shapes, converged, main, until
 
@@ -102,6 +105,28 @@ def ending(checks, first, second):
     checks.equal(second.run("verify", "lab").code, 0, "verify")
 
 
+def slow_clock(checks, node):
+    library, = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
+    before = now_ms()
+    node.run("space", "create", "lab")
+    node.run("collection", "lab", "r", "--type", "register", "--ttl", "90d")
+    node.run("collection", "lab", "t", "--columns", "a:i8", "--ttl", "90d")
+    for lag, name, options, life_ms in (("-400d", "r", (), 90 * DAY_MS),
+                                        ("-1d", "t", (), 90 * DAY_MS),
+                                        ("-1h", "r", ("--ttl", "10min"), 600000),
+                                        ("-400d", "r", ("--ttl", "off"), None),
+                                        ("-5", "r", (), None)):
+        with mock.patch.dict(os.environ, LD_PRELOAD=library, FAKETIME=lag,
+                             FAKETIME_DONT_FAKE_MONOTONIC="1",
+                             ASAN_OPTIONS="verify_asan_link_order=0"):
+            answer = node.run("put", "lab", name, "k", '{"a": 1}', *options)
+        checks.equal((answer.code, "set the clock" in answer.err), (0, life_ms is not None),
+                     f"the warning at {lag} {options}")
+        if life_ms:
+            checks.that(before <= due(node, "get", "lab", name, "k") - life_ms <= now_ms(),
+                        f"at {lag}, the TTL counts from the last commit")
+
+
 def test(checks):
     shapes = Shapes()
     with Place("expiry") as place:
@@ -113,6 +138,7 @@ def test(checks):
         refusals(checks, first)
         files(checks, shapes, first)
         ending(checks, first, place.node("second"))
+        slow_clock(checks, place.node("slow"))
 
 
 if __name__ == "__main__":
