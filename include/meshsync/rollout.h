@@ -126,7 +126,7 @@ meshsync_rollout_status(meshsync_space *space, const char *alias, meshsync_rollo
  * Get the tag that this device should load, in info->current. If that is the new tag, record that a
  * trial has started. Each thread of each process is a worker, and all workers of a device share
  * one trial. It has failed if a worker ends its process, closes its node or begins again without a
- * result. A read-only device or node falls back too, but tells no peer, and info->recorded is 0.
+ * result. A node opened read-only falls back too, but tells no peer, and info->recorded is 0.
  *
  * @retval MESHSYNC_OK
  * @retval MESHSYNC_E_NOT_FOUND  The alias does not exist.

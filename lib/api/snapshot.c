@@ -3,6 +3,8 @@
  * version, digest and counts. */
 #include <string.h>
 
+#include <meshsync/fleet.h>
+
 #include "api/read.h"
 #include "node/portable_version.h"
 #include "state/version_name.h"
@@ -62,6 +64,31 @@ meshsync_status meshsync_snapshot_share(meshsync_snapshot *snapshot, meshsync_sn
     if (status == MESHSYNC_OK) {
         *other = (meshsync_snapshot *)made->handle;
     }
+    return msy_read_release(snapshot, status);
+}
+
+meshsync_status meshsync_snapshot_open_beside(meshsync_snapshot *snapshot, meshsync_space *space,
+                                              meshsync_snapshot **opened, meshsync_error *error)
+{
+    meshsync_snapshot *made = NULL;
+    meshsync_status status = msy_check_given(opened, "opened", error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    *opened = NULL;
+    status = msy_read_acquire(snapshot, &snapshot, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_snapshot_check(snapshot, error) : status;
+    if (status == MESHSYNC_OK &&
+        (snapshot->of_txn || snapshot->past || snapshot->space->node != space->node)) {
+        status = msy_fail(error, MESHSYNC_E_INVALID,
+                          "snapshot must come from meshsync_snapshot_open() on the same node");
+    }
+    status = status == MESHSYNC_OK ? msy_snapshot_new(space, snapshot, &made, error) : status;
+    *opened = made != NULL ? made->handle : NULL;
     return msy_read_release(snapshot, status);
 }
 

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Logs the promotion of a version that has failed, even without libmeshsync-ml. It reads
  * the records of docs/internals/rollout-format.md, and only warns, so it checks no authors. */
+#include <meshsync/fleet.h>
 #include <meshsync/meshsync.h>
 
+#include <stdio.h>
 #include <string.h>
 
 #include "api/check_arguments.h"
@@ -149,6 +151,48 @@ static meshsync_status promotion_find_plan(const struct promotion *at, char *id,
     return status;
 }
 
+static meshsync_status promotion_check_report(const struct promotion *at, const char *plan,
+                                              const meshsync_value *value)
+{
+    const struct msy_json_span report = promotion_json(value);
+    return promotion_equals(promotion_member(report, "plan"), plan) &&
+                   promotion_equals(promotion_member(report, "state"), "failed")
+               ? promotion_log(at, report)
+               : MESHSYNC_OK;
+}
+
+static meshsync_status promotion_scan_readers(const struct promotion *at, const char *plan,
+                                              char *text)
+{
+    char topic[MESHSYNC_TOPIC_BYTES_MAX];
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = MESHSYNC_OK;
+    (void)snprintf(topic, sizeof topic, MSY_ROLLOUTS "/%.64s", at->alias);
+    while ((status = meshsync_access_next(at->handle, &access, at->error)) == MESHSYNC_OK) {
+        status = meshsync_report_at(at->handle, access.device, topic, 0, text, at->error);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_END) {
+            return status;
+        }
+        const meshsync_value value = meshsync_value_json(text);
+        if (promotion_check_report(at, plan, &value) != MESHSYNC_OK) {
+            return MESHSYNC_E_END;
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+static meshsync_status promotion_check_readers(const struct promotion *at, const char *plan)
+{
+    struct msy_alloc *alloc = &at->space->node->alloc;
+    char *text = msy_new(alloc, MESHSYNC_REPORT_BYTES_MAX);
+    if (text == NULL) {
+        return msy_fail(at->error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    const meshsync_status status = promotion_scan_readers(at, plan, text);
+    msy_free(alloc, text, MESHSYNC_REPORT_BYTES_MAX);
+    return status;
+}
+
 static meshsync_status promotion_scan(struct promotion *at, meshsync_scan *scan)
 {
     char plan[64] = "";
@@ -165,12 +209,11 @@ static meshsync_status promotion_scan(struct promotion *at, meshsync_scan *scan)
             memcpy(at->alias, alias, sizeof alias);
             status = promotion_check_failures(at);
             status = status == MESHSYNC_OK ? promotion_find_plan(at, plan, sizeof plan) : status;
+            status = status == MESHSYNC_OK && plan[0] != '\0' ? promotion_check_readers(at, plan)
+                                                              : status;
         }
-        const struct msy_json_span report = promotion_json(&entry.value);
-        if (status == MESHSYNC_OK && plan[0] != '\0' &&
-            promotion_equals(promotion_member(report, "plan"), plan) &&
-            promotion_equals(promotion_member(report, "state"), "failed")) {
-            status = promotion_log(at, report);
+        if (status == MESHSYNC_OK && plan[0] != '\0') {
+            status = promotion_check_report(at, plan, &entry.value);
         }
     }
     return status;

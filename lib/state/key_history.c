@@ -123,7 +123,7 @@ void msy_keylog_narrow(struct msy_keylog *keylog, struct msy_change_indexes *ind
 meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *alloc,
                                 const struct msy_keylog_query *of, meshsync_error *error)
 {
-    struct msy_schema schema;
+    struct msy_schema schema = {.collection = 0};
     struct msy_leaf leaf;
     memset(keylog, 0, sizeof *keylog);
     keylog->alloc = alloc;
@@ -140,11 +140,14 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
         return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
     }
     msy_change_init(keylog->pathlog.parsed, alloc);
-    if (of->collection.len == 0) {
+    if (of->collection.len == 0 && of->path.len == 0) {
         const meshsync_status read = msy_history_last_lsn(of->txn, &keylog->unread);
         return read == MESHSYNC_OK ? read : msy_fail(error, read, "the log cannot be read");
     }
-    meshsync_status status = msy_schema_find(of->txn, of->space, of->collection, &schema);
+    meshsync_status status =
+        of->collection.len == 0
+            ? msy_control_number(of->txn, of->space, of->collection, &schema.collection)
+            : msy_schema_find(of->txn, of->space, of->collection, &schema);
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND
                    ? msy_fail(error, status, "there is no collection \"%.*s\"",
@@ -152,7 +155,7 @@ meshsync_status msy_keylog_init(struct msy_keylog *keylog, struct msy_alloc *all
                    : msy_fail(error, status, "the collection's schema cannot be read");
     }
     memcpy(keylog->collection, schema.name, sizeof keylog->collection);
-    if (schema.collection == 0) {
+    if (schema.collection == 0 && of->collection.len > 0) {
         return MESHSYNC_OK; /* The collection has no data yet. */
     }
     msy_leaf_init(&leaf, alloc);
@@ -422,7 +425,7 @@ meshsync_status msy_keylog_next(struct msy_keylog *keylog, struct msy_store_txn 
                                 meshsync_history_change *change, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_OK;
-    if (keylog->collection[0] == '\0') {
+    if (keylog->collection[0] == '\0' && keylog->path_len == 0) {
         return keylog_next_of_space(keylog, txn, change, error);
     }
     keylog->pathlog.txn = txn;

@@ -40,7 +40,7 @@ struct msy_keylog_query {
     struct msy_store_txn *txn;
     uint32_t space;
     meshsync_bytes collection; /* Collection name, or empty for the history of the space. */
-    meshsync_bytes path;       /* Encoded path. */
+    meshsync_bytes path;       /* Encoded path. Without a collection, of a control record. */
 };
 /* Initializes the iterator. Returns E_NOT_FOUND if the collection does not exist, or E_LIMIT if
  * there are too many paths. Every failure sets an error message. After a failure, only

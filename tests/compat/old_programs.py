@@ -68,6 +68,11 @@ ONLY_RELEASED_OPTIONS = (
 # the test still applies. A fragment may give a program a new argument only if that program lost or
 # leaked data without it.
 REWORDED = {
+    # A reader's failure was lost, so its fleet kept the bad version.
+    **{(release, "bindings/python/tests/test_rollout.py"): [
+        ('("rolled back", 1, 2, "v7")', '("rolled back", 1, 3, "v7")'),
+        ('("active", tag, "v7", "v7")', '("rolled back", tag, "v7", "v7")')]
+       for release in ("0.3", "0.4")},
     # Rows merge cell by cell, and the base of a further merge is the previous one.
     ("0.3", "bindings/python/tests/test_branch.py"): [
         ('kind in ("maps", "columns"), conflicts)',

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <meshsync/fleet.h>
 #include <meshsync/private.h>
 
 #include "encrypted.h"
@@ -161,4 +162,25 @@ meshsync_status case_shrink(struct api_world *world)
     const meshsync_options options = case_options(world, world->files[0]);
     const meshsync_status status = test_shrink(options.path, NULL, &world->error);
     return status == MESHSYNC_OK ? meshsync_migrate(&options, "0.4", &world->error) : status;
+}
+
+meshsync_status case_fleet(struct api_world *world)
+{
+    meshsync_space *space = world->spaces[0];
+    meshsync_error *error = &world->error;
+    meshsync_snapshot *first = NULL;
+    meshsync_snapshot *second = NULL;
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    char text[MESHSYNC_REPORT_BYTES_MAX] = "";
+    meshsync_status status = meshsync_node_id(world->nodes[0], id);
+    status = status == MESHSYNC_OK ? meshsync_report_set(space, "battery", "low", error) : status;
+    status =
+        status == MESHSYNC_OK ? meshsync_report_at(space, id, "battery", 0, text, error) : status;
+    assert_true(status != MESHSYNC_OK || strcmp(text, "low") == 0);
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open(space, &first, error) : status;
+    status = status == MESHSYNC_OK ? meshsync_snapshot_open_beside(first, space, &second, error)
+                                   : status;
+    meshsync_snapshot_close(first);
+    meshsync_snapshot_close(second);
+    return status;
 }

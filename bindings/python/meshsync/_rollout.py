@@ -194,7 +194,7 @@ class RolloutMixin(SpaceBase):
     def report(self, alias: str, healthy: bool, *, why: str = "") -> bool:
         """Report on the new tag after trial(), for example when its error rate rises.
 
-        Returns False if this process is not trying a new tag. A read-only device also gets False,
+        Returns False if this process is not trying a new tag. A read-only node also gets False,
         because it tells no peer, but it falls back after a failure.
         """
         state = _HEALTHY if flag("healthy", healthy) else _FAILED

@@ -85,7 +85,7 @@ def test_failures_in_a_partition_roll_back_when_it_heals(fleet, exchange):
     exchange(*spaces)
     for one in spaces:
         found = one.rollout("prod")
-        assert (found.state, found.healthy, found.failed, load(one)) == ("rolled back", 1, 2, "v7")
+        assert (found.state, found.healthy, found.failed, load(one)) == ("rolled back", 1, 3, "v7")
     assert ("van-0", "failed", "ValueError: low accuracy") in [one[1:] for one in found.devices]
     office.revoke(a.node.id)
     with pytest.raises(ms.WrongState, match="was rolled back"):
@@ -168,17 +168,42 @@ def test_overlapping_blocks_share_a_trial(space):
     assert space.rollout("prod").state == "rolled back"
 
 
-def test_a_reader_falls_back_without_a_report(fleet, exchange):
+def test_a_reader_falls_back_at_once(fleet, exchange):
     office, reader = fleet("reader")
     for tag, reject in (("v8", fail), ("v9", lambda one: one.report("prod", False))):
         office.rollout("prod", tag, percent=100)
         exchange(office, reader)
         assert load(reader) == tag
         reject(reader), fail(reader)
-        assert reader.rollout("prod")[:4] == ("active", tag, "v7", "v7") and load(reader) == "v7"
+        assert reader.rollout("prod")[:4] == ("rolled back", tag, "v7", "v7")
+        assert load(reader) == "v7"
     office.alias("prod", "v9")
     exchange(office, reader)
     assert load(reader) == "v9"
+
+
+def test_readers_roll_back_a_fleet_and_gain_no_right(fleet, exchange):
+    office, a, b, c = spaces = fleet("reader", "reader", "reader")
+    office.rollout("prod", "v8", devices="van-*", max_failures=2)
+    exchange(*spaces)
+    fail(a), load(b), load(c)
+    exchange(*spaces)
+    found = office.rollout("prod")
+    assert (found.state, found.healthy, found.failed) == ("active", 2, 1)
+    for write in (lambda: forge(b, a.node.id, {}), lambda: b.table("models").put("m", "mine"),
+                  lambda: b.rollout("prod", abort=True)):
+        with pytest.raises(ms.Refused):
+            write()
+    assert b.report("prod", False, why="drift")
+    exchange(*spaces)
+    assert [(one.rollout("prod").state, load(one)) for one in spaces] == [("rolled back", "v7")] * 4
+    office.revoke(a.node.id)
+    office.grant(b.node.id, "writer")
+    assert sorted(one[1:] for one in office.rollout("prod").devices) == [
+        ("van-0", "failed", "ValueError: low accuracy"), ("van-1", "failed", "drift"),
+        ("van-2", "healthy", "")]
+    with pytest.warns(Warning, match="failed on 2 devices"):
+        office.alias("prod", "v8")
 
 
 def test_a_result_counts_only_for_the_plan_that_began(space):

@@ -195,11 +195,10 @@ static int rollout_trial(struct cli_context *ctx, const char *alias)
         return rollout_json(ctx, &info, "recorded", json_boolean(info.recorded));
     }
     if (!begins) {
-        io_printf(
-            &ctx->io, "%s; this device uses ",
-            info.recorded != 0
-                ? "recorded"
-                : "not recorded, because no trial is in progress or this device is read-only");
+        io_printf(&ctx->io, "%s; this device uses ",
+                  info.recorded != 0
+                      ? "recorded"
+                      : "not recorded, because no trial is in progress or the node is read-only");
     }
     print_bytes(ctx, meshsync_bytes_of(info.current));
     io_text(&ctx->io, "\n");

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <meshsync/fleet.h>
+
 #include "ml/common/tags.h"
 
 /* Number of other devices' writes behind which a report is still found. */
@@ -140,6 +142,42 @@ static meshsync_status report_recover(const struct msy_rollout *rollout, const m
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+static const char *report_topic(const struct msy_rollout *rollout,
+                                char topic[MESHSYNC_TOPIC_BYTES_MAX])
+{
+    (void)snprintf(topic, MESHSYNC_TOPIC_BYTES_MAX, MSY_ROLLOUTS "/%s", rollout->alias);
+    return topic;
+}
+
+meshsync_status msy_rollout_store_as_reader(const struct msy_rollout *rollout, char *json)
+{
+    char topic[MESHSYNC_TOPIC_BYTES_MAX];
+    const meshsync_status status =
+        json == NULL ? msy_ml_no_memory(rollout->error)
+                     : meshsync_report_set(rollout->space, report_topic(rollout, topic), json,
+                                           rollout->error);
+    free(json);
+    return status;
+}
+
+/* The device's present role says nothing about the role in which it reported. */
+static meshsync_status report_load_as_reader(const struct msy_rollout *rollout,
+                                             const uint8_t *device, struct msy_report *report)
+{
+    char topic[MESHSYNC_TOPIC_BYTES_MAX];
+    char text[MESHSYNC_REPORT_BYTES_MAX];
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK; i++) {
+        status = meshsync_report_at(rollout->space, device, report_topic(rollout, topic), i, text,
+                                    rollout->error);
+        if (status == MESHSYNC_OK) {
+            const meshsync_value value = meshsync_value_json(text);
+            status = report_visit(rollout, &value, report);
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 static meshsync_status report_load(const struct msy_rollout *rollout, const uint8_t *device,
                                    struct msy_report *report)
 {
@@ -158,6 +196,7 @@ static meshsync_status report_load(const struct msy_rollout *rollout, const uint
             status = report_visit(rollout, &sibling.value, report);
         }
     }
+    status = status == MESHSYNC_OK ? report_load_as_reader(rollout, device, report) : status;
     return status == MESHSYNC_OK && !found ? report_recover(rollout, &path, device, report)
                                            : status;
 }

@@ -38,6 +38,8 @@ void msy_rollout_decide(struct msy_rollout *rollout);
 bool msy_rollout_in_progress(const struct msy_rollout *rollout);
 /* Commits a record durably. Frees `json`, which is NULL if memory ran out. */
 meshsync_status msy_rollout_store(const struct msy_rollout *rollout, const char *field, char *json);
+/* The same for the report of a device that may not write to the collection. */
+meshsync_status msy_rollout_store_as_reader(const struct msy_rollout *rollout, char *json);
 /* Stores the outcome of the plan for meshsync_rollout_check(), before another plan replaces it. */
 meshsync_status msy_rollout_remember(const struct msy_rollout *rollout);
 

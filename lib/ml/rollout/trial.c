@@ -65,14 +65,17 @@ static meshsync_status trial_record(struct msy_rollout *rollout, meshsync_trial_
     memcpy(report.plan, rollout->plan.id, sizeof report.plan);
     msy_report_explain(&report, why);
     meshsync_hex_format(rollout->self, sizeof rollout->self, field);
-    const meshsync_status status = msy_rollout_store(rollout, field, msy_report_write(&report));
+    const bool is_writer = (rollout->rights & MESHSYNC_ACTION_WRITE) != 0;
+    char *json = msy_report_write(&report);
+    const meshsync_status status = is_writer ? msy_rollout_store(rollout, field, json)
+                                             : msy_rollout_store_as_reader(rollout, json);
     if (status == MESHSYNC_OK) {
         rollout->info.counts[rollout->own] -= 1;
         rollout->info.counts[state] += 1;
         rollout->own = state;
         msy_rollout_decide(rollout);
     }
-    return status == MESHSYNC_OK && state == MESHSYNC_TRIAL_FAILED &&
+    return status == MESHSYNC_OK && is_writer && state == MESHSYNC_TRIAL_FAILED &&
                    rollout->info.counts[state] == 1
                ? trial_remember(rollout)
                : status;
@@ -146,8 +149,8 @@ static bool trial_is_self(const struct trial *at, const struct trial_worker *wor
     return worker->opening == at->self.opening && worker->id == at->self.id;
 }
 
-/* Removes the workers that have crashed, and returns whether one that can report is left. A reader
- * of release 0.3 had no reason to give a result, so its silence must not roll back peers. */
+/* Removes the workers that have crashed, and returns whether one that can report is left. A
+ * read-only process of release 0.3 gave no result, so its silence must not roll back peers. */
 static bool trial_sweep(struct trial *at)
 {
     bool is_running = false;
@@ -281,7 +284,7 @@ static bool trial_is_due(const struct msy_rollout *rollout)
 
 static void trial_take_step(struct trial *at, bool may_commit)
 {
-    at->self.writes = may_commit && (at->rollout.rights & MESHSYNC_ACTION_WRITE) != 0;
+    at->self.writes = may_commit;
     if (at->step.state == MESHSYNC_TRIAL_STARTED) {
         trial_begin(at);
     } else {

@@ -5,7 +5,10 @@
 #include <pthread.h>
 #include <string.h>
 
+#include <meshsync/fleet.h>
+
 #include "ml/rollout/evaluate.h"
+#include "node/control_write.h"
 
 static char folder[API_PATH_BYTES_MAX];
 static meshsync_node *node;
@@ -204,6 +207,41 @@ static void test_kept_records(void **state)
     msy_plan_fini(&read);
 }
 
+/* Writes the record of a device's report on the topic "t", as format.md specifies it. */
+static void write_report_record(const uint8_t *device, const char *array)
+{
+    uint8_t name[2 + MESHSYNC_NODE_ID_BYTES] = {0xff, [1 + MESHSYNC_NODE_ID_BYTES] = 't'};
+    memcpy(name + 1, device, MESHSYNC_NODE_ID_BYTES);
+    const meshsync_bytes parts[] = {meshsync_bytes_of("name"), {name, sizeof name}};
+    API_OK(msy_admin_record(msy_handle_object(space, MSY_HANDLE_SPACE), parts, 2, MESHSYNC_IF_ANY,
+                            meshsync_bytes_of(array), &error));
+}
+
+static void test_reports_of_readers(void **state)
+{
+    uint8_t id[MESHSYNC_NODE_ID_BYTES];
+    char text[MESHSYNC_REPORT_BYTES_MAX];
+    (void)state;
+    API_OK(meshsync_node_id(node, id));
+    write_report_record(id, "\x92\x01\xa2ok");
+    write_report_record(id, "\x91\x01"); /* A record that does not count hides no report. */
+    API_OK(meshsync_report_at(space, id, "t", 0, text, &error));
+    assert_string_equal(text, "ok");
+    id[0] ^= 1;
+    write_report_record(id, "\x92\x01\xa2ok");
+    API_FAILS(MESHSYNC_E_END, meshsync_report_at(space, id, "t", 0, text, &error));
+
+    struct msy_rollout rollout = {.space = space, .alias = "prod", .error = &error};
+    struct msy_report report = {.state = MESHSYNC_TRIAL_FAILED, .why = "slow"};
+    API_OK(msy_rollout_open(&rollout));
+    memcpy(report.plan, rollout.plan.id, sizeof report.plan);
+    API_OK(msy_rollout_store_as_reader(&rollout, msy_report_write(&report)));
+    msy_rollout_close(&rollout);
+    expect_begin("v7", "rolled back");
+    API_OK(meshsync_tag_alias(space, "prod", "v8", NULL, &error));
+    assert_int_equal(warnings_with_reason, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -213,6 +251,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_trials, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_malformed_records, rollout_open, rollout_close),
         cmocka_unit_test_setup_teardown(test_bad_arguments, rollout_open, rollout_close),
+        cmocka_unit_test_setup_teardown(test_reports_of_readers, rollout_open, rollout_close),
         cmocka_unit_test(test_kept_records)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

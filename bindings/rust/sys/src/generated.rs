@@ -51,6 +51,7 @@ pub const MESHSYNC_QUERY_ELEMENTS_MAX: usize = 65536;
 pub const MESHSYNC_QUEUE_EVENTS_MAX: usize = 65536;
 pub const MESHSYNC_RECOVERY_KEY_BYTES: usize = 75;
 pub const MESHSYNC_REFERENCE_BYTES_MAX: usize = 256;
+pub const MESHSYNC_REPORT_BYTES_MAX: usize = 8192;
 pub const MESHSYNC_ROLLOUT_DEVICES_MAX: usize = 10000;
 pub const MESHSYNC_ROLLOUT_WHY_BYTES_MAX: usize = 1023;
 pub const MESHSYNC_RULES_BYTES_MAX: usize = 65536;
@@ -75,6 +76,7 @@ pub const MESHSYNC_TASK_ROUNDS_MAX: usize = 100000;
 pub const MESHSYNC_TEXT_BYTES_MAX: usize = 4194304;
 pub const MESHSYNC_TICKET_TEXT_BYTES_MAX: usize = 4096;
 pub const MESHSYNC_TOKEN_BYTES_MAX: usize = 252;
+pub const MESHSYNC_TOPIC_BYTES_MAX: usize = 128;
 pub const MESHSYNC_TXN_BYTES_MAX: usize = 8388608;
 pub const MESHSYNC_TXN_OPS_MAX: usize = 65536;
 pub const MESHSYNC_TYPE_TEXT_BYTES_MAX: usize = 80;
@@ -4269,6 +4271,12 @@ unsafe extern "C" {
     pub fn meshsync_budget_get(node: *mut meshsync_node, name: *const c_char, budget: *mut meshsync_budget, error: *mut meshsync_error) -> meshsync_status;
     /// Iterate over a space's ledger: each budget as its device signed it with its latest input.
     pub fn meshsync_budget_next(space: *mut meshsync_space, budget: *mut meshsync_budget, error: *mut meshsync_error) -> meshsync_status;
+    /// Replace this device's report on a topic, durably. The text must be UTF-8.
+    pub fn meshsync_report_set(space: *mut meshsync_space, topic: *const c_char, text: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Get a device's report on a topic. Only a text that the device wrote itself counts.
+    pub fn meshsync_report_at(space: *mut meshsync_space, device: *const u8, topic: *const c_char, index: u32, text: *mut c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Open a snapshot that shows a space at the same instant as a snapshot of another space. It takes no further reader slot. The two snapshots can be closed in any order.
+    pub fn meshsync_snapshot_open_beside(snapshot: *mut meshsync_snapshot, space: *mut meshsync_space, opened: *mut *mut meshsync_snapshot, error: *mut meshsync_error) -> meshsync_status;
     /// Run a lineage query. Each combination of commit, written collection and input is reported once, so cycles are harmless. Changes that were excluded for lack of authorization are left out.
     pub fn meshsync_lineage_open(space: *mut meshsync_space, collection: *const c_char, direction: i32, version: *const c_char, walk: *mut *mut meshsync_lineage_walk, error: *mut meshsync_error) -> meshsync_status;
     /// Get the next step, depth first. The steps below one parent come newest first upstream, and oldest first downstream.
@@ -4345,7 +4353,7 @@ unsafe extern "C" {
     pub fn meshsync_rollout_abort(space: *mut meshsync_space, alias: *const c_char, error: *mut meshsync_error) -> meshsync_status;
     /// Get the state of an alias's roll-out, without writing anything.
     pub fn meshsync_rollout_status(space: *mut meshsync_space, alias: *const c_char, each: meshsync_rollout_device_fn, user: *mut c_void, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
-    /// Get the tag that this device should load, in info-\>current. If that is the new tag, record that a trial has started. Each thread of each process is a worker, and all workers of a device share one trial. It has failed if a worker ends its process, closes its node or begins again without a result. A read-only device or node falls back too, but tells no peer, and info-\>recorded is 0.
+    /// Get the tag that this device should load, in info-\>current. If that is the new tag, record that a trial has started. Each thread of each process is a worker, and all workers of a device share one trial. It has failed if a worker ends its process, closes its node or begins again without a result. A node opened read-only falls back too, but tells no peer, and info-\>recorded is 0.
     pub fn meshsync_rollout_begin(space: *mut meshsync_space, alias: *const c_char, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
     /// Report the result of this device's trial. A healthy device can report a failure later. If the device is not trying the current plan's tag, nothing is written and info-\>recorded is 0. A failure counts at once, and success when no other worker is still trying.
     pub fn meshsync_rollout_report(space: *mut meshsync_space, alias: *const c_char, result: meshsync_trial_state, why: *const c_char, info: *mut meshsync_rollout_info, error: *mut meshsync_error) -> meshsync_status;
