@@ -137,7 +137,8 @@ KAFKA_SAMPLE = ("lost_position", "committed_transactions", "dead_letters", "clou
 # The cases of test_kills that run under TSan, which cannot follow client libraries.
 CONNECT_TSAN = ("exec", "schedule")
 # The make targets that a script needs besides meshnode and its drivers.
-SCRIPT_TARGETS = {"e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
+SCRIPT_TARGETS = {"connect/test_many_spaces": ("python",),
+                  "e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
                   "e2e/root_gvisor": ("python",), "e2e/test_share_evidence": ("python",),
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
@@ -530,6 +531,7 @@ def compatibility(make):
             "snapshots", "keys", "local", "relay", "labels", "rules", "ml", "flush")]
     for release in without(RELEASES, EARLY_RELEASES):
         jobs += [released_tests(release, "python"), released_tests(release, "services"),
+                 with_release("reports_with_release", release),
                  with_release("program_interface", release, goals=["drivers", "python"]),
                  with_release("folders_with_release", release),
                  with_release("envelopes_with_release", release),

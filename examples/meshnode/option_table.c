@@ -213,6 +213,7 @@ const struct cli_option_info cli_option_table[CLI_OPT_COUNT] = {
     [CLI_OPT_NAME] = {"name", "NAME", "the name of this device in all of its spaces", 0},
     [CLI_OPT_MEMTABLE_MAX] = {"memtable-max", "BYTES",
                               "memory for commits not yet in the data file (default: 128MiB)", 0},
+    [CLI_OPT_SPACES] = {"spaces", "PATTERN", "read all matching spaces, such as 'device-*'", 0},
     [CLI_OPT_PARAMS] = {"params", "JSON", "an array of values for ?, or an object for :name", 0},
     [CLI_OPT_MEMORY] = {"memory", "BYTES", "memory limit of the query (default: 256MiB)", 0},
     [CLI_OPT_SECRET_FILE] = {"secret-file", "FILE", "read the node's secret from FILE", 0},

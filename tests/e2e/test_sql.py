@@ -429,12 +429,46 @@ def literals(sql):
               [Decimal("-32.345167"), "32.345167", 31, Decimal("32.345167")])
 
 
+def many_spaces(sql):
+    def rows(query, **more):
+        reply = sql.expect(200, "POST", "/v1/spaces/-/sql?spaces=d*", query, **more)
+        return json.loads(reply.body).get("rows")
+
+    checks = sql.checks
+    for name, row in (("d0", ""), ("d1", '{"a": 1, "space": "d2"}'), ("d2", '{"b": 2, "a": 3}')):
+        sql.do(f"space create {name}")
+        sql.do(f"collection {name} c --type register")
+        if row:
+            sql.do(f"put {name} c k '{row}' --json-value")
+    sql.do("collection d2 only --type counter")
+    sql.reload("audit_reads = yes")
+    checks.equal(rows("SELECT space, a, b FROM c"), [["d1", 1, None], ["d2", 3, 2]],
+                 "columns match by name, and a row cannot claim another space")
+    checks.equal(rows("SHOW TABLES"), [["c"], ["only"]], "each table once")
+    checks.equal([row[0] for row in rows("DESCRIBE only")], ["key", "space", "value"], "columns")
+    token = sql.token("one", "read", "--space", "d1")
+    checks.equal(rows("SELECT space FROM c", token=token), [["d1"]], "a token's scope")
+    checks.equal(rows("SHOW TABLES", token=token), [["c"]], "also in the catalog")
+    for status, url in ((404, "-/sql?spaces=d2"), (403, "-/sql"), (403, "-/sql?after=AA"),
+                        (403, "d2/sql?spaces=d*"), (400, "d1/sql?spaces=d*"),
+                        (400, "-/sql?spaces=d*&at=v1")):
+        sql.expect(status, "POST", "/v1/spaces/" + url, "SELECT 1", token=token)
+    sql.do("sql --spaces d? 'SELECT 1 AS confidential FROM c'")
+    until(lambda: "d?" in sql.do("audit log"), 30)
+    log = sql.do("audit log")
+    checks.that("d*" in log and "confidential" not in log, "the audit log has the pattern", log)
+    sql.do("space create d3")
+    sql.do("collection d3 c --key id:i8 --columns a:i8")
+    checks.that("in the space 'd3'" in sql.node.run("sql", "--spaces", "d*", "SELECT * FROM c").err,
+                "keys that differ are an error")
+
+
 def test(checks):
     with Place("sql") as place:
         run_guide(checks, place, "sql.md")
         sql = Sql(checks, place)
         for step in (collections, types, literals, mistaken_types, partial_values, dialect, catalog,
-                     sums, formats, read_only, limits, tokens, hidden_rows, large):
+                     sums, formats, read_only, limits, tokens, many_spaces, hidden_rows, large):
             step(sql)
         abandoned(sql)
 

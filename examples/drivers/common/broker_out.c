@@ -86,6 +86,12 @@ bool broker_encode(struct broker *broker, struct span line, struct broker_output
     scan_members(event[DATA], names, 3, data);
     const struct span current = data[2];
     output->key = encode_bytes(data[1], &broker->key);
+    if (output->key.data != NULL && broker->driver->many_spaces) {
+        (void)encode_bytes(scan_member(event[DATA], "space"), &broker->key);
+        text_add_str(&broker->key, "/");
+        (void)scan_bytes(data[1], &broker->key);
+        output->key = text_span(&broker->key);
+    }
     if (output->key.data != NULL) {
         output->collection = encode_bytes(data[0], &broker->name);
     }

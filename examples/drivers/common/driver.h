@@ -26,6 +26,8 @@ struct driver_setting {
 /* Give it static storage: its memory lasts until the process exits. */
 struct driver {
     bool is_source, check;
+    bool many_spaces;   /* A sink with `spaces`, whose keys are stored as SPACE/KEY. */
+    bool resync;        /* With many_spaces: every space is about to be reset. */
     bool archive_times; /* The node accepts a time as the member "archive". */
     bool compat_0_3;    /* The node gives the results of release 0.3. */
     bool inspect;       /* 'meshnode connector check' asks for findings. `check` is set too. */

@@ -273,21 +273,21 @@ static int64_t batch_sweep_table(struct sink *sink, struct target *target, const
     static struct text rows;
     const char *table = text_str(&target->table);
     const char *version = text_str(&sink->sent_reset);
-    (void)OUT_RUN(sink, "DELETE FROM @L WHERE kind = 'held' AND target = #0 AND" BATCH_STALE, table,
-                  "", version, prefix);
+    (void)OUT_RUN(sink, "DELETE FROM @L WHERE kind = 'held' AND target = #0 AND" BATCH_STALE " @1",
+                  table, text_str(&sink->swept), version, prefix);
     if (target_open(sink, target)) {
         out_try(sink);
         OUT_ADD(
             sink, out_cleared(&rows),
             "FROM (SELECT key, max(version) AS version FROM (SELECT key, version, false AS spared"
-            " FROM @1 t WHERE" BATCH_STALE " @4 AND (t.tableoid = #1::regclass OR"
+            " FROM @1 t WHERE" BATCH_STALE " @4 @5 AND (t.tableoid = #1::regclass OR"
             " pg_partition_root(t.tableoid) IS NOT NULL) UNION ALL SELECT key, NULL, true"
             " FROM @L WHERE kind = 'spared ' || #N AND target = #0) stale GROUP BY key"
             " HAVING NOT bool_or(spared)) t WHERE key IS NOT NULL",
             table, text_str(&target->name), version, prefix,
-            sink->keeps_others ? "AND version IS NOT NULL" : "");
-        const int64_t kept =
-            adopt_find_unproven(sink, table, text_str(&rows), strcmp(prefix, "\\x") == 0);
+            sink->keeps_others ? "AND version IS NOT NULL" : "", text_str(&sink->swept));
+        const int64_t kept = adopt_find_unproven(
+            sink, table, text_str(&rows), strcmp(prefix, "\\x") == 0 && !sink->driver->many_spaces);
         (void)OUT_RUN(
             sink,
             "INSERT INTO @L (kind, target, key) SELECT 'held', #0, key @1 AND NOT" ADOPT_UNPROVEN
@@ -306,6 +306,12 @@ static void batch_sweep(struct sink *sink, struct span data)
 {
     struct text *prefix = out_cleared(&sink->json);
     (void)scan_bytes(scan_member(data, "prefix"), out_cleared(&sink->scratch));
+    if (sink->driver->many_spaces) { /* No other sink shares the tables, so no prefix applies. */
+        (void)scan_bytes(scan_member(data, "space"), out_cleared(&sink->scratch));
+        OUT_ADD(sink, out_cleared(&sink->swept), "AND " SINK_SPACE " = #0",
+                text_str(&sink->scratch));
+        sink->scratch.len = 0;
+    }
     text_add_str(prefix, "\\x");
     for (size_t i = 0; i < sink->scratch.len; i++) {
         text_printf(prefix, "%02x", (uint8_t)sink->scratch.data[i]);
@@ -333,14 +339,14 @@ static void batch_sweep(struct sink *sink, struct span data)
             "the last resync kept rows that this node lacks but may never have seen: %" PRId64
             " in all, the first in %s",
             kept, example);
-    } else if (*sink->node != '\0') {
+    } else if (*sink->node != '\0' && !sink->driver->many_spaces) {
         driver_withdraw(sink->driver, "unproven");
     }
     /* Rows may still be held for a collection that is no longer selected. */
     (void)OUT_RUN(sink,
                   "DELETE FROM @L WHERE kind = 'held' AND version <> #0 AND NOT EXISTS (SELECT FROM"
-                  " @L WHERE kind = 'node' AND key <> #N AND state = 'owner')",
-                  text_str(&sink->sent_reset));
+                  " @L WHERE kind = 'node' AND key <> #N AND state = 'owner') @1",
+                  text_str(&sink->sent_reset), text_str(&sink->swept));
     sink->holds = true;
 }
 
@@ -348,6 +354,8 @@ static void batch_sweep(struct sink *sink, struct span data)
 static void batch_follow_reset(struct sink *sink)
 {
     const char *sent = text_str(&sink->sent_reset);
+    /* The reset of one space among many does not refill a table. */
+    const bool refills = !sink->driver->many_spaces || sink->driver->resync;
     if (strcmp(sent, text_str(&sink->reset)) != 0) {
         if (*sent != '\0' && !sink->reset_begins && *sink->node != '\0') {
             out_resync(sink, "the owner of the tables or the server changed during a resync");
@@ -355,10 +363,11 @@ static void batch_follow_reset(struct sink *sink)
         (void)OUT_RUN(sink,
                       "DELETE FROM @L WHERE kind = 'spared ' || #N OR kind = 'unswept' AND "
                       "#0 <> ''",
-                      sent);
+                      refills ? sent : "");
         text_add_str(out_cleared(&sink->reset), sent);
     }
-    if (sink->reset_begins) {
+    if (sink->reset_begins && refills) {
+        sink->driver->resync = false;
         target_reset_files(sink);
     }
     sink->reset_begins = false;
@@ -451,6 +460,10 @@ static void batch_take(struct sink *sink, const char *id, struct span data, stru
     change.collection = next_string(sink);
     (void)scan_bytes(found[COLLECTION], &sink->strings);
     change.key = next_string(sink);
+    if (sink->driver->many_spaces) {
+        (void)scan_bytes(scan_member(data, "space"), &sink->strings);
+        text_add_str(&sink->strings, "/");
+    }
     add_key(sink, found[KEY]);
     change.version = next_string(sink);
     (void)scan_string(found[VERSION], &sink->strings);

@@ -30,6 +30,9 @@ struct target {
     bool solving;    /* Its held rows take part in the present attempt. */
 };
 
+/* With many spaces, the space of a row. */
+#define SINK_SPACE "split_part(key, '/', 1)"
+
 struct sink {
     struct driver *driver;
     PGconn *sql;
@@ -53,6 +56,7 @@ struct sink {
     struct text strings, scratch, json; /* The batch, and buffers for its conversion. */
     struct target *targets;
     void *seen;             /* A tree of tsearch(), of the tables that have existed. */
+    struct text swept;      /* With many spaces, the condition for the rows of the reset. */
     struct text version;    /* Of the space, from the last flush. */
     struct text written;    /* The last one that this process has committed, or empty. */
     struct text reset;      /* The version of the reset that is under way, or empty. */

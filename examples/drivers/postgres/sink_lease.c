@@ -32,7 +32,8 @@ static void lease_identify(struct sink *sink)
     text_add_str(&sink->scope, "[");
     text_add_json(&sink->scope, selection.len > 0 ? selection : span_of("[]"));
     text_add_str(&sink->scope, ",");
-    text_add_json(&sink->scope, prefix.len > 0 ? prefix : span_of("\"\""));
+    text_add_json(&sink->scope,
+                  prefix.len > 0 && !sink->driver->many_spaces ? prefix : span_of("\"\""));
     text_add_str(&sink->scope, "]");
 }
 

@@ -186,6 +186,12 @@ static void target_claim(struct sink *sink, struct target *target, bool seen)
                       "version text)",
                       name, text_str(&text));
     }
+    if (kind == TARGET_MISSING && sink->driver->many_spaces) {
+        (void)OUT_RUN(sink,
+                      "ALTER TABLE @0 ADD space text GENERATED ALWAYS AS (" SINK_SPACE
+                      ") STORED; CREATE INDEX \"space~@1\" ON @0 (" SINK_SPACE ")",
+                      name, text_str(&text));
+    }
     OUT_ADD(sink, out_cleared(&text), *sink->prefix != '\0' ? "@M, table_prefix \"@0\"" : "@M",
             sink->prefix);
     /* Another sink may have found the table free too. */

@@ -401,6 +401,8 @@ class Decoder(Format):
 
 
 class Encoder(Format):
+    many_spaces = False  # Keys are then sent as SPACE/KEY.
+
     def encode(self, line: str) -> Message | None:
         """The message for an event, or None if there is nothing to send. May raise Rejected."""
         event = members(line)
@@ -412,7 +414,10 @@ class Encoder(Format):
             raise Rejected("the value exceeds 4 MiB as JSON")
         if "current" not in data:
             return None
-        message = Message(bytes_of(data["key"]), None, {
+        key = bytes_of(data["key"])
+        if self.many_spaces:
+            key = (bytes_of(data["space"]) or b"") + b"/" + (key or b"")
+        message = Message(key, None, {
             f"ce_{name}": string_of(event[name]) for name in ATTRIBUTES if name in event})
         if current := members(data["current"]):
             message.body, kind, media_type = self.body(current)

@@ -536,6 +536,8 @@ def main() -> None:
     connection = Connection(settings)
     role = (Source(hello, settings, connection) if hello["role"] == "source"
             else Sink(settings, connection))
+    if isinstance(role, Sink):
+        role.encoder.many_spaces = "spaces" in hello
     settings.done()
     inspect = bool(hello.get("inspect"))
     if inspect or not hello.get("check"):

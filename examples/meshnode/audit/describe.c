@@ -71,6 +71,10 @@ static void describe_arguments(const struct cli_context *ctx, struct audit_acces
 {
     const char *rest = ctx->command->arguments;
     const char *word = rest;
+    if (ctx->command->handler == cmd_sql && ctx->args.argc == 1) { /* It is the query's text. */
+        access->space = cli_text(&ctx->args, CLI_OPT_SPACES);
+        return;
+    }
     for (int i = 0; i < ctx->args.argc; i++) {
         const char *argument = ctx->args.argv[i];
         rest += strspn(rest, " [");

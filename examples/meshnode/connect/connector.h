@@ -33,6 +33,7 @@ struct connector_settings {
     const char *label;  /* "source/NAME" or "sink/NAME". */
     const char *driver; /* A name, or an absolute path. */
     const char *space;
+    bool many_spaces;           /* Sink: `space` is the pattern of the setting `spaces`. */
     struct settings_list nodes; /* Node ids or their prefixes: 8 to 64 lower-case hex digits. */
     uint64_t rejections_max;    /* Rejections in a row that fail the connector; 0 means no limit. */
 
@@ -84,6 +85,9 @@ struct connector {
     const struct connector_settings *settings;
     meshsync_space *space; /* Joined and not left when the attempt began. */
     char space_id[2 * MESHSYNC_SPACE_ID_BYTES + 1];
+    /* With many_spaces, the space changes at each turn. This name outlasts turns and attempts. */
+    char turn[MESHSYNC_NAME_BYTES_MAX + 1];
+    json_t *deferred;           /* If set, connector_save() only collects its entries here. */
     meshsync_catch_up catch_up; /* When the attempt began. */
     bool resync; /* Stays set, even across restarts of the node, until connector_resync_done(). */
     struct connector_outages outages; /* Changes at any time, and outlasts attempts. */
@@ -91,12 +95,22 @@ struct connector {
     struct supervisor *supervisor;
 };
 
+static inline const char *connector_space_name(const struct connector *connector)
+{
+    return connector->settings->many_spaces ? connector->turn : connector->settings->space;
+}
+
 /* One attempt. Returning without a recorded reason starts the next attempt at once. */
 void source_run(struct connector *connector);
 void sink_run(struct connector *connector);
+void sink_spaces_run(struct connector *connector);
 /* Called before any new connector starts, so that start = now precedes the writes of new sources,
  * and is durable once the node is ready. */
 void sink_prepare(const struct connector *connector);
+
+/* Moves a sink with many_spaces to the first matching space from *index on, and advances *index.
+ * At the end, it leaves the sink without a space, and returns false. */
+bool sink_spaces_next(struct connector *connector, uint32_t *index);
 
 /* ---- Ending an attempt. The first reason counts. These return false. ---- */
 
@@ -172,6 +186,9 @@ void connector_log(const struct connector *connector, int32_t level, const char 
 bool connector_load(struct connector *connector, const char *key, char **text);
 /* NULL deletes the key. */
 bool connector_save(struct connector *connector, const char *key, const char *text);
+
+/* Stores the entries of an object in one commit, and empties it. */
+bool connector_save_all(struct connector *connector, json_t *entries);
 
 /* ---- Dead letters ---- */
 

@@ -48,7 +48,8 @@ static void inspect_unreadable(struct inspection *own, const char *subject, cons
 static void inspect_space(struct inspection *own)
 {
     struct connector *connector = &own->connector;
-    const char *name = connector->settings->space;
+    const char *name =
+        connector->node != NULL ? connector_space_name(connector) : connector->settings->space;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_catch_up state = {.size = sizeof state};
     meshsync_space_info info = {.size = sizeof info};
@@ -276,6 +277,43 @@ static const char *inspect_read(struct inspection *own, struct child *child, boo
     return child_await(child, INSPECT_MS_MAX) ? NULL : "the driver did not exit";
 }
 
+/* Examines each matching space, and lists each collection once. */
+static void inspect_spaces(struct inspection *own, json_t *names)
+{
+    struct connector *connector = &own->connector;
+    const struct connector_settings *settings = connector->settings;
+    meshsync_collection_info info = {.size = sizeof info};
+    json_t *listed = json_object();
+    size_t count = 0;
+    char text[48];
+    for (uint32_t i = 0; sink_spaces_next(connector, &i); count++) {
+        inspect_space(own);
+        for (uint32_t k = 0;
+             connector->space != NULL &&
+             meshsync_collection_at(connector->space, k, &info, NULL) == MESHSYNC_OK;
+             k++) {
+            if (!msy_collection_is_reserved(info.name) &&
+                json_object_get(listed, info.name) == NULL &&
+                (settings->all_collections ||
+                 settings_list_has(&settings->collections, info.name))) {
+                inspect_add(own, "copy", info.name,
+                            settings->start_now ? "new changes" : "all data and new changes", NULL);
+                own->no_memory |= !json_put(listed, info.name, json_true()) ||
+                                  json_array_append_new(names, json_of_text(info.name)) != 0;
+            }
+        }
+    }
+    for (size_t i = 0; i < settings->collections.count; i++) {
+        if (json_object_get(listed, settings->collections.items[i]) == NULL) {
+            inspect_add(own, "warning", settings->collections.items[i],
+                        "there is no such collection yet", "check the name in 'collections'");
+        }
+    }
+    (void)snprintf(text, sizeof text, "matches %zu space%s", count, count == 1 ? "" : "s");
+    inspect_add(own, count > 0 ? "note" : "warning", settings->space, text, NULL);
+    json_decref(listed);
+}
+
 static void inspect_driver(struct inspection *own, json_t *names)
 {
     const struct connector_settings *settings = own->connector.settings;
@@ -342,7 +380,11 @@ static int inspect_connector(struct cli_context *ctx, const struct connector_set
         .planned = planned,
         .findings = json_array()};
     json_t *names = json_array();
-    inspect_space(&own);
+    if (settings->many_spaces && ctx->node != NULL) {
+        inspect_spaces(&own, names);
+    } else {
+        inspect_space(&own);
+    }
     if (own.connector.space != NULL && settings->role == CONNECTOR_SOURCE) {
         inspect_source(&own);
     } else if (own.connector.space != NULL) {

@@ -350,10 +350,29 @@ static void section_give(struct settings *settings, struct connector_settings *s
     }
 }
 
+/* Beside `space`, the key `spaces` stays a setting of a custom driver, as in release 0.4. */
+static void section_take_spaces(struct config_file *file, struct connector_settings *own)
+{
+    for (size_t i = 0; own->role == CONNECTOR_SINK && own->space == NULL && i < own->passed_count;
+         i++) {
+        if (strcmp(own->passed[i].key, "spaces") == 0) {
+            own->space = section_name(file, &own->passed[i]);
+            own->many_spaces = true;
+            own->passed[i] = own->passed[--own->passed_count];
+        }
+    }
+    if (own->many_spaces && (own->nodes.count > 0 || own->events != 0)) {
+        config_problem(file, own->line,
+                       "%s needs a single space; remove it, or replace spaces with space",
+                       own->nodes.count > 0 ? "nodes" : "events");
+    }
+}
+
 void connector_sections_finish(struct settings *settings)
 {
     for (size_t i = 0; i < settings->connectors_count; i++) {
         struct connector_settings *own = &settings->connectors[i];
+        section_take_spaces(&settings->file, own);
         const char *missing = own->driver == NULL ? "driver" : "space";
         if (own->driver == NULL || own->space == NULL) {
             config_problem(&settings->file, own->line, "[%s %.64s] has no %s; add %s = NAME",

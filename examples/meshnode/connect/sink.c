@@ -15,7 +15,7 @@ enum {
 };
 
 /* Why a burst ended. */
-enum sink_pause { PAUSE_NONE, PAUSE_IDLE, PAUSE_DRIVER };
+enum sink_pause { PAUSE_NONE, PAUSE_IDLE, PAUSE_DRIVER, PAUSE_TURN };
 
 bool sink_check(struct sink *sink, meshsync_status status)
 {
@@ -58,7 +58,13 @@ static bool sink_step(struct sink *sink, enum sink_pause *pause)
     if (sink->others && (!feed->peeked || feed->event.lsn != feed->taken_lsn)) {
         return sink_step_other(sink);
     }
+    if (feed->peeked && sink->settings->many_spaces && sink->turns.left == 0 &&
+        feed->event.lsn != feed->taken_lsn) {
+        *pause = PAUSE_TURN;
+        return sink_window_flush(sink);
+    }
     if (feed->peeked && feed->event.type != MESHSYNC_EVENT_OVERFLOW) {
+        sink->turns.left -= sink->turns.left > 0;
         return sink_feed_take(sink);
     }
     if (feed->peeked && sink->window.first == NULL) {
@@ -151,7 +157,7 @@ static void sink_report(struct sink *sink, enum sink_pause pause)
             record_delivered(sink->record, oldest->lsn <= complete ? oldest->lsn - 1 : complete);
         }
     } else if (pause == PAUSE_IDLE) {
-        connector_behind(sink->connector, 0);
+        connector_behind(sink->connector, sink->turns.backlog_ms);
         record_delivered(sink->record, UINT64_MAX);
     }
 }
@@ -226,6 +232,62 @@ static bool sink_skip_if_due(struct sink *sink)
     return connector_active(sink->connector);
 }
 
+bool sink_spawn(struct sink *sink)
+{
+    struct connector *connector = sink->connector;
+    json_t *more = json_object();
+    const bool good = sink_replica_introduce(connector, more)
+                          ? connector_spawn(connector, NULL, more)
+                          : connector_retry(connector, "out of memory");
+    json_decref(more);
+    return good;
+}
+
+bool sink_deliver(struct sink *sink)
+{
+    bool good = true;
+    bool intact = false; /* A failed burst may have taken an event without sending it. */
+    while (good) {
+        enum sink_pause pause = PAUSE_NONE;
+        good = sink_skip_if_due(sink) && sink_burst(sink, &pause) && sink_replica_tend(sink);
+        intact = good;
+        if (!good) {
+            break;
+        }
+        sink_report(sink, pause);
+        sink_report_obstacle(sink);
+        if (sink->settings->many_spaces && (pause == PAUSE_IDLE || pause == PAUSE_TURN)) {
+            sink->turns.left = 0;
+            if (sink->window.first == NULL) {
+                return true;
+            }
+        }
+        good = sink_wait(sink, pause) && sink_window_receive(sink);
+    }
+    sink_report_obstacle(sink);
+    if (intact) {
+        sink_skip_to_end(sink);
+    }
+    if (sink->unsaved) {
+        (void)sink_position_save(sink);
+    }
+    return false;
+}
+
+void sink_fini(struct sink *sink)
+{
+    sink_feed_close(sink);
+    sink_reset_close(sink);
+    meshsync_queue_close(sink->notices);
+    sink_window_fini(&sink->window);
+    json_decref(sink->reset.collections);
+    json_decref(sink->replica.missing);
+    free(sink->made);
+    free(sink->line.data);
+    free(sink->change.data);
+    record_close(sink->record);
+}
+
 void sink_run(struct connector *connector)
 {
     struct record *record = record_open(connector, sink_position_adopt);
@@ -240,39 +302,10 @@ void sink_run(struct connector *connector)
         good = sink_check(&sink, meshsync_queue_open(connector->node, NULL, NULL, &sink.notices,
                                                      &sink.values.reading.error));
     }
-    json_t *more = json_object();
-    good = good &&
-           (sink_replica_introduce(connector, more) ? connector_spawn(connector, NULL, more)
-                                                    : connector_retry(connector, "out of memory"));
-    json_decref(more);
-    bool intact = false; /* A failed burst may have taken an event without sending it. */
-    while (good) {
-        enum sink_pause pause = PAUSE_NONE;
-        good = sink_skip_if_due(&sink) && sink_burst(&sink, &pause) && sink_replica_tend(&sink);
-        intact = good;
-        if (good) {
-            sink_report(&sink, pause);
-            sink_report_obstacle(&sink);
-            good = sink_wait(&sink, pause) && sink_window_receive(&sink);
-        }
+    if (!good || !sink_spawn(&sink)) {
+        sink_report_obstacle(&sink);
+    } else {
+        (void)sink_deliver(&sink);
     }
-    sink_report_obstacle(&sink);
-    if (intact) {
-        sink_skip_to_end(&sink);
-    }
-    if (sink.unsaved) {
-        (void)sink_position_save(&sink);
-    }
-    sink_feed_close(&sink);
-    sink_reset_close(&sink);
-    meshsync_queue_close(sink.notices);
-    sink_window_fini(&sink.window);
-    json_decref(sink.reset.collections);
-    json_decref(sink.replica.missing);
-    free(sink.made);
-    free(sink.line.data);
-    free(sink.change.data);
-    if (record != NULL) {
-        record_close(record);
-    }
+    sink_fini(&sink);
 }

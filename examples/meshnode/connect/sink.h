@@ -24,6 +24,9 @@ enum {
     SINK_NAME_BYTES = 24 /* See sink_random_name(). */
 };
 
+/* The key of sink_turns.receipt for connector_save(). */
+#define SINK_RECEIPT_KEY "receipt"
+
 /* Positions and dead letters treat tags as the keys of this collection, which no sink can send. */
 #define SINK_TAGS "meshsync.tags"
 
@@ -122,6 +125,15 @@ struct sink_replica {
     char problem[400], shown[400];
 };
 
+/* What a sink with many_spaces keeps from one space's turn to the next. */
+struct sink_turns {
+    uint64_t left;       /* Events until the turn ends with a transaction. */
+    uint64_t backlog_ms; /* Unix time since which other spaces may be waiting, or 0. */
+    uint64_t serial;     /* Counts a replica's batches, because no version covers all spaces. */
+    uint64_t receipt;    /* The last serial that the replica must not lose, or 0. */
+    char problem[400];   /* Why a space is left out. */
+};
+
 struct sink {
     struct connector *connector;
     struct record *record;
@@ -137,6 +149,7 @@ struct sink {
     struct sink_reset reset;
     struct sink_replica replica;
     struct sink_values values;
+    struct sink_turns turns;
     meshsync_queue *notices; /* Node events, or NULL. */
     bool others;             /* Node events or retries may be waiting. */
     uint64_t moved_ms;       /* When the sink was last able to send. */
@@ -154,6 +167,11 @@ struct sink {
 /* ---- sink.c ---- */
 /* Ends the attempt unless `status` is MESHSYNC_OK. The message is in values.reading.error. */
 bool sink_check(struct sink *sink, meshsync_status status);
+/* Starts the driver. */
+bool sink_spawn(struct sink *sink);
+/* Sends events until the attempt ends. With many_spaces, returns true when the turn has ended. */
+bool sink_deliver(struct sink *sink);
+void sink_fini(struct sink *sink);
 
 /* ---- sink_event.c: each function sets `made` and `line`. ---- */
 /* Makes feed.event up to its current value, which sink_event_finish() adds. */
@@ -214,6 +232,8 @@ bool sink_position_adopt(struct connector *connector, const meshsync_cursor *cur
 bool sink_replica_introduce(const struct connector *connector, json_t *more);
 /* Returns whether the line is a replica's, and then sets *good. */
 bool sink_replica_answer(struct sink *sink, const json_t *line, bool *good);
+/* Drops the versions that have arrived, and shows what still holds the sink up. */
+void sink_replica_review(struct sink *sink);
 /* Call it after each burst. */
 bool sink_replica_tend(struct sink *sink);
 bool sink_replica_flush(struct sink *sink);

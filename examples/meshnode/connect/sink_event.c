@@ -107,14 +107,18 @@ static bool event_begin(struct sink *sink, const struct event_head *head)
         json_buffer_text(line, parts[i]);
     }
     if (head->key != NULL) {
-        char subject[2 * (sizeof head->key->collection + sizeof sink->feed.text.room)];
+        char subject[2 * (2 * sizeof head->key->collection + sizeof sink->feed.text.room)];
         char *at = event_subject_part(subject, meshsync_bytes_of(head->key->collection));
         *at++ = '/';
+        if (sink->settings->many_spaces) {
+            at = event_subject_part(at, meshsync_bytes_of(sink->connector->turn));
+            *at++ = '/';
+        }
         at = event_subject_part(at, head->text);
         json_buffer_text(line, ",\"subject\":");
         json_buffer_string(line, subject, (size_t)(at - subject));
     }
-    event_add(line, ",\"data\":{\"space\":", sink->settings->space);
+    event_add(line, ",\"data\":{\"space\":", connector_space_name(sink->connector));
     if (head->key != NULL && !tag) {
         event_add(line, ",\"collection\":", head->key->collection);
     }

@@ -132,7 +132,8 @@ static bool position_resume(struct sink *sink, const json_t *json, const meshsyn
         connector_log(connector, MESHSYNC_LOG_INFO,
                       "resetting: start, collections, tags or prefix changed");
     }
-    if (connector->resync || (changed && (!now || sink->acked.phase != SINK_FEED))) {
+    if (connector->resync || json_is_true(json_object_get(json, "resync")) ||
+        (changed && (!now || sink->acked.phase != SINK_FEED))) {
         /* A reset without keys does not replace the backlog. */
         return sink_reset_begin(sink, now ? &sink->acked.cursor : end);
     }
@@ -178,12 +179,31 @@ static bool position_start_now(struct connector *connector)
     return good;
 }
 
+/* One commit stores the positions in all spaces that match when the pattern is new. */
+static void position_prepare_spaces(struct connector *connector)
+{
+    bool awaited = false;
+    connector->deferred = json_object();
+    bool good = position_awaited(connector, false, &awaited) && !awaited;
+    for (uint32_t i = 0; good && sink_spaces_next(connector, &i);) {
+        good = position_start_now(connector);
+    }
+    if (good && position_awaited(connector, true, &awaited)) {
+        (void)connector_save_all(connector, connector->deferred);
+    }
+    json_decref(connector->deferred);
+}
+
 void sink_prepare(const struct connector *connector)
 {
     struct connector early = *connector;
     meshsync_space_info info = {.size = sizeof info};
     bool awaited = false;
     if (!connector->settings->start_now) {
+        return;
+    }
+    if (connector->settings->many_spaces) {
+        position_prepare_spaces(&early);
         return;
     }
     const meshsync_status found =

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Serves a driver whose receiver records the versions that were written to it, and holds rows that
  * it cannot apply yet. See "Replicas" in docs/reference/drivers.md. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,6 +9,7 @@
 #include "audit/local.h"
 #include "connect/sink.h"
 #include "connect/supervisor.h"
+#include "doctor/findings.h"
 
 /* Keys for connector_save(). The first has the number of letters while any row is held. */
 #define REPLICA_HELD_KEY "held"
@@ -25,6 +27,10 @@ bool sink_replica_introduce(const struct connector *connector, json_t *more)
     bool good =
         json_put(more, "selection", names) && json_put(more, "node", json_of_hex(id, sizeof id)) &&
         (settings->prefix == NULL || json_put(more, "prefix", json_string(settings->prefix)));
+    if (settings->many_spaces) {
+        good = good && json_put(more, "spaces", json_string(settings->space)) &&
+               json_put(more, "resync", json_boolean(connector->resync));
+    }
     for (size_t i = 0; good && i < settings->collections.count; i++) {
         good = json_array_append_new(names, json_string(settings->collections.items[i])) == 0;
     }
@@ -118,15 +124,15 @@ static bool replica_has_earlier(const struct sink *sink, const char *words)
     return has;
 }
 
-/* Drops the versions that have arrived, and shows what still holds the sink up. */
-static void replica_review(struct sink *sink)
+void sink_replica_review(struct sink *sink)
 {
     struct sink_replica *replica = &sink->replica;
     const char *node = NULL;
     json_t *version = NULL;
     void *next = NULL;
     char text[sizeof replica->problem];
-    (void)snprintf(text, sizeof text, "%s", replica->problem);
+    (void)snprintf(text, sizeof text, "%s",
+                   replica->problem[0] != '\0' ? replica->problem : sink->turns.problem);
     json_object_foreach_safe(replica->missing, next, node, version)
     {
         const bool earlier = strcmp(node, REPLICA_EARLIER) == 0;
@@ -199,6 +205,30 @@ static bool replica_has_lost(const struct sink *sink, const char *own)
            position.last < written;
 }
 
+/* With many spaces, a node cannot compare its state with another's, so it never takes over. */
+static bool replica_greet_spaces(struct sink *sink, json_t *versions)
+{
+    static const char answer[] = "{\"replica\":true}\n";
+    struct sink_replica *replica = &sink->replica;
+    sink->turns.serial = strtoull(json_text_at(versions, replica->self), NULL, 10);
+    (void)json_object_del(versions, replica->self);
+    (void)json_object_del(versions, REPLICA_EARLIER); /* replica_prove() protects their rows. */
+    if (json_object_size(versions) > 0) {
+        return connector_fail(
+            sink->connector,
+            "node %.16s has written these tables; once this node has all its data, delete that "
+            "node from the sink's ledger and resync the connector",
+            json_object_iter_key(json_object_iter(versions)));
+    }
+    if (sink->turns.serial < sink->turns.receipt) {
+        return connector_resync(sink->connector, "the receiver has lost rows that it acknowledged");
+    }
+    json_decref(replica->missing);
+    replica->missing = json_incref(versions);
+    replica->problem[0] = '\0';
+    return connector_send(sink->connector, answer, strlen(answer));
+}
+
 static bool replica_greet(struct sink *sink, json_t *versions)
 {
     struct sink_replica *replica = &sink->replica;
@@ -207,6 +237,9 @@ static bool replica_greet(struct sink *sink, json_t *versions)
     (void)meshsync_node_id(connector->node, id);
     meshsync_hex_format(id, sizeof id, replica->self);
     replica_rewind(sink);
+    if (sink->settings->many_spaces) {
+        return replica_greet_spaces(sink, versions);
+    }
     if (!replica_load(sink)) {
         return false;
     }
@@ -230,13 +263,13 @@ static bool replica_greet(struct sink *sink, json_t *versions)
         connector->catch_up.route == MESHSYNC_ROUTE_ASSUMED) {
         (void)json_object_del(versions, replica->self); /* No member can return its changes. */
     }
-    replica_review(sink);
+    sink_replica_review(sink);
     /* The changes of a failed owner, or those that a power failure took, may never arrive. */
     const size_t excused = (size_t)(feeds && json_object_get(versions, replica->self) != NULL) +
                            (size_t)(feeds && json_object_get(versions, REPLICA_EARLIER) != NULL);
     replica->paused = json_object_size(versions) > excused && sink->settings->nodes.count < 2 &&
                       !sink->settings->start_now;
-    replica_review(sink);
+    sink_replica_review(sink);
     const char *answer = replica->paused ? "{\"replica\":false}\n" : "{\"replica\":true}\n";
     return connector_send(connector, answer, strlen(answer));
 }
@@ -277,7 +310,9 @@ static bool replica_hold(struct sink *sink, const json_t *held)
     const json_t *letters = json_object_get(held, "letters");
     const char *problem = json_string_value(json_object_get(held, "problem"));
     const bool pending = json_is_true(json_object_get(held, "pending"));
-    const size_t count = json_array_size(letters);
+    /* With many spaces, a letter would be filed under whichever space has its turn. */
+    const bool many = sink->settings->many_spaces;
+    const size_t count = many ? 0 : json_array_size(letters);
     bool good = count <= replica->letters || replica_save_held(sink, true, count);
     for (size_t i = 0; good && i < replica->letters; i++) {
         char id[32];
@@ -289,6 +324,16 @@ static bool replica_hold(struct sink *sink, const json_t *held)
         replica->pending_ms = pending ? local_now_us() / 1000 : 0;
     }
     (void)snprintf(replica->problem, sizeof replica->problem, "%s", problem != NULL ? problem : "");
+    if (many) {
+        const json_t *first = json_array_get(letters, 0);
+        replica->holds = pending || first != NULL;
+        if (first != NULL && replica->problem[0] == '\0') {
+            (void)snprintf(replica->problem, sizeof replica->problem,
+                           "the sink's ledger holds rows that cannot be applied yet: %s",
+                           json_text_at(first, "reason"));
+        }
+        return true;
+    }
     return good && replica_save_held(sink, pending || count > 0, count);
 }
 
@@ -306,7 +351,7 @@ bool sink_replica_answer(struct sink *sink, const json_t *line, bool *good)
         *good = replica_prove(sink, json_object_get(line, "unproven"));
     } else if (waiting != NULL) {
         (void)snprintf(sink->replica.problem, sizeof sink->replica.problem, "%s", waiting);
-        replica_review(sink);
+        sink_replica_review(sink);
         *good = true;
     } else {
         return false;
@@ -328,7 +373,7 @@ bool sink_replica_tend(struct sink *sink)
         return replica->unswept == before ||
                connector_save(sink->connector, REPLICA_UNSWEPT_KEY, replica->unswept ? "1" : NULL);
     }
-    replica_review(sink);
+    sink_replica_review(sink);
     return !replica->unswept || json_object_size(replica->missing) > 0 ||
            connector_resync(sink->connector, "this node has caught up with the receiver");
 }
@@ -340,6 +385,11 @@ bool sink_replica_flush(struct sink *sink)
     meshsync_token token;
     if (sink->acked.phase != SINK_FEED && !sink->reset.noted && !replica_note_reset(sink)) {
         return false;
+    }
+    if (sink->settings->many_spaces) {
+        (void)snprintf(line, sizeof line, "{\"flush\":true,\"version\":\"%" PRIu64 "\"}\n",
+                       ++sink->turns.serial);
+        return connector_send(sink->connector, line, strlen(line));
     }
     /* The receiver must keep an earlier version of this node until the node has it again. */
     if (json_object_get(sink->replica.missing, sink->replica.self) == NULL) {

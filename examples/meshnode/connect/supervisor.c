@@ -268,7 +268,7 @@ char *connector_line(struct connector *connector, size_t *len)
 meshsync_space *supervisor_space(const struct connector *connector, meshsync_space_info *info,
                                  meshsync_error *error)
 {
-    const char *name = connector->settings->space;
+    const char *name = connector_space_name(connector);
     const char *label = connector->settings->space_label;
     meshsync_space *space = NULL;
     *info = (meshsync_space_info){.size = sizeof *info};
@@ -302,7 +302,8 @@ static bool supervisor_lost_space(const struct connector *connector)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space_info info;
-    return supervisor_space(connector, &info, &error) != connector->space;
+    return connector->space != NULL &&
+           supervisor_space(connector, &info, &error) != connector->space;
 }
 
 static int supervisor_sooner(int timeout_ms, uint64_t now_ms, uint64_t due_ms)
@@ -430,7 +431,7 @@ static uint64_t supervisor_conclude(struct supervisor *own)
 
 /* With an incomplete history, a source would repeat messages, and a sink's reset would remove newer
  * rows. A sink with start = now only passes on the changes that arrive. */
-static bool supervisor_has_caught_up(struct connector *connector, meshsync_error *error)
+bool supervisor_has_caught_up(struct connector *connector, meshsync_error *error)
 {
     const struct connector_settings *settings = connector->settings;
     meshsync_catch_up *state = &connector->catch_up;
@@ -448,11 +449,12 @@ static uint64_t supervisor_attempt(struct supervisor *own)
 {
     struct connector *connector = &own->connector;
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_space_info info;
-    connector->space = supervisor_space(connector, &info, &error);
+    meshsync_space_info info = {.size = sizeof info};
+    const bool many = connector->settings->many_spaces; /* It checks each space at its turn. */
+    connector->space = many ? NULL : supervisor_space(connector, &info, &error);
     const bool usable =
         connector->space != NULL && supervisor_bind_space(own, &info, &error) == MESHSYNC_OK;
-    if (!usable || !supervisor_has_caught_up(connector, &error)) {
+    if (!many && (!usable || !supervisor_has_caught_up(connector, &error))) {
         if (strcmp(own->status.error, error.message) != 0) {
             connector_log(connector, MESHSYNC_LOG_WARN, "waiting: %s", error.message);
         }
@@ -469,7 +471,9 @@ static uint64_t supervisor_attempt(struct supervisor *own)
     own->quiet_ms = 0;
     own->retry.next = 0; /* Retries that the last driver did not answer are sent again. */
     if (supervisor_load_resync(own)) {
-        (connector->settings->role == CONNECTOR_SOURCE ? source_run : sink_run)(connector);
+        (connector->settings->role == CONNECTOR_SOURCE ? source_run
+         : many                                        ? sink_spaces_run
+                                                       : sink_run)(connector);
     }
     (void)connector_flush_letters(connector);
     letters_batch_fini(&own->batch);

@@ -55,6 +55,7 @@ struct supervisor {
     struct {
         struct letters list;
         size_t next;
+        char space_id[2 * MESHSYNC_SPACE_ID_BYTES + 1]; /* The turn that `next` awaits, or "". */
         json_t *json;
         struct owned_bytes key;
         struct dead_letter letter;
@@ -87,6 +88,8 @@ void supervisor_show(struct supervisor *own, enum connector_state state, const c
  * the connector's earlier space, until the operator asks for a resync. */
 meshsync_status supervisor_bind_space(struct supervisor *own, const meshsync_space_info *info,
                                       meshsync_error *error);
+/* Returns false, with the reason, while the space's history is too incomplete for the connector. */
+bool supervisor_has_caught_up(struct connector *connector, meshsync_error *error);
 bool supervisor_load_resync(struct supervisor *own);
 void supervisor_drop_retries(struct supervisor *own);
 

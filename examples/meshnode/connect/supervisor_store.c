@@ -44,10 +44,26 @@ bool connector_save(struct connector *connector, const char *key, const char *te
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     char full[STATE_KEY_BYTES];
+    if (connector->deferred != NULL) {
+        return json_put(connector->deferred, store_key(connector, key, full),
+                        text != NULL ? json_string_nocheck(text) : json_null()) ||
+               connector_retry(connector, "out of memory");
+    }
     return connector_flush_letters(connector) &&
            store_check(connector,
                        state_put(connector->node, store_key(connector, key, full), text, &error),
                        &error);
+}
+
+bool connector_save_all(struct connector *connector, json_t *entries)
+{
+    meshsync_error error = {.status = MESHSYNC_OK};
+    const bool good =
+        json_object_size(entries) == 0 ||
+        (connector_flush_letters(connector) &&
+         store_check(connector, state_put_all(connector->node, entries, &error), &error));
+    (void)json_object_clear(entries);
+    return good;
 }
 
 static const char *store_resync_key(const struct supervisor *own, char key[STATE_KEY_BYTES])
@@ -56,10 +72,11 @@ static const char *store_resync_key(const struct supervisor *own, char key[STATE
     return key;
 }
 
-static const char *store_binding_key(const struct supervisor *own, char key[STATE_KEY_BYTES])
+static const char *store_binding_key(const struct supervisor *own, const char *space,
+                                     char key[STATE_KEY_BYTES])
 {
     const struct connector_settings *settings = own->connector.settings;
-    (void)snprintf(key, STATE_KEY_BYTES, "space/%s/%s", settings->label, settings->space);
+    (void)snprintf(key, STATE_KEY_BYTES, "space/%s/%s", settings->label, space);
     return key;
 }
 
@@ -69,9 +86,11 @@ meshsync_status supervisor_store_resync(struct supervisor *own, meshsync_error *
     (void)pthread_mutex_lock(&own->store_lock);
     meshsync_status status = state_put(own->connector.node, store_resync_key(own, key), "1", error);
     own->resyncs += status == MESHSYNC_OK;
-    status = status == MESHSYNC_OK
-                 ? state_put(own->connector.node, store_binding_key(own, key), NULL, error)
-                 : status;
+    status =
+        status == MESHSYNC_OK
+            ? state_put(own->connector.node,
+                        store_binding_key(own, own->connector.settings->space, key), NULL, error)
+            : status;
     (void)pthread_mutex_unlock(&own->store_lock);
     return status;
 }
@@ -85,7 +104,8 @@ meshsync_status supervisor_bind_space(struct supervisor *own, const meshsync_spa
     char key[STATE_KEY_BYTES];
     char *bound = NULL;
     meshsync_hex_format(info->id, sizeof info->id, id);
-    meshsync_status status = state_get(node, store_binding_key(own, key), &bound, error);
+    meshsync_status status = state_get(
+        node, store_binding_key(own, connector_space_name(&own->connector), key), &bound, error);
     if (status == MESHSYNC_OK && (bound == NULL || strcmp(bound, id) != 0)) {
         const bool founded = meshsync_node_id(node, self) == MESHSYNC_OK &&
                              memcmp(self, info->founder, sizeof self) == 0;
@@ -289,6 +309,7 @@ const struct dead_letter *connector_next_retry(struct connector *connector)
     struct supervisor *own = connector->supervisor;
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status = MESHSYNC_OK;
+    own->retry.space_id[0] = '\0';
     if ((own->requests & SUPERVISOR_RETRY) != 0) {
         own->requests &= ~(unsigned)SUPERVISOR_RETRY;
         supervisor_drop_retries(own);
@@ -301,8 +322,15 @@ const struct dead_letter *connector_next_retry(struct connector *connector)
         status = letters_read(connector->node, ref, &own->retry.json, &error);
         const json_t *json = own->retry.json;
         const json_t *key = json_object_get(json, "key");
+        const char *space_id = json_text_at(json, "space_id");
+        if (connector->settings->many_spaces && json != NULL &&
+            strcmp(space_id, connector->space_id) != 0) {
+            (void)snprintf(own->retry.space_id, sizeof own->retry.space_id, "%s", space_id);
+            own->retry.next--;
+            break;
+        }
         /* A letter with another time was rejected again since the request. */
-        if (strcmp(json_text_at(json, "space_id"), connector->space_id) != 0 ||
+        if (strcmp(space_id, connector->space_id) != 0 ||
             (uint64_t)json_integer_value(json_object_get(json, "time_ms")) != ref->time_us / 1000) {
             continue;
         }

@@ -148,6 +148,10 @@ static bool admit_rights(struct request *request)
         return request_refuse(request, 403, "this token has the role %s; use one with the role %s",
                               token_role_name(token->role), token_role_name(request->route->role));
     }
+    if ((request->route->flags & ROUTE_QUERY) != 0 &&
+        http_text_is(target->segments[2], HTTP_ANY_SPACE)) {
+        return true; /* See arguments_of_query(). */
+    }
     return token->space[0] == '\0' ||
            (target->segments_count > 2 ? http_text_is(target->segments[2], token->space)
                                        : http_text_is(target->segments[1], "spaces")) ||

@@ -7,6 +7,7 @@
 
 #include "commands.h"
 #include "http/request.h"
+#include "http/server.h"
 #include "lookup.h"
 
 static void add_option(struct request *request, enum cli_option option, const char *text)
@@ -337,6 +338,28 @@ static bool arguments_of_events(struct request *request, meshsync_space *space)
                           "the last event instead, or connect without it and read the data again");
 }
 
+/* With ?spaces, the command applies the token's scope to each space. */
+static bool arguments_of_query(struct request *request)
+{
+    static char from_input[] = "-";
+    const char *space = request->target.segments[2].data;
+    if (cli_text(&request->ctx.args, CLI_OPT_SPACES) != NULL) {
+        if (strcmp(space, HTTP_ANY_SPACE) != 0 || request->after != NULL) {
+            return request_refuse(
+                request, 400,
+                "spaces takes neither a space nor after; use /v1/spaces/" HTTP_ANY_SPACE
+                "/sql?spaces=PATTERN");
+        }
+        request->ctx.args.argc = 0;
+    } else if (!http_may_use_space(&request->ctx, space)) {
+        return request_refuse(request, 403,
+                              "this token is limited to the space '%s'; use a route of that space",
+                              request->token.space);
+    }
+    add_argument(request, from_input);
+    return true;
+}
+
 bool request_complete_arguments(struct request *request)
 {
     const cli_handler handler = request->ctx.command->handler;
@@ -352,8 +375,7 @@ bool request_complete_arguments(struct request *request)
                request_refuse(request, 415, "send the text as text/plain in UTF-8");
     }
     if (handler == cmd_sql) {
-        static char from_input[] = "-";
-        add_argument(request, from_input);
+        return arguments_of_query(request);
     }
     if (handler == cmd_put || handler == cmd_mset) {
         return arguments_of_value(request);

@@ -46,6 +46,12 @@ bool http_may_only_read(const struct cli_context *ctx)
     return http_is_request(ctx);
 }
 
+bool http_may_use_space(const struct cli_context *ctx, const char *name)
+{
+    (void)name;
+    return !http_is_request(ctx);
+}
+
 bool http_has_condition(const struct cli_context *ctx)
 {
     return http_is_request(ctx);

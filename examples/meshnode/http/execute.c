@@ -165,6 +165,13 @@ bool http_may_only_read(const struct cli_context *ctx)
     return request != NULL && request->token.role == TOKEN_READ;
 }
 
+bool http_may_use_space(const struct cli_context *ctx, const char *name)
+{
+    const struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
+    return request == NULL || request->token.space[0] == '\0' ||
+           strcmp(request->token.space, name) == 0;
+}
+
 bool http_has_condition(const struct cli_context *ctx)
 {
     const struct request *request = http_is_request(ctx) ? ctx->io.self : NULL;
@@ -258,6 +265,10 @@ bool request_await_version(struct request *request)
     if (!request_check(request, read_timeout(ctx, MSY_DEFAULT_TIMEOUT, &timeout_ms)) ||
         request->after == NULL) {
         return request->code == CLI_EXIT_DONE;
+    }
+    if (cli_text(&ctx->args, CLI_OPT_SPACES) != NULL ||
+        !http_may_use_space(ctx, request->target.segments[2].data)) {
+        return true; /* request_complete_arguments() refuses it. */
     }
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_space *space = NULL;

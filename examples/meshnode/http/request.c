@@ -269,6 +269,8 @@ static void request_audit(struct request *request, unsigned status)
         .key = {(const uint8_t *)key->data, key->len},
         .http_status = status};
     if (!request->threaded && request->ctx.command != NULL) {
+        const char *pattern = cli_text(&request->ctx.args, CLI_OPT_SPACES);
+        access.space = pattern != NULL ? pattern : access.space;
         audit_command(&request->ctx, request->code, &access);
         return;
     }

@@ -55,7 +55,7 @@ const struct http_route http_routes[] = {
     {ROUTE("POST", SPACE "/txn"), "txn", "Apply operations as one transaction", "txn", "txn",
      TOKEN_WRITE, ROUTE_BODY, CLI_OPTIONS(WRITE_OPTIONS, CLI_OPT_TTL, CLI_OPT_MASS)},
     {ROUTE("POST", SPACE "/sql"), "sql", "Run a read-only SQL query", "sql", "sql", TOKEN_READ,
-     ROUTE_QUERY | ROUTE_BODY | ROUTE_AFTER | ROUTE_WAITS, CLI_OPTIONS(CLI_OPT_AT)},
+     ROUTE_QUERY | ROUTE_BODY | ROUTE_AFTER | ROUTE_WAITS, CLI_OPTIONS(CLI_OPT_AT, CLI_OPT_SPACES)},
     {ROUTE("GET", SPACE "/events"), "events", "Follow local and remote writes", "watch", "watch",
      TOKEN_READ, ROUTE_EVENTS | ROUTE_WAITS,
      CLI_OPTIONS(CLI_OPT_FROM_CURSOR, CLI_OPT_COLLECTION, CLI_OPT_LIMIT)},

@@ -9,6 +9,9 @@
 enum { HTTP_SCAN_ROWS_MAX = 10000 /* Bounds the time for which a scan holds its snapshot. */ };
 enum { HTTP_PAGE_ITEMS = 1000 /* The default size of a page. */ };
 
+/* Stands for the space in the path of a query with ?spaces. */
+#define HTTP_ANY_SPACE "-"
+
 enum route_flag {
     ROUTE_LIST = 1,        /* The response has one object per line. */
     ROUTE_EVENTS = 2,      /* The response is a stream of server-sent events. */

@@ -16,6 +16,8 @@ bool http_server_url(char url[HTTP_URL_BYTES]);
 bool http_is_request(const struct cli_context *ctx);
 /* Returns true for a request whose token has the read role. */
 bool http_may_only_read(const struct cli_context *ctx);
+/* Returns false for a request whose token is limited to another space. */
+bool http_may_use_space(const struct cli_context *ctx, const char *name);
 /* Returns true for a request with If-Match or If-None-Match. */
 bool http_has_condition(const struct cli_context *ctx);
 /* Evaluates them for the current entry, or NULL if there is none. Returns an exit code. */

@@ -110,7 +110,7 @@ static bool catalog_add_columns(struct sql_query *query, const char *name, bool 
     for (int i = 0; good && i < table->count && !sql_is_hidden(table, i); i++) {
         const struct sql_column *column = &table->columns[i];
         const bool any = column->class == SQL_ANY;
-        const bool key = i < table->key_count;
+        const bool key = i < table->key_count || i == table->space_column;
         char type[MESHSYNC_TYPE_TEXT_BYTES_MAX];
         good = catalog_execute(
             query,
@@ -162,6 +162,28 @@ static bool catalog_fill(struct sql_query *query, bool columns)
     return false;
 }
 
+/* Lists each name of the matching spaces once. */
+static bool catalog_fill_spaces(struct sql_query *query, bool columns)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    json_t *listed = json_object();
+    bool good = true;
+    for (uint32_t i = 0; good && i < query->spaces_count; i++) {
+        meshsync_status status = MESHSYNC_OK;
+        for (uint32_t k = 0;
+             good && (status = meshsync_collection_at(query->spaces[i].space, k, &info,
+                                                      &query->reading.error)) == MESHSYNC_OK;
+             k++) {
+            good = json_object_get(listed, info.name) != NULL ||
+                   ((json_put(listed, info.name, json_true()) || sql_no_memory(query)) &&
+                    catalog_list(query, info.name, columns, false));
+        }
+        good = good && sql_alive(query) && (status == MESHSYNC_E_END || sql_check(query, status));
+    }
+    json_decref(listed);
+    return good;
+}
+
 bool sql_is_catalog(const char *name)
 {
     return sqlite3_stricmp(name, "information_schema.tables") == 0 ||
@@ -200,5 +222,6 @@ bool sql_catalog_add(struct sql_query *query, const char *name)
                                      "is_nullable, stored_type, key_position INTEGER"
                                    : "table_type") &&
            (query->described[0] != '\0' ? catalog_add_columns(query, query->described, false)
+            : query->pattern != NULL    ? catalog_fill_spaces(query, columns)
                                         : catalog_fill(query, columns));
 }

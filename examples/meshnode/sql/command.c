@@ -93,37 +93,43 @@ static int command_query(struct cli_context *ctx, struct sql_query *query, const
     if (!sql_enter(query)) {
         return CLI_EXIT_DONE;
     }
-    int code = find_space(ctx, space, &reading->space);
+    int code = query->pattern == NULL ? find_space(ctx, space, &reading->space) : CLI_EXIT_DONE;
     if (code == CLI_EXIT_DONE) {
-        const meshsync_status status = reading_snapshot(reading);
+        const meshsync_status status =
+            query->pattern == NULL ? reading_snapshot(reading) : MESHSYNC_OK;
         if (status != MESHSYNC_OK && query->status == MESHSYNC_OK) {
             code = reading_fail(reading, status);
-        } else if (status == MESHSYNC_OK &&
-                   sql_check(query, meshsync_snapshot_hold(reading->snapshot, &reading->error))) {
+        } else if (status == MESHSYNC_OK && sql_spaces_open(query)) {
             (void)sql_run(query);
         }
     }
-    reading_close(reading);
+    sql_spaces_close(query);
     sql_leave();
     return code;
 }
 
 int cmd_sql(struct cli_context *ctx, int argc, char **argv)
 {
-    struct sql_query query = {.reading.ctx = ctx};
+    struct sql_query query = {.reading.ctx = ctx, .pattern = cli_text(&ctx->args, CLI_OPT_SPACES)};
     struct export_run csv = {.reading.ctx = ctx};
     enum sql_format format = SQL_AS_TABLE;
     json_t *request = NULL;
     char *input = NULL;
-    size_t len = strlen(argv[1]);
-    (void)argc;
+    const char *text = argv[argc - 1];
+    size_t len = strlen(text);
+    if ((argc == 2) == (query.pattern != NULL)) {
+        return cli_usage(ctx, "give either SPACE or --spaces PATTERN, and then QUERY");
+    }
+    if (query.pattern != NULL && cli_text(&ctx->args, CLI_OPT_AT) != NULL) {
+        return cli_usage(ctx, "--at names a version of one space; omit it or --spaces");
+    }
     int code = command_format(ctx, &format, &csv);
     code = code == CLI_EXIT_DONE ? command_limits(ctx, &query) : code;
-    if (code == CLI_EXIT_DONE && strcmp(argv[1], "-") == 0) {
+    if (code == CLI_EXIT_DONE && strcmp(text, "-") == 0) {
         code = read_text(ctx, SQL_INPUT_BYTES_MAX, &input, &len);
     }
     if (code == CLI_EXIT_DONE &&
-        command_parse(&query, input != NULL ? input : argv[1], len, &request)) {
+        command_parse(&query, input != NULL ? input : text, len, &request)) {
         code = command_query(ctx, &query, argv[0]);
     }
     if (code == CLI_EXIT_DONE &&

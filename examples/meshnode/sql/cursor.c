@@ -18,6 +18,7 @@ struct cursor_table {
 struct cursor_slot {
     uint64_t hash;
     uint32_t at, len; /* The row's path in sql_plan.paths. */
+    uint32_t part;
 };
 
 /* A copy, because the reads of other cursors end the lifetime of this cursor's row. */
@@ -34,6 +35,7 @@ struct cursor {
     struct sql_range range;
     meshsync_scan *scan; /* If NULL, the rows are those from `slot` to `slots_end`. */
     size_t slot, slots_end;
+    uint32_t part, parts_end; /* The part of the row, and the end of those to scan. */
     struct sql_path path;
     uint64_t step;
     bool ended;
@@ -111,15 +113,40 @@ static const struct cursor_slot *cursor_slots(const struct sql_plan *plan)
     return (const void *)plan->slots.data;
 }
 
+static bool cursor_scan(struct cursor *cursor)
+{
+    const struct sql_range *range = &cursor->range;
+    const bool descending = cursor->plan->descending;
+    meshsync_scan_close(cursor->scan);
+    cursor->scan = NULL;
+    sql_select_part(cursor->table, cursor->part);
+    return sql_scan(cursor->table, descending, descending ? &range->high : &range->low,
+                    descending ? NULL : &range->high, &cursor->scan);
+}
+
+/* Reads the next row of the scan, which continues in the following parts. */
+static bool cursor_advance(struct cursor *cursor)
+{
+    const struct sql_query *query = cursor->table->query;
+    sql_select_part(cursor->table, cursor->part);
+    do {
+        cursor->plan->scanned_rows++;
+        if (sql_row_next(cursor->table, cursor->scan)) {
+            return true;
+        }
+    } while (query->status == MESHSYNC_OK && !query->again && ++cursor->part < cursor->parts_end &&
+             cursor_scan(cursor));
+    return false;
+}
+
 static int cursor_next(sqlite3_vtab_cursor *base)
 {
     struct cursor *cursor = (struct cursor *)base;
     struct sql_table *table = cursor->table;
     if (cursor->scan != NULL) {
         const meshsync_bytes low = {cursor->range.low.data, cursor->range.low.len};
-        cursor->plan->scanned_rows++;
         return cursor_arrive(cursor,
-                             sql_row_next(table, cursor->scan) &&
+                             cursor_advance(cursor) &&
                                  (!cursor->plan->descending ||
                                   msy_bytes_compare(table->query->row.stored.key, low) >= 0));
     }
@@ -127,6 +154,8 @@ static int cursor_next(sqlite3_vtab_cursor *base)
         return cursor_arrive(cursor, false);
     }
     const struct cursor_slot *slot = &cursor_slots(cursor->plan)[cursor->slot++];
+    cursor->part = slot->part;
+    sql_select_part(table, cursor->part);
     cursor->path.len = slot->len;
     memcpy(cursor->path.data, cursor->plan->paths.data + slot->at, slot->len);
     return cursor_arrive(cursor, sql_row_get(table, &cursor->path));
@@ -161,19 +190,28 @@ static int cursor_compare(const void *left, const void *right)
     return a->hash != b->hash ? (a->hash < b->hash ? -1 : 1) : (a->at > b->at) - (a->at < b->at);
 }
 
-static void cursor_build_index(struct cursor *cursor)
+static bool cursor_index_part(struct cursor *cursor, uint32_t part)
 {
     struct sql_plan *plan = cursor->plan;
     const struct sql_path *path = &cursor->table->query->row.path;
     meshsync_scan *scan = NULL;
+    sql_select_part(cursor->table, part);
     bool good = sql_scan(cursor->table, plan->descending, NULL, NULL, &scan);
     while (good && sql_row_next(cursor->table, scan)) {
         const struct cursor_slot slot = {cursor_hash(cursor, NULL), (uint32_t)plan->paths.len,
-                                         (uint32_t)path->len};
+                                         (uint32_t)path->len, part};
         good = sql_append(&plan->paths, path->data, path->len > 0 ? path->len : 1) &&
                sql_append(&plan->slots, &slot, sizeof slot);
     }
     meshsync_scan_close(scan);
+    return good && cursor->table->query->status == MESHSYNC_OK && !cursor->table->query->again;
+}
+
+static void cursor_build_index(struct cursor *cursor)
+{
+    struct sql_plan *plan = cursor->plan;
+    for (uint32_t i = 0; i < cursor->table->parts_count && cursor_index_part(cursor, i); i++) {
+    }
     if (plan->slots.len > 0) {
         qsort(plan->slots.data, plan->slots.len / sizeof(struct cursor_slot),
               sizeof(struct cursor_slot), cursor_compare);
@@ -205,7 +243,9 @@ static bool cursor_use_index(struct cursor *cursor, sqlite3_value **values)
     bool narrows = false;
     for (int i = 0; i < plan->terms_count; i++) {
         const struct sql_term *term = &plan->terms[i];
-        narrows |= sql_is_equality(term->op) && term->column >= cursor->range.equalities;
+        narrows |= sql_is_equality(term->op) && (cursor->parts_end - cursor->part > 1 ||
+                                                 (term->column >= cursor->range.equalities &&
+                                                  term->column != cursor->table->space_column));
         if (cursor->table->columns[term->column].class >= SQL_TEXT &&
             sqlite3_value_type(values[i]) == SQLITE_FLOAT) {
             char text[REAL_TEXT_BYTES]; /* SQLite may compare this rounded text instead. */
@@ -241,6 +281,8 @@ static int cursor_filter(sqlite3_vtab_cursor *base, int number, const char *unus
     cursor->scan = NULL;
     cursor->plan = plan;
     cursor->slot = cursor->slots_end = 0;
+    cursor->part = 0;
+    cursor->parts_end = table->parts_count;
     for (int i = 0; i < count; i++) {
         const struct sql_term *term = &plan->terms[i];
         const int type = sqlite3_value_type(values[i]);
@@ -254,15 +296,25 @@ static int cursor_filter(sqlite3_vtab_cursor *base, int number, const char *unus
         if (type == SQLITE_NULL && term->op != SQLITE_INDEX_CONSTRAINT_IS) {
             return cursor_arrive(cursor, false);
         }
+        if (term->column == table->space_column && term->collation == SQL_TEXT &&
+            type == SQLITE_TEXT) {
+            const char *name = (const char *)sqlite3_value_text(values[i]);
+            cursor->part = sql_find_part(table, name != NULL ? name : "");
+            cursor->parts_end = cursor->part + 1;
+        }
     }
+    if (cursor->part == table->parts_count) {
+        return cursor_arrive(cursor, false);
+    }
+    sql_select_part(table, cursor->part);
     sql_plan_range(table, plan, values, range);
-    if (range->equalities == table->key_count && table->handle != NULL) {
+    if (range->equalities == table->key_count && table->handle != NULL &&
+        cursor->parts_end - cursor->part == 1) {
         return cursor_arrive(cursor, sql_row_get(table, &range->low));
     }
     if (!cursor_use_index(cursor, values)) {
         plan->scans++;
-        if (!sql_scan(table, plan->descending, plan->descending ? &range->high : &range->low,
-                      plan->descending ? NULL : &range->high, &cursor->scan)) {
+        if (!cursor_scan(cursor)) {
             return SQLITE_ERROR;
         }
     }
@@ -280,6 +332,7 @@ static bool cursor_load(struct cursor *cursor, int place)
     struct sql_query *query = table->query;
     struct cursor_cell *cell = &cursor->cells[place];
     const struct sql_column *column = &table->columns[place];
+    sql_select_part(table, cursor->part);
     if ((query->row.reader != cursor && !sql_row_get(table, &cursor->path)) ||
         !sql_row_value(table, place, &cell->room, &cell->value)) {
         return false;
@@ -313,7 +366,11 @@ static int cursor_column(sqlite3_vtab_cursor *base, sqlite3_context *context, in
         return SQLITE_OK;
     }
     if (place == cursor->table->count) {
-        sqlite3_result_blob(context, cursor->path.data, (int)cursor->path.len, SQLITE_TRANSIENT);
+        uint8_t id[sizeof cursor->part + sizeof cursor->path.data];
+        memcpy(id, &cursor->part, sizeof cursor->part);
+        memcpy(id + sizeof cursor->part, cursor->path.data, cursor->path.len);
+        sqlite3_result_blob(context, id, (int)(sizeof cursor->part + cursor->path.len),
+                            SQLITE_TRANSIENT);
         return SQLITE_OK;
     }
     if (cursor->cells[place].step != cursor->step && !cursor_load(cursor, place)) {

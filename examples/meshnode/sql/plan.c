@@ -84,15 +84,16 @@ static bool plan_term(struct sql_table *table, sqlite3_index_info *info, int i,
                                   term->op == SQLITE_INDEX_CONSTRAINT_EQ);
     return (term->collation != SQL_ANY || sqlite3_stricmp(collation, "NOCASE") == 0) &&
            !(term->single && table->query->cautious) &&
-           (key || (sql_is_equality(term->op) && !term->list));
+           (key ||
+            (sql_is_equality(term->op) && (!term->list || term->column == table->space_column)));
 }
 
 static bool plan_order(const struct sql_table *table, const sqlite3_index_info *info,
                        struct sql_plan *plan, int fixed)
 {
     const int first = info->nOrderBy > 0 ? info->aOrderBy[0].iColumn : -1;
-    if (table->mixed_keys || first < 0 || first > (table->query->cautious ? 0 : fixed) ||
-        first + info->nOrderBy > table->key_count) {
+    if (table->mixed_keys || table->parts_count > 1 || first < 0 ||
+        first > (table->query->cautious ? 0 : fixed) || first + info->nOrderBy > table->key_count) {
         return false;
     }
     for (int i = 0; i < info->nOrderBy; i++) {
@@ -113,6 +114,7 @@ static void plan_estimate(const struct sql_table *table, const struct sql_plan *
 {
     double read = pow(table->rows + PLAN_ROWS_MIN, 1 - (double)fixed / table->key_count);
     double share = 1;
+    read = fmax(read, table->parts_count);
     read /= plan_find(table, plan, fixed, plan_is_low) >= 0 ? 4 : 1;
     read /= plan_find(table, plan, fixed, plan_is_high) >= 0 ? 4 : 1;
     for (int i = 0; i < plan->terms_count; i++) {
@@ -120,7 +122,9 @@ static void plan_estimate(const struct sql_table *table, const struct sql_plan *
         if (term->column < fixed || !sql_is_equality(term->op)) {
             continue;
         }
-        if (term->constant || term->list) {
+        if (term->column == table->space_column && term->collation == SQL_TEXT) {
+            read /= table->parts_count;
+        } else if (term->constant || term->list) {
             share /= 4;
         } else {
             read = fmin(read * 0.75, PLAN_JOIN_ROWS);

@@ -154,6 +154,10 @@ bool sql_row_value(struct sql_table *table, int column, struct sql_buffer *room,
     *out = (struct sql_value){.type = SQLITE_NULL};
     if (source < table->key_count) {
         good = sql_of_cell(query, &query->row.key[source], room, out);
+    } else if (source == table->space_column) {
+        const meshsync_cell name = {.type.kind = MESHSYNC_KIND_STR,
+                                    .bytes = meshsync_bytes_of(table->parts[table->part].name)};
+        good = sql_of_cell(query, &name, room, out);
     } else if (source == table->value_column) {
         good = (stored->is_row != 0 && table->has_columns) ||
                sql_of_value(query, &stored->other, room, out);

@@ -154,8 +154,39 @@ static bool schema_first_kind(struct sql_table *table, int32_t *kind)
     return status == MESHSYNC_E_END || sql_check(table->query, status);
 }
 
-/* Adds the declared columns. */
-static bool schema_open(struct sql_table *table)
+/* The first part defines the key columns, and the others must have the same ones. */
+static bool schema_add_key(struct sql_table *table, const meshsync_table_info *info, bool has_rows)
+{
+    const meshsync_type text = {.kind = MESHSYNC_KIND_STR};
+    bool good = true;
+    table->mixed_keys |= info->key_clashes > 0;
+    if (table->parts_count == 1) {
+        table->typed_key = info->key_count > 0;
+        good = table->typed_key || schema_add(table, "key", text);
+        for (size_t i = 0; i < info->key_count && good; i++) {
+            good = schema_add(table, info->key[i].name, info->key[i].type);
+        }
+        table->key_count = table->count;
+        table->space_column = table->query->pattern != NULL ? table->count : -1;
+        return good && (table->space_column < 0 || schema_add(table, "space", text));
+    }
+    good = has_rows == (table->parts->handle != NULL) &&
+           info->key_count == (table->typed_key ? (size_t)table->key_count : 0);
+    for (size_t i = 0; i < info->key_count && good; i++) {
+        const meshsync_column *key = &info->key[i];
+        table->mixed_keys |= memcmp(&key->type, &table->columns[i].type, sizeof key->type) != 0;
+        good = strcmp(key->name, table->columns[i].name) == 0 &&
+               schema_admit(table, (int)i, &key->type);
+    }
+    return good ||
+           sql_fail(table->query, MESHSYNC_E_TYPE,
+                    "'%s' has other key columns or another type in the space '%s' than in '%s'; "
+                    "use a pattern that matches only one of them",
+                    table->name, table->parts[table->parts_count - 1].name, table->parts->name);
+}
+
+/* Adds the part in a space and its declared columns, if the space has the collection. */
+static bool schema_open(struct sql_table *table, const struct sql_part *space)
 {
     struct reading *reading = &table->query->reading;
     const meshsync_table_options options = {.size = sizeof options, .missing_ok = 1};
@@ -163,6 +194,7 @@ static bool schema_open(struct sql_table *table)
     meshsync_table_info info = {.size = sizeof info};
     meshsync_collection_info current = {.size = sizeof current};
     int32_t kind = -1;
+    table->handle = NULL;
     if (!schema_first_kind(table, &kind)) {
         return false;
     }
@@ -175,37 +207,40 @@ static bool schema_open(struct sql_table *table)
     if (status == MESHSYNC_OK) {
         status = meshsync_table_get_info(table->handle, reading->snapshot, &info, &reading->error);
     }
-    table->typed_key = info.key_count > 0;
-    table->mixed_keys = info.key_clashes > 0;
-    table->has_columns = table->typed_key || info.columns_count > 0;
-    if (found == MESHSYNC_E_NOT_FOUND && kind < 0 && !table->has_columns) {
-        return schema_missing(table->query, table->name);
+    const bool has_columns = info.key_count + info.columns_count > 0;
+    const bool has_rows = status != MESHSYNC_E_TYPE && (info.by_column == 0 || has_columns);
+    if (found == MESHSYNC_E_NOT_FOUND && kind < 0 && !has_columns) {
+        meshsync_table_close(table->handle);
+        return true;
     }
+    struct sql_part *part = &table->parts[table->parts_count++];
+    *part = *space;
+    table->has_columns |= has_columns;
     bool good = (status == MESHSYNC_E_TYPE || sql_check(table->query, status)) &&
-                (table->typed_key || schema_add(table, "key", text));
-    for (size_t i = 0; i < info.key_count && good; i++) {
-        good = schema_add(table, info.key[i].name, info.key[i].type);
-    }
-    table->key_count = table->count;
+                schema_add_key(table, &info, has_rows);
     for (size_t i = 0; i < info.columns_count && good; i++) {
         const meshsync_column *column = &info.columns[i];
         const int place = schema_place(table, column->name);
         good = place >= 0 ? schema_admit(table, place, &column->type)
                           : schema_add_cell(table, column->name, column->type);
     }
-    if (status == MESHSYNC_E_TYPE || (info.by_column != 0 && !table->has_columns)) {
+    if (!has_rows) {
         meshsync_table_close(table->handle);
         table->handle = NULL;
         table->has_values = true;
-        good = good && (info.by_column == 0 || schema_add_cell(table, "field", text));
+        good = good && (info.by_column == 0 || schema_place(table, "field") >= 0 ||
+                        schema_add_cell(table, "field", text));
     }
-    return good;
+    part->handle = table->handle;
+    sql_select_part(table, table->parts_count - 1);
+    return good && schema_sample(table, false) && schema_sample(table, true);
 }
 
 /* Adds the columns that no cell fills. */
 static bool schema_complete(struct sql_table *table)
 {
-    table->has_values |= !table->has_columns && table->count == table->key_count;
+    table->has_values |=
+        !table->has_columns && table->count == table->key_count + (table->space_column >= 0);
     table->value_column = table->has_values || !table->has_columns ? table->count : -1;
     bool good = table->value_column < 0 ||
                 schema_add(table, "value", (meshsync_type){.kind = MESHSYNC_KIND_NULL});
@@ -215,12 +250,12 @@ static bool schema_complete(struct sql_table *table)
         struct sql_column *column = &table->columns[i];
         bool repeated = false;
         bool ambiguous = false;
-        for (int k = 0; k < count; k++) {
+        for (int k = 0; k < count && i != table->space_column; k++) {
             const char *other = table->columns[k].name;
             if (sqlite3_stricmp(column->name, other) == 0) {
                 const bool yields = strcmp(column->name, other) == 0 || i == table->value_column ||
                                     k == table->value_column;
-                repeated |= yields && k < i;
+                repeated |= (yields && k < i) || k == table->space_column;
                 ambiguous |= !yields;
             }
         }
@@ -241,7 +276,7 @@ static bool schema_complete(struct sql_table *table)
     return good;
 }
 
-/* Finds the collection's own spelling, since SQL ignores case. */
+/* Finds the collection's own spelling, since SQL ignores case. It is empty if there is none. */
 static bool schema_find(struct sql_table *table, const char *name)
 {
     struct sql_query *query = table->query;
@@ -271,22 +306,69 @@ static bool schema_find(struct sql_table *table, const char *name)
                             table->name, info.name);
         }
     }
-    return (status == MESHSYNC_E_END || sql_check(query, status)) &&
-           (table->name[0] != '\0' || schema_missing(query, name));
+    return (status == MESHSYNC_E_END || sql_check(query, status));
+}
+
+/* Finds the spelling for all spaces, so that none is left out for its case. */
+static bool schema_find_everywhere(struct sql_table *table, const char *name)
+{
+    struct sql_query *query = table->query;
+    char found[sizeof table->name] = "";
+    for (uint32_t i = 0; i < query->spaces_count; i++) {
+        sql_select_space(query, &query->spaces[i]);
+        if (!schema_find(table, name)) {
+            return false;
+        }
+        if (found[0] == '\0') {
+            memcpy(found, table->name, sizeof found);
+        } else if (table->name[0] != '\0' && strcmp(found, table->name) != 0) {
+            return sql_fail(query, MESHSYNC_E_INVALID,
+                            "the space '%s' has '%s' in place of '%s'; use a pattern without it",
+                            query->spaces[i].name, table->name, found);
+        }
+    }
+    memcpy(table->name, found, sizeof found);
+    return found[0] != '\0' || schema_missing(query, name);
+}
+
+/* An empty collection without columns has no shape, so it counts only if there is no other. */
+static bool schema_open_parts(struct sql_table *table)
+{
+    struct sql_query *query = table->query;
+    const struct sql_part *empty = query->pattern == NULL ? query->spaces : NULL;
+    bool good = true;
+    for (uint32_t i = 0; good && query->pattern != NULL && i < query->spaces_count; i++) {
+        const struct sql_part *space = &query->spaces[i];
+        meshsync_collection_info info = {.size = sizeof info};
+        bool used = false;
+        sql_select_space(query, space);
+        good = sql_alive(query) && sql_table_is_used(query, table->name, &used) &&
+               (!used || schema_open(table, space));
+        if (!used && meshsync_snapshot_collection(space->snapshot, table->name, &info, NULL) ==
+                         MESHSYNC_OK) {
+            empty = space;
+        }
+    }
+    if (good && table->parts_count == 0 && empty != NULL) {
+        sql_select_space(query, empty);
+        good = schema_open(table, empty);
+    }
+    return good && (table->parts_count > 0 || schema_missing(query, table->name));
 }
 
 struct sql_table *sql_table_new(struct sql_query *query, const char *name, bool exact)
 {
-    struct sql_table *table = sqlite3_malloc(sizeof *table);
+    struct sql_table *table =
+        sqlite3_malloc64(sizeof *table + query->spaces_count * sizeof *table->parts);
     if (table == NULL) {
         return NULL;
     }
     memset(table, 0, sizeof *table);
     table->query = query;
+    table->parts = (void *)(table + 1);
     table->places = json_object();
     (void)snprintf(table->name, sizeof table->name, "%s", exact ? name : "");
-    table->declared = (exact || schema_find(table, name)) && schema_open(table) &&
-                      schema_sample(table, false) && schema_sample(table, true) &&
+    table->declared = (exact || schema_find_everywhere(table, name)) && schema_open_parts(table) &&
                       schema_complete(table);
     return table;
 }
@@ -334,10 +416,12 @@ bool sql_table_add(struct sql_query *query, const char *name)
         return false;
     }
     query->tables[query->tables_count++] = table;
-    table->rows = meshsync_snapshot_collection(query->reading.snapshot, table->name, &info, NULL) ==
-                          MESHSYNC_OK
-                      ? (double)info.entries
-                      : SCHEMA_ROWS_GUESS;
+    for (uint32_t i = 0; i < table->parts_count; i++) {
+        table->rows += meshsync_snapshot_collection(table->parts[i].snapshot, table->name, &info,
+                                                    NULL) == MESHSYNC_OK
+                           ? (double)info.entries
+                           : SCHEMA_ROWS_GUESS;
+    }
     return table->declared &&
            (sqlite3_create_module(query->db, table->name, &sql_module, table) == SQLITE_OK ||
             sql_no_memory(query));
@@ -350,7 +434,9 @@ void sql_table_free(struct sql_table *table)
         sqlite3_free(table->columns[i].label);
     }
     json_decref(table->places);
-    meshsync_table_close(table->handle);
+    for (uint32_t i = 0; i < table->parts_count; i++) {
+        meshsync_table_close(table->parts[i].handle);
+    }
     sqlite3_free(table);
 }
 

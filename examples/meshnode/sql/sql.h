@@ -58,13 +58,24 @@ struct sql_column {
     size_t digits;  /* Those before the point, in the last text that was a number. */
 };
 
+/* A space that a query reads, or a table's part in that space. */
+struct sql_part {
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    meshsync_space *space;
+    meshsync_snapshot *snapshot; /* Owned by the query. */
+    meshsync_table *handle;      /* Owned by the table. */
+};
+
 struct sql_table {
     struct sql_query *query;
     char name[MESHSYNC_NAME_BYTES_MAX + 1];
-    meshsync_table *handle; /* NULL for a counter, a set, or a map without columns. */
-    /* The key, the cells, the whole value, and then the exact texts. */
+    struct sql_part *parts; /* In order of their names. */
+    uint32_t parts_count, part;
+    meshsync_table *handle; /* Of `part`. NULL for a counter, a set, or a map without columns. */
+    /* The key, the space, the cells, the whole value, and then the exact texts. */
     struct sql_column columns[SQL_COLUMNS_MAX];
     int key_count, count;
+    int space_column; /* -1 without a pattern. */
     int value_column; /* -1 if there is none. */
     json_t *places;   /* The column of each cell's name. */
     /* For rows of `revision`, the cell of each column, or -1. */
@@ -113,7 +124,10 @@ struct sql_plan {
 };
 
 struct sql_query {
-    struct reading reading;
+    struct reading reading;  /* Borrows the space and the snapshot that were selected last. */
+    const char *pattern;     /* Of --spaces, or NULL. */
+    struct sql_part *spaces; /* In order of their names. */
+    uint32_t spaces_count;
     const char *text;
     json_t *params; /* An array, an object or NULL. */
     uint64_t timeout_ms, deadline_ms, polled_ms, steps;
@@ -169,6 +183,16 @@ int sql_confine(struct sql_query *query);
 /* Call this before the first step. A longer value than it allows needs query->lengthy. */
 void sql_limit_matches(struct sql_query *query);
 bool sql_append(struct sql_buffer *buffer, const void *data, size_t len);
+
+/* ---- spaces.c ---- */
+/* Opens the spaces that match query->pattern, or else takes over query->reading. */
+bool sql_spaces_open(struct sql_query *query);
+void sql_spaces_close(struct sql_query *query);
+/* These two select what the functions of rows.c read. */
+void sql_select_space(struct sql_query *query, const struct sql_part *space);
+void sql_select_part(struct sql_table *table, uint32_t part);
+/* Returns table->parts_count if the table has no part in this space. */
+uint32_t sql_find_part(const struct sql_table *table, const char *space);
 
 /* ---- types.c ---- */
 enum sql_class sql_class_of(const meshsync_type *type);
