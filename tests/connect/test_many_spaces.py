@@ -7,7 +7,9 @@ import os
 import sqlite3
 import sys
 
-from harness import MESHNODE, Place, concurrently, main, wait
+from broker_cases import RAW, Driver
+from broker_servers import Mosquitto
+from harness import MESHNODE, Place, concurrently, main, section, wait
 from postgres_kit import Database
 from servers import Postgres
 from sink_support import RELAY, Tap
@@ -145,10 +147,21 @@ def postgres(checks, place):
     expect("a delete")
 
 
+def broker(checks, place):
+    server, node = Mosquitto(place).start(), place.node("broker")
+    for name in ("device-a", "device-b"):
+        enrol(node, name, k=name)
+    node.configure(section("sink", "out", server.sink("fleet") | MANY, format="raw", value="text",
+                           retain="yes")).start()
+    with Driver(place, "source", server.source("fleet") | RAW) as source:
+        checks.equal(sorted(key.removeprefix("c/") for key in source.keys(2)),
+                     ["device-a/k", "device-b/k"], "equal keys of two spaces get two topics")
+
+
 def test(checks):
     with Place("many-spaces") as place:
         os.chmod(place.write("relay", RELAY), 0o755)
-        concurrently(checks, [thousand, turns, interrupted_reset, postgres], place)
+        concurrently(checks, [thousand, turns, interrupted_reset, postgres, broker], place)
 
 
 if __name__ == "__main__":
