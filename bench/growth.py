@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: Apache-2.0
 """Runs the bulk operations at one and ten times a size, and prints the CPU time per item as one
-line of JSON for each. bench_replay measures online repair, and verification in many passes."""
+line of JSON for each. Everyday operations run after one and ten times a history instead.
+bench_replay measures online repair, and verification in many passes."""
 
 import argparse
 import gc
@@ -22,6 +23,7 @@ import meshsync
 
 BATCH = 100
 EDITS = 30000
+REPEATS = 20
 WAIT_S = 600
 SECRET = "a secret that protects only the data of a benchmark"
 
@@ -59,6 +61,13 @@ class Run:
         start = cpu_s()
         yield
         self.us_each[what] = (cpu_s() - start) * 1e6 / (items or self.n)
+
+    def repeat(self, what: str, work: Callable[[int], Any], times: int = REPEATS) -> None:
+        """Measures a call in a process that has made it before."""
+        work(0)
+        with self.timed(what, times):
+            for i in range(times):
+                work(i + 1)
 
     def open(self, name: str = "node", **options: Any) -> Any:
         return meshsync.open(self.folder / name, **(options or {"network": False}))
@@ -310,6 +319,113 @@ def store(run: Run) -> None:
         node.space("bench").leave(erase=True)
 
 
+def drop_table(space: Any, name: str) -> None:
+    space.table(name, {"x": int}).update({str(i): {"x": i} for i in range(10)})
+    space.drop(name)
+
+
+def delete_branch(space: Any, name: str) -> None:
+    space.branch("rows", name)
+    space.table(name)["0"] = {"x": space.table(name)["0"]["x"] + 1}
+    space.merge(name)
+    space.delete_branch(name)
+
+
+# One event of each kind of history, given a space, a new name and another member.
+PASTS: dict[str, Callable[[Any, str, str], Any]] = {
+    "dropped tables": lambda space, name, _: drop_table(space, name),
+    "drops of one table": lambda space, *_: drop_table(space, "scratch"),
+    "deleted branches": lambda space, name, _: delete_branch(space, name),
+    "deletions of one branch": lambda space, *_: delete_branch(space, "scratch"),
+    "expired tickets": lambda space, *_: space.invite(expires=1),
+    "earlier grants": lambda space, _, device: [space.grant(device, role)
+                                                for role in ("reader", "writer")],
+}
+
+
+def everyday(past: str, run: Run) -> None:
+    with run.online() as node, run.online("member") as member:
+        space, _ = node.create_administered("bench", compactable=True)
+        data = space.table("data")
+        space.table("rows", {"x": int}).update({str(i): {"x": i} for i in range(10)})
+        joined = member.join(space.invite())
+        joined.wait(space.version, timeout=WAIT_S)
+        for key in run.keys:
+            PASTS[past](space, key, member.id)
+        time.sleep(1)  # The last ticket expires.
+        run.repeat("replicated put", lambda i: (data.put("one", i),
+                                                joined.wait(space.version, timeout=WAIT_S)))
+        device = member.id
+    with run.open() as node:
+        space = node.space("bench")
+        data = space.table("data")
+        run.repeat("put", lambda i: data.put("one", i))
+        run.repeat("get", lambda _: data["one"])
+        run.repeat("list tables", lambda _: space.tables())
+        run.repeat("list branches", lambda _: space.branches())
+        run.repeat("list tags", lambda _: space.tags())
+        run.repeat("list conflicts", lambda _: count(space.conflicts()))
+        run.repeat("describe the space", lambda _: space.info)
+        run.repeat("digest", lambda _: space.digest)
+        run.repeat("put and undo", lambda i: (before := space.version, data.put("one", -i),
+                                              space.undo(to=before)))
+        run.repeat("tag and untag", lambda i: (space.tag(f"t{i}"), space.untag(f"t{i}")), 5)
+        run.repeat("one more", lambda i: PASTS[past](space, f"more{i}", device), 5)
+
+    def reopen(i: int) -> None:
+        with run.open() as node:
+            node.space("bench").table("data").put("one", i)
+    run.repeat("open, put and close", reopen, 3)
+
+
+def queue(kind: str, run: Run) -> None:
+    create, put, delete, items = KINDS[kind]
+    with run.open() as node:
+        space = node.space("bench")
+        data = create(space)
+        run.write(space, 1000, lambda key: put(data, key, 1))
+        run.write(space, 1000, lambda key: delete(data, key))
+        run.repeat("poll the empty queue", lambda _: count(items(data)))
+
+        def job(i: int) -> None:
+            put(data, f"later{i:04}", 1)
+            assert count(items(data)) == 1
+            delete(data, f"later{i:04}")
+        run.repeat("add, find and delete a job", job)
+        with space.txn():
+            run.repeat("the same in a transaction", lambda i: job(1000 + i))
+
+
+# One step in the history of each type of collection, given a space and a new key.
+STEPS: dict[str, Callable[[Any, str], Any]] = {
+    "registers": lambda s, k: s.table("data").put("one", k),
+    "rows by column": lambda s, k: s.table("data", {"x": str}, by_column=True).put("one", {"x": k}),
+    "counters": lambda s, _: s.counters("data").add("one"),
+    "deleted counters": lambda s, _: (s.counters("data").add("one"),
+                                      s.counters("data").__delitem__("one")),
+    "sets": lambda s, k: (s.sets("data")["one"].add(k), s.sets("data")["one"].discard(k)),
+    "deleted sets": lambda s, k: (s.sets("data")["one"].add(k), s.sets("data").__delitem__("one")),
+    "maps": lambda s, k: s.maps("data").__setitem__("one", {"x": k}),
+    "maps with new fields": lambda s, k: s.maps("data").__setitem__("one", {k: 1}),
+    "lists": lambda s, k: (s.lists("data")["one"].append(k), s.lists("data")["one"].pop(0)),
+    "texts": lambda s, k: s.texts("data").__setitem__("one", k),
+}
+
+
+def newcomer(kind: str, reopens: bool, run: Run) -> None:
+    with run.open() as node:
+        node.create_administered("bench", compactable=True)
+    for keys in [[key] for key in run.keys] if reopens else [run.keys]:
+        with run.open() as node:
+            for key in keys:
+                STEPS[kind](node.space("bench"), key)
+    with run.online() as node, run.online("newcomer") as other:
+        space = node.space("bench")
+        ticket = space.invite()
+        with run.timed("join"):
+            other.join(ticket).wait(space.version, timeout=WAIT_S)
+
+
 SHAPES = {"one transaction": None, "many transactions": BATCH}
 # Each workload with its smaller size. Ten times 2,000 items still fit in one transaction.
 WORKLOADS: dict[str, tuple[Callable[[Run], None], int]] = {
@@ -327,6 +443,10 @@ WORKLOADS: dict[str, tuple[Callable[[Run], None], int]] = {
     **{f"{workload.__name__}, {shape}": (partial(workload, batch), 2000)
        for workload in (removal, replication, revocation) for shape, batch in SHAPES.items()},
     "whole store": (store, 20000),
+    **{f"after {past}": (partial(everyday, past), 50) for past in PASTS},
+    **{f"queue of {kind}": (partial(queue, kind), 2000) for kind in KINDS},
+    **{f"history of {kind}, {writer}": (partial(newcomer, kind, reopens), n) for kind in STEPS
+       for writer, reopens, n in (("one opening", False, 200), ("reopened writer", True, 100))},
 }
 
 
