@@ -365,7 +365,7 @@ def everyday(past: str, run: Run) -> None:
         run.repeat("list branches", lambda _: space.branches())
         run.repeat("list tags", lambda _: space.tags())
         run.repeat("list conflicts", lambda _: count(space.conflicts()))
-        run.repeat("describe the space", lambda _: space.info)
+        run.repeat("describe the space", lambda _: space.info())
         run.repeat("digest", lambda _: space.digest)
         run.repeat("put and undo", lambda i: (before := space.version, data.put("one", -i),
                                               space.undo(to=before)))
@@ -407,6 +407,8 @@ STEPS: dict[str, Callable[[Any, str], Any]] = {
     "deleted sets": lambda s, k: (s.sets("data")["one"].add(k), s.sets("data").__delitem__("one")),
     "maps": lambda s, k: s.maps("data").__setitem__("one", {"x": k}),
     "maps with new fields": lambda s, k: s.maps("data").__setitem__("one", {k: 1}),
+    "maps, replaced much later": lambda s, k: s.maps("data").update(
+        {k: {"x": 1}, f"key{int(k[3:]) // 2:013}": {"x": 2}}),
     "lists": lambda s, k: (s.lists("data")["one"].append(k), s.lists("data")["one"].pop(0)),
     "texts": lambda s, k: s.texts("data").__setitem__("one", k),
 }

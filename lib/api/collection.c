@@ -145,8 +145,8 @@ static meshsync_status collection_find(meshsync_space *space, struct msy_store_t
     }
     (void)pthread_mutex_unlock(lock);
     while (at.next <= index && status == MESHSYNC_OK) {
-        status =
-            msy_schema_next(txn, msy_space_in(txn, space->number), msy_key_name(at.name), schema);
+        status = msy_schema_next_live(txn, msy_space_in(txn, space->number), msy_key_name(at.name),
+                                      schema);
         if (status == MESHSYNC_OK) {
             memcpy(at.name, schema->name, sizeof at.name);
             status = msy_schema_check_exists(txn, msy_space_in(txn, space->number), schema);

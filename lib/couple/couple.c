@@ -88,7 +88,8 @@ static meshsync_status port_collection(void *user, struct msy_store_txn *txn, ui
 {
     struct msy_schema schema;
     (void)user;
-    meshsync_status status = msy_schema_next(txn, space, msy_key_name(collection->name), &schema);
+    meshsync_status status =
+        msy_schema_next_live(txn, space, msy_key_name(collection->name), &schema);
     if (status == MESHSYNC_OK) {
         memcpy(collection->name, schema.name, sizeof collection->name);
         collection->priority = schema.priority;

@@ -135,8 +135,8 @@ meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_
     struct msy_schema schema;
     for (int64_t budget = (int64_t)MSY_FILES_SLICE_ITEMS * REFERENCES_VISIT_COST; budget > 0;
          budget -= REFERENCES_VISIT_COST) {
-        meshsync_status status =
-            msy_schema_next(view->txn, view->space, msy_key_name(scan->finished), &schema);
+        meshsync_status status = (view->rewind != NULL ? msy_schema_next : msy_schema_next_live)(
+            view->txn, view->space, msy_key_name(scan->finished), &schema);
         if (status != MESHSYNC_OK) {
             return status;
         }

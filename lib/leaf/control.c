@@ -78,6 +78,14 @@ meshsync_status msy_control_leaf(struct msy_store_txn *txn, uint32_t space, mesh
 meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, const char *word,
                                  meshsync_bytes after, msy_control_read_fn read_row, void *out)
 {
+    return msy_control_next_of(txn, space, &(struct msy_control_kind){word, read_row, NULL}, after,
+                               out);
+}
+
+meshsync_status msy_control_next_of(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_control_kind *kind, meshsync_bytes after,
+                                    void *out)
+{
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     uint8_t prefix[MSY_KEY_BYTES_MAX];
     uint8_t from[MSY_KEY_BYTES_MAX];
@@ -91,13 +99,13 @@ meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, cons
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
     }
-    (void)msy_path_append(path, &len, sizeof path, msy_key_name(word));
+    (void)msy_path_append(path, &len, sizeof path, msy_key_name(kind->word));
     row.prefix = msy_key_state(prefix, space, control, msy_bytes(path, len));
     if (after.len > 0) {
         (void)msy_path_append(path, &len, sizeof path, after);
     }
     row.from = msy_key_state(from, space, control, msy_bytes(path, len));
-    while (msy_store_each(&row)) {
+    while (msy_skip_each(&row, kind->is_dropped)) {
         struct msy_control_row one = {
             .txn = txn, .space = space, .key = row.key, .value = row.value};
         meshsync_bytes rest =
@@ -107,7 +115,7 @@ meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, cons
             msy_bytes_compare(one.name, after) <= 0) {
             continue;
         }
-        status = read_row(&one, out);
+        status = kind->read_row(&one, out);
         if (status != MESHSYNC_E_NOT_FOUND) {
             found = status == MESHSYNC_OK;
             row.status = found ? MESHSYNC_E_END : status;

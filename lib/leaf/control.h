@@ -6,6 +6,7 @@
 
 #include "leaf/leaf.h"
 #include "leaf/lww_order.h"
+#include "leaf/skip.h"
 #include "log/log.h"
 #include "wire/change.h"
 
@@ -48,6 +49,14 @@ typedef meshsync_status (*msy_control_read_fn)(const struct msy_control_row *row
  * E_NOT_FOUND. Returns the result of that call, or E_END if no record is left. */
 meshsync_status msy_control_next(struct msy_store_txn *txn, uint32_t space, const char *word,
                                  meshsync_bytes after, msy_control_read_fn read_row, void *out);
+struct msy_control_kind {
+    const char *word;
+    msy_control_read_fn read_row;
+    msy_skip_dropped_fn is_dropped; /* May be NULL. */
+};
+meshsync_status msy_control_next_of(struct msy_store_txn *txn, uint32_t space,
+                                    const struct msy_control_kind *kind, meshsync_bytes after,
+                                    void *out);
 
 /* Gets the payload of an entry. A payload that is not inline is read from the log and verified
  * against its checksum. The result points into the leaf or the store. */

@@ -421,6 +421,19 @@ void msy_leaf_remove(struct msy_leaf *leaf, uint32_t at)
     leaf->entries_count -= 1;
 }
 
+bool msy_leaf_has_entries(meshsync_bytes value)
+{
+    struct msy_leaf_entry entry;
+    struct msy_cursor cursor;
+    meshsync_bytes head; /* The checksum and the version. */
+    uint64_t lsn = 0;
+    uint64_t count = 0;
+    msy_cursor_init(&cursor, value);
+    return msy_leaf_read_short(value, &entry) ||
+           (msy_cursor_bytes(&cursor, 5, &head) && msy_cursor_varint(&cursor, &lsn) &&
+            msy_cursor_varint(&cursor, &count) && count > 0);
+}
+
 bool msy_leaf_empty(const struct msy_leaf *leaf)
 {
     if (leaf->entries_count > 0) {

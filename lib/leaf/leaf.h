@@ -70,6 +70,8 @@ meshsync_status msy_leaf_read(struct msy_leaf *leaf, meshsync_bytes key, meshsyn
 bool msy_leaf_read_entry(struct msy_cursor *cursor, struct msy_leaf_entry *entry);
 /* Decodes the entry of a short leaf, without verifying it. Returns false for any other leaf. */
 bool msy_leaf_read_short(meshsync_bytes value, struct msy_leaf_entry *entry);
+/* True if a stored leaf seems to have entries. The leaf is not verified. */
+bool msy_leaf_has_entries(meshsync_bytes value);
 /* Checks only the checksum of a stored leaf. */
 bool msy_leaf_intact(meshsync_bytes key, meshsync_bytes value);
 /* Appends the stored form of a leaf to out. */

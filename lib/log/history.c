@@ -5,6 +5,7 @@
 #include "log/compact_stubs.h"
 #include "log/pins.h"
 #include "log/space_copy.h"
+#include "store/shortcuts.h"
 #include "wire/change.h"
 
 meshsync_status msy_history_next_space(struct msy_store_txn *txn, uint32_t *space,
@@ -448,6 +449,66 @@ meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,
                : status;
 }
 
+/* Shorter jumps save too little. The depth of the recursion suffices for 2^28 ordinals. */
+enum { HISTORY_JUMP_ORDINALS_MIN = 16, HISTORY_JUMP_DEPTH_MAX = 24 };
+
+/* Stores the jump from an actor, or else gets it and returns whether it is known. An actor's id
+ * covers its predecessor, so a jump never changes. */
+static bool history_memo(struct msy_store_txn *txn, const struct msy_actor *from, bool stores,
+                         struct msy_tip *to)
+{
+    struct msy_shortcuts *all = msy_store_shortcuts(txn);
+    bool known = false;
+    if (!msy_shortcuts_try_lock(all)) {
+        return false;
+    }
+    if (all->jumps == NULL && stores) {
+        all->jumps = msy_new_array(&all->alloc, MSY_EPOCH_JUMPS_MAX, sizeof *all->jumps);
+    }
+    if (all->jumps != NULL) {
+        struct msy_epoch_jump *jump = &all->jumps[msy_get_be32(from->id) % MSY_EPOCH_JUMPS_MAX];
+        if (stores) {
+            *jump = (struct msy_epoch_jump){*from, *to};
+        }
+        known = jump->to.seq > 0 && msy_actor_equal(&jump->from, from);
+        *to = known ? jump->to : *to;
+    }
+    msy_shortcuts_unlock(all);
+    return known;
+}
+
+/*
+ * Moves `at`, whose epoch has a predecessor, to an earlier epoch. It passes only epochs of the same
+ * device whose ordinals exceed `bound`. As in a Fenwick tree, an epoch jumps to its ordinal without
+ * the lowest set bit, so a walk takes few steps however often the device was reopened.
+ */
+static meshsync_status history_step_back(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_epoch *epoch, uint64_t bound,
+                                         uint32_t depth, struct msy_tip *at)
+{
+    const struct msy_actor from = at->actor;
+    const uint64_t goal = epoch->ordinal & (epoch->ordinal - 1);
+    *at = epoch->predecessor;
+    if (goal < bound || epoch->ordinal - goal < HISTORY_JUMP_ORDINALS_MIN ||
+        depth == HISTORY_JUMP_DEPTH_MAX || history_memo(txn, &from, false, at)) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        struct msy_epoch next;
+        status = history_first(txn, space, &at->actor, &next);
+        if (status == MESHSYNC_OK &&
+            (next.ordinal <= goal || !next.has_predecessor ||
+             memcmp(next.device, epoch->device, sizeof next.device) != 0)) {
+            (void)history_memo(txn, &from, true, at);
+            break;
+        }
+        status = status == MESHSYNC_OK ? history_step_back(txn, space, &next, goal, depth + 1, at)
+                                       : status;
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The caller ends there too. */
+}
+
 meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_vector *vector, const struct msy_actor *actor,
                                      uint64_t seq, bool *includes)
@@ -478,7 +539,10 @@ meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
                 epoch.ordinal <= target.ordinal || !epoch.has_predecessor) {
                 break;
             }
-            at = epoch.predecessor;
+            status = history_step_back(txn, space, &epoch, target.ordinal, 0, &at);
+            if (status != MESHSYNC_OK) {
+                return status;
+            }
             if (msy_actor_equal(&at.actor, actor)) {
                 *includes = at.seq >= seq;
                 break;
@@ -518,8 +582,12 @@ static meshsync_status history_leads(struct msy_store_txn *txn, uint32_t space, 
             !epoch.has_predecessor) {
             return MESHSYNC_OK;
         }
-        tip = epoch.predecessor;
-        if (!msy_actor_equal(&tip.actor, &at->actor)) {
+        if (msy_store_forked(txn)) { /* The predecessor may be a branch, which no jump names. */
+            tip = epoch.predecessor;
+        } else {
+            status = history_step_back(txn, space, &epoch, target->ordinal, 0, &tip);
+        }
+        if (status == MESHSYNC_OK && !msy_actor_equal(&tip.actor, &at->actor)) {
             status = msy_history_epoch(txn, space, &tip.actor, &epoch);
         }
     }

@@ -48,7 +48,7 @@ static meshsync_status admin_clashes(struct msy_store_txn *txn, uint32_t space, 
     while (status == MESHSYNC_OK) {
         char after[sizeof schema.name];
         memcpy(after, schema.name, sizeof after);
-        status = msy_schema_next(txn, space, msy_key_name(after), &schema);
+        status = msy_schema_next_live(txn, space, msy_key_name(after), &schema);
         *clashes += status == MESHSYNC_OK && msy_schema_clash(&schema) != 0 ? 1 : 0;
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;

@@ -15,32 +15,31 @@
 enum { RESET_HISTORY_BYTES_MAX = 16 << 20 };
 
 struct reset_sums {
-    struct msy_leaf_reset *items;
+    struct msy_leaf_reset *items; /* Ascending by actor. */
     uint32_t count, cap;
     struct msy_alloc *alloc;
 };
+
+static int reset_order(const void *item, const void *actor)
+{
+    return msy_actor_compare(&((const struct msy_leaf_reset *)item)->actor, actor);
+}
 
 /* Returns the entry for `actor` in `sums`, adding it if necessary. Raises the entry's sequence
  * number to at least `seq`. Returns NULL if out of memory. */
 static struct msy_leaf_reset *reset_item(struct reset_sums *sums, const struct msy_actor *actor,
                                          uint64_t seq)
 {
-    struct msy_leaf_reset *found = NULL;
-    for (uint32_t i = 0; i < sums->count && found == NULL; i++) {
-        if (msy_actor_equal(&sums->items[i].actor, actor)) {
-            found = &sums->items[i];
-        }
-    }
-    if (found == NULL) {
+    uint32_t at = 0;
+    if (!msy_array_find(sums->items, sums->count, sizeof *sums->items, actor, reset_order, &at)) {
         if (!msy_array_grow(sums->alloc, &sums->items, &sums->cap, sums->count + 1,
                             sizeof *sums->items)) {
             return NULL;
         }
-        found = &sums->items[sums->count];
-        memset(found, 0, sizeof *found);
-        found->actor = *actor;
-        sums->count += 1;
+        msy_array_open_gap(sums->items, sums->count++, at, sizeof *sums->items);
+        sums->items[at] = (struct msy_leaf_reset){.actor = *actor};
     }
+    struct msy_leaf_reset *found = &sums->items[at];
     found->seq = seq > found->seq ? seq : found->seq;
     return found;
 }
@@ -150,24 +149,6 @@ static uint64_t reset_start(const struct msy_commit *at, const struct msy_ws_lea
     return leaf->leaf.last_lsn == at->lsn ? leaf->lsn_before : leaf->leaf.last_lsn;
 }
 
-static int reset_order(const struct msy_leaf_reset *a, const struct msy_leaf_reset *b)
-{
-    return msy_actor_compare(&a->actor, &b->actor);
-}
-
-static void reset_sort(struct reset_sums *sums)
-{
-    for (uint32_t i = 1; i < sums->count; i++) {
-        struct msy_leaf_reset item = sums->items[i];
-        uint32_t k = i;
-        while (k > 0 && reset_order(&sums->items[k - 1], &item) > 0) {
-            sums->items[k] = sums->items[k - 1];
-            k--;
-        }
-        sums->items[k] = item;
-    }
-}
-
 static meshsync_status reset_write(const struct reset_sums *sums, struct msy_buf *payload)
 {
     meshsync_status status = msy_mp_put_array(payload, sums->count);
@@ -212,7 +193,6 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
         }
     }
     if (status == MESHSYNC_OK) {
-        reset_sort(&sums);
         status = reset_write(&sums, payload);
     }
     msy_free(sums.alloc, sums.items, sums.cap * sizeof *sums.items);
@@ -220,6 +200,91 @@ meshsync_status msy_commit_reset_payload(struct msy_commit *at, struct msy_ws_le
 }
 
 /* ---- Recomputing counters ---- */
+
+/* Lowers *start to the LSN of an actor's first stored change from `seq` on. */
+static meshsync_status reset_lower_start(const struct msy_pathlog *log,
+                                         const struct msy_actor *actor, uint64_t seq,
+                                         uint64_t *start)
+{
+    static const uint8_t no_hash[8];
+    uint8_t key[MSY_BY_ACTOR_KEY_BYTES];
+    struct msy_store_each row = {.txn = log->txn,
+                                 .table = MSY_TABLE_BY_ACTOR,
+                                 .prefix = {key, MSY_CLOCK_KEY_BYTES},
+                                 .from = msy_key_by_actor(key, log->space, actor, seq, no_hash)};
+    uint64_t lsn = 0;
+    while (msy_store_each(&row)) {
+        lsn = row.value.len == 8 ? msy_get_be64(row.value.data) : 0;
+        row.status = MESHSYNC_E_END;
+    }
+    *start = lsn < *start ? lsn : *start;
+    return row.status;
+}
+
+/* Gets an LSN before which an earlier reset covers all increments that a new one covers. */
+static meshsync_status reset_news_start(const struct msy_pathlog *log, meshsync_bytes payload,
+                                        meshsync_bytes earlier, uint64_t *start)
+{
+    struct reset_sums now = {.alloc = log->alloc};
+    struct reset_sums then = {.alloc = log->alloc};
+    meshsync_status status = reset_add_listed(&now, payload);
+    status = status == MESHSYNC_OK ? reset_add_listed(&then, earlier) : status;
+    *start = now.count > 0 ? UINT64_MAX : 0;
+    for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
+        const struct msy_leaf_reset *item = &now.items[i];
+        const struct msy_leaf_reset *old = reset_item(&then, &item->actor, 0);
+        bool forked = false;
+        status = old == NULL ? MESHSYNC_E_NO_MEMORY
+                             : msy_history_has_forked(log->txn, log->space, &item->actor, &forked);
+        if (forked) {
+            *start = 0;
+        } else if (status == MESHSYNC_OK && memcmp(old, item, sizeof *item) != 0) {
+            status = reset_lower_start(log, &item->actor, old->seq, start);
+        }
+    }
+    msy_free(now.alloc, now.items, now.cap * sizeof *now.items);
+    msy_free(then.alloc, then.items, then.cap * sizeof *then.items);
+    return status;
+}
+
+/* Sets *exact if applying the reset in the change at `newest` has left the right sums. That is so
+ * unless it is the first to cover an increment that was undone or excluded. Only the history since
+ * about the previous reset can show that. */
+static meshsync_status reset_is_exact(struct msy_pathlog *log, meshsync_bytes collection,
+                                      const struct msy_op *reset, uint64_t newest, bool *exact)
+{
+    meshsync_status status = MESHSYNC_OK;
+    uint64_t start = 0;
+    bool compared = false;
+    bool plain = true;
+    const uint32_t mark = msy_store_mark(log->txn);
+    for (uint64_t lsn = newest; lsn != 0 && lsn >= start && plain;) {
+        msy_store_release(log->txn, mark);
+        struct msy_pathlog_change *found = NULL;
+        const struct msy_pathlog_op *ops = NULL;
+        uint32_t count = 0;
+        status = msy_pathlog_excerpt(log, lsn, collection, reset->path, &found);
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        msy_pathlog_ops(found, collection, reset->path, &ops, &count);
+        plain = found->authorized && count > 0;
+        lsn = 0;
+        for (uint32_t i = count; i > 0 && plain; i--) {
+            struct msy_pathlog_decoded op;
+            msy_pathlog_read(found, &ops[i - 1], &op);
+            lsn = ops[i - 1].before > lsn ? ops[i - 1].before : lsn;
+            plain = op.kind != MSY_OP_RESET || op.kills_count == 0;
+            if (plain && op.kind == MSY_OP_RESET && found->lsn != newest && !compared) {
+                compared = true;
+                status = reset_news_start(log, reset->payload, op.payload, &start);
+                plain = status == MESHSYNC_OK && start > 0;
+            }
+        }
+    }
+    *exact = plain && compared;
+    return status;
+}
 
 static meshsync_status reset_recompute_leaf(struct msy_replica *replica, struct msy_rewind *rewind,
                                             struct msy_ws_leaf *at)
@@ -270,7 +335,12 @@ meshsync_status msy_reset_recompute(struct msy_replica *replica, struct msy_spac
             rewinds = true;
             status = msy_rewind_init(&rewind, replica->alloc, replica->txn, space->number);
         }
+        bool exact = false;
         if (status == MESHSYNC_OK) {
+            status = reset_is_exact(&rewind.pathlog, change->collections[op->collection], op,
+                                    leaf->leaf.last_lsn, &exact);
+        }
+        if (status == MESHSYNC_OK && !exact) {
             status = reset_recompute_leaf(replica, &rewind, leaf);
         }
     }

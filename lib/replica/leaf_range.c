@@ -10,6 +10,7 @@ struct range_portion {
     uint16_t lens[RANGE_PORTION_KEYS];
     uint32_t count;
     bool end;
+    bool empty_too;
 };
 
 /* Collects the next group of keys that start with `prefix`, beginning at the key `from`. If `skip`
@@ -20,7 +21,7 @@ static meshsync_status range_collect(struct msy_replica *replica, meshsync_bytes
     struct msy_store_each row = {
         .txn = replica->txn, .table = MSY_TABLE_STATE, .prefix = prefix, .from = from};
     portion->count = 0;
-    while (msy_store_each(&row)) {
+    while (portion->empty_too ? msy_store_each(&row) : msy_each_live_leaf(&row)) {
         if (skip && msy_bytes_equal(row.key, from)) {
             continue;
         }
@@ -68,15 +69,9 @@ meshsync_status msy_range_visit(struct msy_replica *replica, meshsync_bytes key,
     return msy_writeset_put(&replica->set, key, &replica->scratch_leaf);
 }
 
-meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
-                               meshsync_bytes path, msy_range_fn visit, void *user)
-{
-    uint8_t key[MSY_KEY_BYTES_MAX];
-    return msy_range_some(replica, msy_key_state(key, space, collection, path), NULL, visit, user);
-}
-
-meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefix,
-                               struct msy_range_slice *slice, msy_range_fn visit, void *user)
+static meshsync_status range_walk(struct msy_replica *replica, meshsync_bytes prefix,
+                                  bool empty_too, struct msy_range_slice *slice, msy_range_fn visit,
+                                  void *user)
 {
     uint8_t from_bytes[MSY_KEY_BYTES_MAX];
     /* Zeroing the keys would take longer than visiting a small range. */
@@ -86,6 +81,7 @@ meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefi
         return status;
     }
     portion->count = 0;
+    portion->empty_too = empty_too;
     meshsync_bytes from = prefix;
     bool skip = false;
     if (msy_range_is_paused(slice)) {
@@ -119,4 +115,27 @@ meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefi
     } while (status == MESHSYNC_OK && !portion->end);
     msy_free(replica->alloc, portion, sizeof *portion);
     return status;
+}
+
+meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
+                               meshsync_bytes path, msy_range_fn visit, void *user)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    return range_walk(replica, msy_key_state(key, space, collection, path), false, NULL, visit,
+                      user);
+}
+
+meshsync_status msy_range_each_stored(struct msy_replica *replica, uint32_t space,
+                                      uint32_t collection, meshsync_bytes path, msy_range_fn visit,
+                                      void *user)
+{
+    uint8_t key[MSY_KEY_BYTES_MAX];
+    return range_walk(replica, msy_key_state(key, space, collection, path), true, NULL, visit,
+                      user);
+}
+
+meshsync_status msy_range_some(struct msy_replica *replica, meshsync_bytes prefix,
+                               struct msy_range_slice *slice, msy_range_fn visit, void *user)
+{
+    return range_walk(replica, prefix, false, slice, visit, user);
 }

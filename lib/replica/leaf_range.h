@@ -10,10 +10,14 @@ typedef meshsync_status (*msy_range_fn)(void *user, meshsync_bytes key, struct m
 /* Visits the leaf with this state key. Returns E_NOT_FOUND if there is none. */
 meshsync_status msy_range_visit(struct msy_replica *replica, meshsync_bytes key, msy_range_fn visit,
                                 void *user);
-/* Visits every leaf at and below `path` in key order, and saves the leaves that the visitor
+/* Visits every nonempty leaf at and below `path` in key order, and saves the leaves that the visitor
  * changes. */
 meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
                                meshsync_bytes path, msy_range_fn visit, void *user);
+/* Visits the empty leaves too. */
+meshsync_status msy_range_each_stored(struct msy_replica *replica, uint32_t space,
+                                      uint32_t collection, meshsync_bytes path, msy_range_fn visit,
+                                      void *user);
 
 /* The progress of visiting a range in several calls. */
 struct msy_range_slice {

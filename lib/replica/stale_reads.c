@@ -83,8 +83,8 @@ static meshsync_status stale_place(struct stale *check, meshsync_bytes place)
     }
     if (status == MESHSYNC_OK && (collection->type == MESHSYNC_MAP ||
                                   collection->type == MESHSYNC_SET || collection->mixed)) {
-        status = msy_range_each(at->replica, at->space->number, collection->number, path,
-                                stale_visit, check);
+        status = msy_range_each_stored(at->replica, at->space->number, collection->number, path,
+                                       stale_visit, check);
         check->intact = false;
     }
     if (status == MESHSYNC_OK && !check->intact) { /* Compaction leaves no trace of a delete. */

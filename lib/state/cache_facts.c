@@ -6,20 +6,18 @@
 #include "base/error.h"
 #include "base/path_encoding.h"
 #include "leaf/control.h"
+#include "leaf/skip.h"
 #include "log/log.h"
 #include "secure/crypto.h"
 #include "state/erasure_list.h"
 #include "state/point_read.h"
 #include "wire/value_ttl.h"
 
-/* be64. A repair has no event, and need not change a digest. Other processes must see it too. */
-#define CACHE_META_REPAIRS "repairs"
-
 static meshsync_status cache_repairs(struct msy_store_txn *txn, uint64_t *repairs)
 {
     meshsync_bytes value;
     const meshsync_status status =
-        msy_store_get(txn, MSY_TABLE_META, msy_key_name(CACHE_META_REPAIRS), &value);
+        msy_store_get(txn, MSY_TABLE_META, msy_key_name(MSY_META_REPAIRS), &value);
     *repairs = status == MESHSYNC_OK && value.len == 8 ? msy_get_be64(value.data) : 0;
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
@@ -31,7 +29,7 @@ meshsync_status msy_cache_note_repair(struct msy_store_txn *txn)
     const meshsync_status status = cache_repairs(txn, &repairs);
     msy_put_be64(value, repairs + 1);
     return status == MESHSYNC_OK || status == MESHSYNC_E_STORE_CORRUPT
-               ? msy_store_put(txn, MSY_TABLE_META, msy_key_name(CACHE_META_REPAIRS),
+               ? msy_store_put(txn, MSY_TABLE_META, msy_key_name(MSY_META_REPAIRS),
                                msy_bytes(value, sizeof value), MSY_PUT_ANY)
                : status;
 }
@@ -202,7 +200,7 @@ meshsync_status msy_cache_list(struct msy_view *view, const char *collection,
         .prefix = msy_key_state(prefix, view->space, schema.collection, list->path),
         .releases = !list->uncommitted};
     msy_leaf_init(&leaf, view->alloc);
-    while (msy_store_each(&row)) {
+    while (list->uncommitted ? msy_store_each(&row) : msy_each_live_leaf(&row)) {
         row.status = list->uncommitted ? cache_report(list, cache_path(row.key), 0)
                                        : cache_report_expiries(list, &row, &leaf);
     }

@@ -421,3 +421,23 @@ meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshs
 {
     return msy_control_next(txn, space, "schema", after, schema_read_row, schema);
 }
+
+static bool schema_is_dropped(struct msy_store_txn *txn, meshsync_bytes key, meshsync_bytes value)
+{
+    uint8_t name[MSY_KEY_BYTES_MAX];
+    struct msy_schema schema;
+    struct msy_control_row row = {
+        .txn = txn, .space = msy_get_be32(key.data), .key = key, .value = value};
+    meshsync_bytes rest = {key.data + MSY_STATE_PREFIX_BYTES, key.len - MSY_STATE_PREFIX_BYTES};
+    meshsync_bytes word;
+    return msy_path_next(&rest, name, &word) && msy_path_next(&rest, name, &row.name) &&
+           schema_read_row(&row, &schema) == MESHSYNC_OK && msy_schema_clash(&schema) == 0 &&
+           msy_schema_check_exists(txn, row.space, &schema) == MESHSYNC_E_NOT_FOUND;
+}
+
+meshsync_status msy_schema_next_live(struct msy_store_txn *txn, uint32_t space,
+                                     meshsync_bytes after, struct msy_schema *schema)
+{
+    static const struct msy_control_kind kind = {"schema", schema_read_row, schema_is_dropped};
+    return msy_control_next_of(txn, space, &kind, after, schema);
+}

@@ -98,5 +98,8 @@ meshsync_status msy_schema_find_past(struct msy_store_txn *txn, uint32_t space, 
  * after the last. */
 meshsync_status msy_schema_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                                 struct msy_schema *schema);
+/* Like msy_schema_next(), without the dropped tables that have neither data nor a clash. */
+meshsync_status msy_schema_next_live(struct msy_store_txn *txn, uint32_t space,
+                                     meshsync_bytes after, struct msy_schema *schema);
 
 #endif

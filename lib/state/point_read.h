@@ -45,12 +45,16 @@ struct msy_view_range {
     meshsync_bytes low;
     meshsync_bytes high;
     bool descending;
+    bool polls; /* True if msy_view_seek_live() polls the interrupt handler. */
     /* May be NULL. If it reads a pinned tag, the archive's paths count too, and may have an empty
      * value. */
     struct msy_rewind *rewind;
 };
 meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes *key,
                               meshsync_bytes *value);
+/* Like msy_view_seek(), but passes over the empty leaves if the view reads the current state. */
+meshsync_status msy_view_seek_live(const struct msy_view *view, const struct msy_view_range *range,
+                                   meshsync_bytes *key, meshsync_bytes *value);
 /* Frees the copies made for the last batch of a scan. */
 void msy_scanner_free_batch(struct msy_scanner *walk);
 /* Turns a prefix into the smallest key that sorts after all keys with that prefix. Returns false if

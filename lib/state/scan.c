@@ -69,6 +69,71 @@ meshsync_status msy_view_seek(const struct msy_view_range *range, meshsync_bytes
     return MESHSYNC_OK;
 }
 
+struct view_live {
+    const struct msy_view *view;
+    const struct msy_view_range *range;
+};
+
+static struct msy_skip view_skip(const struct msy_view *view, const struct msy_view_range *range)
+{
+    return (struct msy_skip){.txn = view->txn,
+                             .iter = range->iter,
+                             .low = range->low,
+                             .high = range->high,
+                             .descending = range->descending,
+                             .polls = range->polls};
+}
+
+/* Finds the next leaf from `edge` on that is uncommitted, or else stored and not empty. */
+static meshsync_status view_seek_stored_live(const void *user, meshsync_bytes edge,
+                                             meshsync_bytes *key, meshsync_bytes *value)
+{
+    const struct view_live *at = user;
+    struct msy_view_range range = *at->range;
+    struct msy_store_row own = {{NULL, 0}, {NULL, 0}};
+    *(range.descending ? &range.high : &range.low) = edge;
+    const meshsync_status found = range.over != NULL
+                                      ? view_seek_one(&range, range.over, &own.key, &own.value)
+                                      : MESHSYNC_E_END;
+    if (found == MESHSYNC_OK) {
+        *(range.descending ? &range.low : &range.high) = own.key;
+    } else if (found != MESHSYNC_E_END) {
+        return found;
+    }
+    const struct msy_skip skip = view_skip(at->view, &range);
+    meshsync_status status = view_seek_one(&range, range.iter, key, value);
+    status = status == MESHSYNC_OK ? msy_skip_run(&skip, key, value) : status;
+    if (status == MESHSYNC_OK &&
+        (msy_bytes_compare(*key, range.low) < 0 || msy_bytes_compare(*key, range.high) >= 0 ||
+         msy_bytes_equal(*key, own.key))) {
+        status = msy_leaf_intact(*key, *value)
+                     ? MESHSYNC_E_END
+                     : msy_store_flag_leaf(skip.txn, range.low, MESHSYNC_E_STORE_CORRUPT);
+    }
+    if (status == MESHSYNC_E_END) {
+        *key = own.key;
+        *value = own.value;
+        return found;
+    }
+    return status;
+}
+
+meshsync_status msy_view_seek_live(const struct msy_view *view, const struct msy_view_range *range,
+                                   meshsync_bytes *key, meshsync_bytes *value)
+{
+    if (view->rewind != NULL) {
+        return msy_view_seek(range, key, value);
+    }
+    const struct view_live at = {view, range};
+    struct msy_skip skip = view_skip(view, range);
+    skip.over = view->over;
+    skip.seek = view_seek_stored_live;
+    skip.user = &at;
+    const meshsync_status status =
+        view_seek_stored_live(&at, range->descending ? range->high : range->low, key, value);
+    return status == MESHSYNC_OK && range->over != NULL ? msy_skip_run(&skip, key, value) : status;
+}
+
 static bool scan_leaf_is_live(const struct msy_leaf *leaf)
 {
     return !msy_leaf_empty(leaf);
@@ -106,7 +171,7 @@ meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *
                                              .low = msy_bytes(low, low_len),
                                              .high = msy_bytes(high, high_len),
                                              .rewind = view->rewind};
-        status = msy_view_seek(&range, &found, &value);
+        status = msy_view_seek_live(view, &range, &found, &value);
         if (status == MESHSYNC_OK) {
             memcpy(low, found.data, found.len);
             low_len = found.len;
@@ -289,11 +354,12 @@ scan_end_at(struct msy_view *view, const meshsync_bytes *key, const meshsync_byt
                                      MESHSYNC_E_STORE_CORRUPT);
 }
 
-static inline __attribute__((always_inline)) meshsync_status
-scan_step(struct msy_scanner *walk, meshsync_bytes *key, meshsync_bytes *value)
+/* Completes a move of the cursor. */
+static inline __attribute__((always_inline)) meshsync_status scan_moved(struct msy_scanner *walk,
+                                                                        meshsync_status status,
+                                                                        const meshsync_bytes *key,
+                                                                        const meshsync_bytes *value)
 {
-    const meshsync_status status = walk->descending ? msy_store_prev(walk->iter, key, value)
-                                                    : msy_store_next(walk->iter, key, value);
     return status == MESHSYNC_OK &&
                    (walk->descending ? scan_less(*key, msy_bytes(walk->low, walk->low_len))
                                      : !scan_less(*key, msy_bytes(walk->high, walk->high_len)))
@@ -301,19 +367,35 @@ scan_step(struct msy_scanner *walk, meshsync_bytes *key, meshsync_bytes *value)
                : status;
 }
 
-static meshsync_status scan_candidate(struct msy_scanner *walk, meshsync_bytes *key,
+static inline __attribute__((always_inline)) meshsync_status
+scan_step(struct msy_scanner *walk, meshsync_bytes *key, meshsync_bytes *value)
+{
+    const meshsync_status status = walk->descending ? msy_store_prev(walk->iter, key, value)
+                                                    : msy_store_next(walk->iter, key, value);
+    return scan_moved(walk, status, key, value);
+}
+
+/* Gets the next row. `skips` is true after a row without data, which may have started a run. */
+static meshsync_status scan_candidate(struct msy_scanner *walk, bool skips, meshsync_bytes *key,
                                       meshsync_bytes *value)
 {
-    if (walk->stepped) {
-        return scan_step(walk, key, value);
-    }
     const struct msy_view_range range = {.iter = walk->iter,
                                          .over = walk->over_iter,
                                          .low = msy_bytes(walk->low, walk->low_len),
                                          .high = msy_bytes(walk->high, walk->high_len),
                                          .descending = walk->descending,
+                                         .polls = true,
                                          .rewind = walk->view->rewind};
-    return msy_view_seek(&range, key, value);
+    if (!walk->stepped) {
+        return skips ? msy_view_seek_live(walk->view, &range, key, value)
+                     : msy_view_seek(&range, key, value);
+    }
+    const meshsync_status status = scan_step(walk, key, value);
+    if (status != MESHSYNC_OK || !skips || range.rewind != NULL) {
+        return status;
+    }
+    const struct msy_skip skip = view_skip(walk->view, &range);
+    return scan_moved(walk, msy_skip_run(&skip, key, value), key, value);
 }
 
 /* Shrinks the scan's range to skip all keys that start with `prefix`. If `exact` is true, skips
@@ -507,7 +589,7 @@ bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
         return false;
     }
     if ((row.key.data == NULL || scan_less(row.key, msy_bytes(walk->low, walk->low_len))) &&
-        scan_candidate(walk, &row.key, &row.value) != MESHSYNC_OK) {
+        scan_candidate(walk, false, &row.key, &row.value) != MESHSYNC_OK) {
         return false;
     }
     if (!scan_less(row.key, msy_bytes(walk->high, walk->high_len)) ||
@@ -533,17 +615,29 @@ bool msy_scanner_enter(struct msy_scanner *walk, meshsync_entry *entry)
     return true;
 }
 
+static meshsync_status scan_step_below(struct msy_scanner *walk, bool skips,
+                                       struct msy_store_row *row)
+{
+    const meshsync_status status = msy_store_next(walk->iter, &row->key, &row->value);
+    if (status != MESHSYNC_OK || !skips) {
+        return status;
+    }
+    const struct msy_skip skip = {
+        .txn = walk->view->txn, .iter = walk->iter, .prefix = walk->entered};
+    return msy_skip_run(&skip, &row->key, &row->value);
+}
+
 meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry *entry,
                                        meshsync_error *error)
 {
     struct msy_store_row *row = &walk->unread;
+    bool skips = false;
     meshsync_status status =
         scan_has_schema(walk)
             ? MESHSYNC_OK
             : msy_view_schema(walk->view, msy_key_name(walk->collection_name), error);
     while (status == MESHSYNC_OK) {
-        if (row->key.data == NULL &&
-            (status = msy_store_next(walk->iter, &row->key, &row->value)) != MESHSYNC_OK) {
+        if (row->key.data == NULL && (status = scan_step_below(walk, skips, row)) != MESHSYNC_OK) {
             row->key.data = NULL;
             return status == MESHSYNC_E_END ? status
                                             : msy_fail(error, status, "the scan cannot continue");
@@ -559,6 +653,7 @@ meshsync_status msy_scanner_next_below(struct msy_scanner *walk, meshsync_entry 
             break;
         }
         status = MESHSYNC_OK;
+        skips = walk->view->rewind == NULL;
     }
     return status;
 }
@@ -586,7 +681,7 @@ scan_search(struct msy_scanner *walk, meshsync_entry *entry, meshsync_error *err
         }
         meshsync_bytes key;
         meshsync_bytes value;
-        meshsync_status status = scan_candidate(walk, &key, &value);
+        meshsync_status status = scan_candidate(walk, tries > 1, &key, &value);
         if (status == MESHSYNC_E_END) {
             break;
         }
@@ -606,9 +701,15 @@ scan_search(struct msy_scanner *walk, meshsync_entry *entry, meshsync_error *err
                          : walk->quarantine != NULL ? scan_quarantined(walk, entry, error)
                                                     : msy_view_show(walk->view, entry, error);
             }
-            walk->stepped = walk->over_iter == NULL && !msy_view_is_pinned(walk->view);
+            /* Control records have no conflicts, and dropped tables leave many. */
+            const bool leaves = walk->conflicts && status == MESHSYNC_E_NOT_FOUND &&
+                                walk->collection == msy_get_be32(kept.data + 4) &&
+                                walk->collection_name[0] == '\0';
+            walk->stepped = walk->over_iter == NULL && !msy_view_is_pinned(walk->view) && !leaves;
             if (!walk->stepped) {
-                walk->done = scan_skip(walk, kept, true) == MESHSYNC_E_END;
+                const meshsync_bytes passed = {kept.data,
+                                               leaves ? MSY_STATE_PREFIX_BYTES : kept.len};
+                walk->done = scan_skip(walk, passed, !leaves) == MESHSYNC_E_END;
             }
         }
         if (status == MESHSYNC_OK ? !scan_hides(walk, walk->base_len)

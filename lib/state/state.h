@@ -31,6 +31,7 @@
 #include "leaf/digest_sums.h"
 #include "leaf/leaf.h"
 #include "leaf/lww_order.h"
+#include "leaf/skip.h"
 #include "log/log.h"
 #include "state/collection_schema.h"
 #include "state/compact_blocker.h"

@@ -70,7 +70,7 @@ meshsync_status msy_ttl_count_expired(const struct msy_view *view, meshsync_byte
     }
     row.prefix = msy_key_state(prefix, view->space, number, msy_bytes(NULL, 0));
     msy_leaf_init(&leaf, view->alloc);
-    while (msy_store_each(&row)) {
+    while (msy_each_live_leaf(&row)) {
         row.status = msy_leaf_read(&leaf, row.key, row.value);
         if (row.status != MESHSYNC_OK) {
             row.status = msy_store_flag_leaf(view->txn, row.key, row.status);

@@ -125,7 +125,7 @@ static meshsync_status overlay_next(struct overlay *at, meshsync_bytes low, mesh
     }
     status = msy_store_iter_open(at->view->over, MSY_TABLE_STATE, &range.over);
     if (status == MESHSYNC_OK) {
-        status = msy_view_seek(&range, &key, &value);
+        status = msy_view_seek_live(at->view, &range, &key, &value);
     }
     if (status == MESHSYNC_OK) {
         status = overlay_load(at, key);

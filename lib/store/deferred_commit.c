@@ -24,6 +24,8 @@ meshsync_status msy_store_await(struct msy_store *store, uint64_t ticket)
     }
     if (status == MESHSYNC_OK) {
         msy_journaled_flush_for_readers(journaled);
+    } else {
+        msy_shortcuts_roll_back(store);
     }
     (void)pthread_mutex_unlock(&journaled->turn);
     return status;

@@ -87,6 +87,7 @@ bool msy_store_is_encrypted(const struct msy_store *store)
 void msy_store_close(struct msy_store *store)
 {
     if (store != NULL) {
+        msy_shortcuts_free(store);
         store->ops->close(store);
     }
 }
@@ -126,17 +127,22 @@ meshsync_status msy_store_begin(struct msy_store *store, enum msy_txn_mode mode,
 
 meshsync_status msy_store_commit(struct msy_store_txn *txn)
 {
-    meshsync_status failed = txn->failed;
-    if (failed != MESHSYNC_OK) {
-        txn->ops->abort(txn);
-        return failed;
+    struct msy_store *store = txn->store;
+    meshsync_status status = txn->failed;
+    if (status != MESHSYNC_OK) {
+        msy_store_abort(txn);
+    } else if ((status = txn->ops->commit(txn)) != MESHSYNC_OK) {
+        msy_shortcuts_roll_back(store);
     }
-    return txn->ops->commit(txn);
+    return status;
 }
 
 void msy_store_abort(struct msy_store_txn *txn)
 {
     if (txn != NULL) {
+        if (txn->changes_count > 0) {
+            msy_shortcuts_roll_back(txn->store);
+        }
         txn->ops->abort(txn);
     }
 }
@@ -250,6 +256,11 @@ static meshsync_status store_reserve(struct msy_store_txn *txn, enum msy_table t
     }
     txn->changes_count++;
     txn->verified[0] = txn->verified[1] = NULL;
+    struct msy_shortcuts *shortcuts =
+        table == MSY_TABLE_STATE ? atomic_load(&txn->store->shortcuts) : NULL;
+    if (shortcuts != NULL && shortcuts->written.count > 0) {
+        msy_key_spans_cut(&shortcuts->written, key, UINT64_MAX);
+    }
     status = txn->ops->reserve(txn, table, key, value_len, mode, value);
     if (status == MESHSYNC_OK && value_len >= MSY_STORE_POPULATE_BYTES_MIN) {
         msy_store_populate(msy_bytes(*value, value_len));

@@ -453,6 +453,7 @@ void msy_store_memory_land(struct msy_store *base)
 void msy_store_memory_lose(struct msy_store *base)
 {
     memory_end_delay(base, true);
+    msy_shortcuts_roll_back(base);
     atomic_store(&base->forked, MSY_HAS_UNKNOWN);
     atomic_store(&base->excluded, MSY_HAS_UNKNOWN);
 }

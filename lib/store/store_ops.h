@@ -6,6 +6,7 @@
 
 #include <stdatomic.h>
 
+#include "store/shortcuts.h"
 #include "store/store.h"
 
 /* Maximum key length in bytes, which is the limit of Debian's LMDB build. */
@@ -128,6 +129,7 @@ struct msy_store {
                                                         unused. */
     struct msy_store_repack repack;                  /* Writer only. */
     _Atomic uint64_t intact[MSY_STORE_INTACT_KEYS];  /* Fingerprints of verified keys. */
+    struct msy_shortcuts *_Atomic shortcuts;         /* Owned. NULL until the first use. */
 };
 
 struct msy_store_txn {

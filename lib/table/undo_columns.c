@@ -234,7 +234,8 @@ static meshsync_status restore_tables(const struct msy_undone *undone, meshsync_
     while (status == MESHSYNC_OK) {
         char after[sizeof restore.schema.name];
         memcpy(after, restore.schema.name, sizeof after);
-        status = msy_schema_next(now->txn, now->view.space, msy_key_name(after), &restore.schema);
+        status =
+            msy_schema_next_live(now->txn, now->view.space, msy_key_name(after), &restore.schema);
         if (status != MESHSYNC_OK) {
             status = status == MESHSYNC_E_END ? status
                                               : msy_node_collection_failed(status, after, error);
