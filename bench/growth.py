@@ -356,6 +356,8 @@ def everyday(past: str, run: Run) -> None:
         run.repeat("replicated put", lambda i: (data.put("one", i),
                                                 joined.wait(space.version, timeout=WAIT_S)))
         device = member.id
+        with run.online("newcomer") as other, run.timed("join"):
+            other.join(space.invite()).wait(space.version, timeout=WAIT_S)
     with run.open() as node:
         space = node.space("bench")
         data = space.table("data")
@@ -426,6 +428,11 @@ def newcomer(kind: str, reopens: bool, run: Run) -> None:
         ticket = space.invite()
         with run.timed("join"):
             other.join(ticket).wait(space.version, timeout=WAIT_S)
+        run.repeat("one more", lambda i: STEPS[kind](space, f"key{run.n + i:013}"))
+        space.wait(peers=1, agreed=True, timeout=WAIT_S)
+        space.compact()
+        with run.online("later") as later, run.timed("join after compaction"):
+            later.join(space.invite()).wait(space.version, timeout=WAIT_S)
 
 
 SHAPES = {"one transaction": None, "many transactions": BATCH}

@@ -111,8 +111,17 @@ meshsync_status msy_control_next_of(struct msy_store_txn *txn, uint32_t space,
         meshsync_bytes rest =
             msy_bytes(row.key.data + row.prefix.len, row.key.len - row.prefix.len);
 
-        if (!msy_path_next(&rest, scratch, &one.name) || rest.len != 0 ||
-            msy_bytes_compare(one.name, after) <= 0) {
+        if (!msy_path_next(&rest, scratch, &one.name)) {
+            continue;
+        }
+        if (rest.len != 0) { /* Start again after all the records below this name. */
+            row.from.len = row.key.len - rest.len;
+            memcpy(from, row.key.data, row.from.len);
+            from[row.from.len - 1] += 1; /* A name ends with the byte 1. */
+            msy_store_iter_close(row.iter);
+            row.iter = NULL;
+        }
+        if (rest.len != 0 || msy_bytes_compare(one.name, after) <= 0) {
             continue;
         }
         status = kind->read_row(&one, out);

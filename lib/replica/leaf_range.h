@@ -10,8 +10,8 @@ typedef meshsync_status (*msy_range_fn)(void *user, meshsync_bytes key, struct m
 /* Visits the leaf with this state key. Returns E_NOT_FOUND if there is none. */
 meshsync_status msy_range_visit(struct msy_replica *replica, meshsync_bytes key, msy_range_fn visit,
                                 void *user);
-/* Visits every nonempty leaf at and below `path` in key order, and saves the leaves that the visitor
- * changes. */
+/* Visits every nonempty leaf at and below `path` in key order, and saves the leaves that the
+ * visitor changes. */
 meshsync_status msy_range_each(struct msy_replica *replica, uint32_t space, uint32_t collection,
                                meshsync_bytes path, msy_range_fn visit, void *user);
 /* Visits the empty leaves too. */

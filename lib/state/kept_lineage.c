@@ -222,8 +222,13 @@ meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, 
     const size_t len = msy_kept_path(path, msy_bytes(NULL, 0));
     row.prefix = msy_key_state(prefix, space, control, msy_bytes(path, len));
     msy_leaf_init(&leaf, kept->runs.alloc);
-    while (msy_store_each(&row)) {
+    enum { FEW_RECORDS = 32 };
+    while (msy_each_live_leaf(&row)) {
         row.status = kept_load_row(kept, &row, &leaf);
+        if (row.status == MESHSYNC_OK && kept->use == MSY_KEPT_TAG &&
+            kept->records.len == FEW_RECORDS * sizeof(struct msy_kept_record)) {
+            row.status = msy_kept_cover_last_tag(kept);
+        }
     }
     msy_leaf_fini(&leaf);
     kept_sort(&kept->spans, sizeof(struct msy_kept_span));

@@ -69,6 +69,9 @@ meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, stru
 /* Adds one record, or returns E_PROTOCOL and adds nothing. */
 meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array);
 meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space);
+/* A tag describes all its changes that have no record. If a recent tag of this node thus makes
+ * further loading needless for a draft, adds spans for its changes and returns E_END. */
+meshsync_status msy_kept_cover_last_tag(struct msy_kept *kept);
 
 /* Adds the tips of a tag to kept->wanted. */
 meshsync_status msy_kept_want(struct msy_kept *kept, struct msy_decision_list tips);

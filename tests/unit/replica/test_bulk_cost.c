@@ -386,6 +386,57 @@ static void test_overwriting_the_loads_of_a_peer(void **state)
     overwrite_loads(2, 8000, true);
 }
 
+/* ---- Long histories ---- */
+
+static void poll_queue(struct kit *kit, uint32_t count)
+{
+    write_all(kit, MSY_INTENT_PUT, "values", count, FEW);
+    write_all(kit, MSY_INTENT_DELETE, "values", count, FEW);
+    checksummed = 0;
+    for (uint32_t i = 0; i < count / 20; i++) {
+        struct msy_store_txn *txn = NULL;
+        struct msy_view view;
+        struct msy_scanner walk;
+        meshsync_entry entry;
+        write_all(kit, MSY_INTENT_ADD, "counts", 1, 1);
+        OK(msy_store_begin(kit->store, MSY_TXN_READ, &txn));
+        OK(msy_view_init(&view, &kit->alloc, txn, NULL, kit->space, NULL));
+        OK(msy_scanner_open(&walk, &view, msy_key_name("values"), NULL, NULL));
+        assert_int_equal(msy_scanner_next(&walk, &entry, NULL), MESHSYNC_E_END);
+        msy_scanner_close(&walk);
+        msy_view_fini(&view);
+        msy_store_abort(txn);
+    }
+}
+
+static void receive_deletes(struct kit *kit, uint32_t count)
+{
+    struct kit newcomer;
+    for (uint32_t i = 1; i <= count / 5; i++) {
+        struct msy_request request;
+        msy_request_init(&request, &kit->alloc);
+        add_intent(&request, MSY_INTENT_DELETE, "maps", 0, 0, msy_bytes(NULL, 0));
+        add_intent(&request, MSY_INTENT_PUT, "maps", 0, i, msy_bytes(one, 1));
+        add_intent(&request, MSY_INTENT_DELETE, "counts", 0, 0, msy_bytes(NULL, 0));
+        add_intent(&request, MSY_INTENT_ADD, "counts", 0, 0, msy_bytes(one, 1));
+        commit_request(kit, &request);
+    }
+    kit_open(&newcomer, 2, NULL);
+    checksummed = 0;
+    join(&newcomer, kit);
+    const uint64_t joining = checksummed;
+    assert_verifies(&newcomer);
+    kit_close(&newcomer);
+    checksummed = joining;
+}
+
+static void test_long_histories(void **state)
+{
+    (void)state;
+    assert_linear(3, poll_queue);
+    assert_linear(2, receive_deletes);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -396,6 +447,7 @@ int main(void)
         cmocka_unit_test(test_verifying_an_encrypted_store),
         cmocka_unit_test(test_excluding_a_change),
         cmocka_unit_test(test_erasing),
+        cmocka_unit_test(test_long_histories),
         cmocka_unit_test(test_resetting_counters),
         cmocka_unit_test(test_overwriting_the_loads_of_a_peer),
     };
