@@ -155,7 +155,7 @@ SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "
 # These run in the campaign instead of the check, which has a quicker test of each feature.
 SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/test_deltas",
         "e2e/test_fifty_nodes", "e2e/test_folder_kept", "e2e/test_folder_order",
-        "e2e/test_folder_retention",
+        "e2e/test_folder_retention", "e2e/test_folder_restore",
         "e2e/test_folder_layout",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",

@@ -33,6 +33,7 @@ struct survey {
     uint32_t count, answered;
     struct msy_content_root roots[HOLDERS_BATCH];
     uint8_t copies[HOLDERS_BATCH];
+    bool has_holder[HOLDERS_BATCH];
     struct msy_transfer_holders last;
 };
 
@@ -126,6 +127,7 @@ void msy_holders_answered(struct msy_files_space *own, const struct msy_transfer
     for (struct survey *survey = own->holders->surveys; survey != NULL; survey = survey->next) {
         if (answer->token >= survey->token && answer->token - survey->token < survey->count) {
             survey->copies[answer->token - survey->token] = (uint8_t)answer->retaining;
+            survey->has_holder[answer->token - survey->token] = answer->count > 0;
             survey->answered += 1;
             survey->last = *answer;
             own->files->has_news = true;
@@ -163,6 +165,26 @@ meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_c
     status = status == MESHSYNC_OK ? survey_await(own, survey, &request->progress) : status;
     *answer = survey->last;
     survey_free(own, survey);
+    return status == MESHSYNC_E_LIMIT ? MESHSYNC_E_BUSY : status;
+}
+
+meshsync_status msy_holders_find_any(struct msy_files_space *own, struct msy_holders_poll *poll)
+{
+    const struct msy_cstore_progress progress = {0};
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t done = 0; done < poll->count && status == MESHSYNC_OK;) {
+        struct survey *survey = survey_new(own, MSY_TRANSFER_KEEPS, 0);
+        if (survey == NULL) {
+            return MESHSYNC_E_NO_MEMORY;
+        }
+        while (status == MESHSYNC_OK && done + survey->count < poll->count) {
+            status = survey_ask(own, survey, &poll->roots[done + survey->count]);
+        }
+        status = survey->count > 0 ? survey_await(own, survey, &progress) : status;
+        memcpy(poll->is_kept + done, survey->has_holder, survey->count * sizeof *poll->is_kept);
+        done += survey->count;
+        survey_free(own, survey);
+    }
     return status == MESHSYNC_E_LIMIT ? MESHSYNC_E_BUSY : status;
 }
 

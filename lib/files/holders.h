@@ -21,6 +21,9 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
 /* Does the work of msy_holders_poll(). `asker` is not 0. */
 void msy_holders_renew(struct msy_files_space *own, uint64_t asker, struct msy_holders_poll *poll);
 
+/* Asks the peers for msy_holders_locate(). */
+meshsync_status msy_holders_find_any(struct msy_files_space *own, struct msy_holders_poll *poll);
+
 /* The next two wait for the answers, and report their progress without the turn meanwhile. */
 meshsync_status msy_holders_list(struct msy_files_space *own, const struct msy_content_root *root,
                                  const struct msy_files_request *request,

@@ -14,5 +14,9 @@ struct msy_holders_poll {
 /* Sets `is_kept` from the answers to the asker's earlier calls, and asks again without waiting.
  * Call this without the turn. A failure only leaves the contents unconfirmed. */
 void msy_holders_poll(meshsync_space *space, uint32_t asker, struct msy_holders_poll *poll);
+/* Waits for the peers' answers, and sets `is_kept` if one has the content, even in its cache. If
+ * the space has a relay, it is asked for the last byte of each other content. */
+meshsync_status msy_holders_locate(meshsync_space *space, struct msy_holders_poll *poll,
+                                   bool *has_relay);
 
 #endif

@@ -88,6 +88,33 @@ static const char *commands_old_path(struct msy_folder *folder, const char *patt
                : pattern;
 }
 
+/* Continues a restore that has cancelled `count` held deletions. */
+static uint64_t commands_restore(struct msy_folder *folder, struct msy_folder_entry *entry,
+                                 const char *pattern, uint64_t count)
+{
+    /* These deletions wait for an open file. */
+    for (struct msy_row row = {.kind = MSY_ROW_REMOVED}; msy_folder_next(folder, &row);) {
+        const uint32_t flags = msy_folder_queued(folder, row.key, row.value, &entry->record);
+        if ((flags & MSY_QUEUED_MISSING) != 0 && entry->record.copies_count > 0 &&
+            msy_file_path_is_selected(pattern, entry->record.path)) {
+            msy_rows_delete(&folder->rows, row.kind, row.key);
+            count += commands_mark(folder, MSY_FOLDER_RESTORE, &entry->record);
+        }
+    }
+    /* The first files of a slow deletion may have been committed before the others were held. */
+    const uint64_t held_ms = count > 0 ? msy_folder_guard_escaped(folder) : 0;
+    if (count > 0 && (held_ms == 0 || !folder->may_write)) {
+        return count;
+    }
+    if (!folder->may_write) {
+        (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
+                       "the folder is receive-only: copy the file out of " MSY_FOLDER_OLD
+                       " instead, after 'meshnode folder get' of its path there");
+        return 0;
+    }
+    return count + msy_folder_restore_versions(folder, entry, pattern, held_ms);
+}
+
 static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry *entry,
                              enum msy_folder_command command, const char *pattern)
 {
@@ -122,18 +149,9 @@ static uint64_t commands_run(struct msy_folder *folder, struct msy_folder_entry 
         }
         count += applies;
     }
-    /* The first files of a slow deletion may have been committed before the others were held. */
-    if (command != MSY_FOLDER_RESTORE || pattern == NULL ||
-        (count > 0 && (!msy_folder_guard_escaped(folder) || !folder->may_write))) {
-        return count;
-    }
-    if (!folder->may_write) {
-        (void)msy_fail(&folder->reason, MESHSYNC_E_REFUSED,
-                       "the folder is receive-only: copy the file out of " MSY_FOLDER_OLD
-                       " instead, after 'meshnode folder get' of its path there");
-        return 0;
-    }
-    return count + msy_folder_restore_versions(folder, entry, pattern);
+    return command == MSY_FOLDER_RESTORE && pattern != NULL
+               ? commands_restore(folder, entry, pattern, count)
+               : count;
 }
 
 /* Ends the pause of a folder without a marker. Returns the number of files that will return. */
@@ -168,7 +186,9 @@ meshsync_status msy_folder_command(struct msy_folder *folder, struct msy_folder_
                                    uint64_t *count)
 {
     const uint64_t resumed = commands_resume(folder, command, pattern);
+    folder->is_refilling = resumed > 0;
     meshsync_status status = msy_folder_drain(folder, entry);
+    folder->is_refilling = false;
     const uint64_t released = folder->released;
     if (status == MESHSYNC_OK) {
         *count = msy_folder_begin(folder) ? commands_run(folder, entry, command, pattern) : 0;

@@ -84,6 +84,9 @@ static void commit_record(struct msy_folder_batch *batch, const struct msy_folde
     if (action->type == MSY_DO_PUT) {
         msy_folder_copy_set(&folder->rows, &record, &action->copy);
         record.hold = MSY_HOLD_NONE;
+        if (!action->has_previous && record.wait != MSY_WAIT_OPEN) {
+            folder->added_ms = folder->watched_ms;
+        }
     } else {
         msy_folder_copy_drop(&record, action->copy.local);
         folder->has_removed = true;

@@ -122,6 +122,8 @@ struct msy_folder {
     bool has_foreign_ignore; /* The next change of the patterns is not the user's. */
     bool has_marks;          /* See folder/private.h. */
     bool is_recovered, may_write, may_delete, is_erasing;
+    bool is_revoked;     /* This device is no longer a member. */
+    bool is_refilling;   /* The user is restoring a directory that has lost its marker. */
     bool has_leftovers;  /* In .meshsync/new. */
     bool has_removed;    /* A name may have become free. */
     bool has_shared;     /* The content store has updates on which the rows depend. */
@@ -163,6 +165,7 @@ struct msy_folder {
     uint64_t old_splits;  /* The content store's count when files were last given up. */
     uint64_t old_shed_ms; /* The earliest time to do that again. */
 
+    uint64_t added_ms; /* The Unix time at which a new file was last committed. */
     /* What folder/sequence.h has found out in this step. */
     struct msy_folder_unfinished {
         uint64_t count; /* Local changes that wait. */

@@ -8,11 +8,12 @@
 
 #include "base/date.h"
 #include "folder/old.h"
+#include "folder/stale.h"
 #include "folder/versions.h"
 #include "folder/work.h"
 #include "secure/crypto.h"
 
-enum { DELETED_KEY_LETTERS = 64, DELETED_BLOCK_BYTES = 64 };
+enum { DELETED_BLOCK_BYTES = 64 };
 
 static const char *deleted_key_file(struct msy_folder *folder, uint64_t slot)
 {
@@ -31,34 +32,40 @@ static int deleted_write_key(struct msy_disk *disk, const char *file, const char
     return result;
 }
 
-/* Returns the encrypted or decrypted `data`, or NULL without the key. The hash is the nonce. */
-static const char *deleted_crypt(struct msy_folder *folder,
-                                 const struct msy_folder_deleted *deleted, bool creates_key)
+/* Returns the key of a slot's day, or "". */
+static const char *deleted_key(struct msy_folder *folder, uint64_t slot, bool creates)
 {
-    const struct msy_content_root *root = &deleted->copy.content.root;
-    const char *file = deleted_key_file(folder, deleted->slot);
-    char key[DELETED_KEY_LETTERS + 1] = "";
+    const char *file = deleted_key_file(folder, slot);
+    char key[MSY_DELETED_KEY_LETTERS + 1] = "";
     size_t len = 0;
-    if (root->size == 0) {
-        return "";
-    }
-    if (msy_disk_read(&folder->disk, file, key, DELETED_KEY_LETTERS, &len) != 0 ||
-        len != DELETED_KEY_LETTERS) {
+    if (msy_disk_read(&folder->disk, file, key, MSY_DELETED_KEY_LETTERS, &len) != 0 ||
+        len != MSY_DELETED_KEY_LETTERS) {
         const struct msy_entropy entropy = folder->space->node->entropy;
-        entropy.fill(entropy.user, (uint8_t *)key, DELETED_KEY_LETTERS);
-        for (size_t i = 0; i < DELETED_KEY_LETTERS; i++) {
+        entropy.fill(entropy.user, (uint8_t *)key, MSY_DELETED_KEY_LETTERS);
+        for (size_t i = 0; i < MSY_DELETED_KEY_LETTERS; i++) {
             key[i] = (char)('a' + (uint8_t)key[i] % 16);
         }
-        if (!creates_key || deleted_write_key(&folder->disk, file, key) != 0) {
-            return NULL;
+        if (!creates || deleted_write_key(&folder->disk, file, key) != 0) {
+            return "";
         }
+    }
+    return msy_rows_text(&folder->rows, msy_bytes(key, MSY_DELETED_KEY_LETTERS));
+}
+
+/* Returns the encrypted or decrypted `data`, or NULL without the key. The hash is the nonce. */
+static const char *deleted_crypt(struct msy_folder *folder,
+                                 const struct msy_folder_deleted *deleted, const char *key)
+{
+    const struct msy_content_root *root = &deleted->copy.content.root;
+    if (root->size == 0 || key[0] == 0) {
+        return root->size == 0 ? "" : NULL;
     }
     uint8_t *out = msy_rows_take(&folder->rows, root->size);
     uint8_t block[DELETED_BLOCK_BYTES];
     for (size_t i = 0; out != NULL && i < root->size; i++) {
         const uint8_t counter = (uint8_t)(i / sizeof block);
         const meshsync_bytes parts[] = {
-            msy_bytes(key, DELETED_KEY_LETTERS), {root->id, sizeof root->id}, {&counter, 1}};
+            msy_bytes(key, MSY_DELETED_KEY_LETTERS), {root->id, sizeof root->id}, {&counter, 1}};
         if (i % sizeof block == 0) {
             msy_hash(block, sizeof block, parts, 3);
         }
@@ -72,6 +79,23 @@ static void deleted_code(struct msy_row_codec *codec, struct msy_folder_deleted 
 {
     deleted->slot = msy_row_number(codec, deleted->slot);
     msy_folder_copy_code(codec, &deleted->copy, "");
+}
+
+static void deleted_put(struct msy_folder *folder, meshsync_bytes key,
+                        struct msy_folder_deleted *deleted)
+{
+    struct msy_rows *rows = &folder->rows;
+    const size_t size = deleted->copy.content.root.size;
+    const char *sealed =
+        deleted->data != NULL && size > 0 && msy_rows_ok(rows)
+            ? deleted_crypt(folder, deleted, deleted_key(folder, deleted->slot, true))
+            : NULL;
+    struct msy_row_codec codec = msy_row_encoder(rows);
+    deleted_code(&codec, deleted);
+    if (sealed != NULL) {
+        (void)msy_rows_check(rows, msy_buf_append(&rows->value, sealed, size), NULL);
+    }
+    msy_rows_put(rows, MSY_ROW_DELETED, key, msy_buf_bytes(&rows->value));
 }
 
 static bool deleted_is_renamed(const struct msy_folder_batch *batch,
@@ -110,17 +134,7 @@ void msy_deleted_note(struct msy_folder_batch *batch)
         if (action->type == MSY_DO_DELETE && content->root.size <= MSY_CONTENT_INLINE_BYTES_MAX) {
             deleted.data = msy_folder_live_data(folder, action->path, content);
         }
-        const char *sealed = deleted.data != NULL && msy_folder_ok(folder)
-                                 ? deleted_crypt(folder, &deleted, true)
-                                 : NULL;
-        struct msy_row_codec codec = msy_row_encoder(&folder->rows);
-        deleted_code(&codec, &deleted);
-        if (sealed != NULL) {
-            (void)msy_rows_check(&folder->rows,
-                                 msy_buf_append(&folder->rows.value, sealed, content->root.size),
-                                 NULL);
-        }
-        msy_rows_put(&folder->rows, MSY_ROW_DELETED, key, msy_buf_bytes(&folder->rows.value));
+        deleted_put(folder, key, &deleted);
     }
 }
 
@@ -137,7 +151,7 @@ bool msy_deleted_get(struct msy_folder *folder, meshsync_bytes key,
     struct msy_folder_content found = deleted->copy.content;
     if (msy_folder_ok(folder) && msy_cursor_left(&codec.cursor) == found.root.size) {
         deleted->data = (const char *)value.data + value.len - found.root.size;
-        deleted->data = deleted_crypt(folder, deleted, false);
+        deleted->data = deleted_crypt(folder, deleted, deleted_key(folder, deleted->slot, false));
     }
     if (deleted->data != NULL && found.root.size > 0) { /* An erasure may have changed the key. */
         msy_folder_identify(folder, msy_bytes(deleted->data, found.root.size), &found.root);
@@ -147,19 +161,32 @@ bool msy_deleted_get(struct msy_folder *folder, meshsync_bytes key,
     return msy_folder_ok(folder) && !msy_folder_old_is_expired(deleted->slot);
 }
 
-void msy_deleted_review(struct msy_folder *folder, bool drops_all)
+void msy_deleted_read_keys(struct msy_folder *folder, struct msy_deleted_keys *keys)
+{
+    for (uint64_t i = 0, day = msy_clock_unix_ms() / MSY_DAY_MS; i < MSY_DELETED_DAYS; i++, day--) {
+        const char *key = deleted_key(folder, day * MSY_DAY_MS << MSY_FOLDER_SLOT_SHIFT, false);
+        memcpy(keys->of_day[day % MSY_DELETED_DAYS], key, strlen(key) + 1);
+    }
+}
+
+void msy_deleted_review(struct msy_folder *folder, const struct msy_deleted_keys *former)
 {
     for (struct msy_row row = {.kind = MSY_ROW_DELETED}; msy_folder_next(folder, &row);) {
         struct msy_folder_deleted deleted = {.data = NULL};
         struct msy_row_codec codec = msy_row_decoder(&folder->rows, row.value);
         deleted_code(&codec, &deleted);
-        if (drops_all && msy_cursor_left(&codec.cursor) > 0) {
+        const size_t size = msy_cursor_left(&codec.cursor);
+        const uint64_t day = (deleted.slot >> MSY_FOLDER_SLOT_SHIFT) / MSY_DAY_MS;
+        if (former == NULL && size > 0) {
             (void)msy_disk_remove(&folder->disk, deleted_key_file(folder, deleted.slot), false);
         }
-        if (drops_all || msy_folder_old_is_expired(deleted.slot) ||
-            (folder->is_erasing &&
-             !msy_folder_is_in_history(folder, deleted.copy.local, &deleted.copy, 0))) {
+        if (former == NULL || msy_folder_old_is_expired(deleted.slot) ||
+            msy_stale_is_erased(folder, deleted.copy.local, &deleted.copy)) {
             msy_rows_delete(&folder->rows, row.kind, row.key);
+        } else if (folder->is_erasing && size == deleted.copy.content.root.size) {
+            deleted.data = (const char *)row.value.data + row.value.len - size;
+            deleted.data = deleted_crypt(folder, &deleted, former->of_day[day % MSY_DELETED_DAYS]);
+            deleted_put(folder, row.key, &deleted);
         }
     }
 }

@@ -15,7 +15,15 @@ struct msy_folder_deleted {
 void msy_deleted_note(struct msy_folder_batch *batch);
 bool msy_deleted_get(struct msy_folder *folder, meshsync_bytes key,
                      struct msy_folder_deleted *deleted);
-/* Drops the expired paths, and during an erasure those that have left the history. */
-void msy_deleted_review(struct msy_folder *folder, bool drops_all);
+
+enum { MSY_DELETED_DAYS = 9, MSY_DELETED_KEY_LETTERS = 64 };
+struct msy_deleted_keys {
+    char of_day[MSY_DELETED_DAYS][MSY_DELETED_KEY_LETTERS + 1];
+};
+/* Reads the daily keys before an erasure destroys them. `keys` starts as zeros. */
+void msy_deleted_read_keys(struct msy_folder *folder, struct msy_deleted_keys *keys);
+/* Drops the expired and erased paths, or all if `former` is NULL. During an erasure, the others get
+ * new keys in place of the former ones. */
+void msy_deleted_review(struct msy_folder *folder, const struct msy_deleted_keys *former);
 
 #endif

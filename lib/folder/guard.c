@@ -12,6 +12,7 @@ enum {
     GUARD_MINUTES = 10,
     GUARD_REBUILD_SHARE = 10, /* A new generation may be smaller by this fraction. */
     GUARD_PAUSE_MS = 2000,    /* A deletion that has not grown for this long is complete. */
+    GUARD_ANSWER_MS = 30000,  /* Time for a peer to end a hold by showing its release. */
     GUARD_PAUSES_MAX = 30,
     GUARD_PAUSE_BYTES = 1 << 18, /* A few smaller files are not worth a pause. */
     GUARD_TICK_MS = 10,          /* The times of files lag behind the clock by up to one tick. */
@@ -36,7 +37,7 @@ struct msy_folder_guard {
     /* The rest is not stored. */
     struct guard_sum fresh, room; /* New files beside undecided deletions, and a bound for that. */
     uint64_t missing;             /* The folder's count when `room` was computed. */
-    uint64_t pause_ms, pauses, paused_files, count_ms, waiting;
+    uint64_t pause_ms, pauses, paused_files, count_ms, waiting, answer_ms;
     bool is_blocking; /* New files wait. */
     bool must_count, must_store, has_released, doubts_peers;
 };
@@ -51,8 +52,9 @@ struct guard_member {
 struct guard_count {
     struct guard_sum lost, gained, queued, peak;
     uint64_t held;
-    bool is_default;     /* The collection's guard. */
-    uint64_t synced_hlc; /* When the last of the queued files was synced. */
+    struct msy_content_root largest; /* Of the queued files. */
+    bool is_default;                 /* The collection's guard. */
+    uint64_t synced_hlc;             /* When the last of the queued files was synced. */
 };
 
 static uint64_t guard_min(uint64_t a, uint64_t b)
@@ -262,6 +264,9 @@ static void guard_count_queued(struct msy_folder *folder, struct msy_folder_entr
         const struct msy_disk_stamp *stamp = &record.copies[0].stamp;
         const uint64_t latest = ((uint64_t)stamp->ctime_ns / 1000000 + GUARD_PAUSE_MS) << 16;
         count->queued = guard_plus(count->queued, guard_size(stamp));
+        if (stamp->size > count->largest.size) {
+            count->largest = record.copies[0].content.root;
+        }
         if (entry != NULL && latest > count->synced_hlc) {
             count->synced_hlc = guard_max(
                 count->synced_hlc, guard_min(guard_commit_hlc(folder, entry, &record), latest));
@@ -334,6 +339,10 @@ static uint64_t guard_limit(struct msy_folder *folder, const struct guard_count 
     }
     if (folder->guard_bytes != 0) {
         return folder->guard_bytes;
+    }
+    if (!folder->is_from_0_4 && guard_net(folder->guard, count).bytes > GUARD_BYTES_MIN &&
+        !msy_stall_peers_retain(folder)) {
+        msy_stall_find_keeper(folder, &count->largest);
     }
     folder->guard->doubts_peers = !folder->is_from_0_4 && !msy_stall_peers_retain(folder);
     return folder->is_from_0_4 || folder->guard->doubts_peers
@@ -546,6 +555,8 @@ static bool guard_judge(struct msy_folder *folder, struct msy_folder_entry *entr
     const bool holds = (exceeds && !is_rebuild && !is_packing) || net - replaced > limit;
     if (holds && !was_holding) {
         guard->peak = count.peak;
+        guard->answer_ms =
+            guard->doubts_peers && !exceeds ? msy_clock_mono_ms() + GUARD_ANSWER_MS : 0;
         guard->is_blocking = true;
         guard_store(folder);
     } else if (!holds && count.lost.files + count.gained.files > 0) {
@@ -623,10 +634,18 @@ bool msy_folder_guard_review(struct msy_folder *folder)
     return false;
 }
 
-bool msy_folder_guard_escaped(const struct msy_folder *folder)
+uint64_t msy_folder_guard_escaped(const struct msy_folder *folder)
 {
     return folder->guard != NULL && folder->guard->peak.files > 0 &&
-           guard_recent(folder->guard).drop.files > 0;
+                   guard_recent(folder->guard).drop.files > 0
+               ? guard_min((folder->guard->minute + 1) * 60000, msy_clock_unix_ms())
+               : 0;
+}
+
+bool msy_folder_guard_awaits_answer(const struct msy_folder *folder)
+{
+    return folder->guard != NULL && folder->guard->doubts_peers &&
+           msy_clock_mono_ms() < folder->guard->answer_ms;
 }
 
 void msy_folder_guard_explain(struct msy_folder *folder)
@@ -636,7 +655,7 @@ void msy_folder_guard_explain(struct msy_folder *folder)
         (void)msy_fail(&folder->reason, MESHSYNC_OK, "deletions%s are held%s: approve or restore%s",
                        guard->waiting > 0 ? " and new files" : "",
                        guard->doubts_peers ? ", and a peer may run a release before 0.5" : "",
-                       msy_folder_guard_escaped(folder)
+                       msy_folder_guard_escaped(folder) != 0
                            ? " the deleted files; restore a directory by name to include those "
                              "deleted shortly before the hold"
                            : " the deleted files");

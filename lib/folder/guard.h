@@ -27,8 +27,11 @@ bool msy_folder_guard_renames(struct msy_folder *folder, meshsync_bytes key,
 void msy_folder_guard_admit(struct msy_folder_batch *batch, uint32_t flags);
 /* Call this when the queues rest. Returns true if the guard needs another step. */
 bool msy_folder_guard_review(struct msy_folder *folder);
-/* True if part of a held deletion may have been committed before it reached the limit. */
-bool msy_folder_guard_escaped(const struct msy_folder *folder);
+/* If part of a held deletion may have been committed before it reached the limit, returns the Unix
+ * time by which the hold had begun, and otherwise 0. */
+uint64_t msy_folder_guard_escaped(const struct msy_folder *folder);
+/* True if the hold is likely to end by itself, and is not worth a warning yet. */
+bool msy_folder_guard_awaits_answer(const struct msy_folder *folder);
 /* Sets the reason of an idle folder with held deletions. */
 void msy_folder_guard_explain(struct msy_folder *folder);
 

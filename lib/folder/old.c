@@ -246,7 +246,7 @@ static void old_visit(struct msy_folder *folder, const struct msy_row *row, bool
     struct msy_folder_old old;
     msy_folder_old_decode(&folder->rows, row->key, row->value, &old);
     const char *file = msy_folder_slot(folder, MSY_FOLDER_OLD, old.slot);
-    removes |= folder->is_erasing && !msy_folder_is_in_history(folder, old.path, &old.copy, 0);
+    removes |= msy_stale_is_erased(folder, old.path, &old.copy);
     if (!msy_folder_ok(folder)) {
         return;
     }
@@ -511,7 +511,6 @@ void msy_folder_old_review(struct msy_folder *folder)
     for (struct msy_row row = {.kind = MSY_ROW_OLD}; msy_folder_next(folder, &row);) {
         old_visit(folder, &row, false);
     }
-    msy_deleted_review(folder, false);
     old_remove_unknown(folder);
 }
 
@@ -544,5 +543,5 @@ void msy_folder_old_clean(struct msy_folder *folder, meshsync_content_report *re
 void msy_folder_old_discard(struct msy_folder *folder)
 {
     msy_folder_old_clean(folder, &(meshsync_content_report){.count = 0});
-    msy_deleted_review(folder, true);
+    msy_deleted_review(folder, NULL);
 }

@@ -25,7 +25,7 @@ bool msy_folder_old_get(struct msy_folder *folder, const char *path);
 /* Gives up the files of split contents, and removes those that have expired or are displaced. */
 void msy_folder_old_expire(struct msy_folder *folder);
 /* Looks at every file. One that a program has written to since it was synced returns to the folder
- * under a new name. During an erasure, those that have left the history are removed. */
+ * under a new name. Erased ones are removed. */
 void msy_folder_old_review(struct msy_folder *folder);
 /* Removes all files at the user's request, and adds them to the report. */
 void msy_folder_old_clean(struct msy_folder *folder, meshsync_content_report *report);

@@ -14,6 +14,7 @@ static meshsync_status past_walk(struct msy_keylog *log, struct msy_store_txn *t
                          (status = msy_keylog_next(log, txn, &change, NULL)) == MESHSYNC_OK;
          i++) {
         const int32_t type = change.ops_count > 0 ? change.ops[0].type : MESHSYNC_EVENT_DELETE;
+        found->exists = true;
         found->has_erasure |= change.erasure != 0 || type == MESHSYNC_EVENT_ERASED;
         if (i == 0 && type == MESHSYNC_EVENT_DELETE) {
             found->deletion_hlc = change.hlc;

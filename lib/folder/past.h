@@ -9,7 +9,7 @@ struct msy_past {
     uint32_t puts;         /* Since the key was last deleted. */
     uint64_t deletion_hlc; /* Of the last change if that is a deletion, or 0. */
     uint64_t deleter;      /* The start of the id of its device. */
-    bool has_erasure;
+    bool exists, has_erasure;
 };
 struct msy_past msy_past_read(struct msy_folder *folder, meshsync_bytes key, uint64_t changes_max);
 

@@ -12,7 +12,6 @@
 #include "files/ignore.h"
 #include "folder/patterns.h"
 #include "fs/fs.h"
-#include "fs/identity.h"
 #include "fs/tree.h"
 #include "secure/crypto.h"
 
@@ -198,9 +197,4 @@ void msy_private_approve(struct msy_folder *folder, const char *path, const char
          path = msy_folder_parent(folder, path)) {
         private_unmark(folder, path);
     }
-}
-
-void msy_private_get_birth(struct msy_folder *folder, const char *local, int64_t *unix_ns)
-{
-    msy_fs_get_birth(msy_folder_absolute(folder, local), unix_ns);
 }

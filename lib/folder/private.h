@@ -30,7 +30,5 @@ enum msy_folder_hold msy_private_check(struct msy_folder *folder, const char *pa
                                        bool is_directory);
 /* Removes the marks of a path and of those of its directories that the pattern selects. */
 void msy_private_approve(struct msy_folder *folder, const char *path, const char *pattern);
-/* Gets the time at which a file was created. Leaves `*unix_ns` as it is if that is unknown. */
-void msy_private_get_birth(struct msy_folder *folder, const char *local, int64_t *unix_ns);
 
 #endif

@@ -8,6 +8,7 @@
 #include <meshsync/version.h>
 
 #include "folder/layout.h"
+#include "folder/past.h"
 #include "folder/serial.h"
 #include "fs/identity.h"
 #include "fs/kernel.h"
@@ -79,18 +80,6 @@ struct rebuild_survey {
     char path[REBUILD_PATH_BYTES];
 };
 
-static bool rebuild_has_history(struct msy_folder *folder, meshsync_bytes key)
-{
-    meshsync_history_change change = {.size = sizeof change};
-    meshsync_history *history = NULL;
-    const bool is_new =
-        meshsync_history_open(folder->space->handle, folder->collection, &(meshsync_path){&key, 1},
-                              &history, NULL) == MESHSYNC_OK &&
-        meshsync_history_next(history, &change, NULL) == MESHSYNC_E_END;
-    meshsync_history_close(history);
-    return !is_new;
-}
-
 static void rebuild_date(struct msy_folder *folder, struct rebuild_survey *survey,
                          const struct msy_disk_stamp *stamp)
 {
@@ -103,7 +92,7 @@ static void rebuild_date(struct msy_folder *folder, struct rebuild_survey *surve
         const struct msy_folder_copy *copy =
             msy_folder_record_at(&folder->rows, survey->path, &record);
         survey->has_outdated = copy != NULL ? stamp->mtime_ns < copy->stamp.mtime_ns
-                                            : rebuild_has_history(folder, record.key);
+                                            : msy_past_read(folder, record.key, 1).exists;
     }
 }
 

@@ -6,8 +6,9 @@
 #include "folder/versions.h"
 
 /* Commits the last earlier version of each selected path, and returns their number. If the bytes of
- * some are nowhere, folder->reason says so. */
+ * some are nowhere, folder->reason says so.
+ * See folder/generations.h for `held_ms`. */
 uint64_t msy_folder_restore_versions(struct msy_folder *folder, struct msy_folder_entry *entry,
-                                     const char *pattern);
+                                     const char *pattern, uint64_t held_ms);
 
 #endif

@@ -42,7 +42,7 @@ enum msy_row_kind {
     MSY_ROW_GROUPED = 17,   /* and this one. */
     MSY_ROW_WATCH = 18,     /* be32 inotify descriptor: the directory. */
     MSY_ROW_DIRECTORY = 19, /* be64 position: a directory that a scan has yet to read. */
-    MSY_ROW_RESTORE = 20,   /* key: the slot of the version that is being restored. */
+    MSY_ROW_RESTORE = 20,   /* key: the slot to restore. Or an erased key (folder/stale.h). */
     MSY_ROW_PUT = 21,       /* be64 LSN, content: what a restore knows of local changes. */
     MSY_ROW_LEAVING = 22,   /* key: a file that may be released after its hand-over. */
     MSY_ROW_GUARD = 23,     /* "net": the losses. "k/" key: in a hold. "p" device: a peer. */

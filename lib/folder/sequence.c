@@ -10,11 +10,15 @@
 #include "folder/versions.h"
 #include "folder/watch.h"
 #include "folder/whole.h"
+#include "fs/identity.h"
 
 enum {
     SEQUENCE_POLL_MS = 100,
-    SEQUENCE_WAIT_MS = 10000, /* Every file settles or is found open sooner. */
-    SEQUENCE_FILES = 4096     /* Postponed files and problems to look at. */
+    SEQUENCE_WAIT_MS = 10000,    /* Every file settles or is found open sooner. */
+    SEQUENCE_EARLIER_MS = 60000, /* A file that was begun earlier does not replace a deleted one. */
+    SEQUENCE_IDLE_MS = 30000,    /* Nor does one that is idle while later files are finished, */
+    SEQUENCE_LATER_MS = 2000,    /* which were not just settling at its last write. */
+    SEQUENCE_FILES = 4096        /* Postponed files and problems to look at. */
 };
 
 static bool sequence_is_small(const struct msy_folder_copy *copy,
@@ -41,13 +45,52 @@ static void sequence_note(struct msy_folder *folder, const char *local, uint64_t
     }
 }
 
+static void sequence_note_open(struct msy_folder *folder, const struct msy_folder_record *record,
+                               struct msy_sequence *found)
+{
+    struct msy_sequence_open file = {record->wait_time, folder->watched_ms, ""};
+    struct msy_sequence_open *oldest = found->open;
+    struct msy_disk_stamp stamp;
+    if (msy_disk_stat(&folder->disk, record->path, &stamp) == 0) {
+        file.written_ms = (uint64_t)stamp.ctime_ns / 1000000;
+        if (msy_live_was_idle(record)) { /* Its commit has reset `wait_time`. */
+            msy_fs_get_birth(msy_folder_absolute(folder, record->path), &stamp.ctime_ns);
+            file.began_ms = (uint64_t)stamp.ctime_ns / 1000000;
+        }
+    }
+    (void)snprintf(file.path, sizeof file.path, "%s", record->path);
+    for (size_t i = 1; i < sizeof found->open / sizeof *found->open; i++) {
+        oldest = found->open[i].began_ms < oldest->began_ms ? &found->open[i] : oldest;
+    }
+    *oldest = file.began_ms > oldest->began_ms ? file : *oldest;
+}
+
+/* Returns an open file that may belong to a change, or NULL. A database that stays open for days
+ * must not stop the rest of the folder. */
+static const char *sequence_find_writer(struct msy_folder *folder,
+                                        const struct msy_sequence *sequence, uint64_t noticed_ms,
+                                        bool is_edit)
+{
+    for (size_t i = 0; i < sizeof sequence->open / sizeof *sequence->open; i++) {
+        const struct msy_sequence_open *file = &sequence->open[i];
+        const bool is_passed = is_edit
+                                   ? folder->watched_ms > file->written_ms + SEQUENCE_WAIT_MS
+                                   : folder->watched_ms > file->written_ms + SEQUENCE_IDLE_MS &&
+                                         folder->added_ms > file->written_ms + SEQUENCE_LATER_MS;
+        if (!is_passed && file->began_ms <= noticed_ms + SEQUENCE_WAIT_MS &&
+            noticed_ms <= file->began_ms + (is_edit ? SEQUENCE_WAIT_MS : SEQUENCE_EARLIER_MS)) {
+            return file->path;
+        }
+    }
+    return NULL;
+}
+
 static void sequence_survey(struct msy_folder *folder, bool deletes, struct msy_sequence *found)
 {
     struct msy_row row = {.kind = MSY_ROW_LATER};
     const char *local = NULL;
     uint64_t age_ms = 0;
-    *found =
-        (struct msy_sequence){.is_known = true, .settling_ms = UINT64_MAX, .open_ms = UINT64_MAX};
+    *found = (struct msy_sequence){.is_known = true, .settling_ms = UINT64_MAX};
     if (msy_folder_has_lost_events(folder) || (deletes && folder->unfinished.is_edit_settling)) {
         found->settling_ms = 1;
     }
@@ -72,10 +115,8 @@ static void sequence_survey(struct msy_folder *folder, bool deletes, struct msy_
          i++) {
         struct msy_folder_record record;
         msy_folder_record_get(&folder->rows, row.key, &record);
-        const uint64_t open_ms = msy_live_was_idle(&record) ? 0 : record.wait_time;
-        if (open_ms < found->open_ms && msy_live_is_awaited(folder, &record)) {
-            found->open_ms = open_ms;
-            (void)snprintf(found->open, sizeof found->open, "%s", record.path);
+        if (msy_live_is_awaited(folder, &record)) {
+            sequence_note_open(folder, &record, found);
         }
     }
 }
@@ -110,24 +151,24 @@ static bool sequence_awaits_files(struct msy_folder *folder, const struct msy_ro
     meshsync_bytes noticed = msy_bytes(bytes, sizeof bytes);
     msy_put_be64(bytes, now_ms);
     /* The files of a deleted directory share one row, which stays until the queues are empty. */
-    const char *directory = sequence->settling_ms != UINT64_MAX || sequence->open_ms != UINT64_MAX
+    const char *directory = sequence->settling_ms != UINT64_MAX || sequence->open[0].began_ms != 0
                                 ? msy_whole_missing_parent(folder, path)
                                 : "";
     const meshsync_bytes key = directory[0] != 0 ? msy_key_name(directory) : row->key;
     const bool has_waited = msy_rows_get(&folder->rows, MSY_ROW_NOTICED, key, &noticed);
     const uint64_t noticed_ms = msy_get_be64(noticed.data);
-    const bool awaits_writer = sequence->open_ms <= noticed_ms + SEQUENCE_WAIT_MS;
+    const char *writer = sequence_find_writer(folder, sequence, noticed_ms, edited_ms != 0);
     const bool is_settling =
         (edited_ms != 0 && msy_folder_is_unsettled(folder, path)) ||
         (sequence->settling_ms <= (edited_ms > noticed_ms ? edited_ms : noticed_ms) &&
          now_ms - noticed_ms < SEQUENCE_WAIT_MS);
-    if (awaits_writer) {
-        (void)snprintf(state->path, sizeof state->path, "%s", sequence->open);
+    if (writer != NULL) {
+        (void)snprintf(state->path, sizeof state->path, "%s", writer);
     } else if (is_settling) {
         state->is_edit_settling |= edited_ms != 0;
         msy_folder_due(&folder->later_ms, msy_clock_mono_ms() + SEQUENCE_POLL_MS);
     }
-    const bool waits = awaits_writer || is_settling;
+    const bool waits = writer != NULL || is_settling;
     if (waits && !has_waited) {
         msy_rows_put(&folder->rows, MSY_ROW_NOTICED, key, noticed);
     } else if (!waits && has_waited) {

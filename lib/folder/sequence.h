@@ -8,8 +8,11 @@
 /* What changes may have to wait for. It serves one queue of one batch, and starts as zeros. */
 struct msy_sequence {
     bool is_known;
-    uint64_t settling_ms, open_ms; /* The Unix times of the earliest such files, or UINT64_MAX. */
-    char open[80];                 /* The start of the path of the open one. */
+    uint64_t settling_ms; /* The Unix time of the earliest unsettled file, or UINT64_MAX. */
+    struct msy_sequence_open {
+        uint64_t began_ms, written_ms; /* Unix times, or 0. */
+        char path[80];                 /* Its start. */
+    } open[8];                         /* The newest open files. */
 };
 /* True if a queued row must stay in its queue for now. */
 bool msy_sequence_waits(struct msy_folder *folder, const struct msy_row *row,

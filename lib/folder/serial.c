@@ -175,6 +175,8 @@ bool msy_serial_check(struct msy_folder *folder, uint64_t store_id, uint64_t gap
     if (is_old_copy) {
         /* A running node can see the serial long before the last file of the copy. */
         folder->copying_ms = msy_clock_mono_ms() + MSY_FOLDER_COPYING_MS;
+    }
+    if (is_old_copy && !folder->is_refilling) {
         msy_folder_notify(folder,
                           "the directory is an older copy, and is being brought up to date");
     }

@@ -6,11 +6,14 @@
 
 #include <meshsync/version.h>
 
+#include "base/path_encoding.h"
 #include "folder/private.h"
+#include "fs/identity.h"
 #include "log/compact_collections.h"
 #include "state/erasure_list.h"
 
 #define STALE_CONFLICT_LABEL " (conflict 2"
+#define STALE_ALL_KEYS "/"
 
 /* ---- The history of the collection ---- */
 
@@ -39,6 +42,35 @@ static meshsync_status stale_read_erasures(struct msy_folder *folder, const stru
     msy_erased_fini(&erased);
     folder->erased_lsn = status == MESHSYNC_OK ? newest : 0;
     return status;
+}
+
+void msy_stale_list_erased(struct msy_folder *folder)
+{
+    msy_folder_clear(folder, MSY_ROW_RESTORE);
+    const struct msy_view *view = msy_folder_view(folder);
+    struct msy_erased erased;
+    if (view == NULL) {
+        return;
+    }
+    meshsync_status status = msy_erased_init(&erased, folder->alloc, view->txn, view->space);
+    while (status == MESHSYNC_OK && (status = msy_erased_next(&erased)) == MESHSYNC_OK) {
+        const struct msy_pathlog_change *change = erased.change;
+        for (uint32_t i = 0; i < change->ops_count; i++) {
+            struct msy_pathlog_decoded op;
+            uint8_t bytes[MSY_ROW_KEY_BYTES];
+            meshsync_bytes key;
+            msy_pathlog_read(change, &change->ops[i], &op);
+            if (msy_bytes_equal(change->collections[change->ops[i].collection],
+                                msy_key_name(folder->collection))) {
+                msy_rows_put(&folder->rows, MSY_ROW_RESTORE,
+                             msy_path_next(&op.path, bytes, &key) ? key
+                                                                  : msy_key_name(STALE_ALL_KEYS),
+                             msy_key_name(""));
+            }
+        }
+    }
+    msy_erased_fini(&erased);
+    (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
 }
 
 void msy_stale_read_gaps(struct msy_folder *folder)
@@ -214,23 +246,42 @@ static bool stale_is_origin_erased(struct msy_folder *folder, const struct msy_f
 }
 
 /* A former conflict copy was a version of the key that its name has without the label. */
-static struct stale_history stale_read_original(struct msy_folder *folder,
-                                                const struct msy_folder_copy *found)
+static const char *stale_original(struct msy_folder *folder, const char *local)
 {
-    const char *name = msy_file_name(found->local);
+    const char *name = msy_file_name(local);
     const char *label = strstr(name, STALE_CONFLICT_LABEL);
     label = label != NULL ? label : strstr(name, " (name clash ");
     const char *end = label != NULL ? strrchr(label, ')') : NULL;
-    char *path =
-        end != NULL && label > name ? msy_rows_take(&folder->rows, strlen(found->local)) : NULL;
-    struct msy_file_key key;
-    if (path == NULL) {
-        return (struct stale_history){.has_content = false};
+    char *path = end != NULL && label > name ? msy_rows_take(&folder->rows, strlen(local)) : NULL;
+    if (path != NULL) {
+        memcpy(path, local, (size_t)(label - local));
+        memcpy(path + (label - local), end + 1, strlen(end + 1) + 1);
     }
-    const size_t len = (size_t)(label - found->local);
-    memcpy(path, found->local, len);
-    memcpy(path + len, end + 1, strlen(end + 1) + 1);
-    return stale_read_history(folder, msy_file_key_of(msy_key_name(path), &key), found);
+    return path;
+}
+
+static struct stale_history stale_read_original(struct msy_folder *folder,
+                                                const struct msy_folder_copy *found)
+{
+    const char *path = stale_original(folder, found->local);
+    struct msy_file_key key;
+    return path != NULL
+               ? stale_read_history(folder, msy_file_key_of(msy_key_name(path), &key), found)
+               : (struct stale_history){.has_content = false};
+}
+
+bool msy_stale_is_erased(struct msy_folder *folder, const char *path,
+                         const struct msy_folder_copy *copy)
+{
+    const char *names[] = {STALE_ALL_KEYS, path, stale_original(folder, path)};
+    struct msy_file_key key;
+    for (size_t i = 0; i < 3 && folder->is_erasing && names[i] != NULL; i++) {
+        if (msy_rows_get(&folder->rows, MSY_ROW_RESTORE,
+                         msy_file_key_of(msy_key_name(names[i]), &key), NULL)) {
+            return !msy_folder_is_in_history(folder, path, copy, 0);
+        }
+    }
+    return false;
 }
 
 /* Identifies a held file under any name. */
@@ -247,7 +298,7 @@ static meshsync_bytes stale_private_hint(struct msy_folder *folder,
                                          const struct msy_folder_copy *found, uint8_t key[17])
 {
     struct msy_disk_stamp stamp = found->stamp;
-    msy_private_get_birth(folder, found->local, &stamp.mtime_ns);
+    msy_fs_get_birth(msy_folder_absolute(folder, found->local), &stamp.mtime_ns);
     return stale_hint(&stamp, key);
 }
 

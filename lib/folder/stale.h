@@ -36,5 +36,10 @@ void msy_stale_note_retired(struct msy_folder *folder, const char *path,
                             const struct msy_folder_copy *copy);
 /* Counts the held files again. Their total is not stored. */
 void msy_stale_recount(struct msy_folder *folder);
+/* Lists the erased keys in MSY_ROW_RESTORE, for the next function. */
+void msy_stale_list_erased(struct msy_folder *folder);
+/* True during an erasure if a version was erased, and not merely compacted. */
+bool msy_stale_is_erased(struct msy_folder *folder, const char *path,
+                         const struct msy_folder_copy *copy);
 
 #endif

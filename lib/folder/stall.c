@@ -17,6 +17,10 @@ enum stall_state { STALL_NONE = 0, STALL_PAUSED = 1, STALL_HOLDING = 2 }; /* The
 #define STALL_REPORT "folder"
 #define STALL_ANSWER "name" /* The only kind of record that every release lets a reader write. */
 
+/* The row of a peer is empty for a release before 0.5. */
+#define STALL_CURRENT "1"
+#define STALL_KEEPER "2"
+
 /* Iterates over the records of one collection. */
 struct stall_record {
     meshsync_space *space;
@@ -41,16 +45,24 @@ static meshsync_bytes stall_name(const struct stall_record *record)
     return msy_bytes(record->name, record->prefix_len + MESHSYNC_NODE_ID_BYTES);
 }
 
+bool msy_stall_decode(meshsync_bytes array, uint64_t *state, uint64_t *held)
+{
+    struct msy_cursor cursor;
+    uint64_t version = 0;
+    uint32_t count = 0;
+    msy_cursor_init(&cursor, array);
+    return msy_mp_array(&cursor, &count) && count >= 3 && msy_mp_uint(&cursor, &version) &&
+           version == 1 && msy_mp_uint(&cursor, state) && msy_mp_uint(&cursor, held);
+}
+
 /* Only the device's own values count. Of concurrent ones, a stall wins. */
 static meshsync_status stall_read_entry(const struct msy_control_row *row,
                                         const struct msy_leaf_entry *entry,
                                         struct stall_record *record)
 {
     uint8_t author[MESHSYNC_NODE_ID_BYTES];
-    uint64_t at_ms = 0, version = 0, state = 0, held = 0;
-    uint32_t count = 0;
+    uint64_t at_ms = 0, state = 0, held = 0;
     meshsync_bytes payload, array;
-    struct msy_cursor cursor;
     meshsync_status status = msy_control_payload(row->txn, entry, &payload);
     if (status == MESHSYNC_OK) {
         status = msy_access_author(row->txn, row->space, entry->lsn, author, &at_ms);
@@ -59,10 +71,7 @@ static meshsync_status stall_read_entry(const struct msy_control_row *row,
         memcmp(author, record->name + record->prefix_len, sizeof author) != 0) {
         return status;
     }
-    msy_cursor_init(&cursor, array);
-    if (msy_mp_array(&cursor, &count) && count >= 3 && msy_mp_uint(&cursor, &version) &&
-        version == 1 && msy_mp_uint(&cursor, &state) && msy_mp_uint(&cursor, &held) &&
-        state > record->state) {
+    if (msy_stall_decode(array, &state, &held) && state > record->state) {
         record->state = state;
         record->held = held;
         record->since_ms = at_ms;
@@ -150,12 +159,15 @@ static void stall_update(struct msy_folder *folder, uint64_t state, uint64_t hel
         answers |= !record.is_own && record.state == STALL_HOLDING;
     }
     record = stall_begin(folder->space, STALL_ANSWER, folder->collection);
-    answers = answers && stall_next(stall_view(snapshot), &record) == MESHSYNC_E_END;
+    /* Two answers give every device one that is not its own. */
+    for (int i = 0; answers && stall_next(stall_view(snapshot), &record) == MESHSYNC_OK; i++) {
+        answers = i == 0 && !record.is_own;
+    }
     meshsync_snapshot_close(snapshot);
     if (own.state != state || (own.held != held && folder->state == MESHSYNC_FOLDER_IDLE)) {
         stall_write(folder, STALL_REPORT, state, held);
     }
-    if (answers) {
+    if (answers && folder->saved.totals.absent == 0) { /* It keeps the files. */
         stall_write(folder, STALL_ANSWER, STALL_NONE, 0);
     }
 }
@@ -243,7 +255,7 @@ void msy_stall_note_peers(struct msy_folder *folder)
     const meshsync_bytes key = msy_bytes(bytes, sizeof bytes);
     for (uint32_t i = 0;
          msy_node_space_peer_at(space->node, space->number, i, &peer) == MESHSYNC_OK; i++) {
-        const meshsync_bytes retains = msy_key_name(peer.reserved != 0 ? "1" : "");
+        const meshsync_bytes retains = msy_key_name(peer.reserved != 0 ? STALL_CURRENT : "");
         meshsync_bytes known;
         memcpy(bytes + 1, peer.id, sizeof peer.id);
         if (!msy_rows_get(&folder->rows, MSY_ROW_GUARD, key, &known) || known.len != retains.len) {
@@ -253,17 +265,45 @@ void msy_stall_note_peers(struct msy_folder *folder)
     }
 }
 
+void msy_stall_find_keeper(struct msy_folder *folder, const struct msy_content_root *root)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .flags = MESHSYNC_CONTENT_HOLDERS};
+    meshsync_content_info *info = msy_rows_take(&folder->rows, sizeof *info);
+    uint8_t bytes[1 + MESHSYNC_NODE_ID_BYTES] = {'p'};
+    const meshsync_bytes key = msy_bytes(bytes, sizeof bytes);
+    if (info == NULL || root->size <= MSY_CONTENT_INLINE_BYTES_MAX) {
+        return;
+    }
+    memset(info, 0, sizeof *info);
+    info->size = sizeof *info;
+    const meshsync_content_holder *holders = info->holders;
+    const meshsync_value value = msy_folder_value_of(folder, root);
+    msy_folder_close_snapshot(folder);
+    const meshsync_status status =
+        meshsync_content_get_info(folder->space->handle, &value, &options, info, NULL);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < info->holders_count; i++) {
+        meshsync_bytes known;
+        memcpy(bytes + 1, holders[i].device, sizeof holders->device);
+        if (holders[i].holding == MESHSYNC_HOLDING_RETAINED &&
+            msy_rows_get(&folder->rows, MSY_ROW_GUARD, key, &known) && known.len > 0) {
+            msy_rows_put(&folder->rows, MSY_ROW_GUARD, key, msy_key_name(STALL_KEEPER));
+        }
+    }
+}
+
 bool msy_stall_peers_retain(struct msy_folder *folder)
 {
     struct stall_record answer = stall_begin(folder->space, STALL_ANSWER, folder->collection);
     meshsync_space_info info = {.size = sizeof info};
     struct msy_row row = {.kind = MSY_ROW_GUARD, .prefix = msy_key_name("p")};
     const struct msy_view *view = msy_folder_view(folder);
-    bool is_known = false;
+    uint64_t current = 1;
+    bool has_keeper = false;
     msy_stall_note_peers(folder);
     while (view != NULL && msy_rows_next(&folder->rows, &row)) {
         struct msy_access access = {.member = false};
-        if (!is_known || row.value.len == 0) {
+        if (!has_keeper || row.value.len == 0) {
             (void)msy_rows_check(
                 &folder->rows,
                 msy_spaces_may(folder->space->node, view->txn, view->space, row.bytes + 1, &access),
@@ -272,10 +312,13 @@ bool msy_stall_peers_retain(struct msy_folder *folder)
         if (access.member && row.value.len == 0) {
             return false;
         }
-        is_known |= access.member;
+        current += access.member;
+        has_keeper |= access.member && msy_bytes_equal(row.value, msy_key_name(STALL_KEEPER));
     }
-    /* This device's own answer counts too, since only a device of this release can have asked. */
-    return is_known || (view != NULL && stall_next(view, &answer) == MESHSYNC_OK) ||
+    while (!has_keeper && view != NULL && stall_next(view, &answer) == MESHSYNC_OK) {
+        has_keeper = !answer.is_own;
+    }
+    return has_keeper ||
            (meshsync_space_get_info(folder->space->handle, &info, NULL) == MESHSYNC_OK &&
-            info.members <= 1);
+            info.members <= current);
 }

@@ -9,6 +9,7 @@
 #include <meshsync/erase.h>
 
 #include "files/ignore.h"
+#include "folder/deleted.h"
 #include "folder/examine.h"
 #include "folder/follow.h"
 #include "folder/guard.h"
@@ -194,6 +195,7 @@ static bool step_check_space(struct msy_folder *folder)
     const bool may_write = !folder->receive_only && (access.actions & MESHSYNC_ACTION_WRITE) != 0;
     folder->scan_ms = may_write == folder->may_write ? folder->scan_ms : 0;
     folder->may_write = may_write;
+    folder->is_revoked = !access.member && access.decision_lsn != 0;
     folder->may_delete = may_write && (access.actions & MESHSYNC_ACTION_DELETE) != 0;
     if (folder->progress.awaits_peer || (folder->progress.needs_setup && may_write)) {
         folder->progress.awaits_peer = false;
@@ -451,12 +453,22 @@ static void step_clean(struct msy_folder *folder, uint64_t erasure)
         (void)msy_rows_check_errno(&folder->rows, msy_disk_clear(&folder->disk, MSY_FOLDER_NEW),
                                    "clean " MSY_FOLDER_NEW);
     }
-    if (folder->is_erasing || msy_clock_mono_ms() >= folder->old_ms) {
+    struct msy_deleted_keys keys = {{""}};
+    const bool reviews = folder->is_erasing || msy_clock_mono_ms() >= folder->old_ms;
+    if (folder->is_erasing) {
+        msy_stale_list_erased(folder);
+        msy_deleted_read_keys(folder, &keys);
+    }
+    if (reviews) {
         folder->old_ms = msy_clock_mono_ms() + STEP_OLD_MS;
         msy_folder_old_review(folder);
     }
     msy_folder_old_expire(folder);
     msy_layout_clean(folder);
+    if (reviews) {
+        msy_deleted_review(folder, &keys);
+        msy_folder_clear(folder, MSY_ROW_RESTORE);
+    }
     if (folder->progress.totals.pending == 0) { /* After a failure, garbage collection does it. */
         (void)msy_cstore_release_packs(folder->contents, true);
     }
@@ -534,6 +546,10 @@ static void step_explain(struct msy_folder *folder, bool is_settling)
                            folder->may_write ? MSY_FOLDER_PUBLISH_TEXT : "or move them away");
         } else if (totals->held > 0) {
             msy_folder_guard_explain(folder);
+        } else if (folder->is_revoked) {
+            (void)msy_fail(&folder->reason, MESHSYNC_OK,
+                           "this device was removed from the space, so its files may be outdated: "
+                           "ask an administrator for access");
         }
     }
 }
@@ -611,7 +627,8 @@ uint64_t msy_folder_step(struct msy_folder *folder, struct msy_folder_entry *ent
     }
     if (!folder->has_queued) {
         step_notify(folder, &folder->reported.conflicts, totals->conflicts, "conflict copies");
-        step_notify(folder, &folder->reported.held, totals->held,
+        step_notify(folder, &folder->reported.held,
+                    msy_folder_guard_awaits_answer(folder) ? 0 : totals->held,
                     "deletions that are held until they are approved or restored");
         step_notify(
             folder, &folder->reported.stale, totals->stale,

@@ -350,3 +350,12 @@ bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,
     (void)msy_rows_check(&folder->rows, status == MESHSYNC_E_END ? MESHSYNC_OK : status, NULL);
     return is_found;
 }
+
+meshsync_value msy_folder_value_of(struct msy_folder *folder, const struct msy_content_root *root)
+{
+    const struct msy_reference reference = {.root = *root};
+    struct msy_buf *bytes = &folder->rows.value;
+    msy_buf_reset(bytes);
+    (void)msy_rows_check(&folder->rows, msy_reference_encode(&reference, bytes), NULL);
+    return (meshsync_value){.bytes = msy_buf_bytes(bytes), .type = MESHSYNC_VALUE_CONTENT};
+}

@@ -53,6 +53,8 @@ const char *msy_folder_live_data(struct msy_folder *folder, const char *path,
  * committed this very file since that Unix time. */
 bool msy_folder_is_in_history(struct msy_folder *folder, const char *path,
                               const struct msy_folder_copy *copy, uint64_t since_ms);
+/* Returns a reference to a stored content, in rows.value. */
+meshsync_value msy_folder_value_of(struct msy_folder *folder, const struct msy_content_root *root);
 /* Computes the root that identifies bytes in a struct msy_folder_content. */
 void msy_folder_identify(struct msy_folder *folder, meshsync_bytes bytes,
                          struct msy_content_root *root);

@@ -10,6 +10,7 @@
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "replica/common.h"
+#include "replica/delete_limit.h"
 #include "replica/leaf_range.h"
 #include "state/state.h"
 #include "wire/value.h"
@@ -232,71 +233,6 @@ meshsync_status msy_guard_write(struct msy_replica *replica)
     return status;
 }
 
-/* ---- Counting live entries ---- */
-
-struct guard_scan {
-    uint64_t found, enough;
-};
-
-/* NOLINTBEGIN(readability-non-const-parameter): the type of msy_range_fn. */
-static meshsync_status guard_scan_leaf(void *user, meshsync_bytes key, struct msy_leaf *leaf,
-                                       bool *changed)
-/* NOLINTEND(readability-non-const-parameter) */
-{
-    struct guard_scan *scan = (struct guard_scan *)user;
-    (void)key;
-    (void)changed;
-    scan->found += msy_leaf_empty(leaf) ? 0 : 1;
-    return scan->found < scan->enough ? MESHSYNC_OK : MESHSYNC_E_END;
-}
-
-/* Counts the live entries of the collection, and may stop early after finding `enough` entries. For
- * registers and sets, the count comes from the digest. For other types, the scan continues to twice
- * `enough`, so that the next deletions need no scan. */
-static meshsync_status guard_live(struct msy_replica *replica, struct msy_guard *guard,
-                                  uint64_t enough, uint64_t *live)
-{
-    struct msy_ws_digest *digest = NULL;
-    struct guard_scan scan = {.enough = 2 * enough};
-    meshsync_status status = MESHSYNC_OK;
-    if (guard->type == MESHSYNC_REGISTER || guard->type == MESHSYNC_SET) {
-        status = msy_writeset_digest(&replica->set, guard->space, guard->collection, &digest);
-        *live = status == MESHSYNC_OK ? digest->entries : 0;
-        return status;
-    }
-    if (guard->live_known < enough) {
-        status = msy_range_each(replica, guard->space, guard->collection, msy_bytes(NULL, 0),
-                                guard_scan_leaf, &scan);
-        guard->live_known = scan.found;
-    }
-    *live = guard->live_known;
-    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-}
-
-/* Returns E_REFUSED if the new deletions (`count`) plus the recent deletions (`earlier`) exceed the
- * guard's limit. In that case, sets *of to the number of entries that existed before all these
- * deletions. */
-static meshsync_status guard_evaluate(struct msy_replica *replica, struct msy_guard *guard,
-                                      uint64_t count, uint64_t earlier, uint64_t *of)
-{
-    const uint64_t all = count + earlier;
-    uint64_t live = 0;
-    *of = 0;
-    if (count == 0 || all <= guard->keys) {
-        return MESHSYNC_OK;
-    }
-    /* The deletions are within the percentage limit if the collection originally had at least this
-     * many entries. */
-    const uint64_t needed =
-        guard->percent > 0 ? (all * 100 + guard->percent - 1) / guard->percent : UINT64_MAX / 4;
-    meshsync_status status = guard_live(replica, guard, needed - earlier, &live);
-    if (status != MESHSYNC_OK || live + earlier >= needed) {
-        return status;
-    }
-    *of = live + earlier > all ? live + earlier : all;
-    return MESHSYNC_E_REFUSED;
-}
-
 /* ---- Counting deletions ---- */
 
 enum guard_action { GUARD_PUTS, GUARD_ERASES, GUARD_CLEARS };
@@ -333,26 +269,19 @@ struct guard_group {
     uint64_t removed, added; /* `added` counts only files. Neither counts renames. */
     uint64_t *files; /* For each file that is put or deleted: its hash, and 1 if it is deleted. */
     uint32_t files_count;
+    uint64_t bytes[2]; /* Of the files that are put, and of those that are deleted. */
 };
-
-static bool guard_is_file(meshsync_bytes payload, struct msy_reference *reference)
-{
-    meshsync_value value = {.type = MESHSYNC_VALUE_NIL};
-    if (payload.len > 0) {
-        (void)msy_value_decode_timed(payload, &value);
-    }
-    return value.type == MESHSYNC_VALUE_CONTENT && msy_reference_decode(value.bytes, reference);
-}
 
 static bool guard_note_file(struct guard_group *group, meshsync_bytes payload, bool is_deleted)
 {
     struct msy_reference reference;
-    const bool is_file = guard_is_file(payload, &reference);
+    const bool is_file = msy_guard_is_file(payload, &reference);
     if (is_file) {
         const uint64_t hash = reference.data.len > 0
                                   ? msy_crc32c(0, reference.data.data, reference.data.len)
                                   : msy_get_be64(reference.root.id);
         group->files[group->files_count++] = hash << 1 | (is_deleted ? 1 : 0);
+        group->bytes[is_deleted] += reference.root.size;
     }
     return is_file;
 }
@@ -546,7 +475,7 @@ static meshsync_status guard_removes(struct msy_replica *replica, struct msy_spa
         *removes |= deletes && !request->mass;
         if (!msy_bytes_equal(last, intent.collection) &&
             (deletes ||
-             (intent.type == MSY_INTENT_PUT && guard_is_file(intent.payload, &reference)))) {
+             (intent.type == MSY_INTENT_PUT && msy_guard_is_file(intent.payload, &reference)))) {
             last = intent.collection;
             status = guard_load_policy(replica, space, last);
             const struct msy_guard *guard = guard_find(replica, space, last);
@@ -569,7 +498,7 @@ static meshsync_status guard_allow(struct msy_replica *replica, struct msy_guard
     uint64_t of = 0;
     guard_pass_time(guard, replica->now_ms / GUARD_MINUTE_MS);
     const uint64_t earlier = guard_recent(guard);
-    meshsync_status status = guard_evaluate(replica, guard, removed, earlier, &of);
+    meshsync_status status = msy_guard_evaluate(replica, guard, removed, earlier, &of);
     guard->asked = removed;
     guard->forgiven = group->added;
     if (status != MESHSYNC_E_REFUSED) {
@@ -711,7 +640,9 @@ static meshsync_status guard_report(struct msy_replica *replica, const struct ms
 static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard *guard,
                                   const struct guard_group *group, void *user)
 {
-    const uint64_t removed = group->removed;
+    const bool has_files = group->bytes[true] > 0 && guard->type == MESHSYNC_REGISTER;
+    const uint64_t added = has_files ? group->added : 0;
+    const uint64_t removed = group->removed > added ? group->removed - added : 0;
     const struct guard_seen *seen = (const struct guard_seen *)user;
     const uint64_t ms = msy_hlc_ms(seen->change->header.hlc);
     const uint64_t from_ms = guard->others_from_ms;
@@ -723,12 +654,14 @@ static meshsync_status guard_note(struct msy_replica *replica, struct msy_guard 
     }
     if (ms > from_ms + GUARD_WINDOW_MS || ms + GUARD_WINDOW_MS < from_ms) {
         guard->others_from_ms = ms;
-        guard->others_removed = 0;
+        guard->others_removed = guard->others_bytes = 0;
         guard->others_reported = false;
         status = guard_last(replica, seen->space, &guard->others_before);
     }
     if (status == MESHSYNC_OK && !guard->others_reported) {
-        status = guard_evaluate(replica, guard, removed, guard->others_removed, &of);
+        status = has_files
+                     ? msy_guard_evaluate_files(replica, guard, group->bytes, removed, &of)
+                     : msy_guard_evaluate(replica, guard, removed, guard->others_removed, &of);
     }
     guard->others_removed += removed;
     if (status != MESHSYNC_E_REFUSED) {

@@ -234,7 +234,8 @@ struct msy_guard {
     /* Deletions by peers in the current window: */
     uint64_t others_from_ms;
     uint64_t others_removed;
-    struct msy_tip others_before; /* The last change before the window's first deletion. */
+    uint64_t others_bytes, others_live; /* For files: their size, and the entries that were left. */
+    struct msy_tip others_before;       /* The last change before the window's first deletion. */
     bool others_reported;
 };
 

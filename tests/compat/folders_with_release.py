@@ -14,6 +14,7 @@ from support import MESHNODE, Checks, Node, Place, main
 from test_deltas import do
 from test_folder_deletions import write_large
 from test_folder_kept import unpack
+from test_folder_retention import send
 
 
 def holds_large_file(node: Node, data: Path) -> bool:
@@ -43,9 +44,32 @@ def limits(checks: Checks, place: Place) -> None:
         peer.program = MESHNODE
 
 
+def behind_hub(checks: Checks, place: Place) -> None:
+    """The old member never connects to the folder's node."""
+    node, hub, old = place.node("owner"), place.node("hub"), place.node("distant")
+    data = Path(place.path("far/data"))
+    old.program = releases.meshnode(sys.argv[1])
+    do(hub, "space", "create", "lab")
+    assert hub.start()
+    for member in old, node:
+        do(member, "space", "join", hub.run("space", "invite", "lab").out.strip())
+        do(member, "sync")
+    assert node.start()
+    do(node, "folder", "add", "lab", data)
+    for rule in "ask", "all":
+        do(hub, "content", "want", "lab", rule)
+        write_large(data / "large", 20)
+        send(node, hub)
+        (data / "large").unlink()
+        send(node)
+        checks.equal(do(node, "folder", "approve", "lab").one()["count"], int(rule == "ask"),
+                     f"held behind a hub with the rule {rule}")
+
+
 def test(checks: Checks) -> None:
     with Place("folders-release") as place:
         limits(checks, place)
+        behind_hub(checks, place)
         _, (node, data) = unpack(place)
         do(node, "folder", "approve", "lab", "large")  # The current release writes rows too.
         node.program = releases.meshnode(sys.argv[1])

@@ -14,12 +14,13 @@ from pathlib import Path
 
 import support
 from test_deltas import do, edited
+from test_folder_use import tree
 
 SECONDS = 90
 
 
-def unpack(place: support.Place) -> list[tuple[support.Node, Path]]:
-    sample = Path(support.ROOT, "tests/vectors/folders-2.tar.xz")
+def unpack(place: support.Place, store: str = "folders-2") -> list[tuple[support.Node, Path]]:
+    sample = Path(support.ROOT, f"tests/vectors/{store}.tar.xz")
     subprocess.run(["tar", "-xpf", sample, "-C", place.folder], check=True)
     machines = [(place.node(name), Path(place.path(f"{name}-files/data")))
                 for name in ("first", "second")]
@@ -28,8 +29,29 @@ def unpack(place: support.Place) -> list[tuple[support.Node, Path]]:
     return machines
 
 
+def six_rules(checks: support.Checks, place: support.Place) -> None:
+    """Two nodes of release 0.5. The first has deleted "gone", which compaction has discarded, and
+    holds the deletion of "large" together with "new". At the second, an edit of "latest" and the
+    deletion of "ckpt-0" wait for "ckpt-1". The row of "gone" is dated a century ahead."""
+    (first, there), (second, here) = unpack(place, "folders-3")
+    second.run("folder", "sync", "lab", "--timeout", "1")
+    checks.that((here / (here / "latest").read_text()).exists(), "the round still waits")
+    checks.equal(do(first, "folder", "sync", "lab").one()["folders"][0]["held_deletions"], 1,
+                 "the hold stays")
+    checks.that(first.run("get", "lab", "data", "new").code != 0, "the new file still waits")
+    (there / "larger").write_bytes(bytes(20000))
+    checks.equal(do(first, "folder", "sync", "lab").one()["folders"][0]["held_deletions"], 0,
+                 "regaining the peak ends the hold")
+    do(first, "folder", "restore", "lab", "gone")
+    assert second.start() and first.start(peers=[second.address()])
+    checks.that(support.until(lambda: tree(here) == tree(there), SECONDS), "the round ends")
+    checks.equal((here / "gone").read_bytes(), b"kept", "the deletion was remembered")
+
+
 def test(checks: support.Checks) -> None:
     os.umask(0o022)
+    with support.Place("folder-kept") as place:
+        six_rules(checks, place)
     with support.Place("folder-kept") as place:
         (first, there), (second, here) = unpack(place)
 

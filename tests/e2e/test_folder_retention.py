@@ -105,6 +105,10 @@ def compaction(checks: support.Checks, place: support.Place) -> None:
             (there / "later").unlink()
             settle({}, "and is deleted")
             assert support.until(lambda: is_compacted(first) and is_compacted(second), SECONDS)
+            do(first, "erase", "lab", "data", "later")  # The other old files must stay.
+            send(first, second)
+            send(second)
+            checks.equal(holding(there, b"last change of each"), [], "a compacted file is erased")
             checks.equal(do(node, "folder", "restore", "lab", "set").one()["count"], 6, "restored")
     do(first, "erase", "lab", "data", "set/tiny")
     checks.equal(do(first, "folder", "restore", "lab", "set/tiny").one()["count"], 0, "erased")

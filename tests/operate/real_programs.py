@@ -155,9 +155,6 @@ def remove(pair):
     pair.shell("rm -rf mnt/data/run")
     pair.settle("deleting a directory")
     pair.a.must("folder", "restore", "data", "run")
-    # A pattern restores all deletions of seven days, which includes the rotated checkpoints.
-    pair.a.must("folder", "sync", "data")
-    pair.shell("cd mnt/data/run; rm -rf checkpoint-? checkpoint-10")
     pair.settle("restoring it", before)
     for everything in ("mnt/data/*", "mnt/data"):
         pair.shell(f"rm -rf {everything}")

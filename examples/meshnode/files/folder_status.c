@@ -90,7 +90,9 @@ void folder_print_summary(struct cli_context *ctx, const meshsync_folder_info *i
               info->collection, info->receive_only != 0 ? ", receive-only" : "",
               folder_state(ctx, info), group_digits(info->files, count), plural_s(info->files),
               show_bytes(info->bytes, size));
-    if (info->pending_files > 0) {
+    if (info->pending_bytes == 0) { /* Waiting deletions are nothing to fetch. */
+        folder_print_count(ctx, info->pending_files, "waiting change");
+    } else {
         io_printf(&ctx->io, ", %s to fetch (%s)", group_digits(info->pending_files, count),
                   show_bytes(info->pending_bytes, size));
     }
