@@ -466,6 +466,14 @@ void msy_folder_guard_admit(struct msy_folder_batch *batch, uint32_t flags)
     }
 }
 
+void msy_folder_guard_regain(struct msy_folder *folder, const struct msy_folder_content *content)
+{
+    if (folder->guard->peak.files == 0 && content->kind != MSY_CONTENT_DIRECTORY) {
+        guard_move(folder->guard, (struct guard_sum){0, 0},
+                   (struct guard_sum){1, content->root.size}, 0);
+    }
+}
+
 /* ---- Deciding ---- */
 
 /* Queues the members again. The state comes first, so that this continues after a crash. */

@@ -25,6 +25,8 @@ bool msy_folder_guard_renames(struct msy_folder *folder, meshsync_bytes key,
 /* Counts the batch's last action, a put that is no rename, or takes it back if it must wait.
  * `flags` are those of its queued row. Resets the arena of the rows. */
 void msy_folder_guard_admit(struct msy_folder_batch *batch, uint32_t flags);
+/* Counts a restored file, except during a hold, which that must not end. */
+void msy_folder_guard_regain(struct msy_folder *folder, const struct msy_folder_content *content);
 /* Call this when the queues rest. Returns true if the guard needs another step. */
 bool msy_folder_guard_review(struct msy_folder *folder);
 /* If part of a held deletion may have been committed before it reached the limit, returns the Unix

@@ -8,6 +8,7 @@
 #include "files/holders_poll.h"
 #include "folder/deleted.h"
 #include "folder/generations.h"
+#include "folder/guard.h"
 #include "folder/install.h"
 #include "folder/observe.h"
 #include "folder/old.h"
@@ -31,6 +32,8 @@ static bool restore_add(struct msy_folder_batch *batch, struct msy_folder_entry 
         shown != NULL ? msy_folder_version_find(&entry->facts, &shown->content) : -1;
     if (version >= 0) {
         entry->facts.versions[version].is_superseded = true;
+    } else if (shown == NULL) {
+        msy_folder_guard_regain(folder, &copy->content);
     }
     entry->record.path = path;
     entry->record.choice = MSY_CHOICE_GET;

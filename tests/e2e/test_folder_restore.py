@@ -34,7 +34,7 @@ def generations(pair: Pair) -> None:
     before = tree(run)
     write(pair.here / "ballast", os.urandom(100_000))
     settle()
-    for node, lost in (first, run), (second, run), (first, run / "step-2"):
+    for node, lost in (first, run), (first, run / "step-2"), (second, run):
         shutil.rmtree(lost)
         settle()
         for name in "run", "./run/":  # Repeating it goes no further back.
