@@ -12,6 +12,8 @@ import json
 import os
 import random
 import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import meshsync as ms
 import pytest
@@ -285,12 +287,18 @@ def test_an_erasure_can_interrupt_a_snapshot(tmp_path):
         signer["erased"] = "secret"
         mesh.sync()
         signer["0"] = "discarded"
-        signer.update({str(n): n for n in range(30000)})  # Installing outlasts a tick.
+        signer.update({str(n): n for n in range(30000)})  # Installing takes a while.
         mesh.spaces[1].compact()
         mesh.spaces[1].create_bundle(tmp_path / "snapshot")
+        mesh.spaces[0].grant(mesh.nodes[1].id, "member")  # The erasure then needs no signer.
         mesh.spaces[0].erase("register", "erased")
-        mesh.sync((0, 2))
-        mesh.nodes[2].apply_bundle(tmp_path / "snapshot", trust=True)
+        mesh.spaces[0].create_bundle(tmp_path / "erasure")
+        with ThreadPoolExecutor() as pool:
+            applied = pool.submit(mesh.nodes[2].apply_bundle, tmp_path / "snapshot", trust=True)
+            while not applied.done() and "applying" not in str(mesh.spaces[2].info()["install"]):
+                time.sleep(0.001)
+            mesh.nodes[2].apply_bundle(tmp_path / "erasure", trust=True)
+            applied.result()
         assert "erased" not in mesh.table(2, "register") and len(mesh.table(2, "register")) == 30000
 
 
