@@ -201,7 +201,7 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     }
     status = status == MESHSYNC_OK ? tag_list_excluded(draft, txn, space, cut.last) : status;
     if (status == MESHSYNC_OK) {
-        status = msy_cut_digest(&cut, txn, space, digest, &entries);
+        status = msy_cut_digest_derive(&cut, txn, space, digest);
     }
     msy_cut_fini(&cut);
     return status;

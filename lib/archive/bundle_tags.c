@@ -2,6 +2,8 @@
 /* Writes the tags that a bundle's receiver cannot compute, and passes them to the replica. */
 #include "archive/bundle_tags.h"
 
+#include <stdlib.h>
+
 #include "archive/bundle_install.h"
 #include "state/state.h"
 
@@ -69,16 +71,29 @@ static const uint8_t *tags_find(const struct msy_buf *list, const uint8_t id[MSY
     return NULL;
 }
 
-/* Writes all pages of the tag in `entry`, or none if this node cannot read that tag. */
+/* A tag to write. */
+struct tags_choice {
+    uint64_t lsn;
+    uint8_t id[MSY_TAG_ID_BYTES];
+    enum msy_page_base base;
+    bool is_requested;
+    bool is_base; /* True if a node that installs the bundle's snapshot pins this tag. */
+};
+
+/* Writes all pages of a tag, or none if this node cannot read it. `newer` may be NULL. */
 static meshsync_status tags_put_one(struct msy_bundle *bundle, struct msy_store_txn *txn,
-                                    uint32_t space, const uint8_t entry[TAGS_WANTED_BYTES])
+                                    uint32_t space, struct tags_choice *tag,
+                                    const struct tags_choice *newer)
 {
     uint8_t after[MSY_TAG_POSITION_BYTES_MAX];
-    struct msy_tag_page page = {.type = MSY_PAGE_MORE,
-                                .base = (enum msy_page_base)entry[MSY_TAG_ID_BYTES]};
+    struct msy_tag_page page = {.type = MSY_PAGE_MORE, .base = tag->base};
     struct msy_buf rows;
     meshsync_status status = MESHSYNC_OK;
-    memcpy(page.tag, entry, sizeof page.tag);
+    memcpy(page.tag, tag->id, sizeof page.tag);
+    if (newer != NULL && !tag->is_requested) { /* A request must not fail with another tag. */
+        page.base = MSY_BASE_TAG;
+        memcpy(page.base_tag, newer->id, sizeof page.base_tag);
+    }
     msy_buf_init(&rows, bundle->alloc, MSY_ITEM_BYTES_MAX + 2 * TAGS_PAGE_BYTES);
     const uint32_t mark = msy_store_mark(txn);
     while (status == MESHSYNC_OK && page.type == MSY_PAGE_MORE) {
@@ -93,6 +108,7 @@ static meshsync_status tags_put_one(struct msy_bundle *bundle, struct msy_store_
             page.after = msy_bytes(memcpy(after, page.next.data, page.next.len), page.next.len);
         }
     }
+    tag->is_base = tag->is_base && page.type == MSY_PAGE_LAST;
     msy_buf_fini(&rows);
     return status;
 }
@@ -115,11 +131,14 @@ meshsync_status msy_bundle_lacks_tag(struct msy_store_txn *txn, uint32_t space,
     return status;
 }
 
-meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_txn *txn,
-                                    uint32_t space, const struct msy_bundle *base)
+/* Appends a struct tags_choice for each tag that the receiver needs. */
+static meshsync_status tags_choose(struct msy_bundle *bundle, struct msy_store_txn *txn,
+                                   uint32_t space, const struct msy_bundle *base,
+                                   struct msy_buf *chosen)
 {
     struct msy_tag tag = {.name = ""};
-    meshsync_status status = MESHSYNC_OK;
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status = msy_watermark_read(txn, space, &watermark);
     while (status == MESHSYNC_OK && (bundle->info.snapshots > 0 || base->wanted.len > 0)) {
         char after[sizeof tag.name];
         uint8_t entry[TAGS_WANTED_BYTES] = {0};
@@ -133,7 +152,7 @@ meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_
             status = msy_bundle_lacks_tag(txn, space, &tag, &base->vector, &sends);
         }
         if (status != MESHSYNC_OK) {
-            return status == MESHSYNC_E_END ? MESHSYNC_OK : tags_fail(bundle, status);
+            return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
         }
         msy_tag_id(&tag, entry);
         const uint8_t *wanted = tags_find(&base->wanted, entry);
@@ -141,10 +160,47 @@ meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_
         if ((sends || wanted != NULL) && tags_find(&bundle->wanted, entry) == NULL) {
             entry[MSY_TAG_ID_BYTES] = wanted != NULL ? wanted[MSY_TAG_ID_BYTES] : MSY_BASE_NOW;
             status = msy_buf_append(&bundle->wanted, entry, sizeof entry);
-            status = status == MESHSYNC_OK ? tags_put_one(bundle, txn, space, entry)
-                                           : tags_fail(bundle, status);
+            struct tags_choice choice = {.lsn = tag.lsn,
+                                         .base = (enum msy_page_base)entry[MSY_TAG_ID_BYTES],
+                                         .is_requested = wanted != NULL,
+                                         .is_base = tag.lists_excluded && !tag.clash &&
+                                                    tag.lsn < watermark.lsn};
+            memcpy(choice.id, entry, sizeof choice.id);
+            status =
+                status == MESHSYNC_OK ? msy_buf_append(chosen, &choice, sizeof choice) : status;
         }
     }
+    return status;
+}
+
+static int tags_newest_first(const void *a, const void *b)
+{
+    const struct tags_choice *left = (const struct tags_choice *)a;
+    const struct tags_choice *right = (const struct tags_choice *)b;
+    if (left->lsn != right->lsn) {
+        return left->lsn > right->lsn ? -1 : 1;
+    }
+    return memcmp(left->id, right->id, sizeof left->id);
+}
+
+meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_txn *txn,
+                                    uint32_t space, const struct msy_bundle *base)
+{
+    const struct tags_choice *newer = NULL;
+    struct msy_buf chosen;
+    msy_buf_init(&chosen, bundle->alloc, SIZE_MAX / 2); /* bundle->wanted limits their number. */
+    meshsync_status status = tags_choose(bundle, txn, space, base, &chosen);
+    struct tags_choice *tags = (struct tags_choice *)(void *)chosen.data;
+    const size_t count = chosen.len / sizeof *tags;
+    status = status == MESHSYNC_OK ? status : tags_fail(bundle, status);
+    if (count > 1) {
+        qsort(tags, count, sizeof *tags, tags_newest_first);
+    }
+    for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
+        status = tags_put_one(bundle, txn, space, &tags[i], newer);
+        newer = tags[i].is_base ? &tags[i] : newer;
+    }
+    msy_buf_fini(&chosen);
     return status;
 }
 

@@ -336,6 +336,11 @@ meshsync_status msy_cstore_path(struct msy_cstore *store, const struct msy_conte
 /* Verifies a file that was written to since msy_cstore_path() gave it out. Returns E_STORE_CORRUPT
  * if it was damaged. Call this before giving a path out again. */
 meshsync_status msy_cstore_recheck(struct msy_cstore *store, const struct msy_content_root *root);
+/* Gets a persistent number that increases whenever a content stops being stored and kept. Counting
+ * starts with the first call. */
+meshsync_status msy_cstore_losses(struct msy_cstore *store, uint64_t *losses);
+/* Returns false if msy_cstore_recheck() would verify no file. It looks at each plain file. */
+bool msy_cstore_needs_recheck(struct msy_cstore *store);
 
 /* In-place copies: users' files that hold a content. Paths are absolute and may exceed PATH_MAX.
  * The store never changes these files, and ignores one while its stamp differs. These calls accept

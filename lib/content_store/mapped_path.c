@@ -37,6 +37,31 @@ static void path_mark(const struct msy_cstore *store, const char *name, const st
     }
 }
 
+static bool path_is_untouched(const struct msy_cstore *store, const char *name, struct stat *found)
+{
+    return fstatat(store->disk.fd, name, found, 0) == 0 &&
+           ((found->st_mode & 0777) == MSY_CS_SEALED ||
+            (found->st_mtim.tv_nsec == 0 && found->st_mtim.tv_sec % READ_MARK_SECONDS == 0));
+}
+
+bool msy_cstore_needs_recheck(struct msy_cstore *store)
+{
+    struct msy_buf numbers;
+    msy_buf_init(&numbers, store->options.alloc, SIZE_MAX / 2);
+    bool needs =
+        store->dir_fd >= 0 && store->key == NULL && msy_cs_disk_list(&store->disk, &numbers) != 0;
+    for (size_t at = 0; at < numbers.len && !needs; at += sizeof(uint64_t)) {
+        const uint64_t number = msy_get_be64(numbers.data + at);
+        char name[MSY_CS_NAME_BYTES];
+        struct stat found;
+        msy_cs_file_name(&store->disk, number, name);
+        needs = !msy_cs_is_pack(number) && (number & MSY_CS_PART) == 0 &&
+                !path_is_untouched(store, name, &found);
+    }
+    msy_buf_fini(&numbers);
+    return needs;
+}
+
 meshsync_status msy_cstore_recheck(struct msy_cstore *store, const struct msy_content_root *root)
 {
     char name[MSY_CS_NAME_BYTES] = "";
@@ -44,9 +69,7 @@ meshsync_status msy_cstore_recheck(struct msy_cstore *store, const struct msy_co
     struct stat after;
     uint64_t damaged = 0;
     if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || path_find(store, root, name) != MESHSYNC_OK ||
-        (fstatat(store->disk.fd, name, &before, 0) == 0 &&
-         ((before.st_mode & 0777) == MSY_CS_SEALED ||
-          (before.st_mtim.tv_nsec == 0 && before.st_mtim.tv_sec % READ_MARK_SECONDS == 0)))) {
+        path_is_untouched(store, name, &before)) {
         return MESHSYNC_OK;
     }
     const meshsync_status status = msy_cstore_verify(store, root, NULL, &damaged);

@@ -156,6 +156,35 @@ static bool record_is_fetched(const struct msy_cs_record *record)
     return record->is.pins > 0 ? msy_cs_is_local(record) : msy_cs_is_complete(record);
 }
 
+#define RECORD_LOSSES_KEY msy_bytes("l", 1)
+
+static bool record_is_safe(const struct msy_cs_fields *fields, uint64_t size)
+{
+    return msy_cs_has_bytes(fields) && fields->stored_bytes == size &&
+           (fields->flags & MSY_CSTORE_KEEP) != 0;
+}
+
+static void record_count_loss(struct msy_cstore *store, const struct msy_cs_record *record)
+{
+    uint64_t losses = 0;
+    if (record_is_safe(&record->was, record->root.size) &&
+        !record_is_safe(&record->is, record->root.size) &&
+        msy_cs_get_numbers(store, RECORD_LOSSES_KEY, &losses, sizeof losses)) {
+        losses += 1;
+        msy_cs_put_numbers(store, RECORD_LOSSES_KEY, &losses, sizeof losses);
+    }
+}
+
+meshsync_status msy_cstore_losses(struct msy_cstore *store, uint64_t *losses)
+{
+    msy_cs_begin_update(store);
+    if (!msy_cs_get_numbers(store, RECORD_LOSSES_KEY, losses, sizeof *losses)) {
+        *losses = 1;
+        msy_cs_put_numbers(store, RECORD_LOSSES_KEY, losses, sizeof *losses);
+    }
+    return msy_cs_end(store);
+}
+
 void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
 {
     const struct msy_cs_fields *is = &record->is;
@@ -188,6 +217,7 @@ void msy_cs_save(struct msy_cstore *store, struct msy_cs_record *record)
             msy_cs_put(store, msy_cs_bytes(&key), msy_bytes(root, sizeof root));
         }
     }
+    record_count_loss(store, record);
     record_count(&store->meta, &record->was, record->root.size, UINT64_MAX);
     record_count(&store->meta, is, record->root.size, 1);
     msy_cs_key_content(&key, &record->root, MSY_CS_RECORD);

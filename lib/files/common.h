@@ -30,6 +30,7 @@ enum msy_files_row {
     MSY_ROW_GENERATION = 'g', /* The generation of tags, and whether older ones were swept. */
     MSY_ROW_TAG = 'T',        /* Id and name of a tag: generation, once scanned. */
     MSY_ROW_TAGGED = 't',     /* Root that a tag references: generation. */
+    MSY_ROW_KEPT_TAG = 'K',   /* struct msy_kept_tag. */
     MSY_ROW_EXCLUDED = 'X',   /* Root in an excluded change: its LSN. No key: the next to read. */
     MSY_ROW_HANDOVER = 'h',   /* Root that is kept only until peers retain it. */
     MSY_ROW_DEFERRED = 'd',   /* Root with many uses, to which the rules must be applied. */

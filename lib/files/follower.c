@@ -179,7 +179,7 @@ static meshsync_status follower_control(struct msy_files_space *own, const meshs
     uint8_t name[MESHSYNC_PATH_BYTES_MAX];
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
     size_t len = 0;
-    msy_tag_scan_changed(own);
+    msy_tag_scan_note(own, event);
     own->policies_due = true;
     own->erasure_at_ms = 0;
     if (meshsync_entry_part(event->key, 1, name, &len) != MESHSYNC_OK || len == 0 ||

@@ -153,6 +153,107 @@ meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_
     return MESHSYNC_OK;
 }
 
+static meshsync_status references_extent(struct msy_store_txn *txn, uint32_t space,
+                                         const struct msy_tag *tag, struct msy_alloc *alloc,
+                                         struct msy_tag_extent *extent)
+{
+    struct msy_pinned_tag entry;
+    struct msy_cut cut;
+    msy_cut_init(&cut, alloc);
+    msy_tag_id(tag, cut.tag);
+    meshsync_status status = msy_tag_table_lookup(txn, space, cut.tag, &entry);
+    *extent = msy_extent_of_pin(space, &entry);
+    if (status == MESHSYNC_OK && entry.state != MSY_PIN_HELD) {
+        status = msy_tag_cut(txn, space, tag, &cut, NULL);
+        *extent = msy_extent_of_cut(space, &cut);
+    }
+    msy_cut_fini(&cut);
+    return status;
+}
+
+/* A tag that contains the cut of a pinned one gains values only from its other changes. */
+static meshsync_status references_add_later(struct msy_tag_paths *paths, struct msy_store_txn *txn,
+                                            struct msy_tag_extent extent, const struct msy_tag *tag,
+                                            const struct msy_tag *pinned)
+{
+    const struct msy_decision_list tips[] = {tag->tips, pinned->tips, tag->tips};
+    uint64_t first = 0;
+    bool any = false;
+    meshsync_status status =
+        msy_cut_first_extra(txn, paths->keys.alloc, extent.space, tips, &first, &any);
+    paths->all = any || !tag->lists_excluded || !pinned->lists_excluded ||
+                 !msy_bytes_equal(tag->excluded, pinned->excluded);
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_first_extra(txn, paths->keys.alloc, extent.space, tips + 1, &first, &any);
+    }
+    msy_paths_add_log(paths, extent.space, first, extent.last);
+    return status;
+}
+
+meshsync_status msy_references_compare(struct msy_reference_difference *scan,
+                                       struct msy_store_txn *txn, uint32_t space,
+                                       const struct msy_tag *tag, const struct msy_tag *neighbour)
+{
+    struct msy_tag_paths *paths = &scan->paths;
+    struct msy_tag_extent own = {.space = 0};
+    struct msy_tag_extent other = {.space = 0};
+    memset(&scan->position, 0, sizeof scan->position);
+    memset(&scan->whole, 0, sizeof scan->whole);
+    msy_paths_reset(paths, false);
+    meshsync_status status =
+        neighbour != NULL ? references_extent(txn, space, neighbour, paths->keys.alloc, &other)
+                          : MESHSYNC_E_NOT_FOUND;
+    if (status == MESHSYNC_OK) {
+        status = references_extent(txn, space, tag, paths->keys.alloc, &own);
+    }
+    if (status == MESHSYNC_OK && other.pinned && !own.pinned) {
+        status = references_add_later(paths, txn, own, tag, neighbour);
+    } else {
+        msy_paths_add_between(paths, own, other);
+    }
+    status = status == MESHSYNC_OK ? msy_paths_collect(paths, txn, UINT64_MAX) : status;
+    if (status != MESHSYNC_OK || paths->has_schema) { /* A schema decides which values show. */
+        msy_paths_reset(paths, true);
+    }
+    return msy_references_unreadable(status) ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_references_scan_difference(struct msy_reference_difference *scan,
+                                               struct msy_view *view, msy_reference_visit_fn visit,
+                                               void *user)
+{
+    meshsync_status status = MESHSYNC_OK;
+    /* After a swap, the paths describe another copy of the space. */
+    scan->paths.all = scan->paths.all || scan->paths.ranges[0].space != view->space;
+    if (scan->paths.all) {
+        return msy_references_scan(&scan->whole, view, visit, user);
+    }
+    msy_paths_enter(&scan->paths);
+    const uint32_t mark = msy_store_mark(view->txn);
+    for (uint32_t i = 0; i < MSY_FILES_SLICE_ITEMS && status == MESHSYNC_OK; i++) {
+        struct msy_tag_position at = scan->position;
+        meshsync_entry entry;
+        msy_store_release(view->txn, mark);
+        status = msy_paths_next(&scan->paths, view->txn, &at);
+        const struct msy_cstore_place place = {msy_key_name(at.collection), {at.path, at.path_len}};
+        if (status == MESHSYNC_OK) {
+            status = scan->paths.skipped || place.collection.len == 0
+                         ? MESHSYNC_E_NOT_FOUND
+                         : msy_view_schema(view, place.collection, NULL);
+        }
+        if (status == MESHSYNC_OK) {
+            status = view->schema.type == MESHSYNC_REGISTER || view->schema.type == MESHSYNC_MAP
+                         ? msy_view_exact(view, place.collection, place.path, &entry, NULL)
+                         : MESHSYNC_E_NOT_FOUND;
+        }
+        status = status == MESHSYNC_OK            ? visit(user, view, &place, &entry)
+                 : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                                  : status;
+        scan->position = status == MESHSYNC_OK ? at : scan->position;
+    }
+    return status;
+}
+
 static meshsync_status references_found(void *user, struct msy_view *view,
                                         const struct msy_cstore_place *place,
                                         const meshsync_entry *entry)

@@ -40,6 +40,23 @@ typedef meshsync_status (*msy_reference_visit_fn)(void *user, struct msy_view *v
 /* Scans a bounded number of keys. Returns E_END once the scan is complete. */
 meshsync_status msy_references_scan(struct msy_reference_scan *scan, struct msy_view *view,
                                     msy_reference_visit_fn visit, void *user);
+
+/* A scan of what a tag has in addition to a neighbour. */
+struct msy_reference_difference {
+    struct msy_tag_paths paths;
+    struct msy_tag_position position;
+    struct msy_reference_scan whole; /* Used if paths.all is set. */
+};
+/* Starts a scan whose `paths` are initialized. It covers the whole tag if `neighbour` is NULL or
+ * cannot be compared with it. */
+meshsync_status msy_references_compare(struct msy_reference_difference *scan,
+                                       struct msy_store_txn *txn, uint32_t space,
+                                       const struct msy_tag *tag, const struct msy_tag *neighbour);
+/* Like msy_references_scan(), with a view of the tag. */
+meshsync_status msy_references_scan_difference(struct msy_reference_difference *scan,
+                                               struct msy_view *view, msy_reference_visit_fn visit,
+                                               void *user);
+
 /* Finds out whether the current state or a readable tag holds any reference. */
 meshsync_status msy_references_exist(meshsync_space *space, bool *exist);
 /* The same for only the first values of each collection, and no tags. */

@@ -42,6 +42,7 @@ struct call {
         struct msy_files_state state;
         struct msy_files_added added;
         struct msy_files_kept kept;
+        struct msy_kept_tag kept_tag;
         struct msy_files_archive_counts counts;
         struct msy_transfer_holders holders;
         meshsync_content_rule rule;
@@ -203,6 +204,17 @@ static meshsync_status call_kept(struct call *call)
 {
     call->must_sync = true;
     return msy_holders_find_kept(call->own, call->request, &call->as.kept);
+}
+
+static meshsync_status call_kept_tag(struct call *call)
+{
+    const meshsync_bytes data = call->request->data;
+    if (data.len == 0) {
+        return msy_kept_tag_get(call->own, true, &call->as.kept_tag);
+    }
+    return data.len == sizeof call->as.kept_tag
+               ? msy_files_row_put(call->own, MSY_ROW_KEPT_TAG, msy_bytes(NULL, 0), data)
+               : msy_requests_malformed(call->error);
 }
 
 /* ---- Waiting ---- */
@@ -613,6 +625,7 @@ static const struct request_type {
     [MSY_FILES_IMPORT] = {call_import, CREATES, sizeof(struct msy_files_archive_counts)},
     [MSY_FILES_SECURE] = {call_secure, TURN, sizeof(struct msy_files_state)},
     [MSY_FILES_KEPT] = {call_kept, CREATES | TURN | ROOTS, sizeof(struct msy_files_kept)},
+    [MSY_FILES_KEPT_TAG] = {call_kept_tag, TURN, sizeof(struct msy_kept_tag)},
     [MSY_FILES_BUNDLED] = {.handle = requests_bundled, .traits = CREATES},
     [MSY_FILES_ABANDON] = {call_abandon, TURN | ROOTS, 0},
     [MSY_FILES_STATUS] = {call_status, TURN | QUERY, offsetof(meshsync_content_status, reason)},

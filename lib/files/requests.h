@@ -42,6 +42,7 @@ enum msy_files_op {
     MSY_FILES_COLD_STATUS, /* meshsync_cold_status. */
     MSY_FILES_COLD_WAIT, /* flags, number (the tier's failures before the wait), wait_ms: state. */
     MSY_FILES_COLD_VERIFY, /* flags, number (the last `resume`): state. */
+    MSY_FILES_KEPT_TAG,    /* Data (struct msy_kept_tag) to set it, or none to get it. */
     MSY_FILES_OPS
 };
 

@@ -7,6 +7,7 @@
 #include "base/path_encoding.h"
 #include "files/api_call.h"
 #include "files/references.h"
+#include "files/tag_scan.h"
 
 enum {
     RISKS_WAIT_MS = 4000, /* For peers to copy files out of their folders, or to send them. */
@@ -18,8 +19,9 @@ struct risks_search {
     struct msy_content_call call;
     struct msy_tag_risks *risks;
     struct msy_files_space *own; /* Or NULL without a content store. */
-    struct msy_reference_scan scan;
-    uint64_t asked_ms; /* When the peers were first needed, or 0. */
+    struct msy_reference_difference scan;
+    struct msy_kept_tag kept; /* Loses its name once a file is not kept here. */
+    uint64_t asked_ms;        /* When the peers were first needed, or 0. */
     bool has_given_up;
     size_t count;
     uint8_t roots[MSY_TAG_RISKS_BATCH][MSY_ROOT_BYTES];
@@ -104,6 +106,9 @@ static meshsync_status risks_settle(struct risks_search *search)
     bool has_sources = false;
     meshsync_status status =
         search->count > 0 ? risks_ask(search, false, &has_sources) : MESHSYNC_OK;
+    if (search->count > 0) {
+        search->kept.name[0] = '\0';
+    }
     for (int i = 0;
          status == MESHSYNC_OK && search->count > 0 && has_sources && !search->has_given_up; i++) {
         if (i > 0 || search->asked_ms == 0) {
@@ -143,19 +148,58 @@ static meshsync_status risks_visit(void *user, struct msy_view *view,
            (status = msy_references_next(view, entry, &index, &reference)) == MESHSYNC_OK) {
         const size_t at = search->count++;
         (void)msy_root_write(&reference.root, search->roots[at]);
-        memcpy(search->files[at].collection, search->scan.collection,
-               sizeof search->scan.collection);
+        memcpy(search->files[at].collection, place->collection.data, place->collection.len);
+        search->files[at].collection[place->collection.len] = 0;
         memcpy(search->files[at].key, key.data, key.len);
         search->files[at].key[key.len] = 0;
         if (search->own != NULL &&
             msy_cstore_recheck(search->own->store, &reference.root) != MESHSYNC_OK) {
-            msy_tag_risks_add(search->risks, search->scan.collection, search->files[at].key,
+            msy_tag_risks_add(search->risks, search->files[at].collection, search->files[at].key,
                               "a program has written to its stored copy");
             search->count--;
+            search->kept.name[0] = '\0';
         }
         status = search->count == MSY_TAG_RISKS_BATCH ? risks_settle(search) : status;
     }
     return msy_files_ended(status);
+}
+
+/* Gets or sets search->kept. A failure, as with an older owner, only causes a whole check. */
+static void risks_exchange_kept(struct risks_search *search, bool sets)
+{
+    const struct msy_kept_tag given = search->kept;
+    const struct msy_files_request request = {.op = MSY_FILES_KEPT_TAG,
+                                              .data = msy_bytes(&given, sets ? sizeof given : 0)};
+    if (msy_requests_call(search->call.space, &request, &search->kept, sizeof given, NULL) !=
+        MESHSYNC_OK) {
+        memset(&search->kept, 0, sizeof search->kept);
+    }
+}
+
+/* Skips the files of the kept tag, and makes the new tag the candidate to replace it. */
+static meshsync_status risks_narrow(struct risks_search *search, const struct msy_view *view,
+                                    const char *name)
+{
+    struct msy_kept_tag *kept = &search->kept;
+    struct msy_tag tag;
+    struct msy_tag other;
+    uint8_t id[MSY_TAG_ID_BYTES];
+    risks_exchange_kept(search, false);
+    bool is_known =
+        msy_tag_resolve(view->txn, view->space, kept->name, &other, NULL) == MESHSYNC_OK;
+    if (is_known) { /* Before version 3, an access decision changes what a tag shows. */
+        msy_tag_id(&other, id);
+        is_known = memcmp(id, kept->id, sizeof id) == 0 &&
+                   (other.lists_excluded || !msy_store_has_excluded(view->txn));
+    }
+    const meshsync_status status = msy_tag_resolve(view->txn, view->space, name, &tag, NULL);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_tag_id(&tag, kept->id);
+    memcpy(kept->name, tag.name, sizeof kept->name);
+    return msy_references_compare(&search->scan, view->txn, view->space, &tag,
+                                  is_known ? &other : NULL);
 }
 
 meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
@@ -167,6 +211,7 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
         return MESHSYNC_E_NO_MEMORY;
     }
     search->risks = risks;
+    msy_paths_init(&search->scan.paths, &space->node->alloc);
     meshsync_status status =
         msy_content_call_begin(&search->call, (meshsync_space *)space->handle, NULL, 0);
     if (status == MESHSYNC_OK) { /* risks_ask() meets any failure again. */
@@ -174,10 +219,12 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
     }
     status = status == MESHSYNC_OK ? msy_references_open(space, tag, &snapshot) : status;
     if (status == MESHSYNC_OK) {
+        status = risks_narrow(search, &snapshot->view, tag);
         while (status == MESHSYNC_OK &&
                (status = msy_content_call_tick(&search->call)) == MESHSYNC_OK) {
             msy_store_release(snapshot->txn, 0);
-            status = msy_references_scan(&search->scan, &snapshot->view, risks_visit, search);
+            status =
+                msy_references_scan_difference(&search->scan, &snapshot->view, risks_visit, search);
         }
         msy_snapshot_free(snapshot);
     } else if (msy_references_unreadable(status)) {
@@ -185,6 +232,10 @@ meshsync_status msy_tag_risks_find(meshsync_space *space, const char *tag,
         status = MESHSYNC_OK;
     }
     status = status == MESHSYNC_E_END ? risks_settle(search) : status;
+    if (status == MESHSYNC_OK) {
+        risks_exchange_kept(search, true);
+    }
+    msy_paths_fini(&search->scan.paths);
     msy_files_release(search->own);
     status = msy_content_call_end(&search->call, status, "tagging", NULL);
     msy_free(&space->node->alloc, search, sizeof *search);

@@ -9,6 +9,11 @@
 /* When to look again at a tag that is being fetched, and at one that is unreadable otherwise. */
 enum { TAG_SCAN_BUSY_MS = 200, TAG_SCAN_RETRY_MS = 10000 };
 enum { TAG_SCAN_GENERATION_BYTES = 8 };
+/* With more new tags than this, a round looks at all tags. */
+enum { TAG_SCAN_NEW_MAX = 64 };
+enum { TAG_SCAN_KEY_BYTES = MSY_TAG_ID_BYTES + MESHSYNC_NAME_BYTES_MAX + 1 };
+/* While another tag relies on a tag that is not scanned yet, its row is one byte: `is_repeat`. */
+enum { TAG_SCAN_OWED_BYTES = 1 };
 
 enum tag_scan_phase { TAG_SCAN_IDLE, TAG_SCAN_CHECK, TAG_SCAN_SCAN, TAG_SCAN_SWEEP };
 
@@ -20,8 +25,11 @@ struct msy_tag_scan {
     uint8_t generation[TAG_SCAN_GENERATION_BYTES];
     struct msy_files_key checked;
     char finished[MESHSYNC_NAME_BYTES_MAX + 1]; /* The last tag that this round has passed. */
-    uint8_t id[MSY_TAG_ID_BYTES];               /* The tag to which `scan` belongs. */
-    struct msy_reference_scan scan;
+    bool is_partial;                            /* This round looks only at the new tags. */
+    uint32_t new_count;
+    char new_names[TAG_SCAN_NEW_MAX][MESHSYNC_NAME_BYTES_MAX + 1];
+    uint8_t key[TAG_SCAN_KEY_BYTES]; /* Of the tag to which `scan` belongs. */
+    struct msy_reference_difference scan;
     struct msy_content_root swept;
 };
 
@@ -32,6 +40,7 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own)
         return MESHSYNC_E_NO_MEMORY;
     }
     own->tags = tags;
+    msy_paths_init(&tags->scan.paths, own->alloc);
     tags->has_changed = true;
     const meshsync_status status = msy_files_row_get(own, MSY_ROW_GENERATION, msy_bytes(NULL, 0));
     if (status == MESHSYNC_OK && own->row.len > sizeof tags->generation) {
@@ -43,6 +52,9 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own)
 
 void msy_tag_scan_close(struct msy_files_space *own)
 {
+    if (own->tags != NULL) {
+        msy_paths_fini(&own->tags->scan.paths);
+    }
     msy_free(own->alloc, own->tags, sizeof *own->tags);
 }
 
@@ -56,6 +68,7 @@ static meshsync_status tag_scan_save(struct msy_files_space *own, bool must_swee
     if (status == MESHSYNC_OK) {
         memcpy(own->tags->generation, value, TAG_SCAN_GENERATION_BYTES);
         own->tags->must_sweep = must_sweep;
+        memset(own->tags->key, 0, sizeof own->tags->key);
     }
     return status;
 }
@@ -125,20 +138,100 @@ static meshsync_status tag_scan_visit(void *user, struct msy_view *view,
     return msy_files_ended(status);
 }
 
+meshsync_status msy_kept_tag_get(struct msy_files_space *own, bool rechecks,
+                                 struct msy_kept_tag *tag)
+{
+    struct msy_cstore_totals totals;
+    uint64_t losses = 0;
+    meshsync_status status = msy_cstore_losses(own->store, &losses);
+    memset(tag, 0, sizeof *tag);
+    msy_put_be64(tag->losses, losses);
+    status = status == MESHSYNC_OK ? msy_cstore_totals(own->store, &totals) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_files_row_get(own, MSY_ROW_KEPT_TAG, msy_bytes(NULL, 0));
+    }
+    /* The losses of a cold tier are not counted. */
+    if (status == MESHSYNC_OK && own->row.len == sizeof *tag &&
+        msy_get_be64(own->row.data) == losses && totals.cold.state == MSY_CSTORE_COLD_OFF &&
+        !(rechecks && msy_cstore_needs_recheck(own->store))) {
+        memcpy(tag, own->row.data, sizeof *tag - 1);
+    }
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+static meshsync_bytes tag_scan_key(const struct msy_tag *tag, uint8_t bytes[TAG_SCAN_KEY_BYTES])
+{
+    msy_tag_id(tag, bytes);
+    memcpy(bytes + MSY_TAG_ID_BYTES, tag->name, sizeof tag->name);
+    return msy_bytes(bytes, MSY_TAG_ID_BYTES + strlen(tag->name));
+}
+
+/* True if the row that was read last is of a tag that has been scanned in any generation. */
+static bool tag_scan_was_scanned(const struct msy_files_space *own)
+{
+    return own->row.len == TAG_SCAN_OWED_BYTES ? own->row.data[0] != 0 : own->row.len > 0;
+}
+
+/* Ensures that a tag is scanned in this generation, or that another generation follows. */
+static meshsync_status tag_scan_rely(struct msy_files_space *own, const struct msy_tag *tag)
+{
+    struct msy_tag_scan *tags = own->tags;
+    uint8_t bytes[TAG_SCAN_KEY_BYTES];
+    const meshsync_bytes key = tag_scan_key(tag, bytes);
+    const meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
+    if (status == MESHSYNC_OK ? tag_scan_is_fresh(own) : status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    const uint8_t owed = tag_scan_was_scanned(own) ? 1 : 0;
+    tags->has_changed =
+        tags->has_changed || tags->is_partial || strcmp(tag->name, tags->finished) <= 0;
+    return msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(&owed, TAG_SCAN_OWED_BYTES));
+}
+
+/* Starts the scan of a tag, without what the tag before it has. */
+static meshsync_status tag_scan_begin(struct msy_files_space *own, struct msy_store_txn *txn,
+                                      const struct msy_tag *tag)
+{
+    struct msy_tag_scan *tags = own->tags;
+    const uint32_t space = msy_space_in(txn, own->space->number);
+    struct msy_record record;
+    struct msy_kept_tag kept;
+    struct msy_tag before;
+    /* Before version 3, an access decision changes what a scanned tag shows. */
+    bool is_whole = !tag->lists_excluded && msy_store_has_excluded(txn);
+    meshsync_status status = msy_history_record_raw(txn, tag->lsn, &record);
+    if (status == MESHSYNC_OK && !is_whole && !tags->is_repeat &&
+        (record.flags & MSY_RECORD_LOCAL) != 0) {
+        /* Tagging again must repeat the copies that have failed or were lost. */
+        status = msy_kept_tag_get(own, false, &kept);
+        is_whole = kept.name[0] == '\0';
+    }
+    if (status == MESHSYNC_OK) {
+        status = is_whole ? MESHSYNC_E_NOT_FOUND : msy_tag_before(txn, space, tag->lsn, &before);
+    }
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND
+                   ? msy_references_compare(&tags->scan, txn, space, tag, NULL)
+                   : status;
+    }
+    status = msy_references_compare(&tags->scan, txn, space, tag, &before);
+    return status == MESHSYNC_OK && !tags->scan.paths.all ? tag_scan_rely(own, &before) : status;
+}
+
 /* Scans a slice of a tag. Returns E_END if this round has nothing more to do for the tag. */
-static meshsync_status tag_scan_slice(struct msy_files_space *own, const struct msy_tag *tag)
+static meshsync_status tag_scan_slice(struct msy_files_space *own, struct msy_store_txn *txn,
+                                      const struct msy_tag *tag)
 {
     struct msy_tag_scan *tags = own->tags;
     meshsync_snapshot *snapshot = NULL;
-    uint8_t bytes[MSY_TAG_ID_BYTES + sizeof tag->name];
-    const meshsync_bytes key = {bytes, MSY_TAG_ID_BYTES + strlen(tag->name)};
-    msy_tag_id(tag, bytes);
-    memcpy(bytes + MSY_TAG_ID_BYTES, tag->name, sizeof tag->name);
+    uint8_t bytes[TAG_SCAN_KEY_BYTES];
+    const meshsync_bytes key = tag_scan_key(tag, bytes);
     meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
     if (status == MESHSYNC_OK && tag_scan_is_fresh(own)) {
         return MESHSYNC_E_END;
     }
-    tags->is_repeat = own->row.len > 0;
+    const bool is_owed = own->row.len == TAG_SCAN_OWED_BYTES;
+    tags->is_repeat = tag_scan_was_scanned(own);
     if (status == MESHSYNC_E_NOT_FOUND) { /* So that a deletion during the scan is noticed. */
         own->copy_failure = MESHSYNC_OK;
         status = msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(NULL, 0));
@@ -148,20 +241,28 @@ static meshsync_status tag_scan_slice(struct msy_files_space *own, const struct 
         tags->is_waiting = tags->is_waiting || status == MESHSYNC_E_BUSY;
         tags->retry_at_ms =
             own->files->now_ms + (tags->is_waiting ? TAG_SCAN_BUSY_MS : TAG_SCAN_RETRY_MS);
-        return MESHSYNC_E_END;
+        status = is_owed ? msy_tag_scan_repeat(own) : MESHSYNC_E_END;
+        return status == MESHSYNC_OK ? msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(NULL, 0))
+                                     : status;
     }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    if (memcmp(tags->id, bytes, sizeof tags->id) != 0) {
-        memcpy(tags->id, bytes, sizeof tags->id);
-        memset(&tags->scan, 0, sizeof tags->scan);
+    if (memcmp(tags->key, bytes, sizeof bytes) != 0) {
+        status = tag_scan_begin(own, txn, tag);
+        memcpy(tags->key, bytes, sizeof bytes);
     }
     if (snapshot->rewind != NULL) { /* A revocation may still cancel an unfinished erasure. */
         msy_erasure_mask_free(snapshot->rewind->mask);
         snapshot->rewind->mask = NULL;
     }
-    status = msy_references_scan(&tags->scan, &snapshot->view, tag_scan_visit, own);
+    if (status == MESHSYNC_OK) {
+        status = msy_references_scan_difference(&tags->scan, &snapshot->view, tag_scan_visit, own);
+    }
+    if (status != MESHSYNC_OK) {
+        memset(tags->key, 0, sizeof tags->key);
+        msy_paths_reset(&tags->scan.paths, true);
+    }
     msy_snapshot_free(snapshot);
     msy_transfer_gained(own->files->transfer, own->space->number);
     return status == MESHSYNC_E_END ? tag_scan_mark(own, MSY_ROW_TAG, key) : status;
@@ -172,13 +273,23 @@ static meshsync_status tag_scan_next(struct msy_files_space *own, struct msy_sto
 {
     struct msy_tag_scan *tags = own->tags;
     struct msy_tag tag;
-    meshsync_status status = msy_tag_next(txn, msy_space_in(txn, own->space->number),
-                                          msy_key_name(tags->finished), &tag);
+    const uint32_t space = msy_space_in(txn, own->space->number);
+    meshsync_status status =
+        !tags->is_partial     ? msy_tag_next(txn, space, msy_key_name(tags->finished), &tag)
+        : tags->new_count > 0 ? msy_tag_find(txn, space, msy_key_name(tags->new_names[0]), &tag)
+                              : MESHSYNC_E_END;
+    if (tags->is_partial &&
+        (status == MESHSYNC_E_NOT_FOUND || (status == MESHSYNC_OK && tag.clash))) {
+        tags->has_changed = true;
+        return MESHSYNC_E_END;
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
-    status = tag.of[0] == '\0' ? tag_scan_slice(own, &tag) : MESHSYNC_E_END;
-    if (status == MESHSYNC_E_END) {
+    status = tag.of[0] == '\0' ? tag_scan_slice(own, txn, &tag) : MESHSYNC_E_END;
+    if (status == MESHSYNC_E_END && tags->is_partial) {
+        memmove(tags->new_names, tags->new_names + 1, --tags->new_count * sizeof *tags->new_names);
+    } else if (status == MESHSYNC_E_END) {
         memcpy(tags->finished, tag.name, sizeof tag.name);
     } else {
         *work = MSY_FILES_SLICE_ITEMS;
@@ -191,7 +302,7 @@ static meshsync_status tag_scan_sweep(struct msy_files_space *own, struct msy_st
     struct msy_tag_scan *tags = own->tags;
     uint8_t key[MSY_ROOT_BYTES];
     /* A tag that is not scanned yet may need the same contents. */
-    if (!tags->must_sweep || tags->is_waiting || tags->has_changed) {
+    if (!tags->must_sweep || tags->is_waiting || tags->has_changed || tags->new_count > 0) {
         return MESHSYNC_E_END;
     }
     meshsync_status status = msy_files_root_next(own, MSY_ROW_TAGGED, &tags->swept);
@@ -229,10 +340,16 @@ meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms)
     meshsync_status status = MESHSYNC_OK;
     if (tags->phase == TAG_SCAN_IDLE &&
         (tags->has_changed || own->files->now_ms >= tags->retry_at_ms)) {
-        struct msy_tag_scan fresh = {
-            .phase = TAG_SCAN_CHECK, .must_sweep = tags->must_sweep, .retry_at_ms = UINT64_MAX};
-        memcpy(fresh.generation, tags->generation, sizeof fresh.generation);
-        *tags = fresh;
+        tags->phase = TAG_SCAN_CHECK;
+        tags->has_changed = tags->is_waiting = tags->is_partial = false;
+        tags->retry_at_ms = UINT64_MAX;
+        tags->new_count = 0;
+        tags->finished[0] = '\0';
+        memset(&tags->checked, 0, sizeof tags->checked);
+        memset(&tags->swept, 0, sizeof tags->swept);
+    } else if (tags->phase == TAG_SCAN_IDLE && tags->new_count > 0) {
+        tags->phase = TAG_SCAN_SCAN;
+        tags->is_partial = true;
     }
     if (tags->phase != TAG_SCAN_IDLE &&
         (status = msy_node_begin_read(own->files->node, &txn, NULL)) == MESHSYNC_OK) {
@@ -250,6 +367,17 @@ void msy_tag_scan_changed(struct msy_files_space *own)
     own->tags->has_changed = true;
 }
 
+void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event)
+{
+    struct msy_tag_scan *tags = own->tags;
+    if (event->type != MESHSYNC_EVENT_PUT || !msy_control_is(event->key, "tag") ||
+        tags->new_count == TAG_SCAN_NEW_MAX) {
+        tags->has_changed = true;
+    } else if (msy_tag_name_in(event->key, tags->new_names[tags->new_count])) {
+        tags->new_count += 1;
+    }
+}
+
 meshsync_status msy_tag_scan_repeat(struct msy_files_space *own)
 {
     own->tags->has_changed = true;
@@ -258,7 +386,8 @@ meshsync_status msy_tag_scan_repeat(struct msy_files_space *own)
 
 bool msy_tag_scan_is_idle(const struct msy_files_space *own)
 {
-    return own->tags->phase == TAG_SCAN_IDLE && !own->tags->has_changed;
+    return own->tags->phase == TAG_SCAN_IDLE && !own->tags->has_changed &&
+           own->tags->new_count == 0;
 }
 
 bool msy_tag_scan_is_waiting(const struct msy_files_space *own)

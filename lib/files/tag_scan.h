@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Marks the contents that tags reference. Each tag is scanned once. Deleting a tag starts a new
- * generation, in which the others are scanned again and the marks of older generations are
- * swept. */
+/* Marks the contents that tags reference. Each tag is scanned once, where it differs from the tag
+ * before it. Deleting a tag starts a new generation, in which the others are scanned again and the
+ * marks of older generations are swept. */
 #ifndef MSY_FILES_TAG_SCAN_H
 #define MSY_FILES_TAG_SCAN_H
 
@@ -11,6 +11,8 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own);
 void msy_tag_scan_close(struct msy_files_space *own);
 /* Tags may have been created or deleted. */
 void msy_tag_scan_changed(struct msy_files_space *own);
+/* The same for an event of the control collection. */
+void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event);
 /* Scans all tags again, because an erasure has changed them. */
 meshsync_status msy_tag_scan_repeat(struct msy_files_space *own);
 /* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
@@ -19,5 +21,16 @@ meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms)
 bool msy_tag_scan_is_idle(const struct msy_files_space *own);
 /* True if the data of a tag is still being fetched from a peer. */
 bool msy_tag_scan_is_waiting(const struct msy_files_space *own);
+
+/* The tag that was checked last, if this node's store kept all its files (tag_risks.c). */
+struct msy_kept_tag {
+    uint8_t losses[8]; /* msy_cstore_losses() before that check, as be64. */
+    uint8_t id[MSY_TAG_ID_BYTES];
+    char name[MESHSYNC_NAME_BYTES_MAX + 1]; /* Empty if there is no such tag. */
+};
+/* Gets the current losses, and the tag unless a content may have been lost since. `rechecks` also
+ * looks for writes to the stored files. */
+meshsync_status msy_kept_tag_get(struct msy_files_space *own, bool rechecks,
+                                 struct msy_kept_tag *tag);
 
 #endif

@@ -9,6 +9,35 @@ enum { KEEP_PROBES = 1024 };
 /* These keep the change small. The next compaction handles the rest. */
 enum { KEEP_DELETES_MAX = 16384, KEEP_REWRITE_BYTES = 1 << 20 };
 
+/* Clears *may_declare if no change outside the last tag has metadata. That tag saw the rest. */
+static meshsync_status keep_probe_recent(const struct msy_kept *kept, bool *may_declare)
+{
+    struct msy_alloc *alloc = kept->runs.alloc;
+    struct msy_change_header *header = msy_new(alloc, sizeof *header);
+    struct msy_tag last;
+    uint64_t lsn = 0;
+    meshsync_status status =
+        header != NULL ? msy_history_last_lsn(kept->txn, &lsn) : MESHSYNC_E_NO_MEMORY;
+    status =
+        status == MESHSYNC_OK ? msy_tag_before(kept->txn, kept->space, lsn + 1, &last) : status;
+    if (status == MESHSYNC_OK) {
+        status = msy_cut_first_beyond(kept->txn, alloc, kept->space, &last.tips, &lsn);
+    }
+    for (int i = 0; i < KEEP_PROBES && status == MESHSYNC_OK && header->meta.len == 0; i++, lsn++) {
+        struct msy_record record;
+        status = msy_history_peek_from(kept->txn, &lsn, &record);
+        if (status == MESHSYNC_OK && record.space == kept->space && !msy_record_is_stub(&record)) {
+            status = msy_control_header(&record, header);
+        }
+    }
+    msy_free(alloc, header, sizeof *header);
+    *may_declare = status != MESHSYNC_E_END;
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ||
+                   status == MESHSYNC_E_STORE_CORRUPT
+               ? MESHSYNC_OK
+               : status;
+}
+
 meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsync_bytes tips,
                                struct msy_buf *array)
 {
@@ -21,7 +50,12 @@ meshsync_status msy_keep_draft(struct msy_store_txn *txn, uint32_t space, meshsy
     meshsync_status status =
         msy_cut_parse_tips(&cursor, &list) ? msy_kept_want(&kept, list) : MESHSYNC_OK;
     status = status == MESHSYNC_OK ? msy_kept_load(&kept, txn, space) : status;
-    status = status == MESHSYNC_OK ? msy_kept_draft(&kept, KEEP_PROBES, array) : status;
+    bool may_declare = true;
+    if (status == MESHSYNC_OK && kept.records.len == 0) {
+        status = keep_probe_recent(&kept, &may_declare);
+    }
+    status =
+        status == MESHSYNC_OK && may_declare ? msy_kept_draft(&kept, KEEP_PROBES, array) : status;
     msy_kept_fini(&kept);
     return status;
 }

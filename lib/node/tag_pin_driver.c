@@ -12,6 +12,10 @@ struct pin_run {
     meshsync_node *node;
     uint32_t first; /* First number of the space. */
     struct msy_pinned_tag entry;
+    struct msy_pinned_tag neighbour; /* The tag before it, which is newer. */
+    struct msy_tag_extent neighbour_cut;
+    struct msy_tag_paths *paths;
+    struct msy_pathlog indexed; /* Keeps the indexes of large changes from tag to tag. */
     struct msy_tag tag;
     struct msy_cut cut;
     struct msy_tag_position position;
@@ -37,12 +41,25 @@ static meshsync_status pin_send(struct pin_run *run, bool last, meshsync_error *
     return msy_compact_step(run->node, &event, &answer, error);
 }
 
+/* Finds the paths at which the tag may differ from what has been pinned of it. */
+static meshsync_status pin_narrow(struct pin_run *run, struct msy_store_txn *txn, uint32_t space)
+{
+    struct msy_pinned_tag held;
+    const meshsync_status status = msy_tag_table_lookup(txn, space, run->neighbour.id, &held);
+    msy_paths_reset(run->paths, held.state != MSY_PIN_HELD);
+    msy_paths_add_between(run->paths, msy_extent_of_cut(space, &run->cut), run->neighbour_cut);
+    msy_paths_add_between(run->paths, msy_extent_of_pin(space, &run->entry),
+                          msy_extent_of_pin(space, &held));
+    return status == MESHSYNC_OK ? msy_paths_collect(run->paths, txn, UINT64_MAX) : status;
+}
+
 /* Opens the tag's history and what has been pinned of it. */
 static meshsync_status pin_open(struct pin_run *run, struct msy_store_txn *txn, uint32_t space,
                                 struct msy_tag_export *of)
 {
     meshsync_status status = msy_tag_by_id(txn, space, run->entry.id, &run->tag);
     status = status == MESHSYNC_OK ? msy_tag_log_cut(txn, space, &run->tag, &run->cut) : status;
+    status = status == MESHSYNC_OK ? pin_narrow(run, txn, space) : status;
     if (status == MESHSYNC_OK) {
         status = msy_source_open(&run->node->alloc, txn, space, &of->tag);
     }
@@ -52,6 +69,8 @@ static meshsync_status pin_open(struct pin_run *run, struct msy_store_txn *txn, 
     if (status != MESHSYNC_OK) {
         return status;
     }
+    msy_pathlog_swap(&run->indexed, &of->tag->rewind.pathlog);
+    msy_source_use_paths(of->base, run->paths);
     msy_source_use_pin(of->base, &run->entry);
     return msy_source_use_history(of->tag, &run->cut);
 }
@@ -73,40 +92,55 @@ static meshsync_status pin_pages(struct pin_run *run, struct msy_store_txn *txn,
             sent = pin_send(run, read == MESHSYNC_E_END, error);
         }
     }
+    if (read == MESHSYNC_OK || read == MESHSYNC_E_END) {
+        msy_pathlog_swap(&run->indexed, &of.tag->rewind.pathlog);
+    }
+    run->neighbour_cut = read == MESHSYNC_OK
+                             ? run->neighbour_cut
+                             : msy_extent_of_cut(read == MESHSYNC_E_END ? space : 0, &run->cut);
     msy_source_close(of.tag);
     msy_source_close(of.base);
     return sent != MESHSYNC_OK || read == MESHSYNC_OK ? sent : MESHSYNC_E_END;
 }
 
-/* Continues with the first COMPUTING entry from run->entry on. Returns E_END if there is none. */
+/* Continues with the newest COMPUTING entry before run->neighbour, or returns E_END. */
 static meshsync_status pin_step(struct pin_run *run, struct msy_store_txn *txn,
                                 meshsync_error *error)
 {
     const uint32_t space = msy_space_in(txn, run->first);
     meshsync_bytes table;
     (void)msy_tag_table_get(txn, space, &table); /* The replica reports a damaged table. */
-    for (uint32_t i = run->entry.number; i < msy_tag_table_count(table); i++) {
+    struct msy_pinned_tag next = {.state = MSY_PIN_FREE};
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
         const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
-        if (entry.state != MSY_PIN_COMPUTING) {
-            continue;
+        if (entry.state == MSY_PIN_COMPUTING && msy_pin_is_older(&entry, &run->neighbour) &&
+            !msy_pin_is_older(&entry, &next)) {
+            next = entry;
         }
-        if (entry.number != run->entry.number || entry.serial != run->entry.serial) {
-            memset(&run->position, 0, sizeof run->position);
-        }
-        run->entry = entry;
-        const meshsync_status status = pin_pages(run, txn, space, error);
-        if (status == MESHSYNC_E_END) {
-            run->entry = (struct msy_pinned_tag){.number = i + 1};
-        }
-        return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
     }
-    return MESHSYNC_E_END;
+    if (next.state == MSY_PIN_FREE) {
+        return MESHSYNC_E_END;
+    }
+    if (next.number != run->entry.number || next.serial != run->entry.serial) {
+        memset(&run->position, 0, sizeof run->position);
+    }
+    run->entry = next;
+    const meshsync_status status = pin_pages(run, txn, space, error);
+    run->neighbour = status == MESHSYNC_E_END ? next : run->neighbour;
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
 meshsync_status msy_node_pin_tags(meshsync_space *space, meshsync_error *error)
 {
-    struct pin_run run = {.node = space->node, .first = space->number};
+    struct pin_run run = {
+        .node = space->node, .first = space->number, .neighbour = {.bound = UINT64_MAX}};
     meshsync_status status = MESHSYNC_OK;
+    run.paths = (struct msy_tag_paths *)msy_new(&run.node->alloc, sizeof *run.paths);
+    if (run.paths == NULL) {
+        return msy_fail(error, MESHSYNC_E_NO_MEMORY, "out of memory");
+    }
+    msy_paths_init(run.paths, &run.node->alloc);
+    msy_pathlog_init(&run.indexed, &run.node->alloc, NULL, 0);
     msy_cut_init(&run.cut, &run.node->alloc);
     msy_buf_init(&run.rows, &run.node->alloc, SIZE_MAX / 2);
     msy_buf_init(&run.event, &run.node->alloc, SIZE_MAX / 2);
@@ -118,6 +152,9 @@ meshsync_status msy_node_pin_tags(meshsync_space *space, meshsync_error *error)
             msy_node_end_read(txn);
         }
     }
+    msy_paths_fini(run.paths);
+    msy_free(&run.node->alloc, run.paths, sizeof *run.paths);
+    msy_pathlog_fini(&run.indexed);
     msy_cut_fini(&run.cut);
     msy_buf_fini(&run.rows);
     msy_buf_fini(&run.event);

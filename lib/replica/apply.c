@@ -12,6 +12,7 @@
 #include "replica/forks_detect.h"
 #include "replica/leaf_range.h"
 #include "replica/schema_conflict.h"
+#include "replica/tag_pin.h"
 #include "replica/ttl_schedule.h"
 #include "state/state.h"
 #include "store/prefetch.h"
@@ -278,6 +279,7 @@ meshsync_status msy_apply_record_at(struct msy_replica *replica, struct msy_spac
                                    table. */
         space->control_changed = true;
         space->controls += 1;
+        msy_tags_note(replica, space, change);
         if (space->row.version >= 2 && replica->decided_lsn == 0) {
             replica->decided_lsn = lsn;
         }

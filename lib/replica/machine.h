@@ -115,6 +115,9 @@ struct msy_tags_state {
     uint64_t controls;    /* Value of space->controls at the last review. */
     uint64_t fingerprint; /* Of the tags at that review, or 0 if they must be reviewed again. */
     uint64_t needed_lsn;  /* The tags that are not pinned need the history from this LSN on. */
+    uint64_t history;     /* The part of the fingerprint that does not depend on the records. */
+    uint32_t noted;       /* Control changes since then that msy_tags_note() has accounted for. */
+    bool was_noticed;     /* False until the first review since the store was opened. */
     bool has_work;
     bool erasure_waits; /* True if background work must finish the tags that are COMPUTING. */
     bool announce;      /* True if a SNAPSHOTS effect is due. */

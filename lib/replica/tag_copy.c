@@ -17,6 +17,11 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
             msy_buf_init(bufs[i], alloc, SIZE_MAX / 2); /* A path has any number of siblings. */
         }
         job->replica = replica;
+        struct msy_tag_task *tasks[] = {&job->own, &job->fetched, &job->carried};
+        for (size_t i = 0; i < sizeof tasks / sizeof tasks[0]; i++) {
+            msy_paths_init(&tasks[i]->paths, alloc);
+            msy_tag_sums_init(&tasks[i]->sums, alloc);
+        }
         msy_cut_search_init(&job->own.search.at, alloc);
         msy_cut_search_init(&job->carried.search.at, alloc);
         msy_cut_search_init(&job->search.at, alloc);
@@ -30,6 +35,36 @@ meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **ou
     }
     *out = job;
     return job != NULL ? msy_writeset_flush_leaves(&replica->set) : MESHSYNC_E_NO_MEMORY;
+}
+
+void msy_tag_job_free(struct msy_replica *replica)
+{
+    struct msy_tag_job *job = replica->tagging;
+    if (job == NULL) {
+        return;
+    }
+    struct msy_buf *bufs[] = {&job->table,   &job->rows,   &job->item,
+                              &job->scratch, &job->change, &job->offer.ids};
+    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
+        msy_buf_fini(bufs[i]);
+    }
+    struct msy_tag_task *tasks[] = {&job->own, &job->fetched, &job->carried};
+    for (size_t i = 0; i < sizeof tasks / sizeof tasks[0]; i++) {
+        msy_tag_task_close(tasks[i]);
+        msy_paths_fini(&tasks[i]->paths);
+        msy_buf_fini(&tasks[i]->sums.collections);
+    }
+    msy_cut_search_fini(&job->own.search.at);
+    msy_cut_search_fini(&job->carried.search.at);
+    msy_cut_search_fini(&job->search.at);
+    msy_pathlog_fini(&job->pathlog);
+    msy_pathlog_fini(&job->indexed);
+    msy_loader_fini(&job->loader);
+    msy_change_fini(&job->parsed);
+    msy_vector_fini(&job->vector);
+    msy_free(replica->alloc, job->known, job->known_cap * sizeof *job->known);
+    msy_free(replica->alloc, job, sizeof *job);
+    replica->tagging = NULL;
 }
 
 meshsync_status msy_tag_job_change(struct msy_tag_job *job, uint32_t space, uint64_t lsn,
@@ -58,25 +93,93 @@ meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_
 
 /* ---- Importing rows ---- */
 
+meshsync_status msy_tag_job_choose(struct msy_tag_job *job, struct msy_space_state *space,
+                                   const struct msy_pinned_tag *entry, bool leads)
+{
+    const uint64_t next_serial = UINT64_C(1) << 40; /* The lower bits keep the entry's first LSN. */
+    bool restarts = false;
+    job->set.len = 0;
+    msy_tag_set_add(&job->set, entry->number);
+    const meshsync_status status =
+        leads ? msy_tag_table_copy(job->replica->txn, space->number, &job->table) : MESHSYNC_OK;
+    const meshsync_bytes table = msy_buf_bytes(&job->table);
+    for (uint32_t i = 0; leads && i < msy_tag_table_count(table); i++) {
+        struct msy_pinned_tag other = msy_tag_table_at(table, i);
+        const bool computes = !msy_pin_is_fetched(entry->state) && other.state == entry->state;
+        const bool fetches = msy_pin_is_fetched(entry->state) && msy_pin_is_fetched(other.state);
+        if ((!computes && !fetches) || !msy_pin_is_older(&other, entry)) {
+            continue;
+        }
+        msy_tag_set_add(&job->set, i);
+        if (computes) { /* Any thread that has begun this tag must start again. */
+            other.serial += next_serial;
+            (void)msy_tag_table_set(&job->table, &other); /* Replacing an entry cannot fail. */
+            restarts = true;
+        }
+    }
+    return restarts ? msy_tag_job_put_table(job, space) : status;
+}
+
+/* Advances *key to the next row at its path that lists a tag in job->set, or returns E_END. */
+static meshsync_status copy_next_listed(const struct msy_tag_job *job, struct msy_archive_key *key,
+                                        size_t shared)
+{
+    const struct msy_archive_key from = *key;
+    struct msy_store_each each = {.txn = job->replica->txn,
+                                  .table = MSY_TABLE_NAMES,
+                                  .prefix = {from.bytes, shared},
+                                  .from = {from.bytes, from.len}};
+    bool found = false;
+    while (msy_store_each(&each)) {
+        struct msy_archive_row row;
+        each.status = msy_archive_row_read(each.key, each.value, &row);
+        for (size_t i = 0; each.status == MESHSYNC_OK && i < row.bits.len; i++) {
+            if (row.first + i < job->set.len &&
+                (row.bits.data[i] & job->set.bits[row.first + i]) != 0) {
+                found = true;
+                key->len = each.key.len;
+                memcpy(key->bytes, each.key.data, key->len);
+                each.status = MESHSYNC_E_END;
+            }
+        }
+    }
+    return each.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : each.status;
+}
+
 /* Removes the tags in job->set from all rows at a path. */
 static meshsync_status copy_clear_path(struct msy_tag_job *job, meshsync_bytes state)
 {
     struct msy_archive_edit edit = {.remove = &job->set};
     struct msy_archive_key key;
-    meshsync_bytes value;
     msy_archive_at(&key, MSY_NAME_ROW_TAG_ITEM, state, NULL);
     const size_t shared = key.len;
     meshsync_status status;
-    while ((status = msy_archive_next(job->replica->txn, &key, shared, &value)) == MESHSYNC_OK &&
+    while ((status = copy_next_listed(job, &key, shared)) == MESHSYNC_OK &&
            (status = msy_archive_edit(job->replica->txn, &key, &edit, &job->scratch)) ==
                MESHSYNC_OK) {
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
+/* Returns E_NOT_FOUND unless the current leaf has an entry up to `bound`. */
+static meshsync_status copy_find_entry(struct msy_tag_job *job, meshsync_bytes state,
+                                       uint64_t bound)
+{
+    struct msy_leaf leaf;
+    meshsync_bytes value;
+    msy_leaf_init(&leaf, job->replica->alloc);
+    meshsync_status status = msy_store_get(job->replica->txn, MSY_TABLE_STATE, state, &value);
+    status = status == MESHSYNC_OK ? msy_leaf_read(&leaf, state, value) : status;
+    if (status == MESHSYNC_OK && (leaf.entries_count == 0 || leaf.entries[0].lsn > bound)) {
+        status = MESHSYNC_E_NOT_FOUND;
+    }
+    msy_leaf_fini(&leaf);
+    return status;
+}
+
 static meshsync_status copy_import_row(struct msy_tag_job *job, struct msy_space_state *space,
                                        enum msy_archive_area area, struct msy_tag_row *row,
-                                       bool first)
+                                       uint64_t bound, bool first)
 {
     struct msy_collection_state *collection = NULL;
     struct msy_archive_edit edit = {.add = &job->set, .item = row->item.bytes};
@@ -93,6 +196,10 @@ static meshsync_status copy_import_row(struct msy_tag_job *job, struct msy_space
     }
     if (area == MSY_NAME_ROW_TAG_ITEM && first) {
         status = copy_clear_path(job, state);
+        if (status == MESHSYNC_OK && row->item.type == MSY_ITEM_EMPTY &&
+            (status = copy_find_entry(job, state, bound)) == MESHSYNC_E_NOT_FOUND) {
+            return MESHSYNC_OK; /* The mark would hide nothing. */
+        }
     } else if (area == MSY_NAME_ROW_TAG_STAGED && row->item.type == MSY_ITEM_ERASED) {
         msy_buf_reset(&job->item);
         status = msy_item_put_erased(&msy_hasher_default, &row->item, &job->item);
@@ -107,13 +214,11 @@ static meshsync_status copy_import_row(struct msy_tag_job *job, struct msy_space
 }
 
 meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
-                               enum msy_archive_area area, uint32_t number, meshsync_bytes rows)
+                               enum msy_archive_area area, uint64_t bound, meshsync_bytes rows)
 {
     struct msy_tag_row row = {.path = {NULL, 0}};
     struct msy_cursor cursor;
     meshsync_status status = MESHSYNC_OK;
-    job->set.len = 0;
-    msy_tag_set_add(&job->set, number);
     msy_cursor_init(&cursor, rows);
     while (status == MESHSYNC_OK && msy_cursor_left(&cursor) > 0) {
         const meshsync_bytes collection = row.collection;
@@ -124,7 +229,7 @@ meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *
             return MESHSYNC_E_STORE_CORRUPT;
         }
         job->replica->worked = true;
-        status = copy_import_row(job, space, area, &row,
+        status = copy_import_row(job, space, area, &row, bound,
                                  !msy_bytes_equal(path, row.path) ||
                                      !msy_bytes_equal(collection, row.collection));
     }
@@ -139,12 +244,52 @@ void msy_tag_task_close(struct msy_tag_task *task)
     task->source = NULL;
 }
 
+void msy_tag_task_widen(struct msy_tag_task *task)
+{
+    struct msy_alloc *alloc = task->sums.collections.alloc;
+    memset(&task->position, 0, sizeof task->position);
+    memset(&task->sum, 0, sizeof task->sum);
+    msy_paths_reset(&task->paths, true);
+    msy_buf_fini(&task->sums.collections);
+    msy_tag_sums_init(&task->sums, alloc);
+    task->neighbour.space = 0;
+}
+
+/* Forgets the neighbour, and the progress that relies on it, unless it is still pinned. */
+static meshsync_status copy_check_neighbour(struct msy_store_txn *txn, struct msy_tag_task *task,
+                                            uint32_t space)
+{
+    const struct msy_tag_neighbour *neighbour = &task->neighbour;
+    struct msy_pinned_tag now;
+    meshsync_status status = msy_tag_table_lookup(txn, space, neighbour->entry.id, &now);
+    bool holds = neighbour->space == space && now.state == MSY_PIN_HELD &&
+                 now.number == neighbour->entry.number && now.serial == neighbour->entry.serial;
+    if (holds && neighbour->source.pinned && neighbour->source.space != space) {
+        status = msy_tag_table_lookup(txn, neighbour->source.space, neighbour->entry.id, &now);
+        holds = now.state == MSY_PIN_HELD && now.number == neighbour->source.number &&
+                now.bound == neighbour->source.last;
+    }
+    if (!holds) {
+        task->neighbour.space = 0;
+        task->space = 0;
+    }
+    return status;
+}
+
 meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task *task,
                                    uint32_t from, const struct msy_space_state *space,
                                    const struct msy_pinned_tag *entry)
 {
+    const meshsync_status status =
+        task->neighbour.space != 0 ? copy_check_neighbour(job->replica->txn, task, space->number)
+                                   : MESHSYNC_OK;
     if (task->space != space->number || task->entry.number != entry->number ||
         task->entry.serial != entry->serial) {
+        if (task->planned || task->neighbour.space == 0) { /* Unfinished work has used the sums. */
+            msy_tag_task_widen(task);
+        }
+        task->planned = false;
+        task->leads = true;
         task->checked = entry->state == MSY_PIN_COMPUTING;
         memset(&task->position, 0, sizeof task->position);
         memset(&task->sum, 0, sizeof task->sum);
@@ -157,15 +302,70 @@ meshsync_status msy_tag_task_enter(struct msy_tag_job *job, struct msy_tag_task 
     }
     task->space = space->number;
     task->entry = *entry;
-    return msy_tag_by_id(job->replica->txn, from, entry->id, &task->tag);
+    return status == MESHSYNC_OK ? msy_tag_by_id(job->replica->txn, from, entry->id, &task->tag)
+                                 : status;
 }
 
-static meshsync_status copy_check(struct msy_tag_task *task, struct msy_tag_source *source)
+/* Chooses the paths at which staged rows over their base may differ from the neighbour. The digest
+ * reveals any path that is missing. */
+static meshsync_status copy_plan_fetched(struct msy_replica *replica, struct msy_tag_task *task,
+                                         const struct msy_tag_source *source)
+{
+    const struct msy_pinned_tag *neighbour = &task->neighbour.entry;
+    struct msy_tag other = {.lsn = 0};
+    uint64_t first = 0;
+    bool any = false;
+    meshsync_status status = msy_tag_by_id(replica->txn, task->space, neighbour->id, &other);
+    if (status == MESHSYNC_OK) {
+        const struct msy_decision_list tips[] = {task->tag.tips, other.tips};
+        status = msy_cut_first_extra(replica->txn, replica->alloc, task->space, tips, &first, &any);
+    }
+    msy_paths_reset(&task->paths, status != MESHSYNC_OK || task->sums.is_partial);
+    msy_paths_add_rows(&task->paths, task->space, MSY_NAME_ROW_TAG_STAGED, 0, MSY_NO_TAG);
+    msy_paths_add_between(&task->paths, msy_extent_of_source(source),
+                          msy_extent_of_pin(task->space, neighbour));
+    msy_paths_add_log(&task->paths, task->space,
+                      first <= task->entry.bound ? first : task->entry.bound + 1,
+                      task->entry.bound);
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
+/* Finds the paths that the task must visit. Returns E_BUSY if that takes more units. */
+static meshsync_status copy_plan(struct msy_replica *replica, struct msy_tag_task *task,
+                                 const struct msy_tag_source *source)
+{
+    const struct msy_tag_neighbour *neighbour = &task->neighbour;
+    const bool is_trusted = !task->planned && task->checked; /* It then leaves no sums. */
+    const bool begins = !task->planned && neighbour->space != 0;
+    meshsync_status status = MESHSYNC_OK;
+    task->planned = true;
+    if (begins && source->staged) {
+        status = copy_plan_fetched(replica, task, source);
+    } else if (begins) {
+        msy_paths_reset(&task->paths, !task->checked && task->sums.is_partial);
+        task->paths.is_guess = !task->checked;
+        msy_paths_add_between(&task->paths, msy_extent_of_source(source), neighbour->source);
+        msy_paths_add_between(&task->paths, msy_extent_of_pin(task->space, &task->entry),
+                              msy_extent_of_pin(task->space, &neighbour->entry));
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_paths_collect_some(&task->paths, replica->txn, MSY_TAG_UNIT_PATHS);
+    }
+    if (task->paths.all && neighbour->space != 0) {
+        msy_tag_task_widen(task);
+    }
+    task->sums.is_partial = task->sums.is_partial || is_trusted;
+    return status;
+}
+
+static meshsync_status copy_check(struct msy_tag_task *task, struct msy_tag_source *source,
+                                  struct msy_tag_source *neighbour)
 {
     const struct msy_tag_sum *sum = &task->sum;
     const uint8_t *expected = task->tag.digest;
     const meshsync_status status =
-        msy_tag_sum_some(source, &task->position, MSY_TAG_UNIT_PATHS, &task->sum);
+        msy_tag_sums_some(source, task->paths.all ? NULL : neighbour, &task->position,
+                          MSY_TAG_UNIT_PATHS, &task->sum, &task->sums);
     if (status != MESHSYNC_E_END) {
         return status;
     }
@@ -174,42 +374,72 @@ static meshsync_status copy_check(struct msy_tag_task *task, struct msy_tag_sour
     task->checked =
         !sum->unproven && (memcmp(sum->digests[1], expected, sizeof *sum->digests) == 0 ||
                            memcmp(sum->digests[0], expected, sizeof *sum->digests) == 0);
-    return task->checked ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    if (task->paths.all) {
+        return task->checked ? MESHSYNC_OK : MESHSYNC_E_PROTOCOL;
+    }
+    if (task->checked && source->staged) {
+        msy_paths_add_rows(&task->paths, task->space, MSY_NAME_ROW_TAG_ITEM, task->entry.number,
+                           source->number);
+    } else if (!task->checked) { /* A gap in the history, or an older peer, may hide paths. */
+        msy_tag_task_widen(task);
+    }
+    return MESHSYNC_OK;
+}
+
+/* Checks the next paths, or writes their rows to job->rows. */
+static meshsync_status copy_read(struct msy_tag_job *job, struct msy_tag_task *task,
+                                 struct msy_tag_source *source)
+{
+    struct msy_replica *replica = job->replica;
+    struct msy_tag_export of = {source, NULL, false, MSY_TAG_UNIT_PATHS, MSY_TAG_UNIT_BYTES};
+    meshsync_status status = copy_plan(replica, task, source);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
+    }
+    status = msy_source_open(replica->alloc, replica->txn, task->space, &of.base);
+    if (status == MESHSYNC_OK) {
+        msy_source_use_paths(of.base, &task->paths);
+        msy_source_use_pin(of.base, task->checked ? &task->entry : &task->neighbour.entry);
+        status = task->checked ? msy_tag_export(&of, &task->position, &job->rows)
+                               : copy_check(task, source, of.base);
+    }
+    msy_source_close(of.base);
+    return status;
 }
 
 meshsync_status msy_tag_task_unit(struct msy_tag_job *job, struct msy_tag_task *task,
                                   struct msy_space_state *space, struct msy_tag_source *source)
 {
-    struct msy_replica *replica = job->replica;
-    struct msy_tag_export of = {source, NULL, false, MSY_TAG_UNIT_PATHS, MSY_TAG_UNIT_BYTES};
+    const struct msy_tag_extent extent = msy_extent_of_source(source);
     msy_buf_reset(&job->rows);
     msy_pathlog_swap(&job->indexed, &source->rewind.pathlog);
     meshsync_status status = msy_source_use_tag(source, &task->tag);
-    if (status == MESHSYNC_OK && !task->checked) {
-        status = copy_check(task, source);
-    } else if (status == MESHSYNC_OK &&
-               (status = msy_source_open(replica->alloc, replica->txn, space->number, &of.base)) ==
-                   MESHSYNC_OK) {
-        msy_source_use_pin(of.base, &task->entry);
-        status = msy_tag_export(&of, &task->position, &job->rows);
-    }
+    status = status == MESHSYNC_OK ? copy_read(job, task, source) : status;
     task->repeats = status == MESHSYNC_E_BUSY;
     status = task->repeats ? MESHSYNC_OK : status;
-    if (status == MESHSYNC_OK) {
+    /* The next tag to compute probably needs the same changes. */
+    if (status == MESHSYNC_OK || (status == MESHSYNC_E_END && !source->staged)) {
         msy_pathlog_swap(&job->indexed, &source->rewind.pathlog);
     } else {
         msy_pathlog_reset(&job->indexed);
     }
-    msy_source_close(of.base);
     if (source == task->source) {
         msy_source_suspend(source);
     } else {
         msy_source_close(source);
     }
-    if (status == MESHSYNC_OK || status == MESHSYNC_E_END) {
-        const meshsync_status written = msy_tag_import(
-            job, space, MSY_NAME_ROW_TAG_ITEM, task->entry.number, msy_buf_bytes(&job->rows));
+    if ((status == MESHSYNC_OK || status == MESHSYNC_E_END) && job->rows.len > 0) {
+        meshsync_status written = msy_tag_job_choose(job, space, &task->entry, task->leads);
+        if (written == MESHSYNC_OK) {
+            written = msy_tag_import(job, space, MSY_NAME_ROW_TAG_ITEM, task->entry.bound,
+                                     msy_buf_bytes(&job->rows));
+        }
         status = written == MESHSYNC_OK ? status : written;
+    }
+    if (status == MESHSYNC_E_END) {
+        task->neighbour = (struct msy_tag_neighbour){space->number, task->entry, extent};
+        task->planned = false;
+        msy_paths_reset(&task->paths, true);
     }
     task->space = status == MESHSYNC_OK ? task->space : 0;
     return status;

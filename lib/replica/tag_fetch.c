@@ -41,6 +41,15 @@ static meshsync_status fetch_alarm(struct msy_tag_job *job, const struct msy_spa
     return MESHSYNC_OK;
 }
 
+meshsync_status msy_tag_want(struct msy_tag_job *job, uint32_t space, struct msy_pinned_tag *entry)
+{
+    struct msy_tag_fetch fetch;
+    const meshsync_status status = msy_tag_fetch_get(job->replica->txn, space, &fetch);
+    entry->state = MSY_PIN_WANTED;
+    fetch.wants += 1;
+    return status == MESHSYNC_OK ? msy_tag_fetch_put(job->replica->txn, space, &fetch) : status;
+}
+
 /* ---- Pages ---- */
 
 /* Notes that no connected peer has any of the wanted tags. */
@@ -106,6 +115,8 @@ static meshsync_status fetch_stage(struct msy_tag_job *job, struct msy_space_sta
         memcpy(fetch->position, page->next.data, page->next.len);
     }
     fetch->phase = page->type == MSY_PAGE_LAST ? MSY_TAG_FETCH_CHECKING : fetch->phase;
+    job->set.len = 0;
+    msy_tag_set_add(&job->set, 0);
     return msy_tag_import(job, space, MSY_NAME_ROW_TAG_STAGED, 0, page->rows);
 }
 
@@ -177,6 +188,8 @@ static meshsync_status fetch_check(struct msy_tag_job *job, struct msy_space_sta
         return status;
     }
     status = msy_tag_task_enter(job, &job->fetched, space->number, space, entry);
+    /* A difference from the current state needs the tag's own entry unchanged, as its base. */
+    job->fetched.leads = fetch->base == MSY_BASE_TAG;
     status = status == MESHSYNC_OK ? fetch_open(job, fetch, &source) : status;
     status = status == MESHSYNC_OK ? msy_tag_task_unit(job, &job->fetched, space, source) : status;
     if (status != MESHSYNC_E_END && status != MESHSYNC_E_PROTOCOL) {

@@ -36,6 +36,16 @@ struct msy_tag_task {
     bool checked; /* True once the digest has been checked, or if it need not be. */
     struct msy_tag_position position;
     struct msy_tag_sum sum;
+    struct msy_tag_sums sums;   /* Of the neighbour, until the check turns them into this tag's. */
+    struct msy_tag_paths paths; /* What the task must visit. */
+    bool planned;               /* True once `paths` are chosen. */
+    bool leads;                 /* See msy_tag_job_choose(). */
+    /* The tag that the task finished last. */
+    struct msy_tag_neighbour {
+        uint32_t space; /* The copy that pins it, or 0 if there is none. */
+        struct msy_pinned_tag entry;
+        struct msy_tag_extent source;
+    } neighbour;
 };
 
 /* A pass that applies erasures to the rows of one area. */
@@ -51,10 +61,11 @@ struct msy_tag_scrub {
 
 /* A pass that compares the tag records of a copy with its table. */
 struct msy_tag_review {
-    uint32_t space;          /* 0 if there is no pass. */
-    uint64_t end;            /* Tags that need the history before this LSN are pinned. */
-    uint64_t needed_lsn;     /* As in struct msy_tags_state, for the tags so far. */
-    struct msy_tag tag;      /* The last tag. Its borrowed members are not valid between units. */
+    uint32_t space;      /* 0 if there is no pass. */
+    uint64_t end;        /* Tags that need the history before this LSN are pinned. */
+    uint64_t needed_lsn; /* As in struct msy_tags_state, for the tags so far. */
+    struct msy_tag tag;  /* The last tag. Its borrowed members are not valid between units. */
+    enum { MSY_REVIEW_ALL = 0, MSY_REVIEW_NOTED, MSY_REVIEW_STORED } scope;
     struct msy_tag_set used; /* The entries of the tags so far. */
 };
 
@@ -77,6 +88,9 @@ struct msy_tag_offer {
     struct msy_buf ids; /* Of the old copy's tags; sorted after MSY_OFFER_LIST. */
 };
 
+/* A batch that writes more tags than this reviews all tags. */
+enum { MSY_TAG_NOTES_MAX = 64 };
+
 struct msy_tag_job {
     struct msy_replica *replica;
     struct msy_buf table; /* A copy of the table that is being edited. */
@@ -87,6 +101,11 @@ struct msy_tag_job {
     struct msy_tag_search search; /* For that review. */
     struct msy_tag_known *known;  /* Owned. A cache, sorted by LSN and id. */
     uint32_t known_count, known_cap;
+    struct msy_tag_note {
+        uint32_t space;
+        char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    } notes[MSY_TAG_NOTES_MAX]; /* The tags and aliases that this batch has written. */
+    uint32_t notes_count;
     struct msy_tag_offer offer;
     struct msy_tag_scrub erasing, claims, carrying;
     uint32_t release_space; /* The copy whose RELEASING tags, `released`, are being removed. */
@@ -106,6 +125,7 @@ struct msy_tag_job {
 
 /* Gets replica->tagging, after writing the batch's leaves. */
 meshsync_status msy_tag_job(struct msy_replica *replica, struct msy_tag_job **job);
+void msy_tag_job_free(struct msy_replica *replica);
 /* Loads the change at an LSN through job->pathlog. */
 meshsync_status msy_tag_job_change(struct msy_tag_job *job, uint32_t space, uint64_t lsn,
                                    struct msy_pathlog_change **change);
@@ -114,10 +134,16 @@ meshsync_status msy_tag_job_put_table(struct msy_tag_job *job, struct msy_space_
 /* Stores one entry of the table. */
 meshsync_status msy_tag_job_put_entry(struct msy_tag_job *job, struct msy_space_state *space,
                                       const struct msy_pinned_tag *entry);
-/* Makes checked rows all that tag `number` has at their paths, or stages them. Only rows to
- * stage come from a peer, and lack ids. */
+/* Sets job->set to a tag. If it `leads`, adds the older tags that await the same work. They start
+ * from its rows, so that a row is written once and not for each tag. */
+meshsync_status msy_tag_job_choose(struct msy_tag_job *job, struct msy_space_state *space,
+                                   const struct msy_pinned_tag *entry, bool leads);
+/* Makes checked rows all that the tags in job->set have at their paths, or stages them. `bound` is
+ * the highest of those tags. Only rows to stage come from a peer, and lack ids. */
 meshsync_status msy_tag_import(struct msy_tag_job *job, struct msy_space_state *space,
-                               enum msy_archive_area area, uint32_t number, meshsync_bytes rows);
+                               enum msy_archive_area area, uint64_t bound, meshsync_bytes rows);
+/* Makes the task start again at the first path, without a neighbour. */
+void msy_tag_task_widen(struct msy_tag_task *task);
 /* Closes task->source. */
 void msy_tag_task_close(struct msy_tag_task *task);
 /* Reads the task's tag in the copy `from`. Starts the task again unless it is for `entry`. */
@@ -135,12 +161,29 @@ meshsync_status msy_tag_release_some(struct msy_tag_job *job, struct msy_space_s
 
 /* ---- tag_known.c ---- */
 
+/* Gets a number that changes when the tag records change. */
+meshsync_status msy_tag_records_mark(struct msy_store_txn *txn, uint32_t space, uint64_t *out);
+/* Gets a number that changes when the history that tags need changes. */
+meshsync_status msy_tag_history_mark(struct msy_store_txn *txn, uint32_t space, uint64_t *out);
+/* Sets *intact if a space has all its history and no pinned tag. */
+meshsync_status msy_tag_history_is_intact(struct msy_store_txn *txn, uint32_t space, bool *intact);
+/* Advances `name`, which starts empty, to the next tag that was written at or after an LSN. */
+meshsync_status msy_tag_next_since(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                   char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 /* Sets tag->from to the cached result, or to 0 if there is none for tag->basis. */
 void msy_tag_known_get(const struct msy_tag_job *job, struct msy_tag_known *tag);
 meshsync_status msy_tag_known_put(struct msy_tag_job *job, const struct msy_tag_known *tag);
 
+/* ---- tag_offer.c ---- */
+
+/* Does one unit of job->offer. */
+meshsync_status msy_tag_offer_some(struct msy_tag_job *job, uint32_t old,
+                                   struct msy_space_state *copy);
+
 /* ---- tag_fetch.c ---- */
 
+/* Makes a tag WANTED, and has the peers asked again. */
+meshsync_status msy_tag_want(struct msy_tag_job *job, uint32_t space, struct msy_pinned_tag *entry);
 /* Handles a peer's page. */
 meshsync_status msy_tag_fetch_page(struct msy_tag_job *job, struct msy_space_state *space,
                                    const struct msy_tag_page *page);

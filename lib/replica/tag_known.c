@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Caches which history each unpinned tag needs, so that a review need not find its cut again. */
+/* Tells a review of the tags what has changed, and caches which history each unpinned tag needs. */
 #include "base/dynamic_array.h"
 #include "replica/tag_job.h"
 
@@ -41,4 +41,70 @@ meshsync_status msy_tag_known_put(struct msy_tag_job *job, const struct msy_tag_
     }
     job->known[at] = *tag;
     return MESHSYNC_OK;
+}
+
+meshsync_status msy_tag_records_mark(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t prefix[MSY_KEY_BYTES_MAX];
+    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
+    uint32_t control = 0;
+    const meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
+    *out = 0;
+    row.prefix = msy_key_state(prefix, space, control,
+                               msy_bytes(path, msy_tag_path(path, msy_bytes(NULL, 0))));
+    while (status == MESHSYNC_OK && msy_store_each(&row)) { /* A leaf starts with its checksum. */
+        *out = *out * 0x100000001b3U + (row.value.len >= 4 ? msy_get_be32(row.value.data) : 0);
+    }
+    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? row.status : status;
+}
+
+meshsync_status msy_tag_next_since(struct msy_replica *replica, uint32_t space, uint64_t lsn,
+                                   char name[MESHSYNC_NAME_BYTES_MAX + 1])
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    uint8_t from[MSY_KEY_BYTES_MAX] = {0};
+    struct msy_store_each row = {.txn = replica->txn, .table = MSY_TABLE_STATE, .releases = true};
+    struct msy_leaf leaf;
+    uint32_t control = 0;
+    bool found = false;
+    const meshsync_status status = msy_control_number(row.txn, space, msy_bytes(NULL, 0), &control);
+    if (status != MESHSYNC_OK) {
+        return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_E_END : status;
+    }
+    row.prefix = msy_bytes(from, MSY_STATE_PREFIX_BYTES + msy_tag_path(path, msy_bytes(NULL, 0)));
+    row.from = msy_key_state(from, space, control,
+                             msy_bytes(path, msy_tag_path(path, msy_key_name(name))));
+    row.from.len += 1;
+    msy_leaf_init(&leaf, replica->alloc);
+    while (msy_store_each(&row)) {
+        row.status = msy_leaf_read(&leaf, row.key, row.value);
+        found = row.status == MESHSYNC_OK && leaf.last_lsn >= lsn &&
+                msy_tag_name_in(msy_bytes(row.key.data + MSY_STATE_PREFIX_BYTES,
+                                          row.key.len - MSY_STATE_PREFIX_BYTES),
+                                name);
+        row.status = found ? MESHSYNC_E_END : row.status;
+    }
+    msy_leaf_fini(&leaf);
+    return row.status == MESHSYNC_OK && !found ? MESHSYNC_E_END : row.status;
+}
+
+meshsync_status msy_tag_history_is_intact(struct msy_store_txn *txn, uint32_t space, bool *intact)
+{
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_bytes table = {NULL, 0};
+    meshsync_status status = msy_watermarks_read(txn, space, MSY_WATERMARKS_HIGHEST, &watermark);
+    status = status == MESHSYNC_OK ? msy_tag_table_get(txn, space, &table) : status;
+    *intact = watermark.lsn == 0 && watermark.past == 0 && table.len == 0;
+    return status;
+}
+
+meshsync_status msy_tag_history_mark(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
+{
+    struct msy_invalidation marked = {.at = 0};
+    struct msy_watermark watermark = {.lsn = 0};
+    meshsync_status status = msy_history_invalidation(txn, space, &marked);
+    status = status == MESHSYNC_OK ? msy_watermark_read(txn, space, &watermark) : status;
+    *out = marked.at + (watermark.past > watermark.lsn + 1 ? watermark.past : 0);
+    return status;
 }

@@ -2,18 +2,17 @@
 /* Keeps the table of pinned tags in step with the tag records, and schedules the work on it. */
 #include "replica/tag_pin.h"
 
-#include <stdlib.h>
-
 #include "base/error.h"
 #include "replica/background.h"
 #include "replica/common.h"
 #include "replica/step_limit.h"
 #include "replica/tag_job.h"
 
-enum { PIN_ERASURE_UNITS = 16 }; /* Units of work in one slice of an erasure. */
-enum { PIN_UNIT_TAGS = 16 };     /* Tags, aliases and excluded changes in one unit of a pass. */
-enum { PIN_UNIT_CHANGES = 256 }; /* Changes or epochs that one unit reads: about 1 ms. */
-enum { PIN_DOUBLINGS_MAX = 23 }; /* Keeps the size of a unit within 32 bits. */
+enum { PIN_ERASURE_UNITS = 16 };    /* Units of work in one slice of an erasure. */
+enum { PIN_UNIT_TAGS = 16 };        /* Tags, aliases and excluded changes in one unit of a pass. */
+enum { PIN_UNIT_CHANGES = 256 };    /* Changes or epochs that one unit reads: about 1 ms. */
+enum { PIN_DOUBLINGS_MAX = 23 };    /* Keeps the size of a unit within 32 bits. */
+enum { PIN_FINGERPRINT_NOTED = 2 }; /* Differs from all computed fingerprints, which are odd. */
 
 static meshsync_status pin_basis(struct msy_replica *replica, const struct msy_space_state *space,
                                  struct msy_tag_basis *basis)
@@ -57,49 +56,6 @@ static meshsync_status pin_search_enter(struct msy_replica *replica,
     return status;
 }
 
-/* Gets a number that changes when the tag records change. */
-static meshsync_status pin_records(struct msy_store_txn *txn, uint32_t space, uint64_t *out)
-{
-    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    uint8_t prefix[MSY_KEY_BYTES_MAX];
-    struct msy_store_each row = {.txn = txn, .table = MSY_TABLE_STATE};
-    uint32_t control = 0;
-    const meshsync_status status = msy_control_number(txn, space, msy_bytes(NULL, 0), &control);
-    *out = 0;
-    row.prefix = msy_key_state(prefix, space, control,
-                               msy_bytes(path, msy_tag_path(path, msy_bytes(NULL, 0))));
-    while (status == MESHSYNC_OK && msy_store_each(&row)) { /* A leaf starts with its checksum. */
-        *out = *out * 0x100000001b3U + (row.value.len >= 4 ? msy_get_be32(row.value.data) : 0);
-    }
-    return status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND ? row.status : status;
-}
-
-/* Gets a number, never 0, that changes when the tags or the history that they need change. */
-static meshsync_status pin_fingerprint(struct msy_store_txn *txn, uint32_t space, uint64_t *records,
-                                       uint64_t *out)
-{
-    struct msy_invalidation marked = {.at = 0};
-    struct msy_watermark watermark = {.lsn = 0};
-    meshsync_status status = msy_history_invalidation(txn, space, &marked);
-    status = status == MESHSYNC_OK ? msy_watermark_read(txn, space, &watermark) : status;
-    status = status == MESHSYNC_OK ? pin_records(txn, space, records) : status;
-    *out = *records * 0x100000001b3U + marked.at +
-           (watermark.past > watermark.lsn + 1 ? watermark.past : 0);
-    *out = *out << 1 | 1;
-    return status;
-}
-
-/* Makes a tag WANTED, and has the peers asked again. */
-static meshsync_status pin_want(struct msy_tag_job *job, uint32_t space,
-                                struct msy_pinned_tag *entry)
-{
-    struct msy_tag_fetch fetch;
-    const meshsync_status status = msy_tag_fetch_get(job->replica->txn, space, &fetch);
-    entry->state = MSY_PIN_WANTED;
-    fetch.wants += 1;
-    return status == MESHSYNC_OK ? msy_tag_fetch_put(job->replica->txn, space, &fetch) : status;
-}
-
 /* ---- Reviewing the tags ---- */
 
 struct pin_review {
@@ -141,7 +97,7 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
     uint64_t from = at->search->cut.from;
     if (status == MESHSYNC_E_FORGOTTEN && fits && !pass->tag.dormant) {
         entry->bound = pass->tag.lsn;
-        return pin_want(at->job, space, entry);
+        return msy_tag_want(at->job, space, entry);
     }
     if (status == MESHSYNC_OK && pass->tag.lists_excluded) {
         status = msy_tag_excluded_first(txn, space, pass->tag.excluded, &from);
@@ -174,6 +130,73 @@ static meshsync_status pin_classify(struct pin_review *at, struct msy_pinned_tag
                : status;
 }
 
+/* Gets the entry of the current tag, and adds one if the tag needs it. */
+static meshsync_status pin_review_tag(struct pin_review *at, const uint8_t *id,
+                                      struct msy_pinned_tag *entry)
+{
+    *entry = msy_tag_table_find(msy_buf_bytes(&at->job->table), id);
+    if (entry->state != MSY_PIN_FREE || at->pass->tag.clash) {
+        return MESHSYNC_OK;
+    }
+    entry->serial = at->job->replica->lsn_last;
+    const meshsync_status status = pin_classify(at, entry);
+    if (status != MESHSYNC_OK || entry->state == MSY_PIN_FREE) {
+        return status;
+    }
+    at->changed = true;
+    return msy_tag_table_set(&at->job->table, entry);
+}
+
+static meshsync_status pin_review_named(struct pin_review *at, const char *name)
+{
+    struct msy_tag *tag = &at->pass->tag;
+    struct msy_pinned_tag entry;
+    uint8_t id[MSY_TAG_ID_BYTES];
+    meshsync_status status =
+        msy_tag_find(at->job->replica->txn, at->space->number, msy_key_name(name), tag);
+    if (status == MESHSYNC_OK && tag->clash) { /* Another tag may have lost the name. */
+        at->space->tags.fingerprint = 0;
+    } else if (status == MESHSYNC_OK && tag->of[0] == '\0') {
+        msy_tag_id(tag, id);
+        status = pin_review_tag(at, id, &entry);
+    }
+    at->space->tags.has_work = at->space->tags.has_work || at->changed;
+    return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+}
+
+/* Reviews only the tags that this batch has written. Returns E_END after the last. */
+static meshsync_status pin_review_noted(struct pin_review *at)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < at->job->notes_count && status == MESHSYNC_OK; i++) {
+        const struct msy_tag_note *note = &at->job->notes[i];
+        status = note->space == at->space->number ? pin_review_named(at, note->name) : status;
+    }
+    return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+}
+
+/* Takes up the stored table, which each batch has kept in step with the records. Only a tag above
+ * the watermark can have lost history without getting an entry. Returns E_END at the end. */
+static meshsync_status pin_review_stored(struct pin_review *at)
+{
+    struct msy_tags_state *tags = &at->space->tags;
+    const meshsync_bytes table = msy_buf_bytes(&at->job->table);
+    char name[MESHSYNC_NAME_BYTES_MAX + 1] = "";
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+        const enum msy_pin_state state = msy_tag_table_at(table, i).state;
+        tags->has_work = tags->has_work || (state != MSY_PIN_FREE && state != MSY_PIN_HELD);
+    }
+    if (table.len == 0) { /* The store may be from a release that pinned no tags. */
+        tags->fingerprint = 0;
+    }
+    meshsync_status status = table.len > 0 && tags->history != 0 ? MESHSYNC_OK : MESHSYNC_E_END;
+    while (status == MESHSYNC_OK) {
+        status = msy_tag_next_since(at->job->replica, at->space->number, at->basis.watermark, name);
+        status = status == MESHSYNC_OK ? pin_review_named(at, name) : status;
+    }
+    return status;
+}
+
 /* Reviews the next `count` tags. Returns E_END once the pass is complete, and E_BUSY if the
  * search for a cut has paused. */
 static meshsync_status pin_review_tags(struct pin_review *at, uint64_t count)
@@ -190,16 +213,9 @@ static meshsync_status pin_review_tags(struct pin_review *at, uint64_t count)
             status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
             continue;
         }
-        struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
-        if (entry.state == MSY_PIN_FREE && !pass->tag.clash) {
-            entry.serial = replica->lsn_last;
-            status = pin_classify(at, &entry);
-            pass->tag = status == MESHSYNC_E_BUSY ? before : pass->tag;
-            if (status == MESHSYNC_OK && entry.state != MSY_PIN_FREE) {
-                at->changed = true;
-                status = msy_tag_table_set(&job->table, &entry);
-            }
-        }
+        struct msy_pinned_tag entry;
+        status = pin_review_tag(at, id, &entry);
+        pass->tag = status == MESHSYNC_E_BUSY ? before : pass->tag;
         if (status != MESHSYNC_OK) {
             return status;
         }
@@ -250,8 +266,12 @@ static meshsync_status pin_review_run(struct msy_tag_job *job, struct msy_space_
     if (status == MESHSYNC_OK && sliced) {
         status = pin_search_enter(job->replica, space, &job->search);
     }
-    status =
-        status == MESHSYNC_OK ? pin_review_tags(&at, sliced ? PIN_UNIT_TAGS : UINT64_MAX) : status;
+    if (status == MESHSYNC_OK) {
+        status = pass->scope == MSY_REVIEW_NOTED ? pin_review_noted(&at)
+                 : pass->scope == MSY_REVIEW_STORED
+                     ? pin_review_stored(&at)
+                     : pin_review_tags(&at, sliced ? PIN_UNIT_TAGS : UINT64_MAX);
+    }
     msy_cut_search_fini(&whole);
     job->search.paused = sliced ? status == MESHSYNC_E_BUSY : job->search.paused;
     status = status == MESHSYNC_E_BUSY ? MESHSYNC_OK : status;
@@ -272,17 +292,6 @@ static meshsync_status pin_review_run(struct msy_tag_job *job, struct msy_space_
     return status;
 }
 
-/* Sets *intact if a space has all its history and no pinned tag. */
-static meshsync_status pin_is_intact(struct msy_store_txn *txn, uint32_t space, bool *intact)
-{
-    struct msy_watermark watermark = {.lsn = 0};
-    meshsync_bytes table = {NULL, 0};
-    meshsync_status status = msy_watermarks_read(txn, space, MSY_WATERMARKS_HIGHEST, &watermark);
-    status = status == MESHSYNC_OK ? msy_tag_table_get(txn, space, &table) : status;
-    *intact = watermark.lsn == 0 && watermark.past == 0 && table.len == 0;
-    return status;
-}
-
 /* Reviews the tags if they have changed. A wait must not succeed before a tag that has to be
  * fetched is WANTED, so the review is left to later steps only if there can be no such tag. */
 static meshsync_status pin_notice(struct msy_tag_job *job, struct msy_space_state *space,
@@ -291,14 +300,36 @@ static meshsync_status pin_notice(struct msy_tag_job *job, struct msy_space_stat
     struct msy_store_txn *txn = job->replica->txn;
     struct msy_tags_state *tags = &space->tags;
     struct msy_tag_review whole;
-    const uint64_t before = tags->fingerprint;
+    const uint64_t history = tags->history;
+    const bool is_noted = tags->fingerprint != 0 && tags->controls != 0 &&
+                          tags->controls + tags->noted == space->controls &&
+                          job->offer.space != space->number && job->review.space != space->number;
+    const bool opens = !tags->was_noticed && space->controls == 1 && !job->replica->repaired;
     uint64_t records = 0;
     bool intact = false;
-    meshsync_status status = tags->controls != space->controls || before == 0
-                                 ? pin_fingerprint(txn, space->number, &records, &tags->fingerprint)
-                                 : MESHSYNC_OK;
+    if (tags->controls == space->controls && tags->fingerprint != 0) {
+        return MESHSYNC_OK;
+    }
+    tags->noted = 0;
+    meshsync_status status = msy_tag_history_mark(txn, space->number, &tags->history);
+    tags->was_noticed = true;
+    if (status == MESHSYNC_OK && (opens || (is_noted && history == tags->history))) {
+        whole = (struct msy_tag_review){.needed_lsn = tags->needed_lsn,
+                                        .scope = opens ? MSY_REVIEW_STORED : MSY_REVIEW_NOTED};
+        tags->controls = space->controls;
+        if (opens || job->notes_count > 0) {
+            tags->fingerprint = PIN_FINGERPRINT_NOTED;
+            status = pin_review_run(job, space, &whole, changed);
+        }
+        if (status != MESHSYNC_OK || tags->fingerprint != 0) {
+            return status;
+        }
+    }
+    const uint64_t before = tags->fingerprint;
+    status = status == MESHSYNC_OK ? msy_tag_records_mark(txn, space->number, &records) : status;
+    tags->fingerprint = (records * 0x100000001b3U + tags->history) << 1 | 1;
     if (status == MESHSYNC_OK && tags->fingerprint != before) {
-        status = pin_is_intact(txn, space->number, &intact);
+        status = msy_tag_history_is_intact(txn, space->number, &intact);
     }
     tags->controls = space->controls;
     tags->fingerprint = status == MESHSYNC_OK ? tags->fingerprint : 0;
@@ -358,6 +389,26 @@ static meshsync_status pin_tolerate(struct msy_replica *replica,
     return MESHSYNC_OK;
 }
 
+void msy_tags_note(struct msy_replica *replica, struct msy_space_state *space,
+                   const struct msy_change *change)
+{
+    struct msy_tag_job *job = replica->tagging;
+    bool is_noted = job != NULL;
+    for (uint32_t i = 0; i < change->ops_count && is_noted; i++) {
+        const struct msy_op *op = &change->ops[i];
+        struct msy_tag_note note = {.space = space->number};
+        is_noted = op->form != MSY_OP_DROPPED;
+        if (is_noted && change->collections[op->collection].len == 0 &&
+            msy_control_is(op->path, "tag")) {
+            is_noted = op->kind == MSY_OP_VALUE && job->notes_count < MSY_TAG_NOTES_MAX;
+            if (is_noted && msy_tag_name_in(op->path, note.name)) {
+                job->notes[job->notes_count++] = note;
+            }
+        }
+    }
+    space->tags.noted += is_noted ? 1 : 0;
+}
+
 meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
 {
     meshsync_status status = MESHSYNC_OK;
@@ -377,6 +428,7 @@ meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
             status = status == MESHSYNC_OK ? pin_notice(job, space, &changed) : status;
             status = pin_tolerate(replica, space, status);
         }
+        tags->noted = 0;
         if (tags->has_work) {
             msy_background_request(replica, MSY_JOB_TAGS);
         }
@@ -389,24 +441,35 @@ meshsync_status msy_tags_pass(struct msy_replica *replica, bool ticks)
             tags->announce = false;
         }
     }
+    if (replica->tagging != NULL) {
+        replica->tagging->notes_count = 0;
+    }
     return status;
 }
 
 /* ---- Pinning from this node's own data ---- */
 
-/* Finds the first entry that is PROVING, or COMPUTING if `computing` is set. E_END if none is. */
+/* Finds the newest entry that is PROVING, or COMPUTING if `computing` is set. E_END if none is.
+ * The task's own comes first, so that a stream of new tags cannot keep it from finishing. */
 static meshsync_status pin_find_unfinished(struct msy_store_txn *txn, uint32_t space,
-                                           bool computing, struct msy_pinned_tag *entry)
+                                           const struct msy_tag_task *task, bool computing,
+                                           struct msy_pinned_tag *entry)
 {
     meshsync_bytes table;
     const meshsync_status status = msy_tag_table_get(txn, space, &table);
+    *entry = (struct msy_pinned_tag){.state = MSY_PIN_FREE};
     for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
-        *entry = msy_tag_table_at(table, i);
-        if (entry->state == MSY_PIN_PROVING || (computing && entry->state == MSY_PIN_COMPUTING)) {
-            return MESHSYNC_OK;
+        const struct msy_pinned_tag one = msy_tag_table_at(table, i);
+        if (one.state != MSY_PIN_PROVING && (!computing || one.state != MSY_PIN_COMPUTING)) {
+            continue;
         }
+        if (task->space == space && task->entry.number == i && task->entry.serial == one.serial) {
+            *entry = one;
+            break;
+        }
+        *entry = msy_pin_is_older(&one, entry) ? *entry : one;
     }
-    return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
+    return status == MESHSYNC_OK && entry->state == MSY_PIN_FREE ? MESHSYNC_E_END : status;
 }
 
 /* Finds the task's cut in the copy `from`. Closes task->source if it cannot go on. */
@@ -432,8 +495,9 @@ static meshsync_status pin_find_cut(struct msy_replica *replica, struct msy_tag_
     msy_tag_task_close(task);
     task->checked = false; /* Only the digest can tell. */
     task->repeats = false;
-    memset(&task->position, 0, sizeof task->position);
-    memset(&task->sum, 0, sizeof task->sum);
+    if (task->planned) {
+        msy_tag_task_widen(task);
+    }
     status = msy_cut_trust(&search->cut, txn, from);
     task->proven = search->cut.proven;
     return status == MESHSYNC_OK ? msy_cut_in_log(&search->cut, txn, from, MSY_WATERMARKS_HIGHEST)
@@ -470,13 +534,18 @@ static meshsync_status pin_choose(struct msy_replica *replica, struct msy_tag_ta
     return status;
 }
 
-/* Continues pinning the first unfinished tag of `space` from the copy `from`. */
+/* Continues pinning the newest unfinished tag of `space` from the copy `from`. */
 static meshsync_status pin_some(struct msy_tag_job *job, struct msy_tag_task *task, uint32_t from,
                                 struct msy_space_state *space, bool computing)
 {
     struct msy_replica *replica = job->replica;
     struct msy_pinned_tag entry;
-    meshsync_status status = pin_find_unfinished(replica->txn, space->number, computing, &entry);
+    meshsync_status status =
+        pin_find_unfinished(replica->txn, space->number, task, computing, &entry);
+    if (status == MESHSYNC_E_END && task->space == 0 && task->neighbour.space == space->number) {
+        msy_tag_task_widen(task);
+        msy_pathlog_reset(&job->indexed);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -499,7 +568,7 @@ static meshsync_status pin_some(struct msy_tag_job *job, struct msy_tag_task *ta
             status != MESHSYNC_E_NOT_FOUND && task->tag.dormant && !space->hidden;
         entry.state = MSY_PIN_RELEASING;
         space->tags.has_work = space->tags.has_work || is_dormant;
-        status = is_dormant ? MESHSYNC_OK : pin_want(job, space->number, &entry);
+        status = is_dormant ? MESHSYNC_OK : msy_tag_want(job, space->number, &entry);
     } else {
         return status;
     }
@@ -555,7 +624,10 @@ static meshsync_status pin_own_page(struct msy_tag_job *job, struct msy_space_st
         return status;
     }
     msy_store_use_reserve(job->replica->txn);
-    status = msy_tag_import(job, space, MSY_NAME_ROW_TAG_ITEM, entry.number, page->rows);
+    status = msy_tag_job_choose(job, space, &entry, page->rows.len > 0);
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_import(job, space, MSY_NAME_ROW_TAG_ITEM, entry.bound, page->rows);
+    }
     entry.state = MSY_PIN_HELD;
     return status == MESHSYNC_OK && page->type == MSY_PAGE_LAST
                ? msy_tag_job_put_entry(job, space, &entry)
@@ -664,94 +736,17 @@ meshsync_status msy_tags_after_erasure(struct msy_replica *replica, struct msy_s
     return status;
 }
 
-static int pin_id_order(const void *a, const void *b)
-{
-    return memcmp(a, b, MSY_TAG_ID_BYTES);
-}
-
-/* Has a tag of a hidden copy computed from the old copy if that has it too, or fetched, because
- * the swap makes the history unreadable. */
-static meshsync_status pin_offer_tag(struct msy_tag_job *job, const uint8_t id[MSY_TAG_ID_BYTES])
-{
-    const struct msy_tag_offer *offer = &job->offer;
-    struct msy_pinned_tag entry = msy_tag_table_find(msy_buf_bytes(&job->table), id);
-    const bool shared =
-        offer->ids.len > 0 && bsearch(id, offer->ids.data, offer->ids.len / MSY_TAG_ID_BYTES,
-                                      MSY_TAG_ID_BYTES, pin_id_order) != NULL;
-    if (entry.state != MSY_PIN_FREE || entry.number >= MSY_PINNED_TAGS_MAX ||
-        (!shared && (offer->tag.dormant || offer->tag.clash))) {
-        return MESHSYNC_OK;
-    }
-    entry.state = MSY_PIN_COMPUTING;
-    entry.bound = offer->tag.lsn;
-    entry.serial = job->replica->lsn_last;
-    const meshsync_status status = shared ? MESHSYNC_OK : pin_want(job, offer->space, &entry);
-    return status == MESHSYNC_OK ? msy_tag_table_set(&job->table, &entry) : status;
-}
-
-/* Starts job->offer again if the tags of either copy have changed. */
-static meshsync_status pin_offer_check(struct msy_tag_job *job, uint32_t old,
-                                       const struct msy_space_state *copy)
-{
-    struct msy_tag_offer *offer = &job->offer;
-    const uint64_t controls = msy_replica_space(job->replica, old)->controls + copy->controls;
-    struct msy_tag_offer next = {
-        .space = copy->number, .controls = controls, .unit_tags = PIN_UNIT_TAGS};
-    const bool same = offer->space == copy->number;
-    if (same && offer->controls == controls) {
-        return MESHSYNC_OK;
-    }
-    offer->controls = controls;
-    meshsync_status status = pin_records(job->replica->txn, old, &next.old_records);
-    status = status == MESHSYNC_OK ? pin_records(job->replica->txn, copy->number, &next.records)
-                                   : status;
-    if (!same || next.old_records != offer->old_records || next.records != offer->records) {
-        if (same) { /* Units grow, so that a stream of new tags cannot prevent the swap. */
-            next.unit_tags = offer->unit_tags * (offer->unit_tags < UINT32_MAX / 2 ? 2 : 1);
-        }
-        next.ids = offer->ids;
-        *offer = next;
-        msy_buf_reset(&offer->ids);
-    }
-    return status;
-}
-
-/* Does one unit of job->offer. */
-static meshsync_status pin_offer(struct msy_tag_job *job, uint32_t old,
-                                 struct msy_space_state *copy)
-{
-    struct msy_store_txn *txn = job->replica->txn;
-    struct msy_tag_offer *offer = &job->offer;
-    uint8_t id[MSY_TAG_ID_BYTES];
-    meshsync_status status = pin_offer_check(job, old, copy);
-    if (status != MESHSYNC_OK || offer->phase == MSY_OFFER_DONE) {
-        return status == MESHSYNC_OK ? MESHSYNC_E_END : status;
-    }
-    status = msy_tag_table_copy(txn, copy->number, &job->table);
-    for (uint32_t i = 0;
-         i < offer->unit_tags && status == MESHSYNC_OK && offer->phase != MSY_OFFER_DONE; i++) {
-        const bool lists = offer->phase == MSY_OFFER_LIST;
-        status = msy_tag_step(txn, lists ? old : copy->number, &offer->tag, id);
-        if (status == MESHSYNC_OK) {
-            status = lists ? msy_buf_append(&offer->ids, id, sizeof id) : pin_offer_tag(job, id);
-        } else if (status == MESHSYNC_E_END) {
-            if (lists && offer->ids.len > 0) {
-                qsort(offer->ids.data, offer->ids.len / sizeof id, sizeof id, pin_id_order);
-            }
-            offer->phase += 1;
-            memset(&offer->tag, 0, sizeof offer->tag);
-        }
-        status = status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_END ? MESHSYNC_OK : status;
-    }
-    return status == MESHSYNC_OK ? msy_tag_job_put_table(job, copy) : status;
-}
-
 meshsync_status msy_tags_carry_over(struct msy_replica *replica, uint32_t old,
                                     struct msy_space_state *copy)
 {
     struct msy_tag_job *job = NULL;
     meshsync_status status = msy_tag_job(replica, &job);
-    status = status == MESHSYNC_OK ? pin_some(job, &job->carried, old, copy, true) : status;
+    /* All tags get their entries first, so that each can be computed from its neighbour. */
+    status = status == MESHSYNC_OK ? msy_tag_offer_some(job, old, copy) : status;
+    if (status != MESHSYNC_E_END) {
+        return status;
+    }
+    status = pin_some(job, &job->carried, old, copy, true);
     /* The copy may have erasures that `old` lacks. They must apply before a reader sees it. */
     if (status == MESHSYNC_OK) {
         return msy_tag_scrub_begin(job, &job->carrying, copy->number, MSY_NAME_ROW_TAG_ITEM,
@@ -760,31 +755,10 @@ meshsync_status msy_tags_carry_over(struct msy_replica *replica, uint32_t old,
     if (status == MESHSYNC_E_END && job->carrying.space == copy->number) {
         status = msy_tag_scrub_some(job, &job->carrying);
     }
-    return status == MESHSYNC_E_END ? pin_offer(job, old, copy) : status;
+    return status;
 }
 
 void msy_tags_close(struct msy_replica *replica)
 {
-    struct msy_tag_job *job = replica->tagging;
-    if (job == NULL) {
-        return;
-    }
-    struct msy_buf *bufs[] = {&job->table,   &job->rows,   &job->item,
-                              &job->scratch, &job->change, &job->offer.ids};
-    for (size_t i = 0; i < sizeof bufs / sizeof bufs[0]; i++) {
-        msy_buf_fini(bufs[i]);
-    }
-    msy_tag_task_close(&job->own);
-    msy_tag_task_close(&job->carried);
-    msy_cut_search_fini(&job->own.search.at);
-    msy_cut_search_fini(&job->carried.search.at);
-    msy_cut_search_fini(&job->search.at);
-    msy_pathlog_fini(&job->pathlog);
-    msy_pathlog_fini(&job->indexed);
-    msy_loader_fini(&job->loader);
-    msy_change_fini(&job->parsed);
-    msy_vector_fini(&job->vector);
-    msy_free(replica->alloc, job->known, job->known_cap * sizeof *job->known);
-    msy_free(replica->alloc, job, sizeof *job);
-    replica->tagging = NULL;
+    msy_tag_job_free(replica);
 }

@@ -19,17 +19,45 @@ void msy_preserver_fini(struct msy_preserver *preserver)
     msy_leaf_fini(&preserver->old);
 }
 
+/* The tags of one byte of a set. at->table is an array of these. */
+struct preserve_group {
+    uint64_t bounds[8], lowest, highest;
+    uint8_t pinned;
+};
+
+/* Returns the tags of a group that have the current ops at an LSN. */
+static uint8_t preserve_reaching(const struct msy_preserver *at, size_t index, uint64_t lsn)
+{
+    const struct preserve_group *group =
+        (const struct preserve_group *)(const void *)at->table.data + index;
+    unsigned tags = lsn <= group->lowest ? UINT8_MAX : 0;
+    for (unsigned i = 0; i < 8 && lsn > group->lowest && lsn <= group->highest; i++) {
+        tags |= group->bounds[i] >= lsn ? 1U << i : 0;
+    }
+    return (uint8_t)(tags & group->pinned);
+}
+
 static meshsync_status preserve_load(struct msy_preserver *at, struct msy_store_txn *txn,
                                      uint32_t space)
 {
-    const meshsync_status status = msy_tag_table_copy(txn, space, &at->table);
-    const meshsync_bytes table = msy_buf_bytes(&at->table);
+    meshsync_bytes table;
+    meshsync_status status = msy_tag_table_get(txn, space, &table);
     at->bound = 0;
-    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
-        const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
-        if (entry.state > MSY_PIN_RELEASING && entry.bound > at->bound) {
-            at->bound = entry.bound;
+    msy_buf_reset(&at->table);
+    for (uint32_t first = 0; first < msy_tag_table_count(table) && status == MESHSYNC_OK;
+         first += 8) {
+        struct preserve_group group = {.lowest = UINT64_MAX};
+        for (uint32_t i = 0; i < 8; i++) {
+            const struct msy_pinned_tag entry = msy_tag_table_at(table, first + i);
+            if (entry.state > MSY_PIN_RELEASING) {
+                group.pinned |= (uint8_t)(1U << i);
+                group.bounds[i] = entry.bound;
+                group.lowest = entry.bound < group.lowest ? entry.bound : group.lowest;
+                group.highest = entry.bound > group.highest ? entry.bound : group.highest;
+            }
         }
+        at->bound = group.highest > at->bound ? group.highest : at->bound;
+        status = msy_buf_append(&at->table, &group, sizeof group);
     }
     if (status == MESHSYNC_E_STORE_CORRUPT && at->warned != space) {
         at->warned = space;
@@ -59,13 +87,12 @@ static uint64_t preserve_first_difference(const struct msy_leaf *a, const struct
 static meshsync_status preserve_find_affected(struct msy_preserver *at, struct msy_store_txn *txn,
                                               meshsync_bytes key, uint64_t lsn)
 {
-    const meshsync_bytes table = msy_buf_bytes(&at->table);
     struct msy_archive_key prefix;
     msy_archive_at(&prefix, MSY_NAME_ROW_TAG_ITEM, key, NULL);
     struct msy_store_each each = {
         .txn = txn, .table = MSY_TABLE_NAMES, .prefix = msy_bytes(prefix.bytes, prefix.len)};
     at->listed.len = 0;
-    at->affected.len = 0;
+    at->affected.len = at->table.len / sizeof(struct preserve_group);
     while (msy_store_each(&each)) {
         struct msy_archive_row row;
         each.status = msy_archive_row_read(each.key, each.value, &row);
@@ -73,13 +100,9 @@ static meshsync_status preserve_find_affected(struct msy_preserver *at, struct m
             msy_archive_row_tags(&row, &at->listed);
         }
     }
-    for (uint32_t i = 0; i < msy_tag_table_count(table) && each.status == MESHSYNC_OK; i++) {
-        if (!msy_tag_set_has(&at->listed, i)) {
-            const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
-            if (entry.state > MSY_PIN_RELEASING && entry.bound >= lsn) {
-                msy_tag_set_add(&at->affected, i);
-            }
-        }
+    for (size_t i = 0; i < at->affected.len; i++) {
+        const unsigned listed = i < at->listed.len ? at->listed.bits[i] : 0;
+        at->affected.bits[i] = (uint8_t)(preserve_reaching(at, i, lsn) & ~listed);
     }
     return each.status;
 }
@@ -96,13 +119,11 @@ static meshsync_status preserve_entry(struct msy_preserver *at, struct msy_store
     struct msy_archive_key row;
     struct msy_archive_edit edit = {.add = &at->holders, .item = {nothing, 1}};
     at->holders.len = 0;
-    for (uint32_t i = 0; i < at->affected.len * 8; i++) {
-        if (msy_tag_set_has(&at->affected, i)) {
-            const uint64_t bound = msy_tag_table_at(msy_buf_bytes(&at->table), i).bound;
-            if (entry != NULL ? bound >= entry->lsn : bound < first) {
-                msy_tag_set_add(&at->holders, i);
-            }
-        }
+    for (size_t i = 0; i < at->affected.len; i++) {
+        const unsigned reaching = preserve_reaching(at, i, entry != NULL ? entry->lsn : first);
+        at->holders.bits[i] =
+            (uint8_t)(at->affected.bits[i] & (entry != NULL ? reaching : ~reaching));
+        at->holders.len = at->holders.bits[i] != 0 ? i + 1 : at->holders.len;
     }
     if (at->holders.len == 0) {
         return MESHSYNC_OK;

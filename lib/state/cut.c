@@ -589,3 +589,28 @@ meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc
     msy_vector_fini(&named);
     return status;
 }
+
+meshsync_status msy_cut_first_extra(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                    uint32_t space, const struct msy_decision_list less_more[2],
+                                    uint64_t *lsn, bool *any)
+{
+    struct msy_vector tips[2];
+    uint64_t last = 0;
+    uint64_t missing = 0;
+    meshsync_status status = MESHSYNC_OK;
+    for (int i = 0; i < 2; i++) {
+        msy_vector_init(&tips[i], alloc);
+        if (status == MESHSYNC_OK) {
+            status = cut_find_tips(txn, space, less_more[i], &tips[i], &last, &missing);
+        }
+    }
+    struct cut_lacking at = {.txn = txn, .space = space, .tips = &tips[0], .first = UINT64_MAX};
+    for (uint32_t i = 0; i < tips[1].count && status == MESHSYNC_OK; i++) {
+        status = cut_lacks_from(&at, tips[1].tips[i]);
+    }
+    *lsn = at.first;
+    *any = at.first != UINT64_MAX || at.forgotten || missing > 0;
+    msy_vector_fini(&tips[0]);
+    msy_vector_fini(&tips[1]);
+    return status;
+}

@@ -82,6 +82,11 @@ meshsync_status msy_cut_first_beyond(struct msy_store_txn *txn, struct msy_alloc
 /* Like msy_cut_first_beyond(), for a version vector that was read from this node's log. */
 meshsync_status msy_cut_first_lacking(struct msy_store_txn *txn, uint32_t space,
                                       const struct msy_vector *tips, uint64_t *lsn);
+/* Gets the LSN of the first stored change that the cut `more` has and `less` lacks, or UINT64_MAX.
+ * Sets *any if there is such a change, even a discarded one. */
+meshsync_status msy_cut_first_extra(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                    uint32_t space, const struct msy_decision_list less_more[2],
+                                    uint64_t *lsn, bool *any);
 /* Appends the tips of the log up to LSN `last`, in the format of a control record. Returns E_LIMIT
  * if there are more than MSY_CUT_TIPS_MAX, or E_FORGOTTEN if a tip may have been discarded. */
 meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_t last,
@@ -92,6 +97,9 @@ meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_
  * the number of live dots. */
 meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
                                uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries);
+/* Like msy_cut_digest(), but starts from the current digest if few changes follow the cut. */
+meshsync_status msy_cut_digest_derive(const struct msy_cut *cut, struct msy_store_txn *txn,
+                                      uint32_t space, uint8_t digest[MESHSYNC_DIGEST_BYTES]);
 /* Computes the current LtHash sum of a collection from its leaves. Counters contribute their
  * totals, so no increments are read. */
 meshsync_status msy_cut_sum_leaves(struct msy_alloc *alloc, struct msy_store_txn *txn,

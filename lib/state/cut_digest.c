@@ -23,8 +23,10 @@ struct sum {
                                   increments. */
     struct msy_store_txn *txn; /* Borrowed. */
     uint32_t space;
+    meshsync_bytes name; /* Of the current collection, in sum_all(). */
     struct msy_rewind rewind;
     struct msy_leaf leaf;
+    struct msy_tag_paths paths;      /* Where the cut may differ from the current state. */
     struct msy_change change;        /* Scratch. */
     struct msy_change_header header; /* Scratch. */
     struct msy_lthash dots;          /* LtHash sum of the current collection. */
@@ -78,13 +80,13 @@ static meshsync_status sum_counter(struct sum *sum, meshsync_bytes path, uint64_
         if (status != MESHSYNC_OK) {
             return status;
         }
-        msy_pathlog_ops(found, msy_key_name(sum->rewind.collection), path, &ops, &count);
+        msy_pathlog_ops(found, sum->name, path, &ops, &count);
         for (uint32_t i = 0; i < count && status == MESHSYNC_OK; i++) {
             struct msy_pathlog_decoded decoded;
             msy_pathlog_read(found, &ops[i], &decoded);
             before = ops[i].before > before ? ops[i].before : before;
             if ((decoded.kind == MSY_OP_ADD || decoded.kind == MSY_OP_RESET) && found->authorized &&
-                msy_cut_has(sum->cut, lsn)) {
+                (sum->cut == NULL || msy_cut_has(sum->cut, lsn))) {
                 status = sum_op(sum, found, &ops[i]);
             }
         }
@@ -181,6 +183,47 @@ static meshsync_status sum_collection(struct sum *sum, uint32_t number, uint8_t 
     return row.status;
 }
 
+/* Adds the leaves of one collection at sum->paths. */
+static meshsync_status sum_paths(struct sum *sum, meshsync_bytes name, uint32_t number)
+{
+    struct msy_tag_position at = {.begun = true};
+    meshsync_status status = MESHSYNC_OK;
+    memcpy(at.collection, name.data, name.len);
+    const uint32_t mark = msy_store_mark(sum->txn);
+    while (status == MESHSYNC_OK &&
+           (status = msy_paths_next(&sum->paths, sum->txn, &at)) == MESHSYNC_OK &&
+           msy_bytes_equal(name, msy_key_name(at.collection))) {
+        uint8_t bytes[MSY_KEY_BYTES_MAX];
+        const meshsync_bytes key =
+            msy_key_state(bytes, sum->space, number, msy_bytes(at.path, at.path_len));
+        meshsync_bytes value;
+        msy_store_release(sum->txn, mark);
+        status = msy_store_get(sum->txn, MSY_TABLE_STATE, key, &value);
+        status = status == MESHSYNC_OK            ? sum_leaf(sum, key, value)
+                 : status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK
+                                                  : status;
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+/* Like sum_collection(), but corrects the stored sum at sum->paths. */
+static meshsync_status sum_derive(struct sum *sum, meshsync_bytes name, uint32_t number,
+                                  uint8_t digest[32])
+{
+    const meshsync_bytes sums = {sum->dots.sums, sizeof sum->dots.sums};
+    const struct msy_cut *const cuts[] = {NULL, sum->cut};
+    meshsync_status status = msy_sums_read(sum->txn, sum->space, number, &sum->entries, &sum->dots);
+    status = status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
+    for (int i = 0; i < 2 && status == MESHSYNC_OK; i++) { /* -(-stored + current) + rewound */
+        msy_tag_sum_negate(&sum->dots);
+        sum->entries = 0 - sum->entries;
+        sum->cut = cuts[i];
+        status = sum_paths(sum, name, number);
+    }
+    msy_hash(digest, 32, &sums, 1);
+    return status;
+}
+
 static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_BYTES],
                                uint64_t *entries)
 {
@@ -192,10 +235,14 @@ static meshsync_status sum_all(struct sum *sum, uint8_t running[MESHSYNC_DIGEST_
     msy_put_be32(prefix, sum->space);
     while (msy_store_each(&row)) {
         uint8_t digest[32];
-        row.status = row.value.len == 4 ? sum_collection(sum, msy_get_be32(row.value.data), digest)
-                                        : MESHSYNC_E_STORE_CORRUPT;
+        const meshsync_bytes name = {row.key.data + 5, row.key.len - 5};
+        sum->name = name;
+        row.status = row.value.len != 4 || name.len > MESHSYNC_NAME_BYTES_MAX
+                         ? MESHSYNC_E_STORE_CORRUPT
+                     : sum->paths.all ? sum_collection(sum, msy_get_be32(row.value.data), digest)
+                                      : sum_derive(sum, name, msy_get_be32(row.value.data), digest);
         if (row.status == MESHSYNC_OK && sum->entries > 0) {
-            msy_digest_add(running, msy_bytes(row.key.data + 5, row.key.len - 5), digest);
+            msy_digest_add(running, name, digest);
             *entries += sum->entries;
         }
     }
@@ -214,6 +261,7 @@ static meshsync_status sum_open(struct msy_alloc *alloc, struct msy_store_txn *t
     }
     sum->txn = txn;
     sum->space = space;
+    msy_paths_init(&sum->paths, alloc);
     msy_leaf_init(&sum->leaf, alloc);
     msy_change_init(&sum->change, alloc);
     return msy_rewind_init(&sum->rewind, alloc, txn, space);
@@ -224,6 +272,7 @@ static void sum_close(struct msy_alloc *alloc, struct sum *sum)
     if (sum != NULL) {
         msy_rewind_fini(&sum->rewind);
         msy_change_fini(&sum->change);
+        msy_paths_fini(&sum->paths);
         msy_leaf_fini(&sum->leaf);
         msy_free(alloc, sum, sizeof *sum);
     }
@@ -234,8 +283,29 @@ static bool sum_cut_has(const void *cut, uint64_t lsn)
     return msy_cut_has((const struct msy_cut *)cut, lsn);
 }
 
-meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
-                               uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries)
+/* Finds the paths that were written after the cut, if that is less work than reading all. */
+static meshsync_status sum_narrow(struct sum *sum)
+{
+    struct msy_tag_extent now = {.space = sum->space};
+    uint8_t digest[MESHSYNC_DIGEST_BYTES] = {0};
+    uint64_t entries = 0;
+    bool totals = false;
+    meshsync_status status = msy_history_last_lsn(sum->txn, &now.last);
+    if (status == MESHSYNC_OK) {
+        status = msy_access_totals(sum->txn, sum->space, NULL, NULL, &totals);
+    }
+    if (status == MESHSYNC_OK) {
+        status = msy_collections_digest(sum->txn, sum->space, digest, &entries);
+    }
+    now.from = now.last + 1;
+    msy_paths_reset(&sum->paths, totals != sum->totals);
+    msy_paths_add_between(&sum->paths, msy_extent_of_cut(sum->space, sum->cut), now);
+    return status == MESHSYNC_OK ? msy_paths_collect(&sum->paths, sum->txn, entries) : status;
+}
+
+static meshsync_status sum_cut(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                               bool derives, uint8_t digest[MESHSYNC_DIGEST_BYTES],
+                               uint64_t *entries)
 {
     struct sum *sum = NULL;
     memset(digest, 0, MESHSYNC_DIGEST_BYTES);
@@ -252,9 +322,23 @@ meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *
         sum->cut = cut;
         status = msy_cut_open_history(cut, &sum->rewind);
     }
+    status = status == MESHSYNC_OK && derives ? sum_narrow(sum) : status;
     status = status == MESHSYNC_OK ? sum_all(sum, digest, entries) : status;
     sum_close(cut->gaps.alloc, sum);
     return status;
+}
+
+meshsync_status msy_cut_digest(const struct msy_cut *cut, struct msy_store_txn *txn, uint32_t space,
+                               uint8_t digest[MESHSYNC_DIGEST_BYTES], uint64_t *entries)
+{
+    return sum_cut(cut, txn, space, false, digest, entries);
+}
+
+meshsync_status msy_cut_digest_derive(const struct msy_cut *cut, struct msy_store_txn *txn,
+                                      uint32_t space, uint8_t digest[MESHSYNC_DIGEST_BYTES])
+{
+    uint64_t entries = 0;
+    return sum_cut(cut, txn, space, true, digest, &entries);
 }
 
 meshsync_status msy_cut_sum_leaves(struct msy_alloc *alloc, struct msy_store_txn *txn,

@@ -17,9 +17,6 @@ meshsync_status msy_view_value(struct msy_view *view, meshsync_bytes key, meshsy
  * Returns E_STORE_CORRUPT if the leaf is damaged. */
 meshsync_status msy_view_leaf(const struct msy_view *view, meshsync_bytes key, meshsync_bytes value,
                               struct msy_leaf *leaf);
-/* Loads the schema of a collection into view->schema. */
-meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection,
-                                meshsync_error *error);
 /* Fills entry from view->leaf, and resolves concurrent values as the collection specifies. The
  * entry's key is the path in view->key. Returns E_NOT_FOUND if the path itself has no data. */
 meshsync_status msy_view_show(struct msy_view *view, meshsync_entry *entry, meshsync_error *error);
@@ -29,10 +26,6 @@ meshsync_status msy_view_load_row(struct msy_view *view, meshsync_bytes key, mes
 /* msy_view_load_row() and msy_view_show() in one call. */
 meshsync_status msy_view_show_row(struct msy_view *view, const struct msy_store_row *row,
                                   meshsync_entry *entry, meshsync_error *error);
-/* Reads the entry at exactly this path, as a deep scan would return it. Returns E_NOT_FOUND if the
- * path has no data or the collection does not exist. */
-meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,
-                               meshsync_bytes path, meshsync_entry *entry, meshsync_error *error);
 /* Sets *lives to true if any descendant of the path has data. `key` must be the key most recently
  * passed to msy_view_value(). */
 meshsync_status msy_view_below(struct msy_view *view, meshsync_bytes key, bool *lives);

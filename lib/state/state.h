@@ -53,6 +53,7 @@
 #include "state/snapshot_signer.h"
 #include "state/tag_excluded.h"
 #include "state/tag_lookup.h"
+#include "state/tag_paths.h"
 #include "state/tag_slices.h"
 #include "state/tag_source.h"
 #include "state/ttl_read_filter.h"
@@ -129,6 +130,13 @@ meshsync_status msy_view_get(struct msy_view *view, meshsync_bytes collection, m
                              meshsync_entry *entry, meshsync_error *error);
 meshsync_status msy_view_sibling(struct msy_view *view, uint32_t index, meshsync_sibling *sibling,
                                  meshsync_error *error);
+/* Loads the schema of a collection into view->schema. */
+meshsync_status msy_view_schema(struct msy_view *view, meshsync_bytes collection,
+                                meshsync_error *error);
+/* Reads the entry at exactly this path, as a deep scan would return it. Returns E_NOT_FOUND if the
+ * path has no data or the collection does not exist. */
+meshsync_status msy_view_exact(struct msy_view *view, meshsync_bytes collection,
+                               meshsync_bytes path, meshsync_entry *entry, meshsync_error *error);
 /* Returns MESHSYNC_OK if a set contains the element at this path, and E_NOT_FOUND if not. */
 meshsync_status msy_view_contains(struct msy_view *view, meshsync_bytes collection,
                                   meshsync_bytes path, meshsync_error *error);

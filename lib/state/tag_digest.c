@@ -3,14 +3,16 @@
  * msy_cut_digest(). Declared in state/tag_source.h. */
 #include "state/tag_source.h"
 
+#include "base/dynamic_array.h"
 #include "state/state.h"
 
 struct digest_walk {
     struct msy_tag_source *source;
     const struct msy_tag_position *position;
     struct msy_tag_sum *sum;
-    bool totals;            /* True if the tag's digest has the totals of counters. */
-    meshsync_status failed; /* The first failure in digest_has(). */
+    struct msy_tag_sums *sums; /* May be NULL. */
+    bool totals;               /* True if the tag's digest has the totals of counters. */
+    meshsync_status failed;    /* The first failure in digest_has(). */
 };
 
 static bool digest_has(const void *user, uint64_t lsn)
@@ -41,21 +43,102 @@ static void digest_add_dot(struct msy_tag_sum *sum, const struct msy_item *item,
     sum->counts[erased ? 1 : 0] += 1;
 }
 
-static void digest_end_collection(struct msy_tag_sum *sum)
+/* ---- Sums of collections ---- */
+
+/* Enough for 4,000 collections. With more, each tag is read whole. */
+enum { DIGEST_SUMS_BYTES_MAX = 16 << 20 };
+
+/* An item of msy_tag_sums.collections, which are sorted by name. */
+struct digest_collection {
+    char name[MESHSYNC_NAME_BYTES_MAX + 1];
+    struct msy_lthash dots[2];
+    uint64_t counts[2];
+};
+
+void msy_tag_sums_init(struct msy_tag_sums *sums, struct msy_alloc *alloc)
+{
+    memset(sums, 0, sizeof *sums);
+    msy_buf_init(&sums->collections, alloc, DIGEST_SUMS_BYTES_MAX);
+}
+
+void msy_tag_sum_negate(struct msy_lthash *sum)
+{
+    for (size_t i = 0; i < sizeof sum->sums; i += 2) {
+        const unsigned lane = 0x10000U - (sum->sums[i] | (unsigned)sum->sums[i + 1] << 8);
+        sum->sums[i] = (uint8_t)lane;
+        sum->sums[i + 1] = (uint8_t)(lane >> 8);
+    }
+}
+
+static int digest_name_order(const void *a, const void *b)
+{
+    return strcmp((const char *)a, (const char *)b);
+}
+
+/* Adds the current collection of `sum` to the sums, or subtracts it if it is sums->removed. */
+static void digest_keep(struct msy_tag_sums *sums, struct msy_tag_sum *sum)
+{
+    struct msy_buf *list = &sums->collections;
+    const size_t size = sizeof(struct digest_collection);
+    const uint32_t count = (uint32_t)(list->len / size);
+    uint32_t at = 0;
+    if (!msy_array_find(list->data, count, size, sum->collection, digest_name_order, &at)) {
+        if (msy_buf_reserve(list, size) != MESHSYNC_OK) {
+            sums->is_partial = true;
+            return;
+        }
+        msy_array_open_gap(list->data, count, at, size);
+        memset(list->data + at * size, 0, size);
+        list->len += size;
+    }
+    struct digest_collection *kept = (struct digest_collection *)(void *)list->data + at;
+    memcpy(kept->name, sum->collection, sizeof kept->name);
+    for (int i = 0; i < 2; i++) {
+        if (sum == &sums->removed) {
+            msy_tag_sum_negate(&sum->dots[i]);
+            sum->counts[i] = 0 - sum->counts[i];
+        }
+        msy_lthash_merge(&kept->dots[i], &sum->dots[i]);
+        kept->counts[i] += sum->counts[i];
+    }
+}
+
+static void digest_add_collection(struct msy_tag_sum *sum, const char *name,
+                                  const struct msy_lthash dots[2], const uint64_t counts[2])
+{
+    for (int i = 0; i < 2; i++) {
+        const meshsync_bytes sums = {dots[i].sums, sizeof dots[i].sums};
+        uint8_t digest[32];
+        if (counts[i] > 0) {
+            msy_hash(digest, sizeof digest, &sums, 1);
+            msy_digest_add(sum->digests[i], msy_key_name(name), digest);
+        }
+    }
+}
+
+static void digest_end_collection(struct msy_tag_sum *sum, struct msy_tag_sums *sums)
 {
     msy_lthash_merge(&sum->dots[1], &sum->dots[0]);
     sum->counts[1] += sum->counts[0];
     sum->entries += sum->counts[0];
-    for (int i = 0; i < 2; i++) {
-        const meshsync_bytes sums = {sum->dots[i].sums, sizeof sum->dots[i].sums};
-        uint8_t digest[32];
-        if (sum->counts[i] > 0) {
-            msy_hash(digest, sizeof digest, &sums, 1);
-            msy_digest_add(sum->digests[i], msy_key_name(sum->collection), digest);
-        }
+    digest_add_collection(sum, sum->collection, sum->dots, sum->counts);
+    if (sums != NULL && sum->counts[1] > 0) {
+        digest_keep(sums, sum);
     }
     memset(sum->dots, 0, sizeof sum->dots);
     memset(sum->counts, 0, sizeof sum->counts);
+}
+
+/* Replaces the digests of the paths that were read with those of all collections. */
+static void digest_from_sums(struct msy_tag_sum *sum, struct msy_tag_sums *sums)
+{
+    digest_end_collection(&sums->removed, sums);
+    const struct digest_collection *kept = (void *)sums->collections.data;
+    memset(sum->digests, 0, sizeof sum->digests);
+    for (size_t i = 0; i < sums->collections.len / sizeof *kept; i++) {
+        digest_add_collection(sum, kept[i].name, kept[i].dots, kept[i].counts);
+    }
+    sum->unproven = sum->unproven || sums->is_partial;
 }
 
 /* ---- Counters in digests without totals ---- */
@@ -162,7 +245,7 @@ static meshsync_status digest_add_path(struct digest_walk *walk)
     struct msy_tag_sum *sum = walk->sum;
     const struct msy_item *counter = NULL;
     if (strcmp(sum->collection, walk->position->collection) != 0) {
-        digest_end_collection(sum);
+        digest_end_collection(sum, walk->sums);
         memcpy(sum->collection, walk->position->collection, sizeof sum->collection);
     }
     meshsync_status status = msy_source_load(source, walk->position);
@@ -179,6 +262,9 @@ static meshsync_status digest_add_path(struct digest_walk *walk)
         return status;
     }
     if (!walk->totals) {
+        if (walk->sums != NULL) { /* Equal counters may consist of different increments. */
+            walk->sums->is_partial = true;
+        }
         return digest_add_increments(walk, counter != NULL ? counter->bytes : msy_bytes(NULL, 0));
     }
     status = msy_item_read_counter(counter, &source->leaf);
@@ -194,8 +280,15 @@ enum { DIGEST_READ_BYTES_MAX = 1 << 20 };
 meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_position *position,
                                  uint32_t paths_max, struct msy_tag_sum *sum)
 {
+    return msy_tag_sums_some(source, NULL, position, paths_max, sum, NULL);
+}
+
+meshsync_status msy_tag_sums_some(struct msy_tag_source *source, struct msy_tag_source *neighbour,
+                                  struct msy_tag_position *position, uint32_t paths_max,
+                                  struct msy_tag_sum *sum, struct msy_tag_sums *sums)
+{
     const struct msy_pathlog *log = &source->rewind.pathlog;
-    struct digest_walk walk = {.source = source, .position = position, .sum = sum};
+    struct digest_walk walk = {.source = source, .position = position, .sum = sum, .sums = sums};
     struct digest_walk *const user = &walk;
     meshsync_status status =
         msy_access_totals(log->txn, log->space, digest_has, &user, &walk.totals);
@@ -207,14 +300,25 @@ meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_p
          status == MESHSYNC_OK;
          i++) {
         msy_store_release(log->txn, mark);
-        status = msy_source_next(source, NULL, position);
+        status = neighbour != NULL ? msy_source_next(neighbour, source, position)
+                                   : msy_source_next(source, NULL, position);
+        if (status == MESHSYNC_OK && neighbour != NULL) {
+            struct digest_walk old = {neighbour, position, &sums->removed, sums, true, MESHSYNC_OK};
+            if (msy_source_paths(neighbour) != NULL && msy_source_paths(neighbour)->skipped) {
+                continue;
+            }
+            status = digest_add_path(&old);
+        }
         status = status == MESHSYNC_OK ? digest_add_path(&walk) : status;
         for (uint32_t k = 0; k < source->items_count; k++) {
             bytes += source->items[k].bytes.len;
         }
     }
     if (status == MESHSYNC_E_END) {
-        digest_end_collection(sum);
+        digest_end_collection(sum, sums);
+    }
+    if (status == MESHSYNC_E_END && neighbour != NULL) {
+        digest_from_sums(sum, sums);
     }
     return walk.failed != MESHSYNC_OK ? walk.failed : status;
 }

@@ -2,8 +2,12 @@
 /* Writes the rows in which a tag differs from a base. Declared in state/tag_source.h. */
 #include "state/tag_source.h"
 
+#include "state/tag_paths.h"
+
 /* A reply compares at most this many paths, which takes a few milliseconds. */
 enum { SERVE_PATHS_MAX = 8192 };
+/* Each reply reads the changes between two unpinned tags again, so they must be few. */
+enum { SERVE_OPS_MAX = 16384 };
 /* An export for this node, which may block commits, ends after indexing this much of the log. */
 enum { EXPORT_READ_BYTES_MAX = 256 << 10 };
 
@@ -54,12 +58,18 @@ static meshsync_status export_items(const struct msy_tag_export *of,
 static meshsync_status export_path(const struct msy_tag_export *of,
                                    struct msy_tag_position *position, struct msy_buf *out)
 {
+    const struct msy_tag_paths *paths = msy_source_paths(of->base);
+    if (paths != NULL && paths->skipped) {
+        return MESHSYNC_OK;
+    }
     meshsync_status status = msy_source_load(of->tag, position);
     if (status != MESHSYNC_OK || export_is_split(position)) {
         return status == MESHSYNC_OK ? export_items(of, position, out) : status;
     }
     status = msy_source_load(of->base, position);
-    if (status == MESHSYNC_OK && of->for_peer) {
+    /* A peer can remove a neighbour's later ops by itself, but finding them would be slow. */
+    const bool spells_out = paths != NULL && (of->base->pinned || of->base->cut != NULL);
+    if (status == MESHSYNC_OK && of->for_peer && !spells_out) {
         status = msy_source_keep_inside(of->base);
     }
     return status == MESHSYNC_OK && !export_same(of->tag, of->base)
@@ -95,6 +105,7 @@ struct export_server {
     struct msy_tag tags[2]; /* The tag and its base. */
     struct msy_cut cuts[2];
     struct msy_tag_source *sources[2];
+    struct msy_tag_paths paths;
     struct msy_tag_position position;
 };
 
@@ -135,6 +146,24 @@ static meshsync_status export_open_base(struct export_server *at, struct msy_tag
     return status == MESHSYNC_OK ? msy_source_use_tag(base, &at->tags[0]) : status;
 }
 
+/* Limits the comparison to the paths at which the tag can differ from the base. */
+static meshsync_status export_narrow(struct export_server *at, enum msy_page_base kind)
+{
+    const struct msy_tag_source *tag = at->sources[0];
+    struct msy_tag_source *base = at->sources[1];
+    msy_paths_reset(&at->paths, false);
+    if (tag->pinned && (kind == MSY_BASE_NOW || (base->pinned && base->bound >= tag->bound))) {
+        /* The current ops above the tag's bound are outside its cut, and need no row. */
+        msy_paths_add_rows(&at->paths, at->space, MSY_NAME_ROW_TAG_ITEM, tag->number,
+                           base->pinned ? base->number : MSY_NO_TAG);
+    } else {
+        msy_paths_add_between(&at->paths, msy_extent_of_source(tag), msy_extent_of_source(base));
+    }
+    const meshsync_status status = msy_paths_collect(&at->paths, at->txn, SERVE_OPS_MAX);
+    msy_source_use_paths(base, &at->paths);
+    return status;
+}
+
 static meshsync_status export_reply(struct export_server *at, struct msy_tag_page *page,
                                     size_t bytes, struct msy_buf *out)
 {
@@ -142,6 +171,7 @@ static meshsync_status export_reply(struct export_server *at, struct msy_tag_pag
     uint8_t next[MSY_TAG_POSITION_BYTES_MAX];
     meshsync_status status = export_open_tag(at, 0, page->tag);
     status = status == MESHSYNC_OK ? export_open_base(at, page) : status;
+    status = status == MESHSYNC_OK ? export_narrow(at, page->base) : status;
     if (status == MESHSYNC_OK && msy_tag_position_parse(page->after, &at->position)) {
         status = msy_tag_export(&of, &at->position, out);
     }
@@ -170,6 +200,7 @@ meshsync_status msy_tag_serve(struct msy_store_txn *txn, uint32_t space, struct 
     }
     at->txn = txn;
     at->space = space;
+    msy_paths_init(&at->paths, out->alloc);
     page->next = msy_bytes(NULL, 0);
     msy_buf_reset(out);
     for (int i = 0; i < 2; i++) {
@@ -182,6 +213,7 @@ meshsync_status msy_tag_serve(struct msy_store_txn *txn, uint32_t space, struct 
         msy_source_close(at->sources[i]);
         msy_cut_fini(&at->cuts[i]);
     }
+    msy_paths_fini(&at->paths);
     msy_free(out->alloc, at, sizeof *at);
     return status;
 }

@@ -35,6 +35,14 @@ static bool tag_take_name(meshsync_bytes text, char name[MESHSYNC_NAME_BYTES_MAX
     return true;
 }
 
+bool msy_tag_name_in(meshsync_bytes path, char name[MESHSYNC_NAME_BYTES_MAX + 1])
+{
+    enum { WORD_BYTES = 5, END_BYTES = 2 }; /* The encoded path around the name. */
+    return msy_control_is(path, "tag") && path.len > WORD_BYTES + END_BYTES &&
+           tag_take_name(msy_bytes(path.data + WORD_BYTES, path.len - WORD_BYTES - END_BYTES),
+                         name);
+}
+
 /* The record is [1, target name] for an alias, or [1, tips, digest, note] for a tag. In a
  * version 3 space, the excluded changes follow. */
 static bool tag_parse(meshsync_bytes payload, struct msy_tag *tag)
@@ -242,8 +250,7 @@ static bool tag_may_be_in(meshsync_bytes change, struct msy_change_header *heade
 static meshsync_status tag_in_change(struct msy_store_txn *txn, uint64_t lsn, uint32_t index,
                                      struct msy_change *change, struct msy_tag *tag)
 {
-    enum { WORD_BYTES = 5, END_BYTES = 2 }; /* The encoded path around the name. */
-    enum { CHECKED_BYTES = 4096 };          /* Up to this size, damage cannot hide a tag. */
+    enum { CHECKED_BYTES = 4096 }; /* Up to this size, damage cannot hide a tag. */
     struct msy_record record;
     meshsync_status status = msy_history_record_raw(txn, lsn, &record);
     if (status == MESHSYNC_OK && record.change.len > CHECKED_BYTES &&
@@ -259,11 +266,8 @@ static meshsync_status tag_in_change(struct msy_store_txn *txn, uint64_t lsn, ui
         const struct msy_op *op = &change->ops[index];
         bool dead = true;
         if (op->kind == MSY_OP_VALUE && change->collections[op->collection].len == 0 &&
-            msy_control_is(op->path, "tag") && op->path.len > WORD_BYTES + END_BYTES &&
-            tag_parse(op->payload, tag) &&
-            tag_take_name(
-                msy_bytes(op->path.data + WORD_BYTES, op->path.len - WORD_BYTES - END_BYTES),
-                tag->name)) {
+            msy_control_is(op->path, "tag") && tag_parse(op->payload, tag) &&
+            msy_tag_name_in(op->path, tag->name)) {
             status = msy_history_dead(txn, record.space, lsn, index, &dead);
         }
         if (!dead) {
@@ -329,6 +333,69 @@ meshsync_status msy_tag_next_version(struct msy_store_txn *txn, uint32_t space, 
     return status;
 }
 
+/* Gets a tag that the change at an LSN created and that is in effect. `id` may be NULL for any. */
+static meshsync_status tag_created_at(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                      const uint8_t *id, struct msy_change *change,
+                                      struct msy_tag *tag)
+{
+    struct msy_tag written;
+    meshsync_status status;
+    for (uint32_t i = 0; (status = tag_in_change(txn, lsn, i, change, &written)) == MESHSYNC_OK;
+         i = written.index + 1) {
+        uint8_t found[MSY_TAG_ID_BYTES];
+        status = msy_tag_find(txn, space, msy_key_name(written.name), tag);
+        if (status == MESHSYNC_OK && tag->lsn == lsn && tag->of[0] == '\0' && !tag->clash) {
+            msy_tag_id(tag, found);
+            if (id == NULL || memcmp(found, id, sizeof found) == 0) {
+                break;
+            }
+        } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+            break;
+        }
+    }
+    return status;
+}
+
+/* Searches the log from an LSN: forwards for the tag `id`, or backwards for any if that is NULL. */
+static meshsync_status tag_search_log(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                                      const uint8_t *id, struct msy_tag *tag)
+{
+    /* A record usually follows its cut at once. The search backwards takes about 20 ms at most. */
+    enum { FORWARD_CHANGES = 16, BACKWARD_CHANGES = 16384 };
+    struct msy_alloc alloc;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    struct msy_change *change = (struct msy_change *)msy_new(&alloc, sizeof *change);
+    if (change == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    msy_change_init(change, &alloc);
+    meshsync_status status = MESHSYNC_E_NOT_FOUND;
+    const uint32_t mark = msy_store_mark(txn);
+    for (int left = id != NULL ? FORWARD_CHANGES : BACKWARD_CHANGES;
+         left > 0 && lsn > 0 && status == MESHSYNC_E_NOT_FOUND; left--) {
+        struct msy_record record;
+        msy_store_release(txn, mark);
+        status = id != NULL ? msy_history_peek_from(txn, &lsn, &record)
+                            : msy_history_record_until(txn, &lsn, &record);
+        if (status == MESHSYNC_OK) {
+            status = record.space == space ? tag_created_at(txn, space, lsn, id, change, tag)
+                                           : MESHSYNC_E_NOT_FOUND;
+        }
+        lsn = id != NULL ? lsn + 1 : lsn - 1;
+    }
+    msy_change_fini(change);
+    msy_free(&alloc, change, sizeof *change);
+    /* The search is only a short cut, so unrelated damage must not fail it. */
+    return status == MESHSYNC_E_END || status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_E_NOT_FOUND
+                                                                          : status;
+}
+
+meshsync_status msy_tag_before(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                               struct msy_tag *tag)
+{
+    return tag_search_log(txn, space, lsn - 1, NULL, tag);
+}
+
 /* Searches the tags in effect after a name. If that is empty, also searches the dormant ones. */
 static meshsync_status tag_search(struct msy_store_txn *txn, uint32_t space, const char *after,
                                   const uint8_t id[MSY_TAG_ID_BYTES], struct msy_tag *tag)
@@ -358,6 +425,12 @@ meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
             return MESHSYNC_OK;
         }
     } else if (status != MESHSYNC_OK && status != MESHSYNC_E_NOT_FOUND) {
+        return status;
+    }
+    struct msy_pinned_tag entry;
+    status = msy_tag_table_lookup(txn, space, id, &entry);
+    status = status == MESHSYNC_OK ? tag_search_log(txn, space, entry.bound, id, tag) : status;
+    if (status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }
     /* Tags are usually sought in the order of their names. */

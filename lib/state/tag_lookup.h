@@ -74,6 +74,13 @@ meshsync_status msy_tag_context(struct msy_store_txn *txn, uint32_t space, meshs
  * tag paths. */
 size_t msy_tag_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], meshsync_bytes name);
 
+/* Gets the name in the control path of a tag or alias. Returns false for any other path. */
+bool msy_tag_name_in(meshsync_bytes path, char name[MESHSYNC_NAME_BYTES_MAX + 1]);
+/* Finds the last tag in effect whose record precedes an LSN, or returns E_NOT_FOUND if none is
+ * near. */
+meshsync_status msy_tag_before(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,
+                               struct msy_tag *tag);
+
 /* ---- Slices (state/tag_slices.h) ---- */
 
 /* Like msy_tag_log_cut(), for all stages. Starts again if the search was for another tag. */

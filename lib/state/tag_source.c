@@ -9,6 +9,7 @@
 #include "leaf/path_writers_build.h"
 #include "state/rewind_scan.h"
 #include "state/tag_excluded.h"
+#include "state/tag_paths.h"
 #include "state/tag_slices.h"
 
 enum { CURSOR_STATE = 0, CURSOR_ARCHIVE, CURSOR_STAGED, CURSOR_COUNT };
@@ -19,6 +20,7 @@ struct source_slices {
     struct msy_rewind_scan scan;
     struct msy_flip_position flips;
     struct msy_writers_build index;
+    struct msy_tag_paths *paths;
     bool repeats;
 };
 
@@ -87,6 +89,17 @@ meshsync_status msy_source_use_history(struct msy_tag_source *source, const stru
     const meshsync_status status =
         msy_cut_in_log(cut, log->txn, log->space, MSY_WATERMARKS_HIGHEST);
     return status == MESHSYNC_OK ? msy_source_use_history_some(source, cut) : status;
+}
+
+void msy_source_use_paths(struct msy_tag_source *source, struct msy_tag_paths *paths)
+{
+    msy_paths_enter(paths);
+    source_slices(source)->paths = paths->all ? NULL : paths;
+}
+
+const struct msy_tag_paths *msy_source_paths(struct msy_tag_source *source)
+{
+    return source_slices(source)->paths;
 }
 
 /* ---- Slices ---- */
@@ -319,6 +332,11 @@ meshsync_status msy_source_next(struct msy_tag_source *source, struct msy_tag_so
     meshsync_status status = MESHSYNC_OK;
     if (source_slices(other != NULL ? other : source)->repeats) {
         return MESHSYNC_OK;
+    }
+    if (source_slices(source)->paths != NULL) {
+        source->entered = false;
+        (other != NULL ? other : source)->entered = false;
+        return msy_paths_next(source_slices(source)->paths, log->txn, position);
     }
     while (status == MESHSYNC_OK) {
         uint32_t number = 0;

@@ -80,6 +80,12 @@ meshsync_status msy_source_row(struct msy_tag_source *source,
                                const struct msy_tag_position *position, const struct msy_item *item,
                                struct msy_tag_row *row);
 
+struct msy_tag_paths;
+/* Makes msy_source_next() visit only these paths if this is its first source. It borrows them. */
+void msy_source_use_paths(struct msy_tag_source *source, struct msy_tag_paths *paths);
+/* Returns those paths, or NULL if the source visits all. */
+const struct msy_tag_paths *msy_source_paths(struct msy_tag_source *source);
+
 /* ---- tag_export.c ---- */
 
 struct msy_tag_export {
@@ -118,6 +124,20 @@ meshsync_status msy_tag_sum_some(struct msy_tag_source *source, struct msy_tag_p
 meshsync_status msy_tag_digest(struct msy_store_txn *txn, uint32_t space, const struct msy_tag *tag,
                                const struct msy_cut *cut, uint8_t digest[MESHSYNC_DIGEST_BYTES],
                                uint64_t *entries);
+
+/* The sums of each collection of a tag, from which the digest of a neighbour follows. */
+struct msy_tag_sums {
+    struct msy_buf collections;
+    bool is_partial;            /* True if they cannot serve that purpose. */
+    struct msy_tag_sum removed; /* Scratch. */
+};
+void msy_tag_sums_init(struct msy_tag_sums *sums, struct msy_alloc *alloc);
+/* Like msy_tag_sum_some(), but also adds the source to `sums`. If `neighbour` is not NULL, `sums`
+ * start as its sums, and only the paths that it visits are read. */
+meshsync_status msy_tag_sums_some(struct msy_tag_source *source, struct msy_tag_source *neighbour,
+                                  struct msy_tag_position *position, uint32_t paths_max,
+                                  struct msy_tag_sum *sum, struct msy_tag_sums *sums);
+void msy_tag_sum_negate(struct msy_lthash *sum);
 
 /* ---- Slices (state/tag_slices.h) ---- */
 

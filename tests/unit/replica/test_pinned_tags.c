@@ -609,7 +609,7 @@ static void test_many_tags_are_reviewed_in_small_steps(void **state)
 
 static void test_a_new_tag_does_not_search_the_other_cuts(void **state)
 {
-    enum { TAGS = 100, OPERATIONS_PER_TAG = 16 };
+    enum { TAGS = 100 };
     static struct kit hub;
     static struct kit node;
     static struct expected tags[TAGS];
@@ -632,7 +632,7 @@ static void test_a_new_tag_does_not_search_the_other_cuts(void **state)
         plan.counted = 0;
         create_tag(&hub, i, &tags[i]);
     }
-    assert_in_range(plan.counted, TAGS, TAGS * OPERATIONS_PER_TAG);
+    assert_in_range(plan.counted, 1, TAGS - 1);
     send_changes(&hub, &node, 0); /* Waits rely on the table from this batch on. */
     assert_int_equal(entry_of(&hub, &late).state, MSY_PIN_WANTED);
     assert_int_equal(entry_of(&hub, &tags[0]).state, MSY_PIN_FREE);

@@ -1,0 +1,122 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tags that are derived from their neighbours hold what was tagged, on every route."""
+
+import os
+import random
+from pathlib import Path
+
+import pytest
+from test_files import MIB
+from test_tag_promise import tag
+
+import meshsync as ms
+
+
+def edit(space, model, rng):
+    rows, hits = space.table("rows"), space.counters("hits")
+    for _ in range(rng.choice([0, 1, 3, 20])):
+        key, kind = f"k{rng.randrange(400)}", rng.random()
+        if kind < 0.6:
+            rows[key] = model["rows"][key] = {rng.choice("ab"): rng.randrange(1000)}
+        elif kind < 0.8:
+            hits.add(key[:2], 1)
+            model["hits"][key[:2]] = model["hits"].get(key[:2], 0) + 1
+        elif model["rows"].pop(key, None):
+            del rows[key]
+
+
+def add_tags(space, model, tags, rng):
+    for _ in range(10):
+        edit(space, model, rng)
+        name, version = f"t{rng.getrandbits(40)}", rng.choice([None, space.version])
+        tags[name] = {table: dict(rows) for table, rows in model.items()}
+        if version:
+            edit(space, model, rng)
+        space.tag(name, version=version)
+
+
+def compare(space, tags):
+    for name, tables in tags.items():
+        with space.at(name) as snapshot:
+            assert {table: dict(snapshot[table].items()) for table in tables} == tables
+        space.check(name)
+
+
+@pytest.mark.parametrize("route", ["network", "bundle"])
+def test_tags_match_a_model(tmp_path, route):
+    rng, tags = random.Random(route), {}
+    model = {"rows": {f"k{n}": {"a": n} for n in range(300)}, "hits": {}}
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        space = hub.space("lab")
+        space.table("rows").update(model["rows"])
+        for visit in range(3):
+            add_tags(space, model, tags, rng)
+            deleted = rng.choice(list(tags))
+            space.untag(deleted)
+            del tags[deleted]
+            space.compact(keep=0)
+            add_tags(space, model, tags, rng)  # These follow the snapshot.
+            compare(space, tags)
+            with ms.open(tmp_path / "edge", network=route == "network") as edge:
+                there = edge.space("lab") if visit else edge.join(space.invite())
+                if route == "bundle":
+                    space.create_bundle(tmp_path / f"bundle{visit}")
+                    edge.apply_bundle(tmp_path / f"bundle{visit}")
+                there.wait(space.version, timeout=90)
+                compare(there, tags)
+
+
+def test_a_bundle_has_a_shared_value_once(tmp_path):
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        space = hub.space("lab")
+        rows = space.table("rows")
+        rows["large"] = os.urandom(100_000)
+        for n in range(20):
+            space.tag(f"t{n}")
+        rows["large"] = b""
+        space.compact(keep=0)
+        space.create_bundle(tmp_path / "bundle")
+    assert 100_000 < (tmp_path / "bundle").stat().st_size < 200_000
+
+
+def test_files_outlive_the_tags_that_first_had_them(tmp_path):
+    rng, model, tags = random.Random(1), {}, {}
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub, ms.open(tmp_path / "edge") as edge:
+        space = hub.space("lab")
+        for n in range(18):
+            for path in rng.sample("abcdefgh", 2):
+                model[path] = os.urandom(9000)
+                space.files("data").write(path, model[path])
+            name = f"t{rng.getrandbits(40)}"
+            tags[name] = dict(model)
+            assert not tag(space, name)
+            if n % 7 == 6:
+                space.compact(keep=0)
+        there = edge.join(space.invite(), wait=90)
+        for name in list(tags)[::3]:
+            space.untag(name)
+            del tags[name]
+        space.contents.clean(replaced=True)
+        there.contents.wait(space.version)
+        there.contents.clean(replaced=True)
+        hub.close()
+        for name, expected in tags.items():
+            with there.at(name) as snapshot:
+                files = snapshot.files("data")
+                assert {path: files.read(path) for path in files} == expected
+
+
+@pytest.mark.parametrize("size", [9000, 2 * MIB])
+def test_each_tag_names_an_unchanged_file_that_was_lost(tmp_path, size):
+    with ms.open(tmp_path / "node", network=False) as node:
+        space = node.space("lab")
+        space.files("data").write("old", os.urandom(size))
+        assert not tag(space, "v1") and not tag(space, "v2")
+        (path,) = Path(space.contents.status().directory, "data").iterdir()
+        path.chmod(0o600)
+        with open(path, "r+b") as file:
+            os.pwrite(file.fileno(), b"damage", 1000)
+        if size < MIB:  # Only a read reveals damage in a pack.
+            space.contents.verify()
+    with ms.open(tmp_path / "node", network=False) as node:
+        assert all("data/old" in tag(node.space("lab"), name) for name in ("v3", "v4"))
