@@ -224,6 +224,7 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
 {
     struct msy_throttle steps;
     struct msy_answer answer = {.space = space->number};
+    uint32_t computing = 0;
     msy_throttle_init(&steps, space->node);
     msy_throttle_keep_up(&steps);
     const struct msy_replica_event event = {.type = MSY_REPLICA_COMPACT,
@@ -242,7 +243,7 @@ static meshsync_status compact_run(meshsync_space *space, const struct compact_p
         report->trimmed += status == MESHSYNC_OK ? answer.received.duplicate : 0;
         msy_throttle_end(&steps, status == MESHSYNC_OK ? answer.received.pending : 0);
         if (status == MESHSYNC_OK && answer.space != 0 && answer.received.pending == 0) {
-            status = msy_node_pin_tags(space, error);
+            status = msy_node_pin_tags(space, &computing, error);
         }
     }
     return status;

@@ -130,7 +130,7 @@ static meshsync_status pin_step(struct pin_run *run, struct msy_store_txn *txn,
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }
 
-meshsync_status msy_node_pin_tags(meshsync_space *space, meshsync_error *error)
+static meshsync_status pin_series(meshsync_space *space, meshsync_error *error)
 {
     struct pin_run run = {
         .node = space->node, .first = space->number, .neighbour = {.bound = UINT64_MAX}};
@@ -159,4 +159,23 @@ meshsync_status msy_node_pin_tags(meshsync_space *space, meshsync_error *error)
     msy_buf_fini(&run.rows);
     msy_buf_fini(&run.event);
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_node_pin_tags(meshsync_space *space, uint32_t *computing, meshsync_error *error)
+{
+    const uint32_t before = *computing;
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes table;
+    const meshsync_status status = msy_node_begin_read(space->node, &txn, error);
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    (void)msy_tag_table_get(txn, msy_space_in(txn, space->number), &table); /* As in pin_step(). */
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+        count += msy_tag_table_at(table, i).state == MSY_PIN_COMPUTING ? 1 : 0;
+    }
+    msy_node_end_read(txn);
+    *computing = count > before ? count : 0;
+    return count > before || count == 0 ? MESHSYNC_OK : pin_series(space, error);
 }

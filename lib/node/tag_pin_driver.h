@@ -6,7 +6,9 @@
 
 #include "node/node.h"
 
-/* Pins each tag of the space whose entry is COMPUTING and whose history is intact. */
-meshsync_status msy_node_pin_tags(meshsync_space *space, meshsync_error *error);
+/* Pins each tag of the space whose entry is COMPUTING and whose history is intact. Does nothing
+ * while their number, *computing, still grows from step to step, so that they form one series. */
+meshsync_status msy_node_pin_tags(meshsync_space *space, uint32_t *computing,
+                                  meshsync_error *error);
 
 #endif
