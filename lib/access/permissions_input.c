@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "access/membership.h"
+#include "access/permissions_index.h"
 #include "access/record_encoding.h"
 #include "base/dynamic_array.h"
 #include "base/limits.h"
@@ -16,6 +17,9 @@
 #include "secure/crypto.h"
 #include "secure/ticket_format.h"
 #include "wire/msgpack_check.h"
+
+/* Abbreviating a shorter list of superseded decisions saves less than it costs. */
+enum { RECORDS_ABBREVIATED_KILLS_MIN = 3 };
 
 /* State for reading one control path. */
 struct records_at {
@@ -28,8 +32,8 @@ struct records_at {
     struct msy_actor last; /* The most recently looked-up actor. */
     uint8_t device[32];    /* Device of the actor `last`. */
     bool known;
-    uint64_t since;     /* Changes up to this LSN are skipped, as from->earlier contains them. */
-    uint32_t paths_old; /* Number of paths that were written by changes up to LSN `since`. */
+    uint64_t since;     /* Changes up to this LSN are skipped, as the list already has them. */
+    uint64_t paths_old; /* The list's paths_sum, as it was at LSN `since`. */
 };
 
 int msy_records_order(const struct msy_records_dot *a, const struct msy_records_dot *b)
@@ -315,7 +319,7 @@ static meshsync_status records_path(struct records_at *at, uint64_t lsn)
     const uint32_t first = list->records_count;
     meshsync_status status = MESHSYNC_OK;
     list->lsn = lsn > list->lsn ? lsn : list->lsn;
-    list->paths_count += 1;
+    list->paths_sum += lsn;
     const uint32_t mark = msy_store_mark(at->from->txn);
     while (lsn > at->since && status == MESHSYNC_OK) {
         msy_store_release(at->from->txn, mark);
@@ -335,7 +339,7 @@ static meshsync_status records_path(struct records_at *at, uint64_t lsn)
             status = records_value(at, change, &ops[i], &said);
         }
     }
-    at->paths_old += lsn != 0 ? 1 : 0;
+    at->paths_old += lsn;
     if (at->type == MSY_RULES_INVITATION && list->records_count > first) {
         records_expiry(at, lsn != 0 ? 0 : first);
     }
@@ -411,50 +415,128 @@ static meshsync_status records_copy(struct msy_records *to, const struct msy_rec
     for (; to->kills_count < from->kills_count; to->kills_count++) {
         to->kills[to->kills_count] = from->kills[to->kills_count];
     }
+    memcpy(to->label, from->label, sizeof to->label);
+    to->lsn = from->lsn;
+    to->paths_sum = from->paths_sum;
+    to->saved = from->saved;
     return MESHSYNC_OK;
 }
 
+/* Sorts the records, of which the first `old` are sorted already. */
+static meshsync_status records_sort_new(struct msy_records *list, uint32_t old)
+{
+    struct msy_records_entry *records = list->records;
+    uint32_t left = list->records_count - old;
+    const size_t bytes = left * sizeof *records;
+    if (left > 1) {
+        qsort(records + old, left, sizeof *records, records_sort);
+    }
+    if (left == 0 || old == 0) {
+        return MESHSYNC_OK;
+    }
+    struct msy_records_entry *added = msy_new(list->alloc, bytes);
+    if (added == NULL) {
+        return MESHSYNC_E_NO_MEMORY;
+    }
+    memcpy(added, records + old, bytes);
+    for (uint32_t end = old + left; left > 0; end--) {
+        const bool is_old = old > 0 && records_sort(&records[old - 1], &added[left - 1]) > 0;
+        records[end - 1] = is_old ? records[--old] : added[--left];
+    }
+    msy_free(list->alloc, added, bytes);
+    return MESHSYNC_OK;
+}
+
+static int records_sort_dots(const void *a, const void *b)
+{
+    return msy_records_order(a, b);
+}
+
+/* True if a decision supersedes exactly those about its subject that precede it in the log. */
+static bool records_kills_earlier(struct msy_records *list, const struct msy_records_entry *record)
+{
+    struct msy_records_dot *kills = list->kills + record->kills_first;
+    uint32_t found = 0;
+    qsort(kills, record->kills_count, sizeof *kills, records_sort_dots);
+    for (uint32_t i = 0; i < list->records_count; i++) {
+        const struct msy_records_entry *other = &list->records[i];
+        if (other->type == MSY_RULES_DECISION && other->lsn < record->lsn &&
+            memcmp(other->subject, record->subject, sizeof other->subject) == 0 &&
+            (found == record->kills_count || msy_records_order(&other->dot, &kills[found++]) != 0)) {
+            return false;
+        }
+    }
+    return found == record->kills_count;
+}
+
+/* Replaces the lists in `kills` from index `first` on with the flag kills_earlier, if possible. */
+static meshsync_status records_abbreviate(struct msy_records *list, uint32_t first)
+{
+    struct msy_buf kept;
+    msy_buf_init(&kept, list->alloc, SIZE_MAX / 2);
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; i < list->records_count && status == MESHSYNC_OK; i++) {
+        struct msy_records_entry *record = &list->records[i];
+        if (record->kills_count >= RECORDS_ABBREVIATED_KILLS_MIN && record->kills_first >= first &&
+            records_kills_earlier(list, record)) {
+            record->kills_earlier = true;
+            record->kills_count = 0;
+        }
+        if (record->kills_count == 0) {
+            record->kills_first = 0;
+        } else if (record->kills_first >= first) {
+            const struct msy_records_dot *kills = list->kills + record->kills_first;
+            record->kills_first = first + (uint32_t)(kept.len / sizeof *kills);
+            status = msy_buf_append(&kept, kills, record->kills_count * sizeof *kills);
+        }
+    }
+    if (kept.len > 0) {
+        memcpy(list->kills + first, kept.data, kept.len);
+    }
+    list->kills_count = first + (uint32_t)(kept.len / sizeof *list->kills);
+    msy_buf_fini(&kept);
+    return status;
+}
+
 /*
- * Copies the previously collected records (from->earlier) and adds the records written since. The
- * copy is valid because records are never removed. Sets *fits to false if the store contradicts
- * from->earlier. That happens if this transaction is older than from->earlier, or if a lost state
- * entry has since been repaired.
+ * Adds the records that were written since the list was collected. The old ones stay valid because
+ * records are never removed. Sets *fits to false if the store contradicts them. That happens if
+ * this transaction is older than the list, or if the store has since been repaired.
  */
 static meshsync_status records_extend(struct msy_records *list,
                                       const struct msy_records_source *from, uint32_t number,
                                       bool *fits)
 {
-    const struct msy_records *earlier = from->earlier;
-    struct records_at at = {.list = list, .from = from, .since = earlier->lsn};
-    meshsync_status status = records_copy(list, earlier);
-    if (status == MESHSYNC_OK) {
-        status = records_of_all_types(&at, number);
-    }
-    *fits = list->lsn >= earlier->lsn && at.paths_old == earlier->paths_count;
-    return status;
+    const struct msy_records old = *list;
+    struct records_at at = {.list = list, .from = from, .since = old.lsn};
+    list->lsn = list->paths_sum = 0;
+    meshsync_status status = records_of_all_types(&at, number);
+    *fits = list->lsn >= old.lsn && at.paths_old == old.paths_sum;
+    status = status == MESHSYNC_OK ? records_sort_new(list, old.records_count) : status;
+    return status == MESHSYNC_OK && list->kills_count > old.kills_count
+               ? records_abbreviate(list, old.kills_count)
+               : status;
 }
 
 meshsync_status msy_records_collect(struct msy_records *list, const struct msy_records_source *from)
 {
-    struct records_at at = {.list = list, .from = from};
     uint32_t number = 0;
     bool done = false;
     meshsync_status status =
         msy_control_number(from->txn, from->space, msy_bytes(NULL, 0), &number);
-    memcpy(list->label, from->label, strlen(from->label));
     if (status != MESHSYNC_OK) { /* If not found, no control record has been written yet. */
+        memcpy(list->label, from->label, strlen(from->label));
         return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
     }
-    if (from->earlier != NULL && strcmp(from->earlier->label, from->label) == 0) {
+    status = from->earlier != NULL ? records_copy(list, from->earlier)
+                                   : msy_records_load(list, from->txn, from->space);
+    if (status == MESHSYNC_OK && strcmp(list->label, from->label) == 0) {
         status = records_extend(list, from, number, &done);
     }
     if (status == MESHSYNC_OK && !done) {
         msy_records_fini(list);
         memcpy(list->label, from->label, strlen(from->label));
-        status = records_of_all_types(&at, number);
-    }
-    if (list->records_count > 1) {
-        qsort(list->records, list->records_count, sizeof *list->records, records_sort);
+        status = records_extend(list, from, number, &done);
     }
     return status;
 }

@@ -27,6 +27,7 @@ struct msy_records_entry {
     bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
     bool retries;  /* True if this member record supersedes one, because a ticket was refused. */
     bool had_cutoff; /* True if the cutoff of this unapplied decision was left out. */
+    bool kills_earlier; /* As in struct msy_rules_record. */
     uint8_t stated;  /* The rights that a member record's ticket states, or 0. */
     uint32_t actions;
     uint32_t level;
@@ -58,7 +59,8 @@ struct msy_records {
     uint32_t kills_count, kills_cap;
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that the space requires, or "". */
     uint64_t lsn;         /* LSN of the last change that wrote one of these records. */
-    uint32_t paths_count; /* Number of control paths that hold these records. */
+    uint64_t paths_sum; /* Sum of the last LSN of each control path that holds these records. */
+    uint32_t saved; /* Number of the records that access/permissions_index.h has stored. */
 };
 
 struct msy_records_source {

@@ -243,6 +243,8 @@ static meshsync_status perms_decision(struct msy_perms *perms, struct msy_store_
     uint32_t *kills = &perms->kills[gathered->kills_first];
     record->from = from;
     record->kills = kills;
+    record->kills_earlier = gathered->kills_earlier;
+    record->order = gathered->lsn;
     for (uint32_t i = 0; i < gathered->from_count; i++) {
         meshsync_status status = perms_position(
             perms, txn, space, gather->tips[gathered->from_first + i], &from[record->from_count]);

@@ -73,6 +73,10 @@ struct msy_rules_record {
     uint32_t from_count;
     const uint32_t *kills; /* Earlier decisions that this one supersedes. Borrowed. */
     uint32_t kills_count;
+    /* True if it also supersedes each decision about its subject that has a lower `order`, other
+     * than 0. Listing those would take quadratic space. */
+    bool kills_earlier;
+    uint64_t order;
     uint64_t time_ms; /* Expiry time of an invitation (0 for none), or timestamp of a member
                          record. */
 };

@@ -37,6 +37,7 @@ static bool rules_covers(const struct msy_rules *rules, const struct msy_rules_r
 static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device, uint32_t levels)
 {
     struct rules_view view = {.signer = true, .actions = MSY_ACTIONS_ALL, .levels = levels};
+    uint64_t first_live = 0;
     rules->looks += 1;
     for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE;
          i = rules->records[i].next_about) {
@@ -45,10 +46,17 @@ static struct rules_view rules_combine(struct msy_rules *rules, uint32_t device,
         for (uint32_t k = 0; k < kills_count; k++) {
             rules->records[record->kills[k]].superseded = rules->looks;
         }
+        if (record->kills_earlier && record->order > first_live &&
+            rules_applies(&rules->records[i], levels)) {
+            first_live = record->order;
+        }
     }
     for (int32_t i = rules->devices[device].about; i != MSY_RULES_NONE;
          i = rules->records[i].next_about) {
         const struct msy_rules_record *record = &rules->input.records[i];
+        if (record->order != 0 && record->order < first_live) {
+            rules->records[i].superseded = rules->looks;
+        }
         if (rules_applies(&rules->records[i], levels) &&
             rules->records[i].superseded != rules->looks) {
             view.decided = true;

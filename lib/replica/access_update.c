@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "access/permissions_index.h"
 #include "base/dynamic_array.h"
 #include "base/error.h"
 #include "replica/access_track.h"
@@ -382,7 +383,11 @@ meshsync_status msy_authz_end(struct msy_replica *replica)
     meshsync_status status = MESHSYNC_OK;
     for (uint32_t i = msy_active_from(replica, 0);
          i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
-        status = msy_authz_update(replica, &replica->spaces[i]);
+        struct msy_space_state *space = &replica->spaces[i];
+        status = msy_authz_update(replica, space);
+        if (status == MESHSYNC_OK && space->perms != NULL && !space->perms_unsure && !space->erased) {
+            status = msy_perms_save(space->perms, replica->txn, space->number, &replica->note_written);
+        }
     }
     return status;
 }
