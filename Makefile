@@ -100,6 +100,7 @@ help:
 	@echo '  bench        run the benchmarks and update docs/reference/performance.md'
 	@echo '  bench-large  measure 50 million rows and 1,000 simulated nodes; bench-page runs both'
 	@echo '  bench-features  measure individual features and update bench/results'
+	@echo '  bench-ageing    age a mesh by 730 days, or fewer with ARGS=--days=N'
 	@echo '  bench-links     measure slow and distant links (needs root)'
 	@echo '  bench-ml     compare the ML features with other libraries'
 	@echo '  python       build the Python package in $(O)/python; python-check tests it'

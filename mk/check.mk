@@ -15,7 +15,7 @@ SOURCES_TO_FORMAT = $(sort $(shell find include lib examples tests bench -name '
     -o -name '*.[ch]pp' 2>/dev/null))
 
 .PHONY: deps demo check campaign soak asan ubsan tsan valgrind fuzz coverage lint tidy format \
-    bench bench-large bench-page bench-peers bench-features bench-ml bench-links \
+    bench bench-large bench-page bench-peers bench-features bench-ml bench-links bench-ageing \
     abi-accept packaging extended
 deps:
 	@sh mk/deps.sh campaign
@@ -68,6 +68,9 @@ bench-peers: PARTS = writes peers
 bench bench-large bench-page bench-peers:
 	@$(BENCH)
 	@$(PYTHON) bench/run.py --build $(O) $(PARTS)
+bench-ageing:
+	@$(MAKE) meshnode python
+	@PYTHONPATH=$(O)/python $(PYTHON) bench/ageing.py --build $(O) $(ARGS)
 bench-links:
 	@$(MAKE) meshnode
 	@$(PYTHON) bench/run.py --build $(O) links
