@@ -176,7 +176,7 @@ SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/tes
         "e2e/test_share_evidence", "e2e/test_share_kept", "e2e/test_share_lasting",
         "e2e/test_share_results",
         "e2e/test_health", "e2e/test_small_devices", "e2e/test_sql_random",
-        "e2e/test_relay_links",
+        "e2e/test_relay_links", "python/test_many_members",
         "e2e/test_compressed_envelopes", "e2e/test_resumed_envelopes",
         "e2e/test_relay_setbacks", "e2e/test_terminal", "fault/test_alloc_api",
         "fault/test_alloc_replica", "fault/test_background_flush", "fault/test_catch_up_crash",

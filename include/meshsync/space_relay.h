@@ -26,7 +26,7 @@ MESHSYNC_BEGIN_DECLS
  * @retval MESHSYNC_E_INVALID  The ticket is malformed, or @p label is not the space's label.
  * @retval MESHSYNC_E_REFUSED  This device is not an administrator, or the space has version 1.
  * @retval MESHSYNC_E_EXISTS   Another space of this node uses the mailbox.
- * @retval MESHSYNC_E_LIMIT    The space has more than 256 members.
+ * @retval MESHSYNC_E_LIMIT    The space has too many administrators.
  * @threads Any except the network thread. Blocks until the change is durable.
  * @since 0.3
  */

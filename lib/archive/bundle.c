@@ -482,7 +482,8 @@ static meshsync_status bundle_fill(struct msy_bundle *bundle, meshsync_space *sp
     /* Only a request says who will read the bundle. Any other base may be an old one. */
     const bool asked = base->end != 0 && msy_get_be64(base->header + BUNDLE_AT_CHANGES) == 0 &&
                        base->info.recipients == 0;
-    status = msy_bundle_encrypt(crypt, bundle, space, txn, asked ? base->info.maker : NULL);
+    status = msy_bundle_encrypt(crypt, bundle, space, txn, base->end != 0 ? base->info.maker : NULL,
+                                asked);
     if (status == MESHSYNC_OK) {
         status = bundle_put_all(bundle, &stream, txn,
                                 bundle->job->content == MSY_BUNDLE_CHANGES ? &base->vector : NULL,

@@ -2,6 +2,7 @@
 /* Encrypts and decrypts bundle files. Their plaintext passes only through an encrypted spool. */
 #include "archive/bundle_crypt.h"
 
+#include "access/recipients.h"
 #include "node/keyed_store.h"
 #include "secure/envelope.h"
 #include "secure/keyring.h"
@@ -95,6 +96,13 @@ static meshsync_status crypt_unpack(struct msy_bundle_crypt *crypt, struct msy_b
     if (status != MESHSYNC_OK) {
         return status;
     }
+    if (reading.state == MSY_ENVELOPE_FOREIGN &&
+        reading.entries_count == MSY_ENVELOPE_RECIPIENTS_MAX) {
+        return msy_fail(crypt->error, MESHSYNC_E_REFUSED,
+                        "%s is encrypted for other devices, the %d most active members: send its "
+                        "creator a bundle request from this device",
+                        file->label, (int)MSY_ENVELOPE_RECIPIENTS_MAX);
+    }
     if (reading.state == MSY_ENVELOPE_FOREIGN) {
         return msy_fail(crypt->error, MESHSYNC_E_REFUSED,
                         "%s is encrypted for other devices: its creator must first know this "
@@ -179,9 +187,27 @@ static meshsync_status crypt_recipients(const meshsync_space *space, struct msy_
                : status;
 }
 
+/* Omits the least active members, unless the administrators alone are too many. */
+static meshsync_status crypt_shorten(const meshsync_space *space, struct msy_store_txn *txn,
+                                     const uint8_t *asker, struct msy_buf *devices)
+{
+    const size_t max = (size_t)MSY_ENVELOPE_RECIPIENTS_MAX * MESHSYNC_NODE_ID_BYTES;
+    struct msy_ranking in = {txn, msy_space_in(txn, space->number),
+                             .preferred = {space->node->id, asker}};
+    size_t required = 0;
+    if (devices->len <= max) {
+        return MESHSYNC_OK;
+    }
+    meshsync_status status = msy_spaces_borrow_perms(space->node, txn, in.space, &in.perms);
+    status = status == MESHSYNC_OK ? msy_recipients_rank(&in, devices, &required) : status;
+    msy_spaces_return_perms(space->node);
+    devices->len = required <= MSY_RECIPIENTS_REQUIRED_MAX ? max : devices->len;
+    return status;
+}
+
 meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
                                    const meshsync_space *space, struct msy_store_txn *txn,
-                                   const uint8_t *asker)
+                                   const uint8_t *asker, bool asked)
 {
     const meshsync_node *node = space->node;
     const uint64_t secrecy = bundle->job->secrecy;
@@ -205,6 +231,7 @@ meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bu
     msy_buf_init(&crypt->recipients, bundle->alloc, SIZE_MAX / 2);
     status = crypt_divert(crypt, bundle, node);
     status = status == MESHSYNC_OK ? crypt_recipients(space, txn, &crypt->recipients) : status;
+    status = status == MESHSYNC_OK ? crypt_shorten(space, txn, asker, &crypt->recipients) : status;
     if (status != MESHSYNC_OK) {
         return status;
     }
@@ -215,7 +242,7 @@ meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bu
                         (int)MSY_ENVELOPE_RECIPIENTS_MAX,
                         labelled ? "" : ", or create it as plaintext");
     }
-    if (asker != NULL && !crypt_lists(&crypt->recipients, asker)) {
+    if (asked && !crypt_lists(&crypt->recipients, asker)) {
         return msy_fail(bundle->error, MESHSYNC_E_REFUSED,
                         "the base was made by %016llx, which is not a known member and could not "
                         "open the bundle: %s",

@@ -21,10 +21,10 @@ struct msy_bundle_crypt {
  * with its content. */
 meshsync_status msy_bundle_decrypt(struct msy_bundle *bundle, const meshsync_node *node);
 /* Decides whether to encrypt the newly created bundle->file, and if so diverts it. The changes must
- * come from `txn` too. `asker` is the maker of the base, or NULL. */
+ * come from `txn` too. `asker` made the base, or is NULL. If `asked`, it must be a member. */
 meshsync_status msy_bundle_encrypt(struct msy_bundle_crypt *crypt, struct msy_bundle *bundle,
                                    const meshsync_space *space, struct msy_store_txn *txn,
-                                   const uint8_t *asker);
+                                   const uint8_t *asker, bool asked);
 /* Returns E_CONFLICT if a recipient has been revoked. Call it after selecting data in a later
  * transaction and before writing that data, since a recipient can read an unfinished stream. */
 meshsync_status msy_bundle_check_recipients(const struct msy_bundle *bundle,

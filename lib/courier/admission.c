@@ -3,13 +3,15 @@
 #include "courier/admission.h"
 
 #include "courier/compression.h"
+#include "courier/recipients.h"
 #include "secure/aead.h"
 #include "secure/join_proof.h"
 #include "secure/keyring.h"
 #include "wire/msgpack_check.h"
 
-enum { JOIN_FIRST = 1, JOIN_TOLD = 2 }; /* The first byte of a request. */
-enum { JOIN_REPORT_BYTES = 1 + 32 };    /* The reason for a refusal, and the member's key. */
+enum { JOIN_FIRST = 1, JOIN_TOLD = 2, JOIN_RETURNS = 3 }; /* The first byte of a request. */
+enum { JOIN_RETURN_BYTES = 1 + 8 };                       /* JOIN_RETURNS and `read`. */
+enum { JOIN_REPORT_BYTES = 1 + 32 }; /* The reason for a refusal, and the member's key. */
 _Static_assert(JOIN_REPORT_BYTES + MSY_AEAD_EXTRA_BYTES == MSY_MAILBOX_ANSWER_BYTES, "it fits");
 
 /* In place of a `read` of 0, it says that the device accepts compression. Earlier releases treat
@@ -160,6 +162,32 @@ static meshsync_status join_learn(struct join *join, meshsync_error *error)
                             error);
 }
 
+static meshsync_status join_send(struct join *join, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    const size_t len = join->plain.len + MSY_AEAD_EXTRA_BYTES;
+    msy_aead_seal(join->bytes, msy_buf_bytes(&join->plain), msy_bytes(courier->node->id, 32),
+                  join->key);
+    courier->out_bytes += len;
+    return msy_mailbox_join(courier->client, msy_bytes(join->bytes, len), error);
+}
+
+/* Asks to be a recipient again. An unlisted device cannot tell omission from revocation. */
+static meshsync_status join_return(struct join *join, meshsync_error *error)
+{
+    struct msy_courier *courier = join->courier;
+    const bool is_listed = msy_mailbox_state(courier->client)->role != MSY_MAILBOX_GUEST;
+    uint8_t request[JOIN_RETURN_BYTES] = {JOIN_RETURNS};
+    if (courier->entering || !msy_courier_may(courier, &courier->recall)) {
+        return MESHSYNC_OK;
+    }
+    msy_courier_back_off(courier, &courier->recall, MSY_COURIER_REPAIR_MS_MAX);
+    msy_courier_due(courier, courier->recall.at_ms);
+    msy_put_be64(request + 1, is_listed ? courier->ledger.at.cursor : 0);
+    const meshsync_status status = msy_buf_append(&join->plain, request, sizeof request);
+    return status == MESHSYNC_OK ? join_send(join, error) : status;
+}
+
 static meshsync_status join_post(struct join *join, meshsync_error *error)
 {
     struct msy_courier *courier = join->courier;
@@ -187,13 +215,7 @@ static meshsync_status join_post(struct join *join, meshsync_error *error)
                         "this device wrote data under an earlier ticket, so it cannot join through "
                         "the relay: connect to a member, or erase the space and join again");
     }
-    if (status == MESHSYNC_OK) {
-        const size_t len = join->plain.len + MSY_AEAD_EXTRA_BYTES;
-        msy_aead_seal(join->bytes, msy_buf_bytes(&join->plain), msy_bytes(courier->node->id, 32),
-                      join->key);
-        status = msy_mailbox_join(courier->client, msy_bytes(join->bytes, len), error);
-        courier->out_bytes += len;
-    }
+    status = status == MESHSYNC_OK ? join_send(join, error) : status;
     courier->requested = status == MESHSYNC_OK ? msy_get_be64(invite) : 0;
     msy_courier_back_off(courier, &courier->repair, MSY_COURIER_REPAIR_MS_MAX);
     return status;
@@ -204,7 +226,9 @@ meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error 
     const struct msy_relay_view *view = &courier->view;
     meshsync_status status = join_with(courier, NULL, join_learn, error);
     /* A refused device still asks: the refusal is unsigned and may come from a wrong clock. */
-    status = status == MESHSYNC_OK ? join_with(courier, NULL, join_post, error) : status;
+    status = status == MESHSYNC_OK
+                 ? join_with(courier, NULL, view->member ? join_return : join_post, error)
+                 : status;
     courier->has_read = status == MESHSYNC_OK;
     if (status != MESHSYNC_OK) {
         return status;
@@ -216,6 +240,9 @@ meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error 
     courier->was_guest = msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST;
     if (view->joining && !courier->was_guest) {
         return msy_fail(error, MESHSYNC_E_REFUSED, MSY_COURIER_ADMITTED);
+    }
+    if (view->member && !courier->was_guest) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, MSY_COURIER_OMITTED);
     }
     if (view->joining && view->label[0] != '\0') {
         return msy_fail(error, MESHSYNC_E_REFUSED,
@@ -354,9 +381,15 @@ static bool join_open(struct join *join, bool forwarded, struct msy_join_request
         join_derive_key(join, item->bytes.data);
     }
     const meshsync_bytes sealed = msy_bytes(item->bytes.data + start, item->bytes.len - start);
-    return msy_aead_open(join->bytes, sealed, msy_bytes(item->sender, 32), join->key) &&
-           msy_join_request_parse(msy_bytes(join->bytes, sealed.len - MSY_AEAD_EXTRA_BYTES),
-                                  item->sender, &join->header, request);
+    const meshsync_bytes plain = msy_bytes(join->bytes, sealed.len - MSY_AEAD_EXTRA_BYTES);
+    if (!msy_aead_open(join->bytes, sealed, msy_bytes(item->sender, 32), join->key)) {
+        return false;
+    }
+    if (plain.len == JOIN_RETURN_BYTES && plain.data[0] == JOIN_RETURNS) {
+        *request = (struct msy_join_request){.read = msy_get_be64(plain.data + 1)};
+        return true;
+    }
+    return msy_join_request_parse(plain, item->sender, &join->header, request);
 }
 
 static meshsync_status join_answer(struct join *join, meshsync_error *error)
@@ -366,20 +399,31 @@ static meshsync_status join_answer(struct join *join, meshsync_error *error)
     const uint8_t *device = join->item->sender;
     struct msy_join_request request;
     int32_t reason = MESHSYNC_REFUSAL_NONE;
-    if (!courier->view.member ||
+    if (!courier->view.member || msy_courier_is_omitted(courier) ||
         !(join_open(join, false, &request) || join_open(join, true, &request))) {
         return MESHSYNC_OK; /* Anybody can post a request. */
     }
     const uint64_t root = courier->ledger.at.root;
-    if (request.read == JOIN_DECOMPRESSES || (root != 0 && request.read >= root)) {
+    const bool returns = request.invite == NULL;
+    if (!returns && (request.read == JOIN_DECOMPRESSES || (root != 0 && request.read >= root))) {
         /* A device that could not use the root may have returned to an earlier release. */
         msy_compression_set(courier, device, request.read == JOIN_DECOMPRESSES);
     }
-    if (msy_relay_view_may(&courier->view, device, 0)) {
+    if (msy_ids_have(&courier->view.recipients, device)) {
         courier->allowed = 0;
         if (request.read >= root && request.read < join->item->at.seq) {
             msy_ledger_clear(&courier->ledger); /* It has read past the root, in vain. */
         }
+        return MESHSYNC_OK;
+    }
+    if (msy_relay_view_may(&courier->view, device, 0)) {
+        /* The request with which a member joined long ago may still be in the mailbox. */
+        const uint64_t seq = join->item->at.seq;
+        return returns || (seq > root && seq >= courier->ledger.at.keep)
+                   ? msy_recipients_recall(courier, device, error)
+                   : MESHSYNC_OK;
+    }
+    if (returns) {
         return MESHSYNC_OK;
     }
     meshsync_status status = join_judge(join, &request, &reason);
@@ -410,9 +454,9 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
     /* Members that cannot know of a revocation yet would otherwise list the device again. */
     const meshsync_bytes barred =
         msy_bytes(courier->revoked.data, replaces != 0 ? courier->revoked.len : 0);
-    const meshsync_bytes parts[] = {msy_buf_bytes(&view->members), msy_buf_bytes(&view->rights),
+    const meshsync_bytes parts[] = {msy_buf_bytes(&view->recipients), msy_buf_bytes(&view->rights),
                                     msy_bytes(&replaces, 1), barred};
-    const size_t members = view->rights.len;
+    const size_t members = view->recipients.len / 32;
     const size_t count = members + barred.len / 32;
     uint8_t hash[16];
     msy_hash(hash, sizeof hash, parts, 4);
@@ -428,9 +472,10 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
         list[i].role = MSY_MAILBOX_GUEST;
     }
     for (size_t i = 0; i < members; i++) {
-        memcpy(list[i].key, view->members.data + 32 * i, sizeof list[i].key);
-        list[i].role = (view->rights.data[i] & MSY_RELAY_ADMINISTERS) != 0 ? MSY_MAILBOX_ADMIN
-                                                                           : MSY_MAILBOX_LISTED;
+        memcpy(list[i].key, view->recipients.data + 32 * i, sizeof list[i].key);
+        list[i].role = msy_relay_view_may(view, list[i].key, MSY_RELAY_ADMINISTERS)
+                           ? MSY_MAILBOX_ADMIN
+                           : MSY_MAILBOX_LISTED;
     }
     const meshsync_status status =
         msy_mailbox_allow(courier->client, list, (uint32_t)count, replaces != 0, error);

@@ -18,12 +18,12 @@ bool msy_join_request_parse(meshsync_bytes bytes, const uint8_t device[32],
 
 /* Connects, and returns E_REFUSED unless the relay lets this device read. */
 meshsync_status msy_courier_enter(struct msy_courier *courier, meshsync_error *error);
-/* Explains with E_REFUSED why this device cannot sync. If it is joining, posts its request. */
+/* Explains with E_REFUSED why this device cannot sync. A newcomer or member posts a request. */
 meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error *error);
 /* Handles another device's join request. */
 meshsync_status msy_courier_admit(struct msy_courier *courier, const struct msy_mailbox_item *item,
                                   meshsync_error *error);
-/* Gives the relay the view's members, unless it has got them. */
+/* Gives the relay the view's recipients, unless it has got them. */
 meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *error);
 
 /* Asks the relay to show this mailbox to the members that still ask for a lost predecessor. */

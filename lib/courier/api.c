@@ -196,6 +196,8 @@ static meshsync_status relay_describe(const struct msy_relay_view *view, struct 
         (void)snprintf(relay->problem, sizeof relay->problem,
                        "the relay refused this device at the last sync: either it was revoked, or "
                        "another member must sync with the relay first");
+    } else if (ledger->omitted) {
+        (void)snprintf(relay->problem, sizeof relay->problem, MSY_COURIER_OMITTED);
     }
     status = status == MESHSYNC_OK ? msy_couriers_describe(view->space, ledger, relay) : status;
     relay->stored_bytes = ledger->at.stored_bytes;

@@ -41,8 +41,8 @@ int msy_compression_offer(struct msy_courier *courier, uint8_t bits[MSY_COMPRESS
 {
     const struct msy_relay_view *view = &courier->view;
     bool all = msy_compression_accepts(courier);
-    for (size_t i = 0; i < view->rights.len && i < MSY_LEDGER_MEMBERS_MAX; i++) {
-        const uint8_t *device = view->members.data + 32 * i;
+    for (size_t i = 0; i < view->recipients.len / 32; i++) {
+        const uint8_t *device = view->recipients.data + 32 * i;
         const struct msy_ledger_member *member = msy_ledger_member(&courier->ledger, device);
         const bool accepts = memcmp(device, courier->node->id, 32) == 0
                                  ? msy_compression_accepts(courier)

@@ -4,6 +4,7 @@
 
 #include "courier/blob_state.h"
 #include "courier/compression.h"
+#include "courier/recipients.h"
 #include "secure/envelope.h"
 
 enum {
@@ -81,11 +82,9 @@ meshsync_status msy_courier_new_client(const struct msy_courier *courier,
 meshsync_status msy_courier_look(struct msy_courier *courier, meshsync_error *error)
 {
     struct msy_relay_view *view = &courier->view;
-    const meshsync_status status = msy_relay_view_open(view, error);
+    meshsync_status status = msy_relay_view_open(view, error);
     if (status == MESHSYNC_OK) {
-        /* With too many members, keep reading, because a revocation may be on its way. */
-        const size_t count = view->rights.len <= MSY_LEDGER_MEMBERS_MAX ? view->rights.len : 0;
-        msy_ledger_set_members(&courier->ledger, view->members.data, (uint32_t)count);
+        status = msy_recipients_choose(courier);
         const struct msy_blob_secret *secret = &courier->ledger.secret;
         if (secret->since != 0 &&
             memcmp(secret->revoked, view->revoked, sizeof view->revoked) != 0) {

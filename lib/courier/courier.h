@@ -23,6 +23,11 @@
 #define MSY_COURIER_ADMITTED                                                                       \
     "this device is admitted, and waits for a member to upload the data for it"
 
+#define MSY_COURIER_OMITTED                                                                        \
+    "a relay serves the 256 most active members, and this device has asked to be among them "      \
+    "again: "                                                                                      \
+    "another member must sync with the relay first"
+
 /* When to try again. Zeros allow an attempt at once. */
 struct msy_backoff {
     uint64_t at_ms, pause_ms;
@@ -73,10 +78,11 @@ struct msy_courier {
     uint64_t early_ms;               /* When to end it if nobody else uploads, or 0. */
     uint64_t run, version;           /* Of the mailbox, at the last read. */
     uint64_t allowed;                /* Fingerprint of the list that the relay has got, or 0. */
+    uint64_t ranking;                /* Identifies the last review of the recipients. */
     uint64_t requested;              /* Fingerprint of the last join request, or 0. */
     bool announced;                  /* True once MESHSYNC_EVENT_SYNCED was raised. */
     bool heard_other;                /* True once another member's envelope was read. */
-    struct msy_backoff send, repair, reread, move;
+    struct msy_backoff send, repair, reread, move, recall;
     meshsync_error send_error;            /* Why the last upload failed. */
     struct msy_vector scanned;            /* The changes that are known not to be critical. */
     struct msy_blobs *blobs;              /* Owned. NULL unless the space has files. */
@@ -120,7 +126,7 @@ const struct msy_relay_place *msy_courier_place(const struct msy_courier *courie
 meshsync_status msy_courier_new_client(const struct msy_courier *courier,
                                        const struct msy_identity *identity,
                                        struct msy_mailbox **client, meshsync_error *error);
-/* Opens the view, and gives the ledger its members. */
+/* Opens the view, and chooses the recipients. */
 meshsync_status msy_courier_look(struct msy_courier *courier, meshsync_error *error);
 meshsync_status msy_courier_save(struct msy_courier *courier, meshsync_error *error);
 /* Asks for a step no later than at a monotonic time. */

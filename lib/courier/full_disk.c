@@ -6,6 +6,7 @@
 #include "archive/bundle_envelope.h"
 #include "courier/blobs.h"
 #include "courier/receipt.h"
+#include "courier/recipients.h"
 #include "courier/send.h"
 
 struct skim {
@@ -36,7 +37,7 @@ static meshsync_status skim_raise(struct msy_vector *vector, const struct msy_ve
 static meshsync_status skim_recipients(struct skim *skim)
 {
     const struct msy_envelope_reading *reading = &skim->parcel.reading;
-    const struct msy_buf *members = &skim->courier->view.members;
+    const struct msy_buf *members = &skim->courier->view.recipients;
     struct msy_unstored *unstored = &skim->courier->unstored;
     meshsync_status status = MESHSYNC_OK;
     for (size_t at = 0; at < members->len && status == MESHSYNC_OK; at += 32) {
@@ -61,6 +62,7 @@ static meshsync_status skim_item(struct skim *skim)
     struct msy_note *note = &skim->note;
     bool has = false;
     meshsync_status status = msy_parcel_open(&skim->parcel, io);
+    courier->ledger.omitted = courier->ledger.omitted || msy_receipt_omits(reading);
     if (status != MESHSYNC_OK ||
         (reading->state != MSY_ENVELOPE_OPEN && reading->state != MSY_ENVELOPE_VERIFIED)) {
         return status;
@@ -116,14 +118,13 @@ static meshsync_status skim_send(struct skim *skim)
         msy_quota_wait_ms(&courier->quota, msy_node_unix_ms(courier->node)) > 0) {
         return status;
     }
-    for (size_t i = 0; i < view->rights.len; i++) { /* The next look restores the view. */
-        if (!msy_ids_have(&courier->unstored.absent, view->members.data + 32 * i)) {
-            memmove(view->members.data + 32 * kept, view->members.data + 32 * i, 32);
-            view->rights.data[kept++] = view->rights.data[i];
+    struct msy_buf *recipients = &view->recipients; /* The next look restores them. */
+    for (size_t at = 0; at < recipients->len; at += 32) {
+        if (!msy_ids_have(&courier->unstored.absent, recipients->data + at)) {
+            memmove(recipients->data + 32 * kept++, recipients->data + at, 32);
         }
     }
-    view->members.len = 32 * kept;
-    view->rights.len = kept;
+    recipients->len = 32 * kept;
     return msy_courier_send(courier, base, skim->error);
 }
 
@@ -145,6 +146,7 @@ meshsync_status msy_courier_send_unread(struct msy_courier *courier, meshsync_er
     status = status == MESHSYNC_OK && !courier->view.member ? MESHSYNC_E_REFUSED : status;
     status = status == MESHSYNC_OK ? msy_relay_view_check_size(&courier->view, error) : status;
     status = status == MESHSYNC_OK ? skim_mailbox(&skim) : status;
+    status = status == MESHSYNC_OK && msy_courier_is_omitted(courier) ? MESHSYNC_E_REFUSED : status;
     status = status == MESHSYNC_OK ? skim_send(&skim) : status;
     msy_relay_view_close(&courier->view);
     msy_note_fini(&skim.note);

@@ -58,7 +58,7 @@ void msy_ledger_rewind(struct msy_ledger *ledger)
     ledger->at = (struct msy_ledger_numbers){
         .faults = old.faults, .fault = old.fault, .fault_ms = old.fault_ms};
     msy_ledger_retire_secret(ledger);
-    ledger->refused = ledger->secret_is_tentative = false;
+    ledger->refused = ledger->omitted = ledger->secret_is_tentative = false;
     ledger->members_count = 0;
     ledger->last.sender = 0;
     memset(&ledger->requests, 0, sizeof ledger->requests);
@@ -81,12 +81,10 @@ void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, u
 {
     uint64_t next_read[MSY_LEDGER_MEMBERS_MAX];
     bool decompresses[MSY_LEDGER_MEMBERS_MAX];
-    uint32_t kept = 0;
     for (size_t i = 0; i < count; i++) {
         const struct msy_ledger_member *known = msy_ledger_member(ledger, devices + 32 * i);
         next_read[i] = known != NULL ? known->next_read : 0;
         decompresses[i] = known != NULL && known->decompresses;
-        kept += known != NULL ? 1 : 0;
         if (known == NULL && ledger->at.root != 0) { /* It cannot open what the mailbox holds. */
             const struct msy_vector spare = ledger->former;
             ledger->former = ledger->held;
@@ -98,9 +96,6 @@ void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, u
         memcpy(ledger->members[i].device, devices + 32 * i, 32);
         ledger->members[i].next_read = next_read[i];
         ledger->members[i].decompresses = decompresses[i];
-    }
-    if (kept < ledger->members_count) {
-        msy_ledger_retire_secret(ledger);
     }
     ledger->members_count = count;
 }

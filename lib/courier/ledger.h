@@ -100,6 +100,7 @@ struct msy_ledger {
     bool secret_is_shared;    /* Every member gets it by reading from the root. */
     bool secret_is_tentative; /* Envelopes that this device cannot open may have an older one. */
     bool refused;             /* The relay kept this device out when it last answered. */
+    bool omitted;             /* The last envelopes had no place for this device. */
     bool bars_rollback;       /* msy_compression_bars_rollback(), when the ledger was stored. */
     /* The keys of replaced secrets, under which the mailbox may have the only copy of a file. */
     uint8_t earlier_count, earlier[MSY_LEDGER_EARLIER_MAX][32];
@@ -138,8 +139,7 @@ void msy_ledger_retire_secret(struct msy_ledger *ledger);
 void msy_ledger_keep_secret(struct msy_ledger *ledger, const uint8_t key[32]);
 
 struct msy_ledger_member *msy_ledger_member(struct msy_ledger *ledger, const uint8_t device[32]);
-/* Sets the members from `count` keys, clears the ledger if one of them is new, and retires the
- * blob secret if one is lost. */
+/* Sets the recipients from `count` keys, and clears the ledger if one of them is new. */
 void msy_ledger_set_members(struct msy_ledger *ledger, const uint8_t *devices, uint32_t count);
 /* Accounts for an envelope. Sets *replayed if it cannot belong at its position. */
 meshsync_status msy_ledger_add(struct msy_ledger *ledger, struct msy_ledger_log log,

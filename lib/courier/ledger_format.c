@@ -8,7 +8,8 @@ enum {
     FORMAT_TENTATIVE = 2,
     FORMAT_REQUESTS = 4,
     FORMAT_REFUSED = 8,
-    FORMAT_BARS_ROLLBACK = 16
+    FORMAT_BARS_ROLLBACK = 16,
+    FORMAT_OMITTED = 32
 };
 
 static void format_put_vector(const struct msy_vector *vector, struct msy_buf *out)
@@ -146,6 +147,7 @@ meshsync_status msy_ledger_write(const struct msy_ledger *ledger, struct msy_buf
     (void)msy_buf_append_be64(out, ledger->root_seals);
     (void)msy_buf_append_u8(out, (ledger->secret_is_shared ? FORMAT_SHARED : 0) |
                                      (ledger->secret_is_tentative ? FORMAT_TENTATIVE : 0) |
+                                     (ledger->omitted ? FORMAT_OMITTED : 0) |
                                      (ledger->refused ? FORMAT_REFUSED : 0) |
                                      (ledger->bars_rollback ? FORMAT_BARS_ROLLBACK : 0) |
                                      (ledger->requests.waiting ? FORMAT_REQUESTS : 0));
@@ -211,6 +213,7 @@ meshsync_status msy_ledger_read(meshsync_bytes bytes, struct msy_ledger *ledger)
     }
     ledger->requests.waiting = (flags & FORMAT_REQUESTS) != 0;
     ledger->bars_rollback = (flags & FORMAT_BARS_ROLLBACK) != 0;
+    ledger->omitted = (flags & FORMAT_OMITTED) != 0;
     ledger->refused = (flags & FORMAT_REFUSED) != 0;
     ledger->secret_is_shared = (flags & FORMAT_SHARED) != 0;
     ledger->secret_is_tentative = (flags & FORMAT_TENTATIVE) != 0;

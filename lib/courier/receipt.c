@@ -4,6 +4,7 @@
 
 #include "courier/blob_secret.h"
 #include "courier/compression.h"
+#include "courier/recipients.h"
 
 meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *receipt)
 {
@@ -17,20 +18,33 @@ meshsync_status msy_receipt_add(struct msy_buf *list, const struct msy_receipt *
     return msy_buf_end(list, start);
 }
 
-/* Counts the current members among the recipients. */
-static size_t receipt_members(const struct msy_relay_view *view, const struct msy_receipt *receipt)
+static bool receipt_is_for_all(const struct msy_relay_view *view, const struct msy_receipt *receipt)
 {
     const size_t count = receipt->recipients_count;
-    size_t members = 0;
-    for (size_t i = 0; i < view->rights.len; i++) {
-        bool found = false;
+    bool found = true;
+    for (size_t i = 0; i < view->recipients.len / 32 && found; i++) {
+        found = false;
         for (size_t k = 0; k < count && !found; k++) { /* Both lists usually have the same order. */
-            found = memcmp(receipt->recipients + (i + k) % count * MSY_RECEIPT_RECIPIENT_BYTES,
-                           view->members.data + 32 * i, MSY_RECEIPT_RECIPIENT_BYTES) == 0;
+            found = memcmp(msy_receipt_recipient(receipt, (i + k) % count).data,
+                           view->recipients.data + 32 * i, MSY_RECEIPT_RECIPIENT_BYTES) == 0;
         }
-        members += found ? 1 : 0;
     }
-    return members;
+    return found;
+}
+
+/* Each member accounts for one entry, since a stranger's key may start like a member's. */
+static bool receipt_is_for_members_only(const struct msy_relay_view *view,
+                                        const struct msy_receipt *receipt)
+{
+    const uint8_t *last = NULL;
+    for (size_t i = 0; i < receipt->recipients_count; i++) {
+        const uint8_t *key = msy_relay_view_find(view, msy_receipt_recipient(receipt, i));
+        if (key == NULL || key == last) {
+            return false;
+        }
+        last = key;
+    }
+    return true;
 }
 
 /* Tracks the other members' requests for files, and for tags that this node can answer. */
@@ -73,10 +87,9 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     const bool doubtful = receipt->redacted &&
                           !msy_relay_view_may(view, receipt->sender, MSY_RELAY_REDACTS) &&
                           msy_relay_view_may(view, courier->node->id, MSY_RELAY_REDACTS);
-    const size_t members = receipt_members(view, receipt);
-    const struct msy_ledger_item item = {receipt->at.seq, receipt->bytes, receipt->sender, note,
-                                         !doubtful && members == view->rights.len};
+    struct msy_ledger_item item = {receipt->at.seq, receipt->bytes, receipt->sender, note, false};
     bool replayed = false;
+    courier->ledger.omitted = courier->ledger.omitted || receipt->omits;
     at->tail_bytes += receipt->kind != MSY_RECEIPT_JOIN ? receipt->bytes : 0;
     at->unread = receipt->kind == MSY_RECEIPT_FOREIGN ? item.seq : at->unread;
     if (receipt->kind == MSY_RECEIPT_FOREIGN && courier->ledger.secret.since == 0) {
@@ -87,9 +100,11 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
         at->broken = MSY_FAULT_DAMAGED;
     }
     meshsync_status status = msy_note_read(receipt->note, note);
+    status = status == MESHSYNC_OK ? msy_recipients_adopt(courier, receipt, note) : status;
     if (status != MESHSYNC_OK) {
         return status == MESHSYNC_E_PROTOCOL ? MESHSYNC_OK : status;
     }
+    item.for_all = !doubtful && receipt_is_for_all(view, receipt);
     status = msy_ledger_add(&courier->ledger, view->log, &item, &replayed);
     /* A relay shows the envelopes of a new mailbox to the devices that ask for a lost one. A
      * joining device knows only the mailbox of its ticket. */
@@ -103,8 +118,13 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
     const bool own = memcmp(item.sender, courier->node->id, sizeof receipt->sender) == 0;
     if (counts) {
         courier->heard_other = courier->heard_other || !own;
+        /* A member that is added again gets a full envelope. One that was missed gets the rest. */
+        if (note->base.count == 0 ||
+            (at->root != 0 && at->stuck == 0 && note->read >= at->unread)) {
+            courier->ledger.omitted = false;
+        }
         msy_compression_take(courier, receipt, note);
-        msy_blob_secret_take(courier, &item, members == receipt->recipients_count);
+        msy_blob_secret_take(courier, &item, receipt_is_for_members_only(view, receipt));
     }
     msy_blob_secret_keep(courier, &item);
     if (!counts || !item.for_all) {

@@ -143,6 +143,7 @@ static meshsync_status reader_open(struct reader *reader, struct msy_receipt *re
     if (status != MESHSYNC_OK || (!skips && reading->state != MSY_ENVELOPE_VERIFIED)) {
         receipt->kind = dropped || reading->state == MSY_ENVELOPE_FOREIGN ? MSY_RECEIPT_FOREIGN
                                                                           : MSY_RECEIPT_DAMAGED;
+        receipt->omits = msy_receipt_omits(reading);
         return dropped || reader->download.status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK
                                                                               : status;
     }

@@ -177,7 +177,7 @@ static meshsync_status sender_describe(struct sender *sender, const struct msy_v
     sender->level = msy_compression_offer(sender->courier, sender->decompressors);
     if (note->secret.since != 0 || msy_compression_is_unannounced(courier)) {
         note->secret = courier->ledger.secret; /* Release 0.3 ignores only what follows a secret. */
-        note->decompressors = msy_bytes(sender->decompressors, (view->rights.len + 7) / 8);
+        note->decompressors = msy_bytes(sender->decompressors, (view->recipients.len / 32 + 7) / 8);
     }
     if (status == MESHSYNC_OK) {
         status = msy_ledger_lacks(base, view->log, &view->tips, &note->news);
@@ -203,7 +203,7 @@ static meshsync_status sender_upload(struct sender *sender, bool full, struct ms
     const struct msy_parcel_plan plan = {
         .excerpt = {view->log.txn, view->log.space, &sender->note.base, &sender->note.news,
                     msy_buf_bytes(&courier->wanted), full || view->seals != at->seals},
-        .recipients = msy_buf_bytes(&view->members),
+        .recipients = msy_buf_bytes(&view->recipients),
         .note = msy_buf_bytes(&sender->encoded),
         .signs_preface = full,
         .level = sender->level};

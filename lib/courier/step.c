@@ -8,6 +8,7 @@
 #include "courier/download.h"
 #include "courier/full_disk.h"
 #include "courier/receive.h"
+#include "courier/recipients.h"
 #include "courier/send.h"
 #include "courier/upload.h"
 #include "node/catch_up.h"
@@ -175,6 +176,9 @@ static meshsync_status step_read(struct msy_courier *courier, bool first, meshsy
     const uint32_t space = courier->view.space->number;
     meshsync_status status = step_receive(courier, error);
     courier->has_read = status == MESHSYNC_OK || status == MESHSYNC_E_END;
+    if (status == MESHSYNC_OK && msy_courier_is_omitted(courier)) {
+        return msy_courier_request(courier, error);
+    }
     status = status == MESHSYNC_OK && first ? step_repair(courier, error) : status;
     if (status != MESHSYNC_OK || !courier->view.member) {
         return status == MESHSYNC_OK ? msy_courier_request(courier, error) : status;
@@ -444,6 +448,7 @@ static meshsync_status step_run(struct msy_courier *courier, struct step_plan *p
     if (status == MESHSYNC_OK && !courier->loaded) {
         status = msy_relay_view_ledger(view, ledger);
         courier->saved = ledger->at;
+        courier->ranking = 0;
         courier->loaded = status == MESHSYNC_OK;
         courier->moved = ledger->place.address[0] != '\0';
     }
@@ -482,7 +487,8 @@ static meshsync_status step_files(struct msy_courier *courier, meshsync_status s
     meshsync_error cause = {.status = MESHSYNC_OK};
     if (!courier->has_read || courier->moved || !courier->view.member ||
         (status != MESHSYNC_OK && !msy_mailbox_connected(courier->client)) ||
-        msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST) {
+        msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST ||
+        msy_courier_is_omitted(courier)) {
         return status;
     }
     const meshsync_status result = msy_blobs_step(courier, status == MESHSYNC_OK ? error : &cause);

@@ -67,7 +67,7 @@ static void upload_context(const struct upload *upload, uint8_t hash[MSY_HASH_BY
     }
     const meshsync_bytes parts[] = {msy_key_name("meshsync upload 1"),
                                     msy_bytes(numbers, sizeof numbers),
-                                    msy_buf_bytes(&courier->view.members)};
+                                    msy_buf_bytes(&courier->view.recipients)};
     msy_hash(hash, MSY_HASH_BYTES, parts, 3);
 }
 
@@ -81,8 +81,8 @@ static meshsync_status upload_check(struct upload *upload)
     msy_relay_view_close(&upload->now);
     /* The second attempt goes on, or frequent erasures would keep all changes from arriving. */
     bool holds = upload->now.erasures == view->erasures || upload->courier->started_over;
-    for (size_t at = 0; at < view->members.len && holds; at += 32) {
-        holds = msy_relay_view_may(&upload->now, view->members.data + at, 0);
+    for (size_t at = 0; at < view->recipients.len && holds; at += 32) {
+        holds = msy_relay_view_may(&upload->now, view->recipients.data + at, 0);
     }
     return status == MESHSYNC_OK && !holds ? MESHSYNC_E_CONFLICT : status;
 }
@@ -137,8 +137,8 @@ static meshsync_status upload_end(struct upload *upload, meshsync_status status,
     const bool pauses = upload->offset < upload->size;
     *receipt = (struct msy_receipt){.kind = MSY_RECEIPT_OPENED,
                                     .bytes = upload->size,
-                                    .recipients = view->members.data,
-                                    .recipients_count = view->rights.len,
+                                    .recipients = view->recipients.data,
+                                    .recipients_count = view->recipients.len / 32,
                                     .stride = 32};
     memcpy(receipt->sender, view->self, sizeof receipt->sender);
     status = status == MESHSYNC_OK ? upload_check(upload) : status;

@@ -2,12 +2,15 @@
 /* Reads the members, the mailbox, the snapshots and the erasures of a space in one transaction. */
 #include "courier/view.h"
 
+#include "access/recipients.h"
+#include "base/dynamic_array.h"
 #include "secure/aead.h"
 
 void msy_relay_view_init(struct msy_relay_view *view, meshsync_space *space)
 {
     *view = (struct msy_relay_view){.space = space};
     msy_buf_init(&view->members, &space->node->alloc, UINT32_MAX);
+    msy_buf_init(&view->recipients, &space->node->alloc, UINT32_MAX);
     msy_buf_init(&view->rights, &space->node->alloc, UINT32_MAX);
     msy_buf_init(&view->tags, &space->node->alloc, (size_t)MSY_NOTE_TAGS_MAX * MSY_NOTE_TAG_BYTES);
     msy_vector_init(&view->tips, &space->node->alloc);
@@ -25,29 +28,46 @@ void msy_relay_view_fini(struct msy_relay_view *view)
 {
     msy_relay_view_close(view);
     msy_buf_fini(&view->members);
+    msy_buf_fini(&view->recipients);
     msy_buf_fini(&view->rights);
     msy_buf_fini(&view->tags);
     msy_vector_fini(&view->tips);
 }
 
+static int view_order(const void *member, const void *prefix)
+{
+    const meshsync_bytes *bytes = prefix;
+    return memcmp(member, bytes->data, bytes->len);
+}
+
+const uint8_t *msy_relay_view_find(const struct msy_relay_view *view, meshsync_bytes prefix)
+{
+    uint32_t at = 0;
+    return msy_array_find(view->members.data, (uint32_t)view->rights.len, 32, &prefix, view_order,
+                          &at)
+               ? view->members.data + (size_t)32 * at
+               : NULL;
+}
+
 bool msy_relay_view_may(const struct msy_relay_view *view, const uint8_t device[32], uint8_t rights)
 {
-    for (size_t at = 0; at < 32 * view->rights.len; at += 32) {
-        if (memcmp(view->members.data + at, device, 32) == 0) {
-            return (view->rights.data[at / 32] & rights) == rights;
-        }
-    }
-    return false;
+    const uint8_t *key = msy_relay_view_find(view, msy_bytes(device, 32));
+    return key != NULL && (view->rights.data[(key - view->members.data) / 32] & rights) == rights;
 }
 
 meshsync_status msy_relay_view_check_size(const struct msy_relay_view *view, meshsync_error *error)
 {
-    return view->rights.len <= MSY_LEDGER_MEMBERS_MAX
+    size_t count = 0;
+    for (size_t i = 0; i < view->rights.len; i++) {
+        count += (view->rights.data[i] & MSY_RELAY_ADMINISTERS) != 0 ? 1 : 0;
+    }
+    return view->rights.len <= MSY_LEDGER_MEMBERS_MAX || count < MSY_RECIPIENTS_REQUIRED_MAX
                ? MESHSYNC_OK
                : msy_fail(error, MESHSYNC_E_LIMIT,
-                          "the space has %zu members, and a relay serves at most %d: revoke unused "
+                          "the space has %zu administrators, and a relay serves at most %d "
+                          "members: revoke unused "
                           "devices, or use a member as the hub",
-                          view->rights.len, MSY_LEDGER_MEMBERS_MAX);
+                          count, MSY_LEDGER_MEMBERS_MAX);
 }
 
 /* The devices are sorted, so nodes with the same changes get the same digest. */
@@ -60,7 +80,9 @@ static void view_digest_revoked(struct msy_relay_view *view, struct msy_perms *p
         if (!msy_perms_now(perms, device).member) {
             msy_perms_why(perms, device, &access);
         }
-        if (access.why == MSY_ACCESS_REMOVED) {
+        /* The ledger notices the loss of a recipient, but not that of an omitted member. */
+        if (access.why == MSY_ACCESS_REMOVED ||
+            (view->rights.len > MSY_LEDGER_MEMBERS_MAX && msy_recipient_is_former(perms, device))) {
             uint8_t next[sizeof view->revoked];
             msy_derive_key(next, view->revoked, "meshsync revoked 1", msy_bytes(device, 32));
             memcpy(view->revoked, next, sizeof next);
@@ -86,6 +108,10 @@ static meshsync_status view_members(struct msy_relay_view *view, struct msy_perm
     }
     if (status == MESHSYNC_OK) {
         status = msy_relay_founder_joins(view->log.txn, view->log.space, perms, &view->joining);
+    }
+    if (status == MESHSYNC_OK && view->rights.len > MSY_LEDGER_MEMBERS_MAX) {
+        const struct msy_ranking in = {view->log.txn, view->log.space, .perms = perms};
+        status = msy_recipients_version(&in, &view->ranking);
     }
     struct msy_history_gap gap;
     status = status == MESHSYNC_OK ? msy_gap_read(view->log.txn, view->space->id, &gap) : status;

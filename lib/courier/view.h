@@ -18,15 +18,17 @@ struct msy_relay_view {
     uint32_t version;
     char label[MESHSYNC_NAME_BYTES_MAX + 1];
     uint8_t self[32]; /* This device's key, or its previous one while only that has the label. */
-    struct msy_buf members; /* Their keys. */
-    struct msy_buf rights;  /* One byte of enum msy_relay_right for each member. */
-    uint8_t revoked[32];    /* Digest of the keys of all revoked devices. */
-    struct msy_vector tips; /* The version vector. */
-    struct msy_buf tags;    /* The tags that this node must fetch, as in a note. */
-    uint64_t seals;         /* Fingerprint of the signed snapshots, or 0 if there are none. */
-    uint64_t erasures;      /* Number of erasures that were carried out. */
-    uint64_t erasures_lsn;  /* The last of those. */
-    bool erasing;           /* True while another one is unfinished. */
+    struct msy_buf members;    /* Their keys, in ascending order. */
+    struct msy_buf rights;     /* One byte of enum msy_relay_right for each member. */
+    struct msy_buf recipients; /* Those that envelopes address. msy_courier_look() sets them. */
+    uint64_t ranking;          /* msy_recipients_version(), if some members must be omitted. */
+    uint8_t revoked[32];       /* Digest of the keys of all revoked devices. */
+    struct msy_vector tips;    /* The version vector. */
+    struct msy_buf tags;       /* The tags that this node must fetch, as in a note. */
+    uint64_t seals;            /* Fingerprint of the signed snapshots, or 0 if there are none. */
+    uint64_t erasures;         /* Number of erasures that were carried out. */
+    uint64_t erasures_lsn;     /* The last of those. */
+    bool erasing;              /* True while another one is unfinished. */
 };
 
 void msy_relay_view_init(struct msy_relay_view *view, meshsync_space *space);
@@ -34,10 +36,12 @@ void msy_relay_view_fini(struct msy_relay_view *view);
 /* Reads the current state. The facts stay valid after msy_relay_view_close(). */
 meshsync_status msy_relay_view_open(struct msy_relay_view *view, meshsync_error *error);
 void msy_relay_view_close(struct msy_relay_view *view);
+/* Returns the member whose key starts with these bytes, or NULL. */
+const uint8_t *msy_relay_view_find(const struct msy_relay_view *view, meshsync_bytes prefix);
 /* True if the device is a member with these rights, which may be 0. */
 bool msy_relay_view_may(const struct msy_relay_view *view, const uint8_t device[32],
                         uint8_t rights);
-/* Returns E_LIMIT if the space has too many members for a relay. */
+/* Returns E_LIMIT if the space has too many administrators for a relay. */
 meshsync_status msy_relay_view_check_size(const struct msy_relay_view *view, meshsync_error *error);
 /* Reads the stored ledger. One that is missing, or that the log contradicts, starts afresh. */
 meshsync_status msy_relay_view_ledger(const struct msy_relay_view *view, struct msy_ledger *ledger);
