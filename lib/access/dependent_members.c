@@ -391,14 +391,6 @@ uint64_t msy_guests_count(const struct msy_perms *perms, const uint8_t invite[32
                           uint64_t *last_ms)
 {
     const struct perms_ticket *ticket = msy_perms_ticket(perms, invite);
-    uint64_t count = 0;
-    *last_ms = 0;
-    for (uint32_t i = 0; i < perms->source.records_count; i++) {
-        const struct msy_rules_record *record = &perms->records[i];
-        if (record->type == MSY_RULES_MEMBER && &perms->tickets[record->subject] == ticket) {
-            count += perms->answers[msy_perms_author(perms, i)].joined == i + 1 ? 1 : 0;
-            *last_ms = record->time_ms > *last_ms ? record->time_ms : *last_ms;
-        }
-    }
-    return count;
+    *last_ms = ticket != NULL ? ticket->joined_ms : 0;
+    return ticket != NULL ? ticket->guests : 0;
 }

@@ -26,11 +26,14 @@ struct perms_device {
 };
 
 struct perms_ticket {
-    uint64_t uses;      /* Highest use limit in any record of the invitation. */
-    uint32_t used;      /* Number of devices that access decisions list as having used the
+    uint64_t uses;    /* Highest use limit in any record of the invitation. */
+    uint32_t used;    /* Number of devices that access decisions list as having used the
                            invitation. */
-    uint32_t counted;   /* Index + 1 of the last device counted in `used`. */
-    uint32_t made;      /* Index + 1 of the invitation's first record, or 0. */
+    uint32_t counted; /* Index + 1 of the last device counted in `used`. */
+    uint32_t made;    /* Index + 1 of the invitation's first record, or 0. */
+    uint32_t records; /* Number of the invitation's records. */
+    uint32_t guests;  /* With joined_ms, the results of msy_guests_count(). */
+    uint64_t joined_ms;
     uint32_t withdrawn; /* Index + 1 of the record that withdraws the invitation, or 0. */
 };
 
@@ -63,6 +66,9 @@ struct msy_perms {
     uint8_t sets_known;                   /* Bit s is set once set s is computed. */
     uint8_t sets_of[MSY_GUESTS_SETS][32]; /* The device that each set was computed for. */
 };
+
+/* Sets `records`, `guests` and `joined_ms` of each ticket. */
+void msy_guests_tally(struct msy_perms *perms);
 
 /* Returns the index of the device that wrote a record. */
 static inline uint32_t msy_perms_author(const struct msy_perms *perms, uint32_t record)

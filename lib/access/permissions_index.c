@@ -244,7 +244,8 @@ meshsync_status msy_records_load(struct msy_records *list, struct msy_store_txn 
     status = status == MESHSYNC_OK ? msy_records_decode(row, list) : status;
     status = status == MESHSYNC_OK ? index_check_log(list, txn) : status;
     if (status != MESHSYNC_OK) {
-        msy_records_fini(list);
+        list->records_count = list->tips_count = list->kills_count = list->saved = 0;
+        list->lsn = list->paths_sum = 0;
     }
     return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ||
                    status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_STORE_CORRUPT

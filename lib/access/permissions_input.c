@@ -462,7 +462,8 @@ static bool records_kills_earlier(struct msy_records *list, const struct msy_rec
         const struct msy_records_entry *other = &list->records[i];
         if (other->type == MSY_RULES_DECISION && other->lsn < record->lsn &&
             memcmp(other->subject, record->subject, sizeof other->subject) == 0 &&
-            (found == record->kills_count || msy_records_order(&other->dot, &kills[found++]) != 0)) {
+            (found == record->kills_count ||
+             msy_records_order(&other->dot, &kills[found++]) != 0)) {
             return false;
         }
     }

@@ -26,9 +26,9 @@ struct msy_records_entry {
     bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
     bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
     bool retries;  /* True if this member record supersedes one, because a ticket was refused. */
-    bool had_cutoff; /* True if the cutoff of this unapplied decision was left out. */
+    bool had_cutoff;    /* True if the cutoff of this unapplied decision was left out. */
     bool kills_earlier; /* As in struct msy_rules_record. */
-    uint8_t stated;  /* The rights that a member record's ticket states, or 0. */
+    uint8_t stated;     /* The rights that a member record's ticket states, or 0. */
     uint32_t actions;
     uint32_t level;
     uint8_t author[32];
@@ -58,9 +58,9 @@ struct msy_records {
     struct msy_records_dot *kills;
     uint32_t kills_count, kills_cap;
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that the space requires, or "". */
-    uint64_t lsn;         /* LSN of the last change that wrote one of these records. */
+    uint64_t lsn;       /* LSN of the last change that wrote one of these records. */
     uint64_t paths_sum; /* Sum of the last LSN of each control path that holds these records. */
-    uint32_t saved; /* Number of the records that access/permissions_index.h has stored. */
+    uint32_t saved;     /* Number of the records that access/permissions_index.h has stored. */
 };
 
 struct msy_records_source {

@@ -456,6 +456,7 @@ static meshsync_status perms_build(struct msy_perms *perms, struct msy_store_txn
     perms_sort_about(perms);
     perms_count_tickets(perms);
     perms_index_tickets(perms);
+    msy_guests_tally(perms);
     perms->input = input;
     status = msy_rules_new(perms->alloc, &input, &perms->rules);
     for (uint32_t i = 0; i < perms->devices_count && status == MESHSYNC_OK; i++) {

@@ -4,6 +4,7 @@
 #include "access/record_history.h"
 
 #include "access/membership.h"
+#include "access/permissions_data.h"
 #include "base/dynamic_array.h"
 #include "base/path_encoding.h"
 #include "clock/version_vector.h"
@@ -387,6 +388,37 @@ meshsync_status msy_query_invite(struct msy_store_txn *txn, uint32_t space, cons
     return status == MESHSYNC_OK && invite->lsn == 0 ? MESHSYNC_E_NOT_FOUND : status;
 }
 
+meshsync_status msy_query_invite_with(const struct msy_perms *perms, struct msy_store_txn *txn,
+                                      uint32_t space, const uint8_t key[32],
+                                      struct msy_query_invite *invite)
+{
+    const struct perms_ticket *ticket = perms != NULL ? msy_perms_ticket(perms, key) : NULL;
+    if (ticket == NULL || ticket->records != 1) {
+        return msy_query_invite(txn, space, key, invite);
+    }
+    const struct msy_records_entry *record = &perms->source.records[ticket->made - 1];
+    uint64_t hlc = 0;
+    const meshsync_status status = msy_control_timestamp(txn, record->lsn, &hlc);
+    *invite = (struct msy_query_invite){.made_ms = hlc >> 16,
+                                        .expires_ms = record->time_ms,
+                                        .uses = record->uses,
+                                        .actions = record->actions,
+                                        .own = record->own,
+                                        .lsn = record->lsn};
+    memcpy(invite->author, record->author, sizeof invite->author);
+    return status;
+}
+
+const struct msy_records_entry *msy_query_decision(const struct msy_perms *perms,
+                                                   const uint8_t device[32], uint32_t index)
+{
+    uint32_t at = 0;
+    const struct perms_device *found = msy_perms_find(perms, device, &at);
+    return found != NULL && index < found->about_count
+               ? &perms->source.records[perms->about[found->about_first + index]]
+               : NULL;
+}
+
 /* ---- How a device joined ---- */
 
 /* Any member can overwrite or delete the "access" and "member" records, so the functions below
@@ -414,11 +446,33 @@ static meshsync_status query_visit_decision(void *user, const struct msy_pathlog
     return MESHSYNC_OK;
 }
 
-static meshsync_status query_decisions(struct msy_query *query, struct msy_store_txn *txn,
-                                       uint32_t space, const uint8_t device[32])
+static void query_known_decisions(struct msy_query *query, const struct msy_perms *perms,
+                                  const uint8_t device[32])
+{
+    static const uint8_t none[sizeof query->invite];
+    const struct msy_records_entry *record = NULL;
+    uint64_t oldest = UINT64_MAX;
+    while ((record = msy_query_decision(perms, device, query->decisions_count)) != NULL) {
+        query->decisions_count += 1;
+        if (record->lsn <= oldest && memcmp(record->invite, none, sizeof none) != 0) {
+            oldest = record->lsn;
+            query->has_invite = true;
+            query->own = record->own;
+            memcpy(query->invite, record->invite, sizeof query->invite);
+        }
+    }
+}
+
+static meshsync_status query_decisions(struct msy_query *query, const struct msy_perms *perms,
+                                       struct msy_store_txn *txn, uint32_t space,
+                                       const uint8_t device[32])
 {
     struct query_path path;
     msy_query_fini(query);
+    if (perms != NULL) {
+        query_known_decisions(query, perms, device);
+        return MESHSYNC_OK;
+    }
     meshsync_status status =
         query_each(txn, space, query_path(&path, "access", device), query_visit_decision, query);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
@@ -479,11 +533,12 @@ static meshsync_status query_member(struct query_member *member)
 
 /* Reads how a device joined. An access decision may name the invitation that the device used. That
  * name is trusted only if the device's member record proves it. */
-meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
-                               const uint8_t device[32])
+meshsync_status msy_query_read_with(struct msy_query *query, const struct msy_perms *perms,
+                                    struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t device[32])
 {
     struct query_member member = {.txn = txn, .space = space, .device = device};
-    meshsync_status status = query_decisions(query, txn, space, device);
+    meshsync_status status = query_decisions(query, perms, txn, space, device);
     member.wanted = query->has_invite ? query->invite : NULL;
     if (status == MESHSYNC_OK) {
         status = query_member(&member);
@@ -493,6 +548,12 @@ meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *tx
     query->joined_ms = member.at_ms;
     memcpy(query->invite, member.invite, sizeof query->invite);
     return status;
+}
+
+meshsync_status msy_query_read(struct msy_query *query, struct msy_store_txn *txn, uint32_t space,
+                               const uint8_t device[32])
+{
+    return msy_query_read_with(query, NULL, txn, space, device);
 }
 
 meshsync_status msy_query_origin(struct msy_store_txn *txn, uint32_t space,

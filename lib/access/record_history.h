@@ -7,6 +7,7 @@
 
 #include "access/dependent_members.h"
 #include "access/key_lineage.h"
+#include "access/permissions_input.h"
 #include "access/permissions_snapshot.h"
 #include "access/record_encoding.h"
 #include "leaf/commit_request.h"
@@ -99,5 +100,19 @@ meshsync_status msy_query_first_seen(struct msy_store_txn *txn, uint32_t space,
  * "access". Start with all zeros. Returns E_END after the last key. */
 meshsync_status msy_query_next(struct msy_store_txn *txn, uint32_t space, const char *type,
                                uint8_t key[32]);
+
+/* These take records from a permission snapshot, which is far cheaper than reading the log. */
+
+/* Returns one of the decisions ever written about a device, in no order, or NULL past the end. */
+const struct msy_records_entry *msy_query_decision(const struct msy_perms *perms,
+                                                   const uint8_t device[32], uint32_t index);
+/* Like msy_query_invite(). `perms` is the snapshot of `txn`, or NULL. */
+meshsync_status msy_query_invite_with(const struct msy_perms *perms, struct msy_store_txn *txn,
+                                      uint32_t space, const uint8_t key[32],
+                                      struct msy_query_invite *invite);
+/* Like msy_query_read(), with the same `perms`. */
+meshsync_status msy_query_read_with(struct msy_query *query, const struct msy_perms *perms,
+                                    struct msy_store_txn *txn, uint32_t space,
+                                    const uint8_t device[32]);
 
 #endif

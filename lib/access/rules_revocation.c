@@ -86,7 +86,8 @@ struct rules_view msy_rules_evaluate(struct msy_rules *rules, uint32_t device,
         rules->records[i].applies = !rules_covers(rules, &rules->input.records[i], at);
     }
     struct rules_view view = rules_combine(rules, device, levels);
-    for (uint32_t level = 0; level < below; level++) {
+    for (uint32_t level = 0; level < below && rules->devices[device].forces >> level != 0;
+         level++) {
         /* A decision applies only if its author outranks the device. Here, view.level is the
          * device's level according to the higher-ranking decisions. */
         if ((rules->devices[device].forces >> level & 1) != 0 && view.level > level) {

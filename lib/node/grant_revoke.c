@@ -286,7 +286,8 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
     uint8_t label[MSY_DECISION_LABEL_BYTES];
     decision.labels = msy_decision_label(spec->out ? "" : msy_perms_label(decide->perms), label);
     msy_theft_init(&theft, &decide->space->node->alloc);
-    meshsync_status status = msy_query_read(&decide->query, decide->txn, number, device);
+    meshsync_status status =
+        msy_query_read_with(&decide->query, decide->perms, decide->txn, number, device);
     if (status == MESHSYNC_OK && spec->stolen) {
         status = msy_theft_describe(&theft, decide->txn, number, device, &decision);
     }

@@ -252,10 +252,15 @@ static meshsync_status invites_describe(meshsync_space *space, struct msy_store_
 {
     meshsync_node *node = space->node;
     struct msy_space_row_descriptor row;
-    struct msy_query_invite found;
+    struct msy_query_invite found = {.uses = 0};
     struct msy_access inviter;
-    meshsync_status status =
-        msy_query_invite(txn, msy_space_in(txn, space->number), invite->id, &found);
+    struct msy_perms *perms = NULL;
+    const uint32_t number = msy_space_in(txn, space->number);
+    meshsync_status status = msy_spaces_borrow_perms(node, txn, number, &perms);
+    if (status == MESHSYNC_OK) {
+        status = msy_query_invite_with(perms, txn, number, invite->id, &found);
+    }
+    msy_spaces_return_perms(node);
     invite->uses = found.uses;
     if (status == MESHSYNC_OK) {
         status = invites_used(space, txn, invite, last_ms);

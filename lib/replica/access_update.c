@@ -385,8 +385,10 @@ meshsync_status msy_authz_end(struct msy_replica *replica)
          i < replica->spaces_count && status == MESHSYNC_OK; i = msy_active_from(replica, i + 1)) {
         struct msy_space_state *space = &replica->spaces[i];
         status = msy_authz_update(replica, space);
-        if (status == MESHSYNC_OK && space->perms != NULL && !space->perms_unsure && !space->erased) {
-            status = msy_perms_save(space->perms, replica->txn, space->number, &replica->note_written);
+        if (status == MESHSYNC_OK && space->perms != NULL && !space->perms_unsure &&
+            !space->erased) {
+            status =
+                msy_perms_save(space->perms, replica->txn, space->number, &replica->note_written);
         }
     }
     return status;

@@ -564,6 +564,41 @@ static bool supersede_is_decision(meshsync_bytes path)
            memcmp(path.data, access, len) == 0;
 }
 
+/* Takes the earlier decisions from the permission snapshot. Each lists all before it, so reading
+ * them from the log takes quadratic time. Returns false unless the snapshot has the last one, at
+ * `lsn`. If they may not all fit, the log must supply the newest first. */
+static bool supersede_known_decisions(struct msy_commit *at, const struct msy_leaf *leaf,
+                                      meshsync_bytes path, uint64_t lsn)
+{
+    const struct msy_perms *perms = at->space->perms;
+    const struct msy_records_entry *record = NULL;
+    uint8_t scratch[MESHSYNC_PATH_BYTES_MAX];
+    const size_t first = msy_path_first_bytes(path);
+    meshsync_bytes rest = msy_bytes(path.data + first, path.len - first), device;
+    uint32_t count = 0;
+    uint64_t last = 0;
+    if (perms == NULL || at->space->perms_unsure || !msy_path_next(&rest, scratch, &device) ||
+        rest.len != 0 || device.len != MESHSYNC_NODE_ID_BYTES) {
+        return false;
+    }
+    for (; (record = msy_query_decision(perms, device.data, count)) != NULL; count++) {
+        last = record->lsn > last ? record->lsn : last;
+    }
+    const struct msy_kill_budget *left = &at->kill_budget;
+    if (last != lsn || count > left->kills ||
+        count > left->bytes / (SUPERSEDE_KILL_BYTES + SUPERSEDE_REF_BYTES) ||
+        at->replica->builder.refs_count + 2 * left->ops + count >= MSY_CHANGE_REFS_MAX) {
+        return false;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        record = msy_query_decision(perms, device.data, i);
+        if (msy_leaf_find(leaf, record->lsn, record->dot.index) < 0) {
+            (void)msy_supersede_if_room(at, &record->dot.ref, record->dot.index);
+        }
+    }
+    return true;
+}
+
 meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws_leaf *leaf,
                                       meshsync_bytes path, meshsync_bytes context)
 {
@@ -571,7 +606,8 @@ meshsync_status msy_supersede_history(struct msy_commit *at, const struct msy_ws
     const bool control = at->name.len == 0;
     uint64_t lsn = supersede_start(at, leaf);
     bool none = false;
-    if (lsn == 0 || (control && !supersede_is_decision(path))) {
+    if (lsn == 0 || (control && !supersede_is_decision(path)) ||
+        (control && context.len == 0 && supersede_known_decisions(at, &leaf->leaf, path, lsn))) {
         return MESHSYNC_OK;
     }
     if (!supersede_ensure_cache(replica)) {

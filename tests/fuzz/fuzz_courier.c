@@ -1,7 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Fuzzes what a member parses after decryption: notes and join requests, and also its ledger. */
+/* Fuzzes what a member parses after decryption: notes and join requests, and also its ledger
+ * and its access index. */
 #include <stdlib.h>
 
+#include "access/permissions_index.h"
 #include "courier/admission.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -38,6 +40,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         msy_join_request_parse(msy_bytes(data + 32, size - 32), data, &header, &request)) {
         must(request.proof != NULL && request.changes.data + request.changes.len == data + size);
     }
+    struct msy_records records;
+    msy_records_init(&records, &alloc);
+    if (msy_records_decode(msy_bytes(data, size), &records) == MESHSYNC_OK) {
+        msy_buf_reset(&again);
+        must(msy_records_encode(&records, &again) == MESHSYNC_OK && again.len <= size);
+    }
+    msy_records_fini(&records);
     msy_ledger_fini(&ledger);
     msy_note_fini(&note);
     msy_buf_fini(&again);

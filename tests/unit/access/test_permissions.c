@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "access/permissions_cache.h"
+#include "access/permissions_index.h"
 #include "access/record_encoding.h"
 #include "base/path_encoding.h"
 #include "unit/replica/replica_kit.h"
@@ -434,6 +435,92 @@ static void test_a_judge_is_of_its_own_transaction(void **state)
     end();
 }
 
+static meshsync_bytes index_key(uint8_t bytes[5], int node)
+{
+    msy_put_be32(bytes, kits[node].space);
+    bytes[4] = MSY_NAME_ROW_ACCESS_INDEX;
+    return msy_bytes(bytes, 5);
+}
+
+static void copy_index(int node, struct msy_buf *copy)
+{
+    struct msy_store_txn *txn = NULL;
+    meshsync_bytes row;
+    uint8_t bytes[5];
+    msy_buf_init(copy, &kits[node].alloc, UINT32_MAX);
+    assert_int_equal(msy_store_begin(kits[node].store, MSY_TXN_READ, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_store_get(txn, MSY_TABLE_NAMES, index_key(bytes, node), &row),
+                     MESHSYNC_OK);
+    assert_int_equal(msy_buf_append(copy, row.data, row.len), MESHSYNC_OK);
+    msy_store_abort(txn);
+}
+
+/* Builds the founder's snapshot with a given index. Returns true if that verifies join proofs. */
+static bool reads_the_log(meshsync_bytes index, const struct msy_tip *tips, int count)
+{
+    struct msy_sig_cache *verified = msy_sig_cache_new(&kits[F].alloc, 64);
+    struct msy_store_txn *txn = NULL;
+    uint8_t bytes[5];
+    assert_int_equal(msy_store_begin(kits[F].store, MSY_TXN_WRITE, &txn), MESHSYNC_OK);
+    assert_int_equal(msy_store_put(txn, MSY_TABLE_NAMES, index_key(bytes, F), index, MSY_PUT_ANY),
+                     MESHSYNC_OK);
+    for (int round = 0; round < 2; round++) {
+        struct msy_perms *perms = NULL;
+        assert_int_equal(msy_perms_new(&kits[F].alloc, txn, kits[F].space, verified, NULL, &perms),
+                         MESHSYNC_OK);
+        for (int i = 0; i < count; i++) {
+            assert_int_equal(msy_perms_at(perms, key(A), &tips[i].actor, tips[i].seq).actions,
+                             i % 2 ? 7 : 11);
+        }
+        assert_false(msy_perms_now(perms, key(A)).member);
+        msy_perms_free(perms);
+    }
+    msy_store_abort(txn);
+    const bool verifies = msy_sig_cache_hits(verified) > 0;
+    msy_sig_cache_free(verified);
+    return verifies;
+}
+
+static void test_the_index_never_changes_an_answer(void **state)
+{
+    enum { GRANTS = 40 };
+    static const uint8_t one[] = {1};
+    struct msy_tip tips[GRANTS];
+    struct msy_buf stale, current, foreign;
+    (void)state;
+    begin();
+    decide(F, B, MSY_ACTIONS_ALL, 2, true);
+    for (int i = 0; i < GRANTS; i++) {
+        decide(F, A, i % 2 ? 7 : 11, OTHERS, true);
+        assert_int_equal(
+            kit_put(&kits[A], "", msy_key_name("x"), msy_bytes(NULL, 0), msy_bytes(one, 1)).status,
+            MESHSYNC_OK);
+        tips[i] = last_of(A);
+        bring_all();
+        if (i == GRANTS - 12) {
+            copy_index(F, &stale);
+        }
+    }
+    decide(B, A, OUT, OTHERS,
+           true); /* The grant follows it in one log, but does not supersede it. */
+    decide(F, A, MSY_ACTIONS_ALL, OTHERS, true);
+    bring_all();
+    all_say(A, false, MSY_ACCESS_REMOVED);
+    copy_index(F, &current);
+    copy_index(A, &foreign);
+    assert_in_range(current.len, 1, GRANTS * 300);
+    assert_false(reads_the_log(msy_buf_bytes(&current), tips, GRANTS));
+    assert_false(reads_the_log(msy_buf_bytes(&stale), tips, GRANTS));
+    assert_true(reads_the_log(msy_buf_bytes(&foreign), tips, GRANTS));
+    for (size_t len = 1; len < current.len; len += 397) {
+        assert_true(reads_the_log(msy_bytes(current.data, len), tips, GRANTS));
+    }
+    msy_buf_fini(&stale);
+    msy_buf_fini(&current);
+    msy_buf_fini(&foreign);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -441,6 +528,7 @@ int main(void)
         cmocka_unit_test(test_who_is_listed),
         cmocka_unit_test(test_refusals),
         cmocka_unit_test(test_levels),
+        cmocka_unit_test(test_the_index_never_changes_an_answer),
         cmocka_unit_test(test_a_later_judge_checks_no_proof_again),
         cmocka_unit_test(test_a_judge_is_of_its_own_transaction),
         cmocka_unit_test(test_a_removed_inviter),
