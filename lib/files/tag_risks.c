@@ -8,6 +8,7 @@
 #include "files/api_call.h"
 #include "files/references.h"
 #include "files/tag_scan.h"
+#include "files/worker.h"
 
 enum {
     RISKS_WAIT_MS = 4000, /* For peers to copy files out of their folders, or to send them. */
