@@ -7,6 +7,7 @@
 #include "base/path_encoding.h"
 #include "files/api_call.h"
 #include "files/references.h"
+#include "files/spaces.h"
 #include "files/tag_scan.h"
 #include "files/worker.h"
 
