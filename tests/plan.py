@@ -141,6 +141,7 @@ SCRIPT_TARGETS = {"connect/test_many_spaces": ("python",),
                   "e2e/test_api_misuse": ("lib", "ml"), "e2e/test_examples": ("examples",),
                   "e2e/test_consistency": (f"{BUILD}/tests/history/test_history",),
                   "e2e/root_gvisor": ("python",), "e2e/test_share_evidence": ("python",),
+                  "e2e/test_absent_members": ("python",),
                   "operate/test_diagnosis": ("python",), "operate/test_packages": ("lib", "ml"),
                   "operate/test_operating": ("lib", "ml"), "portability/test_systems": ("python",)}
 # The Python tests that need more packages than NumPy, and those that also run with the newest ones.
@@ -156,6 +157,7 @@ SIM_LONG = ("sim/test_membership", "sim/test_neighbours", "sim/test_priority", "
 SLOW = (*SIM_LONG, "conform/test_store_random", "e2e/test_consistency", "e2e/test_deltas",
         "e2e/test_fifty_nodes", "e2e/test_folder_kept", "e2e/test_folder_order",
         "e2e/test_folder_retention", "e2e/test_folder_restore",
+        "e2e/test_absent_members",
         "e2e/test_folder_layout",
         "e2e/test_folder_private", "e2e/test_folder_stale", "e2e/test_kept_copies",
         "e2e/test_old_versions", "e2e/test_options", "e2e/test_relay_lifecycle",

@@ -150,8 +150,8 @@ static const char grant_details[] =
     "version 3. It keeps the device's other rights, and any other role ends it.\n";
 
 static const char revoke_details[] =
-    "Requires an administrator of the space. Specify a device by its full ID or a\n"
-    "unique prefix of it ('access SPACE' lists the devices).\n"
+    "Requires an administrator of the space. Specify each device by its full ID, a\n"
+    "unique prefix of it, or a unique name ('access SPACE' lists the devices).\n"
     "Writes that this node has not received are excluded, even if a relay has them.\n"
     "To keep them, sync first ('wait SPACE --relay'). Afterwards, if you trust the\n"
     "device, reinstate it with 'access grant', sync both, and revoke it again.\n";
@@ -306,10 +306,10 @@ static const struct cli_command commands[] = {
     {"access grant", "SPACE WHO ROLE",
      "Set a device's role: reader, writer, member, admin or signer", grant_details,
      CLI_OPTIONS(CLI_OPT_LEVEL, CLI_OPT_LABEL), CLI_WRITES, 3, 3, cmd_access_grant},
-    {"access revoke", "SPACE WHO", "Revoke a device, so that all nodes ignore its further writes",
-     revoke_details,
+    {"access revoke", "SPACE WHO...",
+     "Revoke devices, so that all nodes ignore their further writes", revoke_details,
      CLI_OPTIONS(CLI_OPT_WITH_INVITED, CLI_OPT_STOLEN, CLI_OPT_WITHDRAW_TICKETS, CLI_OPT_DRY_RUN),
-     CLI_WRITES, 2, 2, cmd_access_revoke},
+     CLI_WRITES | CLI_ANY_ARGS, 2, 2, cmd_access_revoke},
     {"access replace", "SPACE OLD NEW",
      "Give a new device the role of an old one, and revoke the old one", grant_details,
      CLI_OPTIONS(CLI_OPT_LABEL, CLI_OPT_WITHDRAW_TICKETS), CLI_WRITES, 3, 3, cmd_access_replace},

@@ -38,6 +38,7 @@
 #include <meshsync/cell.h>
 #include <meshsync/cold.h>
 #include <meshsync/compact.h>
+#include <meshsync/contact.h>
 #include <meshsync/content.h>
 #include <meshsync/diff.h>
 #include <meshsync/encryption.h>

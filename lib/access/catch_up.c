@@ -2,6 +2,7 @@
 /* Decides which sources close a gap in a space's history. */
 #include "access/catch_up.h"
 
+#include "access/last_change.h"
 #include "access/membership.h"
 #include "access/relay_record.h"
 #include "secure/crypto.h"
@@ -27,8 +28,9 @@ static meshsync_status gap_self(const struct msy_gap_space *space, uint8_t self[
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
-/* Advances `device` to the next member that has not reported, or returns E_END. */
+/* Advances `device` to the next member that has neither reported nor departed, or returns E_END. */
 static meshsync_status gap_find_member(const struct msy_gap_space *space,
+                                       const struct msy_last_changes *changes,
                                        const struct msy_history_gap *gap, uint8_t device[32])
 {
     uint8_t self[32] = {0};
@@ -39,8 +41,12 @@ static meshsync_status gap_find_member(const struct msy_gap_space *space,
         if (memcmp(device, self, sizeof self) != 0 && !gap_has_heard(gap, device)) {
             status = msy_perms_cache_may(space->perms, space->txn, space->number, device, &access);
         }
-        if (access.member && access.why != MSY_ACCESS_RECOVERY) {
-            break;
+        if (status == MESHSYNC_OK && access.member && access.why != MSY_ACCESS_RECOVERY) {
+            struct msy_last_change last;
+            status = msy_last_change_of(changes, device, &last);
+            if (!last.departed) { /* A departure follows everything that the device had. */
+                break;
+            }
         }
     }
     return status;
@@ -118,9 +124,13 @@ meshsync_status msy_gap_find_unheard(const struct msy_gap_space *space,
         return MESHSYNC_OK;
     }
     msy_buf_init(&keys, space->perms->alloc, UINT32_MAX); /* Smaller than the version vector. */
-    meshsync_status status = gap_list_writers(space, msy_get_be64(gap->since_ms), &keys);
+    struct msy_last_changes changes;
+    meshsync_status status =
+        msy_last_changes_init(&changes, space->perms->alloc, space->txn, space->number);
+    status = status == MESHSYNC_OK ? gap_list_writers(space, msy_get_be64(gap->since_ms), &keys)
+                                   : status;
     for (bool wrote = true; status == MESHSYNC_OK && wrote;) {
-        status = gap_find_member(space, gap, device);
+        status = gap_find_member(space, &changes, gap, device);
         memcpy(first, device, sizeof first);
         status = status == MESHSYNC_OK ? gap_first_key(space, first) : status;
         wrote = false;
@@ -129,6 +139,7 @@ meshsync_status msy_gap_find_unheard(const struct msy_gap_space *space,
         }
     }
     msy_buf_fini(&keys);
+    msy_last_changes_fini(&changes);
     if (status != MESHSYNC_E_END) {
         memcpy(state->unheard, member, sizeof member);
         msy_hex_encode(state->unheard + strlen(member), device, MSY_GAP_DEVICE_BYTES);
@@ -148,7 +159,11 @@ static meshsync_status gap_settle(const struct msy_gap_space *space, struct msy_
         return MESHSYNC_OK;
     }
     uint8_t device[32] = {0};
-    meshsync_status status = gap_find_member(space, gap, device);
+    struct msy_last_changes changes;
+    meshsync_status status =
+        msy_last_changes_init(&changes, space->perms->alloc, space->txn, space->number);
+    status = status == MESHSYNC_OK ? gap_find_member(space, &changes, gap, device) : status;
+    msy_last_changes_fini(&changes);
     if (status == MESHSYNC_E_END && (gap->flags & MSY_GAP_MAILBOX_LOST) == 0) {
         status = gap_find_relay(space);
     }
@@ -261,6 +276,11 @@ meshsync_status msy_gap_apply(const struct msy_gap_space *space,
         !(space->row->joining && report->route == MESHSYNC_ROUTE_PEER)) {
         gap_count(gap, report);
         status = gap_settle(space, gap, report->route);
+    }
+    if (status == MESHSYNC_OK && report->route == MESHSYNC_ROUTE_ASSUMED && !msy_gap_is_open(gap)) {
+        meshsync_catch_up state = {.unheard = ""}; /* The route records the user's waiver. */
+        status = msy_gap_find_unheard(space, gap, &state);
+        gap->route = state.unheard[0] != '\0' ? report->route : gap->route;
     }
     *changed = status == MESHSYNC_OK && memcmp(&before, gap, sizeof before) != 0;
     return status;

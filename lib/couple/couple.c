@@ -110,6 +110,7 @@ struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
                                    .collection = port_collection,
                                    .image_read = msy_image_read,
                                    .tag_serve = msy_tag_serve,
+                                   .has_departed = msy_has_departed,
                                    .user = perms_cache};
 }
 

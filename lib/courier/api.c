@@ -445,6 +445,12 @@ static meshsync_status relay_wait_until(meshsync_space *space, struct msy_deadli
                                                          : "the transfer needs more time");
 }
 
+static meshsync_status relay_wait_for(meshsync_space *space, uint64_t timeout_ms,
+                                      meshsync_error *error)
+{
+    return relay_wait_until(space, msy_deadline_of(msy_clock_mono_ms(), timeout_ms), error);
+}
+
 meshsync_status meshsync_space_relay_wait(meshsync_space *space, uint64_t timeout_ms,
                                           meshsync_error *error)
 {
@@ -456,7 +462,7 @@ meshsync_status meshsync_space_relay_wait(meshsync_space *space, uint64_t timeou
     if (msy_progress_enter(&space->node->progress) != MESHSYNC_OK) {
         return msy_fail(error, MESHSYNC_E_CANCELLED, "the node is closing");
     }
-    status = relay_wait_until(space, msy_deadline_of(msy_clock_mono_ms(), timeout_ms), error);
+    status = relay_wait_for(space, timeout_ms, error);
     msy_progress_leave(&space->node->progress);
     return status;
 }
@@ -483,4 +489,5 @@ const struct msy_courier_hooks msy_courier_hooks = {.init = msy_couriers_init,
                                                     .describe = relay_get_changes,
                                                     .request = relay_serve,
                                                     .fetch = relay_fetch,
+                                                    .wait = relay_wait_for,
                                                     .invite = relay_invite};

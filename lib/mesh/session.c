@@ -195,6 +195,7 @@ void msy_session_end(struct msy_mesh *mesh, struct msy_mesh_link *link)
         struct msy_channel *channel = link->channels[i];
         if (msy_channel_is(channel, MSY_DIR_IN)) {
             msy_acks_cache(mesh, link, channel);
+            msy_since_note_contact(mesh, link, channel->space);
             msy_want_release(mesh, link, channel, mesh->now_ms);
         }
     }

@@ -661,3 +661,12 @@ uint16_t msy_addrfile_port_at(const struct msy_addrfile *saved, uint32_t index)
 {
     return index < saved->ports_count ? saved->ports[index] : 0;
 }
+
+bool msy_addrfile_is_learned(struct msy_addrfile *saved, const char *text)
+{
+    (void)pthread_mutex_lock(&saved->lock);
+    const bool learned = advertised_find(saved, text) < saved->advertised_count &&
+                         list_find(saved->peers, saved->peers_count, text) == saved->peers_count;
+    (void)pthread_mutex_unlock(&saved->lock);
+    return learned;
+}

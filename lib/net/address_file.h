@@ -122,5 +122,7 @@ void msy_addrfile_set_publics(struct msy_addrfile *saved, const char *list);
 bool msy_addrfile_public_at(struct msy_addrfile *saved, uint32_t index, char *text);
 /* The same for the addresses that belong in a ticket: the public ones, then the listeners'. */
 bool msy_addrfile_own_at(struct msy_addrfile *saved, uint32_t index, char *text);
+/* True if the address is saved only as one that a device advertised. */
+bool msy_addrfile_is_learned(struct msy_addrfile *saved, const char *text);
 
 #endif

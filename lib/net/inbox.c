@@ -189,6 +189,17 @@ struct msy_port_mapper *msy_network_ports(struct msy_network *net)
     return ports;
 }
 
+bool msy_network_is_seed(struct msy_network *net, const char *text)
+{
+    char seed[MESHSYNC_ADDRESS_BYTES_MAX];
+    for (uint32_t i = 0; msy_network_dial_at(net, i, seed); i++) {
+        if (strcmp(seed, text) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool msy_network_dial_at(struct msy_network *net, uint32_t index, char *text)
 {
     (void)pthread_mutex_lock(&net->lock);

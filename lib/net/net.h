@@ -153,5 +153,7 @@ int msy_network_timeout_ms(const struct msy_network *net);
 void msy_network_process(struct msy_network *net);
 /* See msy_mesh_space_moved(). */
 uint32_t msy_network_space_moved(struct msy_network *net, uint32_t space, uint64_t *moved_ms);
+/* True if the address is one that this node dials forever. */
+bool msy_network_is_seed(struct msy_network *net, const char *text);
 
 #endif

@@ -43,13 +43,27 @@ static void net_submit(struct msy_network *net, const struct msy_mesh_effect *ef
 static void net_peer(struct msy_network *net, const struct msy_mesh_effect *effect)
 {
     const struct msy_link *link = msy_link_find(net, effect->link);
-    if (effect->status == MESHSYNC_OK && link != NULL && !link->accepted) {
+    if (effect->status == MESHSYNC_OK && link != NULL && !link->accepted &&
+        (msy_network_is_seed(net, link->text) ||
+         !msy_addrfile_is_learned(net->port.addrfile, link->text))) {
         msy_addrfile_add_peer(net->port.addrfile, link->text);
     }
     if (effect->status != MESHSYNC_OK) {
         msy_dns_soon(net);
         msy_local_addresses_soon(net); /* A lost peer may mean that this machine has a new
                                           address. */
+    }
+}
+
+static void net_save_address(struct msy_network *net, const struct msy_mesh_effect *effect)
+{
+    if (effect->status != MESHSYNC_OK) {
+        msy_addrfile_remove_advertised(net->port.addrfile, effect->text);
+        return;
+    }
+    msy_addrfile_add_advertised(net->port.addrfile, effect->device, effect->text);
+    if (!msy_network_is_seed(net, effect->text)) { /* A saved peer is a seed after a restart. */
+        msy_addrfile_remove_peer(net->port.addrfile, effect->text);
     }
 }
 
@@ -123,13 +137,7 @@ static void net_perform_one(struct msy_network *net, const struct msy_mesh_effec
     case MSY_MESH_ALARM:
     case MSY_MESH_MEMBER:
         return; /* These effects are only notifications, which were delivered above. */
-    case MSY_MESH_SAVE_ADDRESS:
-        if (effect->status == MESHSYNC_OK) {
-            msy_addrfile_add_advertised(port->addrfile, effect->device, effect->text);
-        } else {
-            msy_addrfile_remove_advertised(port->addrfile, effect->text);
-        }
-        return;
+    case MSY_MESH_SAVE_ADDRESS: net_save_address(net, effect); return;
     case MSY_MESH_ACKED: port->held(port->node); return;
     case MSY_MESH_BEACON_DUE:
         if (net->lan != NULL) {

@@ -145,7 +145,7 @@ static meshsync_status compact_limit(meshsync_space *space, struct msy_store_txn
         msy_limit_retained(txn, &node->alloc, number, spec, &plan->keep, error);
     if (status == MESHSYNC_OK) {
         plan->retained = plan->keep;
-        status = msy_limit_to_peers(txn, number, spec, &plan->keep, error);
+        status = msy_limit_to_peers(txn, &node->alloc, number, spec, &plan->keep, error);
     }
     if (status != MESHSYNC_OK) {
         return status;

@@ -38,6 +38,8 @@ struct msy_courier_hooks {
     /* Applies what waits in the space's mailbox, if it has one, and sends nothing. It blocks for
      * some seconds at most, and raises an alarm if it fails. */
     void (*fetch)(meshsync_space *space);
+    /* meshsync_space_relay_wait(). */
+    meshsync_status (*wait)(meshsync_space *space, uint64_t timeout_ms, meshsync_error *error);
     /* Names the space's mailbox in a ticket, if it has one. */
     meshsync_status (*invite)(meshsync_space *space, struct msy_ticket *ticket,
                               meshsync_error *error);

@@ -5,11 +5,14 @@
 #include "base/interrupt.h"
 #include "node/catch_up.h"
 #include "node/cold_record.h"
+#include "node/courier_hooks.h"
 #include "node/derived_copies.h"
 #include "node/files_hooks.h"
 #include "node/maintenance_throttle.h"
 #include "node/share_client.h"
+#include "node/wait_replication.h"
 #include "secure/recovery_key.h"
+#include "system/clock.h"
 
 /* Submits an event to the writer thread and waits for the result. The string `name` is copied into
  * the event's `bytes` field. */
@@ -269,6 +272,32 @@ static meshsync_status admin_sweep(meshsync_node *node, struct msy_answer *answe
     return status;
 }
 
+/* Tells the other members that this device leaves. If that fails, they treat it as silent. */
+__attribute__((noinline)) static void admin_announce_departure(meshsync_space *space)
+{
+    enum { DELIVERY_MS = 3000 }; /* Some round trips and a disk sync. */
+    meshsync_node *node = space->node;
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_LEAVE, .space = space->number, .announces = true};
+    meshsync_space_peer peer = {.size = sizeof peer};
+    meshsync_space_relay relay = {.size = sizeof relay};
+    struct msy_answer answer = {.space = 0};
+    if (space->local || node->client != NULL || node->simulation != NULL ||
+        !msy_network_started(node->network) ||
+        msy_network_metered(node->network) != MESHSYNC_METERED_NOT) {
+        return;
+    }
+    const bool direct =
+        msy_network_space_peer_at(node->network, space->number, 0, &peer) == MESHSYNC_OK;
+    if ((!direct && msy_courier_hooks.describe(space, &relay) != MESHSYNC_OK) ||
+        admin_call(node, &event, "", &answer, NULL) != MESHSYNC_OK || answer.space == 0) {
+        return;
+    }
+    const struct msy_wait wait = {.k = 1, .deadline_ms = msy_clock_mono_ms() + DELIVERY_MS};
+    (void)(direct ? msy_wait_for(space, &wait, &answer.error)
+                  : msy_courier_hooks.wait(space, DELIVERY_MS, &answer.error));
+}
+
 meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_error *error)
 {
     const struct msy_replica_event event = {
@@ -286,6 +315,7 @@ meshsync_status msy_admin_leave(meshsync_space *space, bool erase, meshsync_erro
         }
         (void)msy_derived_remove_space(space, false, NULL); /* In case of a crash below. */
     }
+    admin_announce_departure(space);
     meshsync_status status = space->node->client != NULL
                                  ? msy_client_call(space->node, &call, error)
                                  : admin_call(space->node, &event, "", &answer, error);

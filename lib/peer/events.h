@@ -75,6 +75,9 @@ struct msy_mesh_ports {
     /* Answers a request for a page of a tag, as msy_tag_serve() does. May be NULL. */
     meshsync_status (*tag_serve)(struct msy_store_txn *txn, uint32_t space,
                                  struct msy_tag_page *page, size_t bytes, struct msy_buf *out);
+    /* Checks whether a device has left the space, as msy_has_departed() does. May be NULL. */
+    meshsync_status (*has_departed)(struct msy_alloc *alloc, struct msy_store_txn *txn,
+                                    uint32_t space, const uint8_t device[32], bool *departed);
     void *user;
 };
 

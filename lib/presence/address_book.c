@@ -144,6 +144,7 @@ struct msy_mesh_address *msy_mesh_address_make(struct msy_mesh *mesh, const char
         return NULL;
     }
     memcpy(address->text, text, strlen(text) + 1);
+    address->contact_unix_ms = mesh->unix_ms;
     address->retry_at_ms = mesh->now_ms;
     address->recheck_at_ms = mesh->now_ms + MSY_RECHECK_ADDRESS_MS;
     memmove(&mesh->presence->addresses[at + 1], &mesh->presence->addresses[at],

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "presence/absent_devices.h"
 #include "presence/address_book.h"
 #include "presence/dial_reconnect.h"
 #include "presence/neighbour_state.h"
@@ -378,6 +379,17 @@ static void address_drop_stale(struct msy_mesh *mesh)
     }
 }
 
+void msy_mesh_address_drop_departed(struct msy_mesh *mesh)
+{
+    for (uint32_t i = mesh->presence->addresses_count; i-- > 0;) {
+        struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->departed) {
+            address_persist(mesh, address, true);
+            msy_mesh_address_remove(mesh, address);
+        }
+    }
+}
+
 meshsync_status msy_mesh_address_on_message(struct msy_mesh *mesh, struct msy_mesh_link *link,
                                             meshsync_bytes content)
 {
@@ -434,6 +446,7 @@ void msy_mesh_address_restore(struct msy_mesh *mesh, const struct msy_mesh_event
         address->advertised = true;
         memcpy(address->device, device.data, device.len);
         msy_mesh_address_schedule(mesh, address);
+        msy_absent_restore(mesh, address);
     }
 }
 

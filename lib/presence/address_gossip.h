@@ -33,5 +33,7 @@ meshsync_status msy_mesh_address_put(struct msy_mesh *mesh, struct msy_store_txn
 meshsync_status msy_mesh_address_take(struct msy_mesh *mesh, struct msy_store_txn *txn,
                                       const struct msy_mesh_link *link, const uint8_t *device,
                                       meshsync_bytes advertised, bool *good);
+/* Removes the addresses that are marked as departed, also from the saved ones. */
+void msy_mesh_address_drop_departed(struct msy_mesh *mesh);
 
 #endif

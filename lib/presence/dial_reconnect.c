@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "peer/peer.h"
+#include "presence/absent_devices.h"
 #include "presence/address_book.h"
 #include "presence/neighbour_state.h"
 #include "presence/state.h"
@@ -110,6 +111,11 @@ static uint64_t address_routed_ms(const struct msy_mesh *mesh,
 
 static void address_dial(struct msy_mesh *mesh, struct msy_mesh_address *address)
 {
+    address->departed = msy_absent_has_departed(mesh, address);
+    if (address->departed) {
+        return;
+    }
+    address->rest_until_ms = mesh->now_ms + msy_absent_rest_ms(mesh, address);
     struct msy_mesh_link *link = msy_mesh_link_new(mesh, mesh->link_next, false);
     struct msy_mesh_effect *effect = link != NULL ? msy_effect_add(mesh, MSY_MESH_DIAL) : NULL;
     const char *text = effect != NULL ? msy_effect_text(mesh, address->text) : NULL;
@@ -157,6 +163,16 @@ static bool address_is_connected(const struct msy_mesh *mesh,
     return false;
 }
 
+/* Returns the earliest time for any dial. The first dials of a silent device are prompt, because
+ * this node may be the one that was away. */
+static uint64_t address_rested_at(const struct msy_mesh *mesh,
+                                  const struct msy_mesh_address *address)
+{
+    return address->failures >= ADDRESS_PROMPT_DIALS && msy_absent_rest_ms(mesh, address) != 0
+               ? address->rest_until_ms
+               : 0;
+}
+
 /* Returns the time at which to dial the address, or MSY_NEVER if no dial is needed at present. */
 static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_mesh_address *address,
                                 bool few)
@@ -169,10 +185,11 @@ static uint64_t address_dial_at(const struct msy_mesh *mesh, const struct msy_me
     needed = needed || address->sought ||
              (address->has_device && msy_neighbour_has_queued(mesh, address->device));
     if (address->self || address->link != 0 || mesh->stopping || !needed || address->abandoned ||
-        address_is_connected(mesh, address)) {
+        address->departed || address_is_connected(mesh, address)) {
         return MSY_NEVER;
     }
-    return address->retry_at_ms;
+    const uint64_t rested_ms = address_rested_at(mesh, address);
+    return rested_ms > address->retry_at_ms ? rested_ms : address->retry_at_ms;
 }
 
 static uint32_t address_busy(const struct msy_mesh *mesh)
@@ -214,7 +231,8 @@ static struct msy_mesh_address *address_pick(struct msy_mesh *mesh,
     uint32_t count = 0;
     for (uint32_t i = 0; i < mesh->presence->addresses_count && !mesh->stopping; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
-        if (!address->self && !address->abandoned && address->link == 0 && test(mesh, address)) {
+        if (!address->self && !address->abandoned && address->link == 0 &&
+            address_rested_at(mesh, address) <= mesh->now_ms && test(mesh, address)) {
             count += 1;
             chosen = msy_prng_below(&mesh->prng, count) == 0 ? address : chosen;
         }
@@ -250,6 +268,7 @@ static struct msy_mesh_address *address_next_turn(const struct msy_mesh *mesh)
         struct msy_mesh_address *address =
             presence->addresses[(mesh->device[0] + i) % presence->addresses_count];
         if (address->link == 0 && address->recheck_at_ms <= mesh->now_ms &&
+            address_rested_at(mesh, address) <= mesh->now_ms &&
             (chosen == NULL || address->recheck_at_ms < chosen->recheck_at_ms) &&
             (presence->recheck_at_ms <= mesh->now_ms || !address_is_rationed(mesh, address)) &&
             address_takes_turns(mesh, address)) {
@@ -280,11 +299,14 @@ static void address_check_route(struct msy_mesh *mesh)
     address_dial(mesh, chosen);
 }
 
-static bool address_any_abandoned(const struct msy_mesh *mesh)
+/* True if an address will need an occasional dial later. */
+static bool address_any_waiting(const struct msy_mesh *mesh)
 {
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
-        if (mesh->presence->addresses[i]->abandoned) {
-            return mesh->metered == MESHSYNC_METERED_NOT;
+        const struct msy_mesh_address *address = mesh->presence->addresses[i];
+        if (address->abandoned ? mesh->metered == MESHSYNC_METERED_NOT
+                               : address_rested_at(mesh, address) > mesh->now_ms) {
+            return true;
         }
     }
     return false;
@@ -300,7 +322,7 @@ static uint64_t address_heal_partition(struct msy_mesh *mesh)
     }
     const bool due = mesh->presence->heal_at_ms != MSY_NEVER;
     struct msy_mesh_address *chosen = address_pick(mesh, address_is_lost);
-    if (chosen == NULL && !msy_neighbour_large_mesh(mesh) && !address_any_abandoned(mesh)) {
+    if (chosen == NULL && !msy_neighbour_large_mesh(mesh) && !address_any_waiting(mesh)) {
         mesh->presence->heal_at_ms = MSY_NEVER;
         return MSY_NEVER;
     }
@@ -317,16 +339,26 @@ static uint64_t address_heal_partition(struct msy_mesh *mesh)
 void msy_mesh_address_due(struct msy_mesh *mesh)
 {
     uint32_t busy = address_busy(mesh);
+    struct msy_mesh_address *silent =
+        NULL; /* The most recent of the silent devices that are due. */
     uint64_t next_ms = MSY_NEVER;
     for (uint32_t i = 0; i < mesh->presence->addresses_count; i++) {
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         uint64_t at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
-        if (at_ms <= mesh->now_ms) {
+        if (at_ms <= mesh->now_ms && msy_absent_rest_ms(mesh, address) != 0) {
+            silent = silent == NULL || address->contact_unix_ms > silent->contact_unix_ms ? address
+                                                                                          : silent;
+            at_ms = mesh->now_ms + 1;
+        } else if (at_ms <= mesh->now_ms) {
             address_dial(mesh, address);
-            busy += 1;
+            busy += address->departed ? 0 : 1;
             at_ms = address_dial_at(mesh, address, busy < MSY_LEARNT_SESSIONS_MAX);
         }
         next_ms = msy_min_u64(next_ms, at_ms);
+    }
+    if (silent != NULL &&
+        address_dial_at(mesh, silent, busy < MSY_LEARNT_SESSIONS_MAX) <= mesh->now_ms) {
+        address_dial(mesh, silent);
     }
     mesh->presence->addresses_at_ms = msy_min_u64(next_ms, address_heal_partition(mesh));
 }
@@ -356,6 +388,7 @@ void msy_mesh_address_connected(struct msy_mesh *mesh, const struct msy_mesh_lin
     memcpy(address->instance, link->instance, sizeof address->instance);
     address->abandoned = false;
     address->heard_unix_ms = mesh->unix_ms;
+    address->contact_unix_ms = mesh->unix_ms;
     address->last_error = MESHSYNC_OK;
     address->last_message[0] = '\0';
 }
@@ -375,6 +408,7 @@ static void address_note_session(struct msy_mesh *mesh, const struct msy_mesh_li
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (msy_mesh_address_is_of(address, link->device)) {
             address->metered = link->peer_heartbeat_ms > 0;
+            address->contact_unix_ms = mesh->unix_ms;
             if (link->presence->need.supplies) {
                 address->bridge_until_ms = mesh->now_ms + MSY_RECHECK_BRIDGE_MS;
             }
@@ -437,6 +471,7 @@ void msy_mesh_address_on_member(struct msy_mesh *mesh, const uint8_t device[MSY_
         struct msy_mesh_address *address = mesh->presence->addresses[i];
         if (address->link == 0 && msy_mesh_address_is_of(address, device)) {
             address->failures = alive ? 0 : address->failures;
+            address->contact_unix_ms = mesh->unix_ms; /* It is alive, or was until recently. */
             address->retry_at_ms =
                 mesh->now_ms + address_backoff(mesh, address_failures(mesh, address));
             msy_mesh_address_wake_at(mesh, address->retry_at_ms);

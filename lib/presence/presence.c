@@ -412,6 +412,7 @@ static void presence_due(struct msy_mesh *mesh)
     }
     if (presence->addresses_at_ms <= mesh->now_ms) {
         msy_mesh_address_due(mesh);
+        msy_mesh_address_drop_departed(mesh);
     }
     if (msy_timer_expired(mesh, &presence->beacon_at_ms)) {
         msy_beacon_due(mesh);

@@ -34,6 +34,9 @@ struct msy_mesh_address {
     uint32_t failures;
     uint64_t retry_at_ms;
     uint64_t heard_unix_ms;
+    uint64_t contact_unix_ms; /* When the device was last known to be alive. */
+    uint64_t rest_until_ms;   /* Earliest time for the next dial of a silent device. */
+    bool departed; /* True if the address is about to be removed, because its device has left. */
     meshsync_status last_error;
     char last_message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     char text[MSY_ADDRESS_BYTES_MAX];

@@ -73,6 +73,19 @@ meshsync_status msy_authz_alarm_guest(struct msy_replica *replica, struct msy_sp
     return MESHSYNC_OK;
 }
 
+/* True if this device issued a guest's ticket or is an administrator. Others cannot know whether
+ * the guest was expected, and cannot revoke it. */
+static bool update_oversees(const struct msy_access_scan *scan, const struct msy_access *guest)
+{
+    const uint8_t *self = msy_identity_public(scan->replica->identity);
+    uint8_t issuer[32];
+    uint64_t at_ms = 0;
+    return msy_perms_now(scan->after, self).level < MSY_RULES_LEVELS ||
+           msy_access_author(scan->replica->txn, scan->space->number, guest->invite_lsn, issuer,
+                             &at_ms) != MESHSYNC_OK ||
+           memcmp(issuer, self, sizeof issuer) == 0;
+}
+
 /* Raises an alarm for each device that joined with a withdrawn or expired ticket. An unlimited
  * ticket can still admit such a device, because the device chooses the timestamp of its own member
  * record. */
@@ -101,7 +114,7 @@ static meshsync_status update_alarm_late(struct msy_access_scan *scan)
         msy_perms_why(scan->after, device, &access);
         if (access.why == MSY_ACCESS_INVITED && !msy_perms_now(scan->before, device).member &&
             msy_guests_ticket(scan->after, device, &ticket) && ticket.expires_ms != 0 &&
-            ticket.expires_ms < replica->now_ms) {
+            ticket.expires_ms < replica->now_ms && update_oversees(scan, &access)) {
             status = msy_authz_alarm_guest(replica, scan->space, device,
                                            "with a ticket that had expired when this node saw "
                                            "it: revoke it if it is unexpected");

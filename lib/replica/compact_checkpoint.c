@@ -3,6 +3,7 @@
  * change is stable, and may be sealed or erased, once every administrator has acknowledged it. */
 #include "replica/compact_checkpoint.h"
 
+#include "replica/access_track.h"
 #include "replica/access_update.h"
 #include "replica/commit.h"
 #include "replica/common.h"
@@ -17,6 +18,8 @@ enum { CHECKPOINT_WAIT_MS_MAX = 24 * 60 * 60 * 1000 };
  * another. The signer may have been restored, or may have lacked a change of another
  * administrator. */
 enum { CHECKPOINT_AGAIN_MS = 3000 };
+/* A device that is still in the space this long after announcing its departure has stayed. */
+enum { CHECKPOINT_DEPARTURE_MS = 60000 };
 
 static struct msy_checkpoints checkpoint_context(const struct msy_replica *replica,
                                                  const struct msy_space_state *space)
@@ -24,12 +27,25 @@ static struct msy_checkpoints checkpoint_context(const struct msy_replica *repli
     return (struct msy_checkpoints){replica->txn, replica->alloc, space->number};
 }
 
+static meshsync_status checkpoint_encode(struct msy_replica *replica, struct msy_space_state *space,
+                                         const char *word, struct msy_buf *array)
+{
+    const struct msy_checkpoints in = checkpoint_context(replica, space);
+    const uint8_t *self = msy_identity_public(replica->identity);
+    if (replica->now_ms >= space->departs_until_ms || strcmp(word, "seen") != 0) {
+        return msy_checkpoint_write(&in, replica->lsn_last, array);
+    }
+    /* Only the acknowledgements of administrators are awaited. */
+    const bool awaited =
+        msy_perms_now(msy_track_latest_perms(space), self).level < MSY_RULES_LEVELS;
+    return msy_checkpoint_write_departure(&in, replica->lsn_last, awaited ? NULL : self, array);
+}
+
 /* Commits a control record in which this device acknowledges all stored changes. The record's path
  * consists of `word` and the device key. */
 static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_space_state *space,
                                        const char *word)
 {
-    const struct msy_checkpoints in = checkpoint_context(replica, space);
     struct msy_own_record record = {
         .word = word, .device = msy_identity_public(replica->identity), .if_absent = false};
     struct msy_buf array;
@@ -38,7 +54,7 @@ static meshsync_status checkpoint_sign(struct msy_replica *replica, struct msy_s
                                future-dated. */
     }
     msy_buf_init(&array, replica->alloc, CHECKPOINT_RECORD_BYTES_MAX);
-    meshsync_status status = msy_checkpoint_write(&in, replica->lsn_last, &array);
+    meshsync_status status = checkpoint_encode(replica, space, word, &array);
     if (status == MESHSYNC_OK) {
         record.array = msy_buf_bytes(&array);
         status = msy_commit_record(replica, space, &record);
@@ -271,6 +287,14 @@ static meshsync_status checkpoint_acknowledge(struct msy_replica *replica,
     struct msy_access own;
     uint64_t until = 0;
     meshsync_status status = checkpoint_own_access(replica, space, &own);
+    bool returned = false;
+    if (status == MESHSYNC_OK && own.member && !space->row.detached &&
+        replica->now_ms >= space->departs_until_ms) {
+        status = msy_has_departed(replica->alloc, replica->txn, space->number, self, &returned);
+    }
+    if (returned) { /* It has rejoined, was restored, or crashed while leaving. */
+        return checkpoint_sign(replica, space, "seen");
+    }
     if (status != MESHSYNC_OK || own.level >= MSY_RULES_LEVELS) {
         return status;
     }
@@ -297,4 +321,21 @@ meshsync_status msy_checkpoint_ack_pass(struct msy_replica *replica)
     }
     /* If a record is damaged, no checkpoint is acknowledged until the record has been repaired. */
     return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
+meshsync_status msy_checkpoint_depart(struct msy_replica *replica, struct msy_space_state *space,
+                                      uint64_t id)
+{
+    struct msy_access own = {.member = false};
+    meshsync_status status = MESHSYNC_OK;
+    if (space != NULL && !space->erased && !space->row.left && checkpoint_can_request(space)) {
+        status = checkpoint_own_access(replica, space, &own);
+    }
+    if (status == MESHSYNC_OK && own.member) {
+        space->departs_until_ms = replica->now_ms + CHECKPOINT_DEPARTURE_MS;
+        status = checkpoint_sign(replica, space, "seen");
+    }
+    return status == MESHSYNC_OK ? msy_replica_answer(replica, MSY_REPLICA_DONE, id,
+                                                      own.member ? space->number : 0, NULL, NULL)
+                                 : status;
 }

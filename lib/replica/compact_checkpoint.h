@@ -29,5 +29,8 @@ meshsync_status msy_checkpoint_is_implied(struct msy_replica *replica,
                                           bool *implied);
 /* On an administrator's node, acknowledges new checkpoints. Call at the end of a batch. */
 meshsync_status msy_checkpoint_ack_pass(struct msy_replica *replica);
+/* Writes this device's departure record if it may, and answers event `id`. `space` may be NULL. */
+meshsync_status msy_checkpoint_depart(struct msy_replica *replica, struct msy_space_state *space,
+                                      uint64_t id);
 
 #endif

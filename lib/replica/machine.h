@@ -161,6 +161,7 @@ struct msy_space_state {
     uint64_t copies_lsn;       /* First LSN not yet checked for copies of erased values, or 0. */
     /* Checkpoint state of a version 2 space; not persistent (replica/compact_checkpoint.h): */
     uint64_t checkpoint_controls; /* Value of `controls` at the last search for checkpoints. */
+    uint64_t departs_until_ms;    /* Until then, this device is delivering its departure. */
     uint64_t acked_lsn;           /* LSN of this device's last checkpoint or acknowledgement. */
     uint64_t stable_lsn;          /* All administrators have acknowledged the changes before this
                                      LSN. */
@@ -255,7 +256,7 @@ enum { MSY_PEER_ROWS_BUFFERED_MAX = 64, MSY_PEER_FLUSH_MS = 60000 };
 struct msy_peer_row {
     uint32_t space;
     uint8_t device[32];
-    uint8_t value[2 * MSY_PEER_BASE_BYTES];
+    uint8_t value[2 * MSY_PEER_BASE_BYTES + 8];
     uint32_t value_len;
 };
 

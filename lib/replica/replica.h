@@ -148,6 +148,8 @@ struct msy_replica_event {
     const struct msy_ticket *ticket; /* JOIN: borrowed. */
     /* CREATE: find or create a local space. JOIN: adopt the space; the ticket has no secrets. */
     bool detached;
+    /* LEAVE: only write the departure record. The answer's `space` is 0 if there is none. */
+    bool announces;
     /* For COMPACT: 1 for an application's request, which seals any number of changes. Otherwise
      * the node signs when that is worthwhile, or requests a checkpoint for at least this many
      * bytes of changes. If 0, it does neither. */

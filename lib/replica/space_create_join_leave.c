@@ -347,6 +347,8 @@ static meshsync_status spaces_rejoin(struct msy_replica *replica,
     }
     const bool returns = space->row.left && event->gap != MESHSYNC_GAP_NONE;
     space->row.left = false;
+    space->departs_until_ms = 0;
+    space->checkpoint_controls = 0; /* The end of the batch then cancels a departure. */
     msy_replica_space_changed(replica, space);
     if (space->row.joining) {
         memcpy(space->row.invite_seed, event->ticket->invite_seed, sizeof space->row.invite_seed);

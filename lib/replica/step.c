@@ -271,6 +271,9 @@ static meshsync_status replica_sweep(struct msy_replica *replica,
 static meshsync_status replica_leave(struct msy_replica *replica, struct msy_space_state *space,
                                      const struct msy_replica_event *event)
 {
+    if (event->announces) {
+        return msy_checkpoint_depart(replica, space, event->id);
+    }
     struct msy_replica_event named = *event;
     named.space = space != NULL ? space->number : 0;
     const meshsync_status status =

@@ -175,6 +175,11 @@ static meshsync_status limit_peer(struct limit_scan *scan, meshsync_bytes key, m
     if (status != MESHSYNC_OK || exceeds != 0) {
         return status;
     }
+    bool departed = false;
+    status = msy_has_departed(scan->alloc, scan->txn, scan->space, device, &departed);
+    if (status != MESHSYNC_OK || departed) {
+        return status;
+    }
     limit_block(scan->keep, MESHSYNC_HELD_BY_PEER, lacks.lsn, lacks.ms);
     memcpy(scan->keep->device, device, sizeof scan->keep->device);
     return msy_device_name(scan->txn, scan->space, device, scan->keep->name);
@@ -243,11 +248,12 @@ meshsync_status msy_limit_retained(struct msy_store_txn *txn, struct msy_alloc *
     return limit_result(status, "the log", error);
 }
 
-meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_limit_params *params, struct msy_limit *keep,
-                                   meshsync_error *error)
+meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                   uint32_t space, const struct msy_limit_params *params,
+                                   struct msy_limit *keep, meshsync_error *error)
 {
-    struct limit_scan scan = {.txn = txn, .space = space, .params = params, .keep = keep};
+    struct limit_scan scan = {
+        .txn = txn, .alloc = alloc, .space = space, .params = params, .keep = keep};
     struct msy_seal_slots slots = {0};
     meshsync_status status = limit_begin(&scan);
     if (status == MESHSYNC_OK) {

@@ -45,9 +45,9 @@ meshsync_status msy_limit_retained(struct msy_store_txn *txn, struct msy_alloc *
                                    uint32_t space, const struct msy_limit_params *params,
                                    struct msy_limit *keep, meshsync_error *error);
 /* Lowers the limit in *keep to the first change that a peer still needs. */
-meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, uint32_t space,
-                                   const struct msy_limit_params *params, struct msy_limit *keep,
-                                   meshsync_error *error);
+meshsync_status msy_limit_to_peers(struct msy_store_txn *txn, struct msy_alloc *alloc,
+                                   uint32_t space, const struct msy_limit_params *params,
+                                   struct msy_limit *keep, meshsync_error *error);
 /* Gets the Unix time in ms from which this node can read past versions of the space, or 0 if it can
  * read all of them. */
 meshsync_status msy_limit_horizon_ms(struct msy_store_txn *txn, uint32_t space, uint64_t *ms);

@@ -28,8 +28,8 @@ bool msy_checkpoint_is(meshsync_bytes path)
     return msy_control_is(path, "checkpoint") || msy_control_is(path, "seen");
 }
 
-meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
-                                     struct msy_buf *array)
+static meshsync_status checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
+                                        const uint8_t *own, uint64_t flags, struct msy_buf *array)
 {
     bool unreconciled = false;
     const size_t start = msy_buf_begin(array);
@@ -37,15 +37,28 @@ meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t 
     (void)msy_mp_put_uint(array, CHECKPOINT_VERSION);
     meshsync_status status = msy_buf_end(array, start);
     if (status == MESHSYNC_OK) {
-        status = msy_cut_write(in->txn, in->space, last, array);
+        status = own != NULL ? msy_cut_write_device(in->txn, in->space, own, array)
+                             : msy_cut_write(in->txn, in->space, last, array);
     }
     if (status == MESHSYNC_OK) {
         status = msy_history_unreconciled(in->txn, in->space, &unreconciled);
     }
     return status == MESHSYNC_OK
-               ? msy_mp_put_uint(array, MSY_CHECKPOINT_SIGNS |
+               ? msy_mp_put_uint(array, flags | MSY_CHECKPOINT_SIGNS |
                                             (unreconciled ? MSY_CHECKPOINT_UNRECONCILED : 0U))
                : status;
+}
+
+meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
+                                     struct msy_buf *array)
+{
+    return checkpoint_write(in, last, NULL, 0, array);
+}
+
+meshsync_status msy_checkpoint_write_departure(const struct msy_checkpoints *in, uint64_t last,
+                                               const uint8_t *own, struct msy_buf *array)
+{
+    return checkpoint_write(in, last, own, MSY_SEEN_DEPARTS, array);
 }
 
 bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips)

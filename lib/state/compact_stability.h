@@ -13,6 +13,7 @@
 #ifndef MSY_STATE_COMPACT_STABILITY_H
 #define MSY_STATE_COMPACT_STABILITY_H
 
+#include "access/last_change.h"
 #include "access/permissions_snapshot.h"
 #include "access/record_encoding.h"
 #include "base/buf.h"
@@ -36,6 +37,10 @@ bool msy_checkpoint_is(meshsync_bytes path);
  * to LSN `last`. */
 meshsync_status msy_checkpoint_write(const struct msy_checkpoints *in, uint64_t last,
                                      struct msy_buf *array);
+/* The same for a departure. If `own` is a device, the cut lists only that device's tips, so that
+ * the record does not grow with the number of past members. */
+meshsync_status msy_checkpoint_write_departure(const struct msy_checkpoints *in, uint64_t last,
+                                               const uint8_t *own, struct msy_buf *array);
 /* Parses the array of a "checkpoint" or "seen" record. The tips point into the array. Returns false
  * if it is malformed. */
 bool msy_checkpoint_read(meshsync_bytes array, struct msy_decision_list *tips);

@@ -115,5 +115,8 @@ void msy_cut_search_fini(struct msy_cut_search *search);
 meshsync_status msy_cut_find_some(struct msy_cut_search *search, struct msy_store_txn *txn,
                                   uint32_t space, const struct msy_decision_list *tips,
                                   uint64_t *missing);
+/* Like msy_cut_write(), for the current tips of one device. */
+meshsync_status msy_cut_write_device(struct msy_store_txn *txn, uint32_t space,
+                                     const uint8_t device[32], struct msy_buf *out);
 
 #endif

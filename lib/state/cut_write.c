@@ -2,6 +2,7 @@
 /* Converts a prefix of this node's log into a list of tips. Declared in state/cut.h. */
 #include <stdlib.h>
 
+#include "access/last_change.h"
 #include "state/cut.h"
 #include "wire/msgpack_check.h"
 
@@ -224,5 +225,23 @@ meshsync_status msy_cut_write(struct msy_store_txn *txn, uint32_t space, uint64_
                                                 : MESHSYNC_E_LIMIT;
     }
     msy_vector_fini(&tips);
+    return status;
+}
+
+meshsync_status msy_cut_write_device(struct msy_store_txn *txn, uint32_t space,
+                                     const uint8_t device[32], struct msy_buf *out)
+{
+    struct msy_last_changes all;
+    struct msy_last_change own = {.count = 0};
+    struct msy_vector tips;
+    msy_vector_init(&tips, out->alloc);
+    meshsync_status status = msy_last_changes_init(&all, out->alloc, txn, space);
+    status = status == MESHSYNC_OK ? msy_last_change_of(&all, device, &own) : status;
+    for (uint32_t i = 0; i < own.count && status == MESHSYNC_OK; i++) {
+        status = msy_vector_raise(&tips, &own.tips[i].tip);
+    }
+    status = status == MESHSYNC_OK ? cut_put_tips(txn, space, &tips, out) : status;
+    msy_vector_fini(&tips);
+    msy_last_changes_fini(&all);
     return status;
 }

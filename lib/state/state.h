@@ -33,6 +33,7 @@
 #include "leaf/lww_order.h"
 #include "leaf/skip.h"
 #include "log/log.h"
+#include "log/peer_row.h"
 #include "state/collection_schema.h"
 #include "state/compact_blocker.h"
 #include "state/compact_safe_limit.h"

@@ -101,6 +101,7 @@ struct msy_known_space {
     uint32_t space;
     struct msy_vector durable;
     struct msy_base bases[MSY_BASES_MAX]; /* Newest first. */
+    uint64_t saved_unix_ms; /* The time of contact that was last saved with them, or 0. */
     /* For a peer of an earlier release: a compacted change that it lacks, and a change that we lack
      * and it cannot send. Their seq is 0 if there is none. */
     struct msy_tip lacks, withholds;

@@ -20,16 +20,18 @@
 
 /* Maximum number of log records that are rolled back to reconstruct a common base. */
 #define MSY_SINCE_RECORDS_MAX 8192u
+/* A peer's row is rewritten at most this often merely to update its time of contact. */
+#define MSY_SINCE_CONTACT_MS 60000u
 
 static const char since_label[] = "meshsync base 1";
 
 /* --- common bases ----------------------------------------------------------------------------- */
 
-/* Asks the replica to persist the bases of a peer. */
+/* Asks the replica to persist the bases of a peer, and when it was last heard. */
 static void since_persist(struct msy_mesh *mesh, const struct msy_mesh_link *link,
-                          const struct msy_known_space *known)
+                          struct msy_known_space *known)
 {
-    uint8_t bytes[MSY_DEVICE_BYTES + MSY_BASES_MAX * MSY_PEER_BASE_BYTES];
+    uint8_t bytes[MSY_DEVICE_BYTES + MSY_BASES_MAX * MSY_PEER_BASE_BYTES + 8];
     size_t len = MSY_DEVICE_BYTES;
     memcpy(bytes, link->device, MSY_DEVICE_BYTES);
     for (uint32_t i = 0; i < MSY_BASES_MAX && known->bases[i].lsn != 0; i++) {
@@ -38,6 +40,9 @@ static void since_persist(struct msy_mesh *mesh, const struct msy_mesh_link *lin
         bytes[len + 40] = known->bases[i].confirmed ? 1 : 0;
         len += MSY_PEER_BASE_BYTES;
     }
+    known->saved_unix_ms = link->heard_unix_ms;
+    msy_put_be64(bytes + len, link->heard_unix_ms);
+    len += 8;
     uint8_t *copy = msy_effect_alloc(mesh, len);
     struct msy_mesh_effect *effect = copy != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {
@@ -86,6 +91,17 @@ void msy_since_note(struct msy_mesh *mesh, const struct msy_mesh_link *link, uin
     *first = *base;
     first->confirmed = heard;
     if (changed) {
+        since_persist(mesh, link, known);
+    }
+    msy_since_note_contact(mesh, link, space);
+}
+
+void msy_since_note_contact(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space)
+{
+    struct msy_known_space *known = msy_acks_cached(mesh, link, space, false);
+    /* Without a base in memory, saving would delete the stored ones. */
+    if (known != NULL && known->bases[0].lsn != 0 &&
+        link->heard_unix_ms - known->saved_unix_ms >= MSY_SINCE_CONTACT_MS) {
         since_persist(mesh, link, known);
     }
 }

@@ -39,5 +39,8 @@ meshsync_status msy_since_learn(const struct msy_since_at *at, const struct msy_
                                 bool *good);
 /* Returns our last LSN at the time of the newest common base, or 0 if there is no base. */
 uint64_t msy_since_lsn(struct msy_mesh *mesh, const struct msy_mesh_link *link, uint32_t space);
+/* Saves when the peer was last heard, unless the saved time is recent. */
+void msy_since_note_contact(struct msy_mesh *mesh, const struct msy_mesh_link *link,
+                            uint32_t space);
 
 #endif

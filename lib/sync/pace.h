@@ -6,6 +6,8 @@
 #include "peer/peer.h"
 #include "sync/pace_metered.h"
 
+enum { MSY_PACE_ROUND_DEVICES_MAX = 256 }; /* Far more than the peers of a metered node. */
+
 struct msy_pace_link {
     struct msy_pace_metered terms;
 };
@@ -20,6 +22,8 @@ struct msy_pace {
     struct msy_pace_round round;
     uint64_t round_confirm_bytes; /* Sending more than this in a turn needs a confirmation. */
     bool round_lost;              /* True if a session has timed out during the round. */
+    uint64_t
+        round_devices[MSY_PACE_ROUND_DEVICES_MAX]; /* Key prefixes of the last counted peers. */
 };
 
 #endif

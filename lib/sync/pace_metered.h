@@ -43,7 +43,6 @@ struct msy_pace_round {
     uint64_t stall_ms;  /* Progress postpones ends_ms to this much later; 0 if it is fixed. */
     uint64_t rejoin_ms; /* How long the round waits for `device` to reconnect, or 0. */
     uint8_t device[MSY_DEVICE_BYTES]; /* The last peer whose session ended during its turn. */
-    bool counted;                     /* True if `peers` includes that peer. */
     uint64_t idle_ms;   /* Start of the period with nothing in flight, or 0 if data is in flight. */
     uint64_t bytes_max; /* Byte budget for each direction. */
     uint32_t link;      /* Link of the current peer, or 0 if there is none. */

@@ -114,6 +114,18 @@ static bool round_awaits_return(const struct msy_pace_round *round,
                           (link->end_status == MESHSYNC_E_UNREACHABLE && !closed));
 }
 
+/* Counts a device once, however many sessions it has had in the round. */
+static void round_count(struct msy_mesh *mesh, const uint8_t *device)
+{
+    uint32_t *peers = &mesh->pace->round.peers;
+    for (uint32_t i = 0; i < *peers && i < MSY_PACE_ROUND_DEVICES_MAX; i++) {
+        if (mesh->pace->round_devices[i] == msy_get_be64(device)) {
+            return;
+        }
+    }
+    mesh->pace->round_devices[(*peers)++ % MSY_PACE_ROUND_DEVICES_MAX] = msy_get_be64(device);
+}
+
 /* Ends the peer's turn. Adds up the bytes spent, and records whether changes remain unsynced. */
 static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
 {
@@ -121,16 +133,13 @@ static void round_leave(struct msy_mesh *mesh, struct msy_mesh_link *link)
     round->in_bytes += link->pace->terms.got_bytes - round->in_before;
     round->out_bytes += link->pace->terms.sent_bytes - round->out_before;
     round->link = 0;
-    /* A peer counts once it has been heard, and only once if it has reconnected. */
-    const bool again = memcmp(round->device, link->device, sizeof round->device) == 0;
-    const bool counted = again && round->counted;
-    const bool heard = link->probed_ms == 0;
-    round->peers += heard && !counted ? 1 : 0;
+    if (link->probed_ms == 0) { /* The peer has been heard. */
+        round_count(mesh, link->device);
+    }
     if (link->state != MSY_LINK_LIVE) {
         const bool returns = round_awaits_return(round, link);
         round->more = round->more || !returns || round->rejoin_ms != 0;
         round->rejoin_ms = returns ? mesh->now_ms + MSY_PACE_ROUND_REJOIN_MS : 0;
-        round->counted = heard || counted;
         round->idle_ms = 0;
         round->at_ms = mesh->now_ms;
         memcpy(round->device, link->device, sizeof round->device);

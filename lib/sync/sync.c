@@ -246,6 +246,7 @@ void msy_sync_close_in(struct msy_mesh *mesh, struct msy_mesh_link *link,
 {
     struct msy_compare_channel *compare = channel->compare;
     msy_acks_cache(mesh, link, channel);
+    msy_since_note_contact(mesh, link, channel->space);
     msy_want_release(mesh, link, channel, mesh->now_ms);
     msy_fetch_fragments_free(mesh, link, channel);
     msy_vector_reset(&channel->durable);

@@ -20,7 +20,7 @@ COLUMNS = 100
 # The sections of the index. The headers of libmeshsync-ml and any that are not listed follow them.
 TOPICS = {
     "Basics": "meshsync types status node options space write read watch merge",
-    "Replication": "sync bundle space_relay relay",
+    "Replication": "sync contact bundle space_relay relay",
     "Access and encryption": "access roles encryption secret rotation",
     "History": "version diff undo erase compact",
     "Tables": "table cell array arrow",

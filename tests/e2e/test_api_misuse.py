@@ -180,8 +180,8 @@ class Guest:
         self.error = Error()
         self.kept = []  # What calls point to.
         self.text = ctypes.create_string_buffer(b"k")
-        kind = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p)
-        self.callback = kind(lambda *_: None)
+        kind = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_void_p)
+        self.callback = kind(lambda *_: 0)
         self.folder = folder
         options = ctypes.create_string_buffer(4096)
         lib.meshsync_options_init(options, ctypes.c_size_t(160))

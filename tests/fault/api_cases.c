@@ -844,7 +844,8 @@ const struct api_case api_cases[] = {
     {"meshsync_space_digest", case_digest},
     {"meshsync_space_verify meshsync_space_verify_watched", case_verify},
     {"meshsync_space_version meshsync_token_format meshsync_token_parse meshsync_wait "
-     "meshsync_space_wait_synced meshsync_space_catch_up_get meshsync_space_assume_caught_up",
+     "meshsync_space_wait_synced meshsync_space_catch_up_get meshsync_space_assume_caught_up "
+     "meshsync_contact_list meshsync_peer_is_configured",
      case_version},
     {"meshsync_put meshsync_bytes_of meshsync_value_string", case_put},
     {"meshsync_put_field meshsync_value_float", case_put_field},

@@ -5,6 +5,13 @@
 #include <stdio.h>
 #include <string.h>
 
+static meshsync_status expect_present(const meshsync_contact *contact, void *user)
+{
+    (void)user;
+    assert_int_equal(contact->departed, 0);
+    return MESHSYNC_OK;
+}
+
 meshsync_status case_space(struct api_world *world)
 {
     char name[32];
@@ -267,6 +274,13 @@ meshsync_status case_version(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_space_catch_up_get(world->spaces[0], &state, &world->error);
         assert_int_equal(state.caught_up, status == MESHSYNC_OK);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_contact_list(world->spaces[0], expect_present, NULL, &world->error);
+    }
+    if (status == MESHSYNC_OK) {
+        status = meshsync_peer_is_configured(world->nodes[0], "127.0.0.1:1", &(int32_t){0},
+                                             &world->error);
     }
     if (status == MESHSYNC_OK) {
         status = meshsync_space_version(world->spaces[0], &token, &world->error);

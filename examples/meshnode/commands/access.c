@@ -3,6 +3,7 @@
  * and explain permissions. */
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 #include "commands.h"
 #include "commands/access.h"
@@ -110,7 +111,38 @@ static void access_print_rights(struct cli_context *ctx, const meshsync_access *
     }
 }
 
-static void access_print(struct cli_context *ctx, const meshsync_access *access)
+/* Adds the JSON keys that describe a contact to `user`, an object with a member for each id. */
+static meshsync_status access_add_contact(const meshsync_contact *contact, void *user)
+{
+    char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    const uint64_t ms =
+        contact->session_ms > contact->changed_ms ? contact->session_ms : contact->changed_ms;
+    meshsync_hex_format(contact->device, sizeof contact->device, id);
+    return json_object_set_new(user, id,
+                               json_pack("{s:o,s:b}", "last_contact_ms",
+                                         ms != 0 ? json_of_u64(ms) : json_null(), "departed",
+                                         contact->departed)) == 0
+               ? MESHSYNC_OK
+               : MESHSYNC_E_NO_MEMORY;
+}
+
+static meshsync_status access_read_contacts(meshsync_space *space, json_t *contacts,
+                                            meshsync_error *error)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    meshsync_contact now = {.session_ms = (uint64_t)time(NULL) * 1000};
+    meshsync_status status = meshsync_contact_list(space, access_add_contact, contacts, error);
+    for (uint32_t i = 0;
+         status == MESHSYNC_OK && meshsync_space_peer_at(space, i, &peer, NULL) == MESHSYNC_OK;
+         i++) {
+        memcpy(now.device, peer.id, sizeof now.device);
+        status = access_add_contact(&now, contacts);
+    }
+    return status;
+}
+
+static void access_print(struct cli_context *ctx, const meshsync_access *access,
+                         const json_t *contact)
 {
     const uint64_t at_ms = access->decided_ms != 0 ? access->decided_ms : access->joined_ms;
     print_hex(ctx, access->device, 8);
@@ -134,6 +166,12 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access)
     if (access->withdrawn != 0) {
         io_text(&ctx->io, "  [withdrawn ticket: revoke it or grant it a role]");
     }
+    const json_int_t contact_ms = json_integer_value(json_object_get(contact, "last_contact_ms"));
+    if (contact_ms != 0 && !access_is_self(ctx, access)) {
+        io_text(&ctx->io,
+                json_is_true(json_object_get(contact, "departed")) ? "  left " : "  last contact ");
+        print_timestamp(ctx, (uint64_t)contact_ms << 16);
+    }
     io_text(&ctx->io, access_is_self(ctx, access) ? "  this node\n" : "\n");
 }
 
@@ -152,21 +190,31 @@ int cmd_access(struct cli_context *ctx, int argc, char **argv)
     meshsync_space *space = NULL;
     (void)argc;
     int code = find_space(ctx, argv[0], &space);
-    while (code == CLI_EXIT_DONE) {
-        meshsync_status status = meshsync_access_next(space, &access, &error);
-        if (status == MESHSYNC_E_END) {
-            return CLI_EXIT_DONE;
-        }
-        if (status != MESHSYNC_OK) {
-            return cli_error(ctx, status, &error);
-        }
-        if (!ctx->json) {
-            access_print(ctx, &access);
-        } else if (!json_line(ctx, access_json(ctx, &access, NULL))) {
-            return no_memory(ctx);
-        }
+    if (code != CLI_EXIT_DONE) {
+        return code;
     }
-    return code;
+    json_t *contacts = json_object();
+    meshsync_status status = access_read_contacts(space, contacts, &error);
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
+        char id[2 * MESHSYNC_NODE_ID_BYTES + 1];
+        meshsync_hex_format(access.device, sizeof access.device, id);
+        json_t *contact = json_object_get(contacts, id); /* NULL if it has only just joined. */
+        if (!ctx->json) {
+            access_print(ctx, &access, contact);
+            continue;
+        }
+        json_t *line = access_json(ctx, &access, NULL);
+        if (contact != NULL && json_object_update(line, contact) != 0) {
+            json_decref(line);
+            line = NULL;
+        }
+        status = json_line(ctx, line) ? MESHSYNC_OK : MESHSYNC_E_NO_MEMORY;
+    }
+    json_decref(contacts);
+    return status == MESHSYNC_E_END         ? CLI_EXIT_DONE
+           : status == MESHSYNC_E_NO_MEMORY ? no_memory(ctx)
+                                            : cli_error(ctx, status, &error);
 }
 
 /* ---- access name ---- */
@@ -244,6 +292,46 @@ int access_find_device(struct cli_context *ctx, meshsync_space *space, const cha
                       : cli_fail(ctx, MESHSYNC_E_INVALID,
                                  "%d devices have an ID that begins with %s; give a longer prefix",
                                  found, who);
+}
+
+int access_find_named(struct cli_context *ctx, meshsync_space *space, const char *who,
+                      uint8_t device[MESHSYNC_NODE_ID_BYTES])
+{
+    char text[2 * MESHSYNC_NODE_ID_BYTES + 1];
+    meshsync_error error = {.status = MESHSYNC_OK};
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = MESHSYNC_OK;
+    int named = 0, prefixed = 0;
+    const size_t len = strlen(who);
+    const bool hex = strspn(who, "0123456789abcdefABCDEF") == len;
+    if (len == 0 || (hex && len == sizeof text - 1)) { /* No name can shadow a full ID. */
+        return access_find_device(ctx, space, who, device);
+    }
+    while ((status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
+        meshsync_hex_format(access.device, sizeof access.device, text);
+        if (access.rights != 0 && strcmp(access.name, who) == 0) {
+            memcpy(device, access.device, sizeof access.device);
+            named++;
+        } else if (strncasecmp(text, who, len) == 0) {
+            prefixed++;
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        return cli_error(ctx, status, &error);
+    }
+    if (named == 0) {
+        return hex ? access_find_device(ctx, space, who, device)
+                   : cli_fail(ctx, MESHSYNC_E_INVALID,
+                              "'%.80s' is not a device ID or ID prefix, and no member has that "
+                              "name; 'meshnode access SPACE' lists the devices",
+                              who);
+    }
+    return named + prefixed == 1
+               ? CLI_EXIT_DONE
+               : cli_fail(
+                     ctx, MESHSYNC_E_INVALID,
+                     "'%.80s' matches %d devices; give an ID from 'meshnode access SPACE --json'",
+                     who, named + prefixed);
 }
 
 int cmd_access_explain(struct cli_context *ctx, int argc, char **argv)

@@ -9,6 +9,10 @@
  * that is unique in the space. Returns an exit code. */
 int access_find_device(struct cli_context *ctx, meshsync_space *space, const char *who,
                        uint8_t device[MESHSYNC_NODE_ID_BYTES]);
+/* Also accepts a name that only one member has. Devices choose their own names, so never use this
+ * to give rights. */
+int access_find_named(struct cli_context *ctx, meshsync_space *space, const char *who,
+                      uint8_t device[MESHSYNC_NODE_ID_BYTES]);
 /* Prints the device's abbreviated ID, and its name if it has one. */
 void access_print_device(struct cli_context *ctx, const meshsync_access *access);
 /* Returns an array with the names of the permissions in the bit mask, or NULL if out of memory. */

@@ -289,26 +289,37 @@ static int grant_print_revoked(struct cli_context *ctx, const char *space, bool 
     return CLI_EXIT_DONE;
 }
 
-int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
+/* Looks up and checks all devices first, so that a mistake in the list revokes none. */
+static int grant_find_revoked(struct cli_context *ctx, meshsync_space *space, int argc, char **argv,
+                              struct removed_devices *given)
 {
-    uint8_t device[MESHSYNC_NODE_ID_BYTES];
+    int code = CLI_EXIT_DONE;
+    for (int i = 1; i < argc && code == CLI_EXIT_DONE; i++) {
+        uint8_t device[MESHSYNC_NODE_ID_BYTES];
+        struct removed_devices group = {.count = 0};
+        code = access_find_named(ctx, space, argv[i], device);
+        code = code == CLI_EXIT_DONE ? grant_collect_revoked(ctx, space, device, &group) : code;
+        if (code == CLI_EXIT_DONE && group.count > 0) {
+            code = !grant_add(given, &group.items[0]) ? no_memory(ctx)
+                   : argc > 2 || cli_given(&ctx->args, CLI_OPT_DRY_RUN)
+                       ? grant_check_dry(ctx, space, argv[0], &group)
+                       : code;
+        }
+        free(group.items);
+    }
+    return code;
+}
+
+/* Revokes one of the given devices, and adds the devices that this covers to `removed`. */
+static int grant_revoke_one(struct cli_context *ctx, meshsync_space *space, const char *name,
+                            const uint8_t *device, meshsync_revoke what,
+                            struct removed_devices *removed)
+{
     meshsync_error error = {.status = MESHSYNC_OK};
-    meshsync_space *space = NULL;
-    struct removed_devices removed = {.count = 0};
+    struct removed_devices group = {.count = 0};
     meshsync_queue *alarms = NULL;
     const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
-    const meshsync_revoke what =
-        (meshsync_revoke)((cli_given(&ctx->args, CLI_OPT_WITH_INVITED) ? MESHSYNC_REVOKE_INVITED
-                                                                       : 0) |
-                          (cli_given(&ctx->args, CLI_OPT_STOLEN) ? MESHSYNC_REVOKE_STOLEN : 0));
-    (void)argc;
-    int code = grant_find(ctx, argv, &space, device);
-    if (code == CLI_EXIT_DONE) {
-        code = grant_collect_revoked(ctx, space, device, &removed);
-    }
-    if (code == CLI_EXIT_DONE && dry && removed.count > 0) {
-        code = grant_check_dry(ctx, space, argv[0], &removed);
-    }
+    int code = grant_collect_revoked(ctx, space, device, &group);
     if (code == CLI_EXIT_DONE && !dry) {
         code = alarms_begin(ctx, &alarms);
     }
@@ -317,8 +328,30 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
         code = status == MESHSYNC_OK ? CLI_EXIT_DONE : cli_error(ctx, status, &error);
     }
     code = alarms_end(ctx, alarms, code);
-    if (code == CLI_EXIT_DONE) {
-        code = grant_print_revoked(ctx, argv[0], !dry, &removed);
+    code = code == CLI_EXIT_DONE ? grant_print_revoked(ctx, name, !dry, &group) : code;
+    for (size_t i = 0; i < group.count && code == CLI_EXIT_DONE; i++) {
+        code = grant_add(removed, &group.items[i]) ? code : no_memory(ctx);
+    }
+    free(group.items);
+    return code;
+}
+
+int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
+{
+    meshsync_space *space = NULL;
+    struct removed_devices given = {.count = 0}, removed = {.count = 0};
+    const bool dry = cli_given(&ctx->args, CLI_OPT_DRY_RUN);
+    const bool stolen = cli_given(&ctx->args, CLI_OPT_STOLEN);
+    const meshsync_revoke what =
+        (meshsync_revoke)((cli_given(&ctx->args, CLI_OPT_WITH_INVITED) ? MESHSYNC_REVOKE_INVITED
+                                                                       : 0) |
+                          (stolen ? MESHSYNC_REVOKE_STOLEN : 0));
+    int code = find_space(ctx, argv[0], &space);
+    code = code == CLI_EXIT_DONE ? grant_find_revoked(ctx, space, argc, argv, &given) : code;
+    for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
+        if (stolen || !removed_has(&removed, given.items[i].device)) {
+            code = grant_revoke_one(ctx, space, argv[0], given.items[i].device, what, &removed);
+        }
     }
     if (code == CLI_EXIT_DONE && what != MESHSYNC_REVOKE_DEVICE && space_relay_exists(space)) {
         cli_warn(ctx,
@@ -328,10 +361,13 @@ int cmd_access_revoke(struct cli_context *ctx, int argc, char **argv)
                      : "and only if you trust the device, reinstate it with 'access grant', sync "
                        "both nodes, and revoke it again");
     }
+    for (size_t i = 0; i < given.count && code == CLI_EXIT_DONE; i++) {
+        grant_warn_of_keys(ctx, space, given.items[i].device, NULL);
+    }
     if (code == CLI_EXIT_DONE) {
-        grant_warn_of_keys(ctx, space, device, NULL);
         code = open_tickets_report(ctx, space, argv[0], &removed);
     }
+    free(given.items);
     free(removed.items);
     return code;
 }

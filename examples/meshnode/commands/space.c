@@ -275,6 +275,40 @@ int cmd_space_join(struct cli_context *ctx, int argc, char **argv)
     return alarms_end(ctx, alarms, code);
 }
 
+static meshsync_status space_note_session(const meshsync_contact *contact, void *user)
+{
+    *(bool *)user |= contact->session_ms != 0;
+    return MESHSYNC_OK;
+}
+
+/* Starts a stopped node that is about to erase a space, so that it can announce its departure. That
+ * must neither publish writes that the user is discarding, nor sync a folder or another space. */
+static void space_connect_to_depart(struct cli_context *ctx, meshsync_space *space)
+{
+    enum { CONNECT_MS = 3000 };
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_folder_info folder = {.size = sizeof folder};
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space *other = NULL;
+    if (ctx->running || ctx->beside || meshsync_space_at(ctx->node, 1, &other) != MESHSYNC_E_END ||
+        meshsync_folder_at(space, 0, &folder, NULL) != MESHSYNC_E_END ||
+        meshsync_space_get_info(space, &info, NULL) != MESHSYNC_OK || info.left != 0 ||
+        info.space_version < 2) {
+        return;
+    }
+    bool met = false;
+    if (meshsync_space_relay_get(space, &relay, NULL) == MESHSYNC_OK && relay.unsent_changes == 0 &&
+        relay.unsent_files == 0) {
+        (void)!meshsync_node_start(ctx->node, NULL); /* Leaving needs no network. */
+    } else if (meshsync_contact_list(space, space_note_session, &met, NULL) == MESHSYNC_OK && met &&
+               meshsync_node_meter(ctx->node, MESHSYNC_METERED_NOTES, NULL) == MESHSYNC_OK &&
+               meshsync_node_start(ctx->node, NULL) == MESHSYNC_OK &&
+               meshsync_wait(space, NULL, 1, CONNECT_MS, NULL) == MESHSYNC_OK) {
+        /* The metered node has sent no change, so the peer already had them all. */
+        (void)!meshsync_node_meter(ctx->node, MESHSYNC_METERED_NOT, NULL);
+    }
+}
+
 int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
 {
     (void)argc;
@@ -295,6 +329,9 @@ int cmd_space_leave(struct cli_context *ctx, int argc, char **argv)
         return code;
     }
     tokens_migrate(ctx->node);
+    if (erase) {
+        space_connect_to_depart(ctx, space);
+    }
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_status status =
         meshsync_space_leave(space, erase ? MESHSYNC_LEAVE_ERASE : MESHSYNC_LEAVE_KEEP, &error);

@@ -6,7 +6,6 @@
 
 #include "commands/space_relay.h"
 #include "doctor/checks.h"
-#include "share/sharing.h"
 
 enum { RELAY_FAULT_MS = 24 * 3600 * 1000 /* How long a repaired fault is reported. */ };
 
@@ -15,6 +14,8 @@ struct connections {
     size_t addresses; /* Number of addresses that may lead to a member. */
     size_t missing;   /* Number of members that are neither alive nor known to have stopped. */
     bool refused;     /* A session exists, but one side refuses the space. */
+    size_t members;   /* Number of other members that have not departed. */
+    bool hub;         /* Members come to this node, and it was given none of their addresses. */
 };
 
 static const char *connection_address(const struct probe *probe, const meshsync_peer_info *peer)
@@ -63,7 +64,7 @@ static void connection_session(struct connections *all, const meshsync_peer_info
     all->addresses += device != NULL ? 1 : 0;
     if (peer->state == MESHSYNC_PEER_LIVE && peer->refusals == 0 &&
         (device != NULL
-             ? device->unshared && probe->observed
+             ? device->unshared && probe->observed && (!device->departed || peer->spaces > 0)
              : peer->spaces == 0 && peer->outbound != 0 && probe->connected_count == 0)) {
         all->addresses++;
         report_add(probe->report, &probe->origin, FINDING_WRONG_PEER, peer->id,
@@ -106,9 +107,12 @@ static void connection_address_check(struct connections *all, const meshsync_pee
     if (peer->has_id != 0 && device == NULL && probe->refusal.reason == MESHSYNC_REFUSAL_NONE) {
         return; /* A node of another space, or a revoked device. */
     }
+    if (device != NULL && (device->departed || all->hub)) {
+        return;
+    }
     all->addresses++;
     const bool alone = probe->connected_count == 0;
-    const bool needed = device != NULL ? device->state != MESHSYNC_MEMBER_LEFT &&
+    const bool needed = device != NULL ? !device->away && device->state != MESHSYNC_MEMBER_LEFT &&
                                              (alone || device->state != MESHSYNC_MEMBER_ALIVE)
                                        : all->missing > 0 || probe->stats.sessions == 0 ||
                                              probe->refusal.reason == MESHSYNC_REFUSAL_NOT_SYNCED;
@@ -146,19 +150,28 @@ static void connection_isolated(const struct connections *all)
 {
     struct probe *probe = all->probe;
     const bool joining = probe->refusal.reason != MESHSYNC_REFUSAL_NONE;
-    if (all->addresses == 0 && (joining || probe->devices_count > 0)) {
+    if (all->hub) {
+        if (all->members > 0) {
+            report_note(probe->report,
+                        "space '%s': no member is connected, so new writes stay on this node until "
+                        "one connects",
+                        probe->info.name);
+        }
+        return;
+    }
+    if (all->addresses == 0 && (joining || all->members > 0)) {
         report_add(probe->report, &probe->origin, FINDING_NO_PEER_ADDRESS, NULL,
                    "this node knows no address of another member");
         report_evidence(probe->report,
                         "no member is connected to it either; give it an address with "
                         "'meshnode peer add', --peer or --lan");
     }
-    if (!joining && probe->devices_count > 0) {
+    if (!joining && all->members > 0) {
         report_add(probe->report, &probe->origin, FINDING_ISOLATED, NULL,
                    "this node is cut off from all other members");
         report_evidence(probe->report,
                         "it syncs with 0 of %zu other member%s, so its writes stay on this node",
-                        probe->devices_count, plural_s(probe->devices_count));
+                        all->members, plural_s(all->members));
     }
 }
 
@@ -184,12 +197,27 @@ static bool connection_relay(struct probe *probe)
     return true;
 }
 
-/* Returns true if this node made the space with 'share'. Its clones exit once they are complete. */
 static bool connection_is_sharer(const struct probe *probe)
 {
-    meshsync_collection_info info = {.size = sizeof info};
     return memcmp(probe->info.founder, probe->self.id, sizeof probe->self.id) == 0 &&
-           meshsync_collection_find(probe->space, SHARING_MANIFEST, &info, NULL) == MESHSYNC_OK;
+           probe_is_share(probe);
+}
+
+static bool connection_is_hub(struct probe *probe)
+{
+    bool met = false;
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        if (probe->devices[i].configured) {
+            return false;
+        }
+        met = met || probe->devices[i].met;
+    }
+    for (size_t i = 0; i < probe->peers_count; i++) {
+        if (probe->peers[i].has_id == 0 && probe_is_configured(probe, &probe->peers[i])) {
+            return false;
+        }
+    }
+    return met && probe->listens && probe->refusal.reason == MESHSYNC_REFUSAL_NONE;
 }
 
 static void connection_buffers(struct probe *probe)
@@ -213,13 +241,17 @@ static void connection_buffers(struct probe *probe)
 
 void check_connections(struct probe *probe)
 {
-    struct connections all = {.probe = probe};
+    struct connections all = {.probe = probe, .hub = connection_is_hub(probe)};
     char label[PROBE_LABEL_BYTES];
     connection_buffers(probe);
     const bool direct = !connection_relay(probe);
     const bool expects_members = direct && !connection_is_sharer(probe);
     for (size_t i = 0; i < probe->devices_count && expects_members; i++) {
         const int32_t state = probe->devices[i].state;
+        all.members += probe->devices[i].departed ? 0 : 1;
+        if (probe->devices[i].away) {
+            continue;
+        }
         all.missing += state != MESHSYNC_MEMBER_ALIVE && state != MESHSYNC_MEMBER_LEFT ? 1 : 0;
         connection_member(probe, &probe->devices[i]);
     }

@@ -317,6 +317,7 @@ void check_space(struct probe *probe)
         return;
     }
     check_old_keys(probe);
+    check_members(probe);
     if (probe->subject->running) {
         check_connections(probe);
         check_waiting_changes(probe);

@@ -159,7 +159,7 @@ static void doctor_merge(struct probe *probe, const struct device *device, const
         report_add(probe->report, &probe->origin, FINDING_INVALID_ANSWER, device->id,
                    "the survey record of %s was ignored", label);
         report_evidence(probe->report, "%s", json_text_at(row, "reason"));
-    } else if (device->state != 0) {
+    } else if (device->state != 0 && !device->away) {
         report_note(probe->report, "space '%s': %s is known only through its neighbours: %s",
                     probe->info.name, label, json_text_at(row, "reason"));
     }

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "fs/kernel.h"
+#include "share/sharing.h"
 
 void subject_init(struct subject *subject, meshsync_node *node, const char *dir, bool running)
 {
@@ -132,6 +133,7 @@ static void probe_rights(struct probe *probe)
 {
     meshsync_access access = {.size = sizeof access};
     while (probe_ok(probe, meshsync_access_next(probe->space, &access, &probe->error))) {
+        probe->recoverable = probe->recoverable || access.reason == MESHSYNC_ACCESS_RECOVERY;
         if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY) {
             continue;
         }
@@ -142,6 +144,7 @@ static void probe_rights(struct probe *probe)
         if (device != NULL) {
             memcpy(device->name, access.name, sizeof device->name);
             device->writes = (access.rights & MESHSYNC_ACTION_WRITE) != 0;
+            device->administers = access.level != 0 && probe->info.space_version >= 2;
         }
     }
     if (probe->devices_count == PROBE_DEVICES_MAX) {
@@ -162,6 +165,7 @@ static void probe_liveness(struct probe *probe)
     for (uint32_t i = 0; probe_ok(probe, meshsync_member_at(probe->subject->node, i, &member));
          i++) {
         struct device *device = probe_device(probe, member.id);
+        probe->listens = probe->listens || (member.self != 0 && member.addresses[0] != '\0');
         if (device != NULL) {
             device->state = member.state;
             device->unshared =
@@ -169,6 +173,55 @@ static void probe_liveness(struct probe *probe)
             device->since_ms = member.since_ms;
             memcpy(device->reason, member.reason, sizeof device->reason);
         }
+    }
+}
+
+bool probe_is_configured(struct probe *probe, const meshsync_peer_info *peer)
+{
+    int32_t configured = 0;
+    return peer->outbound != 0 &&
+           probe_ok(probe, meshsync_peer_is_configured(probe->subject->node, peer->address,
+                                                       &configured, &probe->error)) &&
+           configured != 0;
+}
+
+bool probe_is_share(const struct probe *probe)
+{
+    meshsync_collection_info info = {.size = sizeof info};
+    return meshsync_collection_find(probe->space, SHARING_MANIFEST, &info, NULL) == MESHSYNC_OK;
+}
+
+static meshsync_status probe_contact(const meshsync_contact *contact, void *user)
+{
+    struct device *device = probe_device(user, contact->device);
+    if (device != NULL) {
+        device->departed = contact->departed != 0 && !device->connected;
+        device->met = contact->session_ms != 0 || device->state != 0;
+        device->contact_ms =
+            contact->session_ms > contact->changed_ms ? contact->session_ms : contact->changed_ms;
+    }
+    return MESHSYNC_OK;
+}
+
+static void probe_absence(struct probe *probe)
+{
+    const bool share = probe_is_share(probe);
+    (void)probe_ok(probe, meshsync_contact_list(probe->space, probe_contact, probe, &probe->error));
+    for (size_t i = 0; i < probe->peers_count; i++) {
+        struct device *device = probe_device(probe, probe->peers[i].id);
+        if (device != NULL && !device->configured) {
+            device->configured = probe_is_configured(probe, &probe->peers[i]);
+        }
+    }
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        struct device *device = &probe->devices[i];
+        const bool absent = !device->connected && device->state != MESHSYNC_MEMBER_ALIVE;
+        const bool clone = share && memcmp(device->id, probe->info.founder, sizeof device->id) != 0;
+        const bool silent = device->contact_ms != 0 &&
+                            probe_age_ms(device->contact_ms) > PROBE_SILENT_MS &&
+                            probe_age_ms(device->since_ms) > PROBE_SILENT_MS;
+        device->away = device->departed ||
+                       (absent && !device->configured && (!device->writes || clone || silent));
     }
 }
 
@@ -216,6 +269,7 @@ void probe_init(struct probe *probe, const struct subject *subject, meshsync_spa
         probe->pending = probe->stats.changes_pending > 0 && probe->stats.changes_held == 0;
         probe->stalled = probe_is_stalled(probe, &probe->contents);
     }
+    probe_absence(probe);
 }
 
 void probe_fini(struct probe *probe)

@@ -9,9 +9,10 @@
 #include "doctor/findings.h"
 
 enum {
-    PROBE_SETTLE_MS = 3000,   /* Many round trips and disk syncs, even under load. */
-    PROBE_STEP_MS = 50,       /* Time between samples. */
-    PROBE_DEVICES_MAX = 4096, /* More than the failure detector tracks. */
+    PROBE_SETTLE_MS = 3000,             /* Many round trips and disk syncs, even under load. */
+    PROBE_STEP_MS = 50,                 /* Time between samples. */
+    PROBE_DEVICES_MAX = 4096,           /* More than the failure detector tracks. */
+    PROBE_SILENT_MS = 7 * 86400 * 1000, /* After this long, nobody expects a member soon. */
     PROBE_LABEL_BYTES = MESHSYNC_NAME_BYTES_MAX + 16
 };
 
@@ -35,6 +36,12 @@ struct device {
     int32_t state;                                 /* enum meshsync_member_state, or 0. */
     uint64_t since_ms;
     bool writes;
+    bool administers;
+    bool configured; /* This node was given an address of it. */
+    bool departed;
+    bool met;                 /* It has had a session with this node. */
+    bool away;                /* It is absent, and that is no fault. */
+    uint64_t contact_ms;      /* When it was last heard of, or 0. */
     bool connected;           /* It syncs the space with this node, and `link` is set. */
     meshsync_space_peer link; /* The last sample. A backlog that has cleared counts as 0. */
     uint64_t behind_first;    /* link.behind_changes at the first sample. */
@@ -63,6 +70,8 @@ struct probe {
     size_t connected_count;
     meshsync_peer_info *peers; /* The sessions and addresses of the whole node; owned. */
     size_t peers_count;
+    bool listens;
+    bool recoverable; /* The space has a recovery key. */
 
     bool pending;  /* Received changes have been waiting since the first sample. */
     bool stalled;  /* No file has made progress since then. */
@@ -82,6 +91,9 @@ void probes_settle(struct probe *probes, size_t count);
 /* Returns true for MESHSYNC_OK. Reports damage as a finding, and any other status except
  * MESHSYNC_E_END as a failure. */
 bool probe_ok(struct probe *probe, meshsync_status status);
+bool probe_is_configured(struct probe *probe, const meshsync_peer_info *peer);
+/* True if the space was made by 'share'. Its clones exit once they are complete. */
+bool probe_is_share(const struct probe *probe);
 /* Returns NULL if the device is not another member of the space. */
 struct device *probe_device(const struct probe *probe, const uint8_t *id);
 /* Formats a device as "1a2b3c4d (name)". Returns out. */

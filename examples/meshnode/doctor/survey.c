@@ -90,6 +90,9 @@ void survey_ask(struct probe *probe, struct inquiry *inquiry)
 /* Returns why no answer is to be expected from a device, or NULL. */
 static const char *survey_silence(const struct device *device)
 {
+    if (device->departed) {
+        return "it has left the space";
+    }
     if (!device->connected && device->state != MESHSYNC_MEMBER_ALIVE) {
         return device->state == MESHSYNC_MEMBER_LEFT ? "it was stopped" : "it cannot be reached";
     }
@@ -160,7 +163,8 @@ static json_t *survey_row(const struct device *device, const char *kind, const c
         device->name[0] != '\0' ? json_of_text(device->name) : json_null(), "state",
         states[known ? device->state : 0], "answer", kind, "reason",
         reason != NULL ? json_of_text(reason) : json_null(), "agrees", agrees, "seen_by");
-    if (json_object_update(row, answer) != 0) {
+    if (json_object_update(row, answer) != 0 ||
+        (device->away && !json_put(row, "away", json_true()))) {
         json_decref(row);
         row = NULL;
     }

@@ -354,12 +354,13 @@ static meshsync_status idempotency_find_lost(struct idempotency *own, const stru
         return daemon_fail(&own->error, MESHSYNC_E_BUSY, "cannot check the Idempotency-Key: %s",
                            gap.message);
     }
-    if (gap.unheard[0] != '\0') {
-        return daemon_fail(&own->error, MESHSYNC_E_BUSY,
-                           "cannot check the Idempotency-Key, because %s may hold writes that a "
-                           "restore or repair has lost; let it sync, or use a new token from "
-                           "'meshnode token create' for new requests",
-                           gap.unheard);
+    if (gap.unheard[0] != '\0' && gap.route != MESHSYNC_ROUTE_ASSUMED) {
+        return daemon_fail(
+            &own->error, MESHSYNC_E_BUSY,
+            "cannot check the Idempotency-Key, because %s may hold writes that a "
+            "restore or repair has lost; let it sync, use a new token for new "
+            "requests, or, if it is gone, run 'meshnode space caught-up SPACE --assume'",
+            gap.unheard);
     }
     (void)pthread_mutex_lock(&lost_keys.lock);
     struct lost_marks *marks = lost_keys.first;

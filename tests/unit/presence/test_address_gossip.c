@@ -209,6 +209,36 @@ static void who_was_told_is_looked_for(void **state)
     rig_close(&rig);
 }
 
+/* Every dial fails, so the rig can reuse its links whenever none is in progress. */
+static void run_apart(uint32_t hours)
+{
+    for (uint32_t i = 0; i < 60 * hours; i++) {
+        rig_run(&rig, 60000);
+        rig.links_count = rig.events_count == 0 ? 0 : rig.links_count;
+    }
+}
+
+static void a_silent_device_is_dialled_hourly(void **state)
+{
+    struct msy_mesh_event event = {.type = MSY_MESH_LISTENING, .text = "10.0.0.1:7001"};
+    (void)state;
+    rig_open(&rig, 2);
+    rig_found(&rig);
+    rig_event(&rig, 1, &event);
+    rig_join(&rig, 1);
+    rig_dial(&rig, 1, 0);
+    rig_run(&rig, 5000);
+    rig_break(&rig, 0, 1, true);
+    run_apart(1);
+    assert_true(rig.nodes[0].dialled > 100);
+    run_apart(7 * 24);
+    rig.nodes[0].dialled = rig.nodes[1].dialled = 0;
+    run_apart(10);
+    assert_in_range(rig.nodes[0].dialled, 9, 11);
+    assert_true(rig.nodes[1].dialled > 1000); /* It was given the address. */
+    rig_close(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -219,6 +249,7 @@ int main(void)
         cmocka_unit_test(an_address_from_a_near_message_is_passed_on),
         cmocka_unit_test(where_a_device_was_is_forgotten),
         cmocka_unit_test(who_was_told_is_looked_for),
+        cmocka_unit_test(a_silent_device_is_dialled_hourly),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

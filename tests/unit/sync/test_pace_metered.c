@@ -140,6 +140,17 @@ static void a_round_continues_after_an_outage(void **state)
     }
 }
 
+static void two_sessions_of_a_device_are_one_peer(void **state)
+{
+    (void)state;
+    pair(MESHSYNC_METERED_NOTES, 0);
+    rig_dial(&rig, 1, rig_clone(&rig, 0));
+    rig_run(&rig, 5000);
+    assert_int_equal(rig_sessions(&rig, 1), 2);
+    assert_int_equal(round_of(1, 1, MSY_PACE_ROUND_ALL).peers, 1);
+    rig_close(&rig);
+}
+
 static void critical_changes_go(void **state)
 {
     (void)state;
@@ -468,6 +479,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_notes_go),
         cmocka_unit_test(critical_changes_go),
+        cmocka_unit_test(two_sessions_of_a_device_are_one_peer),
         cmocka_unit_test(rounds_go_on_where_they_ended),
         cmocka_unit_test(rounds_count_what_is_sent),
         cmocka_unit_test(rounds_send_as_well),

@@ -580,6 +580,8 @@ pub type meshsync_log_fn = Option<unsafe extern "C" fn(*mut c_void, i32, *const 
 pub type meshsync_realloc_fn = Option<unsafe extern "C" fn(*mut c_void, *mut c_void, usize, usize) -> *mut c_void>;
 /// Supplies the secret that protects a node (encryption.h). The function writes up to MESHSYNC_SECRET_BYTES_MAX bytes to `secret`, which the library wipes, and their number to `len`. If it has no secret, it returns an error status and may write a message to `error`.
 pub type meshsync_secret_fn = Option<unsafe extern "C" fn(*mut c_void, i32, *mut u8, *mut usize, *mut meshsync_error) -> meshsync_status>;
+/// Receives one contact, which is valid during the call. It must not call the library.
+pub type meshsync_contact_fn = Option<unsafe extern "C" fn(*const meshsync_contact, *mut c_void) -> meshsync_status>;
 /// Receives a collection and an encoded path. Returns 0 to continue, or else cancels the call.
 pub type meshsync_survivor_fn = Option<unsafe extern "C" fn(*mut c_void, *const c_char, meshsync_bytes) -> i32>;
 /// Receives one path on the calling thread. Returns 0 to continue, or any other value to stop.
@@ -1716,6 +1718,25 @@ pub struct meshsync_compact_report {
 }
 default!(meshsync_compact_report, size);
 layout!(meshsync_compact_report 168: size 0, changes 8, bytes 16, looked_at 24, readable_ms 32, held_ms 40, held_by 48, device 52, name 84, reserved 149, trimmed 152, permanent_bytes 160);
+/// What this node has stored about its contact with a device. Times are Unix milliseconds.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct meshsync_contact {
+    /// The library sets this to the sizeof of the struct.
+    pub size: usize,
+    /// The device's node id.
+    pub device: [u8; 32],
+    /// The time of its last change, by its own clock, or 0 if unknown.
+    pub changed_ms: u64,
+    /// When it last synced directly with this node, or 0 if unknown. This can lag during a session, and for a minute afterwards.
+    pub session_ms: u64,
+    /// 1 if its last change announced that it left the space.
+    pub departed: i32,
+    /// Always 0.
+    pub reserved: i32,
+}
+default!(meshsync_contact, size);
+layout!(meshsync_contact 64: size 0, device 8, changed_ms 40, session_ms 48, departed 56, reserved 60);
 /// Restricts a diff. If all members are 0, the whole space is compared.
 #[repr(C)]
 #[derive(Clone, Copy)]
@@ -3915,6 +3936,10 @@ unsafe extern "C" {
     pub fn meshsync_shrink(folder: *const c_char, freed_bytes: *mut u64, error: *mut meshsync_error) -> meshsync_status;
     /// Convert the node in `options-\>path`, with its files and synced folders, to the format of a release, which the node then keeps writing. The format of 0.4 and 0.5 needs less disk space. A rollback to 0.3 first checks that everything can be converted, and otherwise changes nothing. No node may have the folder open. After a crash, this release still reads all data, and the call can be repeated.
     pub fn meshsync_migrate(options: *const meshsync_options, release: *const c_char, error: *mut meshsync_error) -> meshsync_status;
+    /// Call for each device that meshsync_access_next() lists, in the same order. A result other than MESHSYNC_OK ends the list, and is returned.
+    pub fn meshsync_contact_list(space: *mut meshsync_space, callback: meshsync_contact_fn, user: *mut c_void, error: *mut meshsync_error) -> meshsync_status;
+    /// Find out whether an address from meshsync_peer_at() was given by the user or by a ticket. The node dials such an address forever, whereas it spends less effort on addresses that it learned.
+    pub fn meshsync_peer_is_configured(node: *mut meshsync_node, address: *const c_char, configured: *mut i32, error: *mut meshsync_error) -> meshsync_status;
     /// Compare two versions of a space. meshsync_diff_next() returns the differences in order of collection and key, with the values that a deep scan of each version would return. Collections are read with their current type and view. The cost depends on how much was written between the two versions, not on the size of the data.
     pub fn meshsync_diff_open(space: *mut meshsync_space, before: *const c_char, after: *const c_char, options: *const meshsync_diff_options, diff: *mut *mut meshsync_diff, error: *mut meshsync_error) -> meshsync_status;
     /// Get the next difference.

@@ -19,8 +19,10 @@ export const linkOf = (from, to) => from.peers.find((peer) => peer.id === to.id)
 export const isLost = (self, member) => member !== self && member.state !== "alive"
   && (member.state !== "unknown" || !linkOf(self, member));
 
-/** This node, and then the others by name. @param {Page} page @param {Survey} survey */
-export const membersOf = (page, { nodes }) => [nodes[0], ...nodes.slice(1).sort(
+/** This node, and then by name the others that are not away.
+ * @param {Page} page @param {Survey} survey */
+export const membersOf = (page, { nodes: [self, ...others] }) => [self, ...others.filter(
+  ({ away }) => !away).sort(
   (a, b) => page.nameOf(a.id).localeCompare(page.nameOf(b.id), "en", { numeric: true }))];
 
 /** @param {Tone} tone @param {string} text @returns {Condition} */

@@ -40,6 +40,10 @@ function verdict(page, [self, ...others], findings) {
   if (error) {
     return ["bad", "This node needs attention", visible(error.summary)];
   }
+  if (all.length === 0 && page.survey.lines[0].nodes.length > 1) {
+    return ["plain", "No other node is online", ["The others are away or have left. See ",
+      command(`meshnode access ${quote(page.space.name)}`)]];
+  }
   if (all.length === 0) {
     return ["plain", "This is the only node", ["To add another, create a ticket with ",
       command(`meshnode space invite ${quote(page.space.name)}`)]];

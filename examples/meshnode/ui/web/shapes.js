@@ -58,6 +58,7 @@
  *   behind: number, digests: string}} Link
  * @typedef {{id: string, name: string | null, state: string, answer: string,
  *   reason: string | null, time_ms: number | null, release: string | null,
+ *   away?: boolean,
  *   agrees: boolean | null, truncated: boolean, peers: Link[], findings: Finding[]}} Member
  * @typedef {{asked_ms: number | null, not_asked: string | null, nodes: Member[]}} Survey
  */
