@@ -370,7 +370,7 @@ void msy_tag_scan_changed(struct msy_files_space *own)
 void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event)
 {
     struct msy_tag_scan *tags = own->tags;
-    if (event->type != MESHSYNC_EVENT_PUT || !msy_control_is(event->key, "tag") ||
+    if (event->value.type != MESHSYNC_VALUE_MSGPACK || !msy_control_is(event->key, "tag") ||
         tags->new_count == TAG_SCAN_NEW_MAX) {
         tags->has_changed = true;
     } else if (msy_tag_name_in(event->key, tags->new_names[tags->new_count])) {
