@@ -954,7 +954,7 @@ const struct api_case api_cases[] = {
     {"meshsync_folder_add meshsync_folder_remove meshsync_folder_sync meshsync_folder_list "
      "meshsync_folder_get meshsync_folder_release meshsync_folder_restore meshsync_folder_approve "
      "meshsync_folder_publish meshsync_folder_at meshsync_folder_get_info meshsync_file_key "
-     "meshsync_file_path meshsync_folder_verify",
+     "meshsync_file_path meshsync_folder_verify meshsync_folder_stall_at",
      case_folder},
     {"meshsync_mailbox_create meshsync_mailbox_ticket meshsync_mailbox_set_quota "
      "meshsync_mailbox_delete meshsync_mailbox_get_info meshsync_mailbox_next "
