@@ -12,13 +12,14 @@
 /* This many arrivals are required, which leaves most places to the members that write. */
 enum { RANK_ARRIVALS = 32 };
 
-enum rank_class { RANK_REQUIRED, RANK_PREFERRED, RANK_PRESENT, RANK_DEPARTED };
+enum rank_class { RANK_REQUIRED, RANK_PREFERRED, RANK_PRESENT, RANK_VISITOR, RANK_DEPARTED };
 
 struct rank_entry {
     uint8_t device[32];
     enum rank_class class;
     uint64_t at_ms; /* Orders the entries of one class. */
     uint64_t wrote_ms;
+    bool visits; /* A reader that was never recalled, such as a job that vanished unannounced. */
 };
 
 meshsync_bytes msy_recall_path(uint8_t path[MESHSYNC_PATH_BYTES_MAX], const uint8_t *device)
@@ -110,6 +111,8 @@ static meshsync_status rank_describe(const struct msy_ranking *in,
     }
     entry->at_ms = recalled_ms > joined_ms ? recalled_ms : joined_ms;
     entry->wrote_ms = last.at_ms;
+    entry->visits = in->perms != NULL && recalled_ms == 0 &&
+                    msy_perms_now(in->perms, entry->device).actions == MSY_ACTION_READ;
     entry->class = last.departed && recalled_ms <= last.at_ms ? RANK_DEPARTED : RANK_PRESENT;
     if (in->perms != NULL && msy_perms_now(in->perms, entry->device).level < MSY_RULES_LEVELS) {
         entry->class = RANK_REQUIRED;
@@ -140,6 +143,8 @@ static size_t rank_sort(const struct msy_ranking *in, struct rank_entry *entries
             required < MSY_RECIPIENTS_REQUIRED_MAX) {
             entry->class = RANK_REQUIRED;
             arrivals += 1;
+        } else if (entry->class == RANK_PRESENT && entry->visits) {
+            entry->class = RANK_VISITOR;
         }
         required += entry->class == RANK_REQUIRED ? 1 : 0;
         for (size_t k = 0; k < 2 && entry->class != RANK_REQUIRED; k++) {

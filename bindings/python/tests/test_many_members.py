@@ -27,7 +27,7 @@ def template(tmp_path_factory):
         for name, role in ("laptop", "writer"), ("viewer", "reader"):
             with ms.open(root / name) as node:
                 node.join(space.invite(role=role), wait=60).wait_relay(60)
-        ticket = space.invite(role="reader")
+        ticket = space.invite(role="writer")
         space.wait_relay(60)
         space.create_bundle(root / "first")
     with ms.open(root / "collector", network=False) as collector:
@@ -121,6 +121,16 @@ def test_a_recent_writer_and_a_newcomer_get_changes_and_files(ticket):
     with ms.open("office"), ms.open("newcomer") as node:
         files = node.join(ticket, wait=60).files("f")
         assert files.read("early", timeout=60) == b"x" * 100_000
+    assert "office" in visit("laptop")
+
+
+def test_readers_do_not_displace_an_older_writer(ticket):
+    with offline("office") as space:
+        space.node.apply_bundle("jobs")
+        for job in sorted(space.access(), key=lambda member: member.joined)[100:104]:
+            space.grant(job, "reader")
+    write("office")
+    visit("office")
     assert "office" in visit("laptop")
 
 
