@@ -5,6 +5,7 @@
 #include "replica/install_rebuild.h"
 
 #include "base/error.h"
+#include "log/unreconciled.h"
 #include "replica/background.h"
 #include "replica/common.h"
 #include "state/state.h"
@@ -23,6 +24,10 @@ static const char *rebuilt_failure(meshsync_status status)
         return "its state is wrong, but replacing it would delete the version \"previous-copy\": "
                "export what you need from that, drop it, and try again";
     }
+    if (status == MESHSYNC_E_STATE) {
+        return "it is unreconciled, so only a signed snapshot can correct it: compact the space on "
+               "a signer, and sync with that node";
+    }
     if (status == MESHSYNC_E_STORE_CORRUPT) {
         return "its log is damaged or incomplete: let it sync and verify it, or rejoin the space";
     }
@@ -36,14 +41,18 @@ meshsync_status msy_install_rebuild(struct msy_replica *replica, struct msy_spac
                                     const struct msy_replica_event *event)
 {
     meshsync_error error;
+    bool unreconciled = false;
     meshsync_status status = msy_install_state(replica);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_unreconciled(replica->txn, space->number, &unreconciled);
+    }
     if (status != MESHSYNC_OK) {
         return status;
     }
     struct msy_install *install = replica->install;
     if (event->erase == MSY_COPY_REBUILD && msy_install_rebuilding(replica) == NULL) {
         install->rebuild.space = space->first;
-        install->rebuild.status = MESHSYNC_E_BUSY;
+        install->rebuild.status = unreconciled ? MESHSYNC_E_STATE : MESHSYNC_E_BUSY;
         msy_background_request(replica, MSY_JOB_INSTALL);
     }
     if (msy_install_rebuilding(replica) == space) {

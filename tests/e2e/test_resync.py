@@ -62,8 +62,21 @@ def offline(scene: Scene, checks: Checks) -> None:
     must(wrong, "space", "compact", "s", "--drop-previous")
 
 
+def compacted(scene: Scene, checks: Checks) -> None:
+    """A snapshot is computed from the log, so the wrong state does not become a part of it."""
+    wrong, right = unpack(scene)
+    do(wrong, "mset", "s", "m", "other", "f", "sealed")
+    do(wrong, "space", "compact", "s")
+    new = scene.join(wrong, "new")
+    for source, target in ((wrong, new), (new, wrong), (wrong, right), (wrong, new)):
+        scene.carry(source, target)
+    checks.equal(lines(must(wrong, "space", "resync", "s", "--json"))[0], DIFFERENCE, "replaced")
+    for node in (right, new):
+        checks.equal(do(node, "digest", "s"), do(wrong, "digest", "s"), "converged")
+
+
 def test(checks: Checks) -> None:
-    run_scenes(checks, connected, offline)
+    run_scenes(checks, connected, offline, compacted)
 
 
 if __name__ == "__main__":

@@ -849,6 +849,11 @@ static void test_stubs_are_joined_or_deleted(void **state)
             send_changes(&hub, &node, 0);
         }
         make_stubs(&node, after, after + 3, variant >= 2);
+        if (variant >= 2) { /* A rebuild from this log would vouch for a wrong state. */
+            struct msy_replica_event rebuild = {
+                .type = MSY_REPLICA_COMPACT, .space = node.space, .erase = MSY_COPY_REBUILD};
+            assert_int_equal(kit_step(&node, &rebuild).status, MESHSYNC_E_STATE);
+        }
         assert_verifies(&node);
         write_history(&hub);
         send_changes(&archive, &hub, 0);
