@@ -5,7 +5,7 @@
 #include "replica/install_rebuild.h"
 
 #include "base/error.h"
-#include "log/unreconciled.h"
+#include "log/log.h"
 #include "replica/background.h"
 #include "replica/common.h"
 #include "state/state.h"

@@ -4,13 +4,16 @@ new spaces. Plain SQLite and the written rows are the oracles."""
 
 import json
 import os
+import shutil
 import sqlite3
 import sys
+import urllib.request
 
 from broker_cases import RAW, Driver
 from broker_servers import Mosquitto
 from harness import MESHNODE, Place, concurrently, main, section, wait
 from postgres_kit import Database
+from scrape import url_of
 from servers import Postgres
 from sink_support import RELAY, Tap
 
@@ -120,6 +123,63 @@ def interrupted_reset(checks, place):
                   ("device-a", "put", "k")], "no other space interrupts a reset")
 
 
+def restored_hub(checks, place):
+    def carry(source, target, name):
+        source.must("bundle", "create", name, place.path("bundle"))
+        target.must("bundle", "apply", place.path("bundle"))
+        os.unlink(place.path("bundle"))
+
+    def admit(name):
+        enrol(hub, name)
+        ticket = hub.must("space", "invite", name, "--role", "writer").one()["ticket"]
+        device.must("space", "join", ticket)
+        carry(hub, device, name)
+        carry(device, hub, name)
+        return ticket
+
+    hub, device = place.node("hub"), place.node("device", None)
+    tap = Tap(hub, **MANY, start="now").start()
+    hub.stop()
+    for name in ("device-a", "device-b"):
+        admit(name)
+        hub.must("access", "grant", name, device.must("id").one()["id"], "member")
+        hub.must("put", name, "c", "old", "1")
+    checks.equal(seen(tap.start().until(space="device-b")),
+                 [("device-a", "put", "old"), ("device-b", "put", "old")], "an enrolment is no gap")
+    hub.stop()
+    hub.must("backup", place.path("backup"))
+    ticket = admit("device-c")
+    shutil.rmtree(hub.folder)
+    hub.must("restore", place.path("backup"))
+    hub.must("space", "join", ticket)
+    tap.start().batch()  # The first space keeps its turn while the devices return.
+    for name in ("device-a", "device-b", "device-c"):
+        device.must("put", name, "c", "outage", "1")
+        carry(device, hub, name)
+    hub.stop()
+    enrol(hub, "device-d", last="1")
+    checks.equal([e for e in seen(tap.start().until(key="last")) if e[1] == "put"][:-1],
+                 [(f"device-{n}", "put", "outage") for n in "abc"], "all rows since the backup")
+
+
+def reports(checks, place):
+    node = place.node("reports")
+    enrol(node, "device-a")
+    enrol(node, "device-eu", "--require-label", "eu")
+    node.configure(section("sink", "out", MANY, driver="exec", command="/bin/true"))
+    node.start(extra=("--http", "0"))
+    checks.that(wait(lambda: "sink/out" in node.run("doctor", "device-a").out), "its space")
+    checks.that("sink/out" not in node.run("doctor", "s").out, "another space")
+    for scope in ((), ("--space", "device-a")):
+        token = node.must("token", "create", "t-", "--role", "admin", *scope).one()["token"]
+        for route in ("connectors", "doctor"):
+            request = urllib.request.Request(f"{url_of(node, 'http')}/v1/spaces/device-a/{route}",
+                                             headers={"Authorization": "Bearer " + token})
+            with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as got:
+                checks.equal(b"sink" in got.read(), not scope, f"{route} with the scope {scope}")
+    node.stop()
+
+
 def postgres(checks, place):
     def expect(what):
         db.expect(checks, lambda: db.sql("select to_regclass('c')") and json.loads(
@@ -161,7 +221,8 @@ def broker(checks, place):
 def test(checks):
     with Place("many-spaces") as place:
         os.chmod(place.write("relay", RELAY), 0o755)
-        concurrently(checks, [thousand, turns, interrupted_reset, postgres, broker], place)
+        concurrently(checks, [thousand, turns, interrupted_reset, restored_hub, reports, postgres,
+                              broker], place)
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@
 #include "connect/warnings.h"
 #include "doctor/findings.h"
 #include "home_paths.h"
+#include "http/server.h"
 #include "print.h"
 
 const char *connector_state_name(enum connector_state state)
@@ -121,7 +122,8 @@ static bool command_next(struct cli_context *ctx, struct connector_status *at, i
 {
     if (ctx->daemon != NULL) {
         while (connectors_next(at)) {
-            if (ctx->space == NULL || strcmp(meshsync_space_name(ctx->space), at->space) == 0) {
+            if (ctx->space == NULL || connector_belongs_to(at, meshsync_space_name(ctx->space),
+                                                           http_may_use_all_spaces(ctx))) {
                 return true;
             }
         }

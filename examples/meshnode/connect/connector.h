@@ -107,8 +107,10 @@ void sink_spaces_run(struct connector *connector);
 /* Called before any new connector starts, so that start = now precedes the writes of new sources,
  * and is durable once the node is ready. */
 void sink_prepare(const struct connector *connector);
+/* Called before the node goes online, so that start = now misses nothing after a restore. */
+void sink_note_restore(meshsync_node *node, const struct connector_settings *settings);
 
-/* Moves a sink with many_spaces to the first matching space from *index on, and advances *index.
+/* Moves a sink to the first matching space from *index on, and advances *index.
  * At the end, it leaves the sink without a space, and returns false. */
 bool sink_spaces_next(struct connector *connector, uint32_t *index);
 
@@ -187,6 +189,8 @@ bool connector_load(struct connector *connector, const char *key, char **text);
 /* NULL deletes the key. */
 bool connector_save(struct connector *connector, const char *key, const char *text);
 
+/* Writes a value's key in the local state to `key`, of STATE_KEY_BYTES, and returns it. */
+const char *connector_key(const struct connector *connector, const char *name, char *key);
 /* Stores the entries of an object in one commit, and empties it. */
 bool connector_save_all(struct connector *connector, json_t *entries);
 

@@ -2,6 +2,7 @@
 /* Starts, replaces and stops the connectors of a running node. */
 #include "connect/service.h"
 
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -171,6 +172,19 @@ static void service_stop(struct daemon *daemon)
 
 const struct daemon_service connectors_service = {
     .start = service_apply, .reload = service_apply, .stop = service_stop};
+
+void connectors_prepare(meshsync_node *node, const struct settings *settings)
+{
+    for (size_t i = 0; i < settings->connectors_count; i++) {
+        sink_note_restore(node, &settings->connectors[i]);
+    }
+}
+
+bool connector_belongs_to(const struct connector_status *status, const char *space, bool sees_all)
+{
+    return status->many_spaces ? sees_all && fnmatch(status->space, space, 0) == 0
+                               : strcmp(status->space, space) == 0;
+}
 
 bool connectors_next(struct connector_status *status)
 {

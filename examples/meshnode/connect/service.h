@@ -25,6 +25,7 @@ struct connector_status {
     char driver[256];
     char owner[2 * MESHSYNC_NODE_ID_BYTES + 1];
     char error[CONNECTOR_ERROR_BYTES];
+    bool many_spaces; /* `space` is a pattern. */
     enum connector_state state;
     pid_t pid;
     uint64_t restarts, processed, lag_ms, dead_letters;
@@ -43,6 +44,11 @@ extern const struct daemon_service connectors_service;
 
 /* Has the drivers validate the sections that `now`, which may be NULL, does not have. */
 void connectors_check(struct settings *settings, const struct settings *now);
+/* Called before the node goes online. */
+void connectors_prepare(meshsync_node *node, const struct settings *settings);
+/* Whether a report on `space` includes the connector. The state of a sink with a pattern tells of
+ * other spaces, so it is only for a reader who `sees_all` of them. */
+bool connector_belongs_to(const struct connector_status *status, const char *space, bool sees_all);
 /* Advances *status, which starts as zeros, to the next connector in the order of the labels.
  * Returns false after the last. */
 bool connectors_next(struct connector_status *status);

@@ -70,7 +70,8 @@ static bool sink_step(struct sink *sink, enum sink_pause *pause)
     if (feed->peeked && sink->window.first == NULL) {
         connector_log(sink->connector, MESHSYNC_LOG_WARN,
                       "resetting: compaction, an installed snapshot or a change of access left a "
-                      "gap in the feed");
+                      "gap in the feed of '%s'",
+                      connector_space_name(sink->connector));
         return sink_reset_begin(sink, &feed->event.cursor);
     }
     *pause = feed->peeked ? PAUSE_DRIVER : PAUSE_IDLE;

@@ -5,6 +5,10 @@
 #include <string.h>
 
 #include "connect/sink.h"
+#include "connect/state.h"
+
+/* The end of the feed before a restored node first went online. */
+#define POSITION_RESTORED_KEY "restored"
 
 /* Identifies the keys that the receiver holds. The order of the collections does not matter. */
 static json_t *position_scope(const struct connector_settings *settings)
@@ -111,16 +115,86 @@ static meshsync_status position_parse(struct sink *sink, const json_t *json)
     return status;
 }
 
+/* Replaces *cursor if `text`, which may be NULL, is a cursor of this store. */
+static bool position_take_cursor(meshsync_space *space, const char *text, meshsync_cursor *cursor)
+{
+    meshsync_feed_options options = {.size = sizeof options};
+    meshsync_feed *feed = NULL;
+    const bool valid = text != NULL &&
+                       meshsync_cursor_parse(text, &options.from, NULL) == MESHSYNC_OK &&
+                       meshsync_feed_open(space, &options, &feed, NULL) != MESHSYNC_E_INVALID;
+    meshsync_feed_close(feed);
+    *cursor = valid ? options.from : *cursor;
+    return valid;
+}
+
+static meshsync_status position_note_restore(const struct connector *connector, json_t *entries,
+                                             meshsync_error *error)
+{
+    meshsync_catch_up state = {.size = sizeof state};
+    meshsync_cursor cursor = {.len = 0};
+    char key[STATE_KEY_BYTES];
+    char end[2 * MESHSYNC_CURSOR_BYTES_MAX];
+    char *text = NULL;
+    meshsync_status status = meshsync_space_catch_up_get(connector->space, &state, error);
+    if (status != MESHSYNC_OK || state.cause != MESHSYNC_GAP_RESTORED) {
+        return status;
+    }
+    status = state_get(connector->node, connector_key(connector, POSITION_RESTORED_KEY, key), &text,
+                       error);
+    if (status == MESHSYNC_OK && !position_take_cursor(connector->space, text, &cursor)) {
+        status = meshsync_space_cursor(connector->space, &cursor, error);
+        meshsync_cursor_format(&cursor, end);
+        status = json_put(entries, key, json_string(end)) ? status : MESHSYNC_E_NO_MEMORY;
+    }
+    free(text);
+    return status;
+}
+
+void sink_note_restore(meshsync_node *node, const struct connector_settings *settings)
+{
+    struct connector early = {.node = node, .settings = settings};
+    meshsync_error error = {.message = "out of memory"};
+    meshsync_status status = MESHSYNC_OK;
+    if (settings->role != CONNECTOR_SINK || !settings->start_now) {
+        return;
+    }
+    json_t *entries = json_object();
+    for (uint32_t i = 0; status == MESHSYNC_OK && sink_spaces_next(&early, &i);) {
+        status = position_note_restore(&early, entries, &error);
+    }
+    if (status == MESHSYNC_OK && json_object_size(entries) > 0) {
+        status = state_put_all(node, entries, &error);
+    }
+    if (status != MESHSYNC_OK) {
+        connector_log(&early, MESHSYNC_LOG_WARN, "may miss the first changes after a restore: %s",
+                      error.message);
+    }
+    json_decref(entries);
+}
+
+/* A reset without keys does not replace the changes that have arrived since a restore. */
+static bool position_replace(struct sink *sink, meshsync_cursor cursor)
+{
+    char *text = NULL;
+    const bool good =
+        !sink->settings->start_now || connector_load(sink->connector, POSITION_RESTORED_KEY, &text);
+    (void)position_take_cursor(sink->connector->space, text, &cursor);
+    free(text);
+    return good && sink_reset_begin(sink, &cursor);
+}
+
 static bool position_resume(struct sink *sink, const json_t *json, const meshsync_cursor *end)
 {
     struct connector *connector = sink->connector;
     const bool now = sink->settings->start_now;
     const meshsync_status status = position_parse(sink, json);
     if (status == MESHSYNC_E_INVALID) {
-        connector_log(
-            connector, MESHSYNC_LOG_WARN,
-            "resetting: the saved position does not belong to this store, as after a restore");
-        return sink_reset_begin(sink, end);
+        connector_log(connector, MESHSYNC_LOG_WARN,
+                      "resetting: the saved position does not belong to this store, as after a "
+                      "restore (space '%s')",
+                      connector_space_name(connector));
+        return position_replace(sink, *end);
     }
     if (!sink_check(sink, status)) {
         return false;
@@ -156,7 +230,8 @@ static bool position_awaited(const struct connector *connector, bool note, bool 
 }
 
 /* Stores the first position for start = now. All of a space that appeared later is new, unless
- * this node may have had the space before. An invalid position then causes a reset. */
+ * this node may have had the space before. An invalid position then causes a reset. A pattern
+ * makes no such exception, because a restored hub rejoins the spaces that its backup lacks. */
 static bool position_start_now(struct connector *connector)
 {
     meshsync_cursor cursor = {.len = 0};
@@ -171,7 +246,8 @@ static bool position_start_now(struct connector *connector)
                  (awaited ||
                   meshsync_space_cursor(connector->space, &cursor, &error) == MESHSYNC_OK)) ||
                 connector_retry(connector, "%s", error.message));
-        const bool returns = state.cause > MESHSYNC_GAP_JOINED && (awaited || state.has_data == 0);
+        const bool returns = state.cause > MESHSYNC_GAP_JOINED &&
+                             (awaited ? !connector->settings->many_spaces : state.has_data == 0);
         good = good && (returns ? connector_save(connector, RECORD_CURSOR_KEY, "{}")
                                 : sink_position_adopt(connector, &cursor, false));
     }
@@ -225,11 +301,16 @@ bool sink_position_load(struct sink *sink)
     char *text = NULL;
     bool good = sink_check(sink, meshsync_space_cursor(connector->space, &end,
                                                        &sink->values.reading.error)) &&
-                (!sink->settings->start_now || position_start_now(connector)) &&
                 connector_load(connector, RECORD_CURSOR_KEY, &text);
+    const bool is_first = text == NULL;
+    if (good && is_first && sink->settings->start_now) {
+        good = position_start_now(connector) && connector_load(connector, RECORD_CURSOR_KEY, &text);
+    }
     if (good && text != NULL) {
         json_t *json = json_loads(text, 0, NULL);
         good = position_resume(sink, json, &end);
+        /* Earlier access decisions cannot have outdated a receiver that has got nothing. */
+        sink->ahead.decision_lsn = is_first ? 0 : sink->ahead.decision_lsn;
         json_decref(json);
     } else {
         good = good && sink_reset_begin(sink, &end);

@@ -47,10 +47,13 @@ static void rota_leave(struct connector *connector)
 
 bool sink_spaces_next(struct connector *connector, uint32_t *index)
 {
+    const char *wanted = connector->settings->space;
     while (meshsync_space_at(connector->node, (*index)++, &connector->space) == MESHSYNC_OK) {
         const char *name = meshsync_space_name(connector->space);
         const uint8_t *id = meshsync_space_id(connector->space);
-        if (name != NULL && id != NULL && fnmatch(connector->settings->space, name, 0) == 0) {
+        if (name != NULL && id != NULL &&
+            (connector->settings->many_spaces ? fnmatch(wanted, name, 0) : strcmp(wanted, name)) ==
+                0) {
             (void)snprintf(connector->turn, sizeof connector->turn, "%s", name);
             meshsync_hex_format(id, MESHSYNC_SPACE_ID_BYTES, connector->space_id);
             return true;

@@ -535,6 +535,7 @@ struct supervisor *supervisor_new(struct daemon *daemon, const struct settings *
     status->state = CONNECTOR_STARTING;
     (void)snprintf(status->label, sizeof status->label, "%s", settings->label);
     (void)snprintf(status->space, sizeof status->space, "%s", settings->space);
+    status->many_spaces = settings->many_spaces;
     (void)snprintf(status->driver, sizeof status->driver, "%s", path_file_name(settings->driver));
     return own;
 }

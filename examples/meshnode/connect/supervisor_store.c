@@ -23,8 +23,7 @@ static bool store_check(struct connector *connector, meshsync_status status,
            connector_retry(connector, "cannot use the connector's local state: %s", error->message);
 }
 
-static const char *store_key(const struct connector *connector, const char *name,
-                             char key[STATE_KEY_BYTES])
+const char *connector_key(const struct connector *connector, const char *name, char *key)
 {
     (void)snprintf(key, STATE_KEY_BYTES, "value/%s/%s/%s", connector->settings->label,
                    connector->space_id, name);
@@ -35,9 +34,9 @@ bool connector_load(struct connector *connector, const char *key, char **text)
 {
     meshsync_error error = {.status = MESHSYNC_OK};
     char full[STATE_KEY_BYTES];
-    return store_check(connector,
-                       state_get(connector->node, store_key(connector, key, full), text, &error),
-                       &error);
+    return store_check(
+        connector, state_get(connector->node, connector_key(connector, key, full), text, &error),
+        &error);
 }
 
 bool connector_save(struct connector *connector, const char *key, const char *text)
@@ -45,14 +44,15 @@ bool connector_save(struct connector *connector, const char *key, const char *te
     meshsync_error error = {.status = MESHSYNC_OK};
     char full[STATE_KEY_BYTES];
     if (connector->deferred != NULL) {
-        return json_put(connector->deferred, store_key(connector, key, full),
+        return json_put(connector->deferred, connector_key(connector, key, full),
                         text != NULL ? json_string_nocheck(text) : json_null()) ||
                connector_retry(connector, "out of memory");
     }
     return connector_flush_letters(connector) &&
-           store_check(connector,
-                       state_put(connector->node, store_key(connector, key, full), text, &error),
-                       &error);
+           store_check(
+               connector,
+               state_put(connector->node, connector_key(connector, key, full), text, &error),
+               &error);
 }
 
 bool connector_save_all(struct connector *connector, json_t *entries)

@@ -19,6 +19,7 @@
 #include "config/reload.h"
 #include "config/spaces.h"
 #include "connect/letters_erase.h"
+#include "connect/service.h"
 #include "daemon/control.h"
 #include "daemon/guest.h"
 #include "daemon/log.h"
@@ -405,6 +406,7 @@ static int run_serve(struct cli_context *ctx, const sigset_t *signals)
     }
     if (code == CLI_EXIT_DONE) {
         sources_prepare(ctx->daemon);
+        connectors_prepare(ctx->node, ctx->daemon->settings);
         code = run_start(ctx, &queue);
     }
     if (code == CLI_EXIT_DONE) {

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Checks the connectors of a running node. */
 #include <inttypes.h>
-#include <string.h>
 
 #include "connect/service.h"
 #include "connect/warnings.h"
 #include "doctor/checks.h"
+#include "http/server.h"
 
 enum { CHECK_LAG_MS_MAX = 5 * 60 * 1000 }; /* As in the alert ConnectorStalled. */
 
@@ -27,15 +27,17 @@ static void check_connector_warnings(struct report *report, meshsync_node *node,
 }
 
 void check_connectors(struct report *report, meshsync_node *node, struct finding_origin origin,
-                      bool replicated)
+                      const struct cli_context *reader)
 {
+    const bool replicated = reader == NULL;
+    const bool sees_all = !replicated && http_may_use_all_spaces(reader);
     const char *only = origin.space;
     for (struct connector_status at = {.pid = 0}; connectors_next(&at);) {
         const bool failed = at.state == CONNECTOR_FAILED || at.state == CONNECTOR_REJECTING;
-        if (only != NULL && strcmp(only, at.space) != 0) {
+        if (only != NULL && !connector_belongs_to(&at, only, sees_all)) {
             continue;
         }
-        origin.space = at.space;
+        origin.space = only != NULL ? only : at.space;
         if (at.error[0] != '\0' || at.lag_ms > CHECK_LAG_MS_MAX) {
             report_add(report, &origin,
                        failed ? FINDING_CONNECTOR_FAILED : FINDING_CONNECTOR_STALLED, NULL, "%s %s",

@@ -8,10 +8,11 @@
 /* Runs all checks of a space. The findings name no other space and none of its devices. */
 void check_space(struct probe *probe);
 
-/* Checks the connectors of origin.space, or all if it is NULL. A report that will be `replicated`
- * omits their errors, which may describe systems that the other members must not know. */
+/* Checks the connectors of origin.space, or all if it is NULL. Without a `reader`, the report will
+ * be replicated, and omits their errors, which may describe systems that the other members must not
+ * know. */
 void check_connectors(struct report *report, meshsync_node *node, struct finding_origin origin,
-                      bool replicated);
+                      const struct cli_context *reader);
 
 /* Returns false if the node hosts no mailboxes. */
 bool check_mailboxes(struct report *report, meshsync_node *node, struct finding_origin origin);

@@ -280,7 +280,7 @@ int cmd_doctor(struct cli_context *ctx, int argc, char **argv)
     }
     const struct finding_origin origin = {
         .node = doctor.subject.id, .dir = doctor.subject.dir, .space = argc > 0 ? argv[0] : NULL};
-    check_connectors(&doctor.report, doctor.subject.node, origin, false);
+    check_connectors(&doctor.report, doctor.subject.node, origin, ctx);
     if (cli_given(&ctx->args, CLI_OPT_MESH)) {
         doctor_survey(&doctor, &patience);
     }

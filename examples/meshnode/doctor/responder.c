@@ -51,7 +51,7 @@ static void responder_write(struct probe *probe, uint64_t request)
 {
     probes_settle(probe, 1);
     check_space(probe);
-    check_connectors(probe->report, probe->subject->node, probe->origin, true);
+    check_connectors(probe->report, probe->subject->node, probe->origin, NULL);
     json_t *answer = answer_new(probe);
     char *text = answer_encode(answer, &probe->origin, request);
     if (text == NULL) {

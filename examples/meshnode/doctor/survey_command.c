@@ -96,7 +96,7 @@ int cmd_survey(struct cli_context *ctx, int argc, char **argv)
         survey_ask(&probe, &inquiry);
     }
     check_space(&probe);
-    check_connectors(probe.report, subject.node, probe.origin, false);
+    check_connectors(probe.report, subject.node, probe.origin, ctx);
     survey_wait(&probe, &inquiry, &patience);
     json_t *result = survey_result(&probe, &inquiry);
     code = report.error.status == MESHSYNC_OK ? survey_print(ctx, result)

@@ -18,6 +18,10 @@ bool http_is_request(const struct cli_context *ctx);
 bool http_may_only_read(const struct cli_context *ctx);
 /* Returns false for a request whose token is limited to another space. */
 bool http_may_use_space(const struct cli_context *ctx, const char *name);
+static inline bool http_may_use_all_spaces(const struct cli_context *ctx)
+{
+    return http_may_use_space(ctx, ""); /* No token is limited to this name. */
+}
 /* Returns true for a request with If-Match or If-None-Match. */
 bool http_has_condition(const struct cli_context *ctx);
 /* Evaluates them for the current entry, or NULL if there is none. Returns an exit code. */
