@@ -486,7 +486,7 @@ static meshsync_status serve_record(struct msy_mesh *mesh, struct msy_store_txn 
         return status;
     }
     if (status != MESHSYNC_OK || !msy_serve_can_stream(mesh, txn, link, channel, lsn, &record)) {
-        msy_serve_skip_chain(link, channel, status == MESHSYNC_OK ? &record : NULL);
+        msy_serve_skip_chain(txn, link, channel, status == MESHSYNC_OK ? &record : NULL);
         *bytes = MSY_MESSAGE_HEAD_BYTES;
         return MESHSYNC_OK;
     }

@@ -27,6 +27,18 @@ enum msy_stream_gaps msy_serve_gaps_mode(const struct msy_mesh_link *link,
     return channel->vector_known || lacks ? MSY_GAPS_CUT : MSY_GAPS_SKIP;
 }
 
+/* True if the peer can get the stream's next change with a snapshot that we hold. */
+static bool gaps_in_snapshot(struct msy_store_txn *txn, const struct msy_mesh_link *link,
+                             const struct msy_channel *channel, const struct msy_record *record)
+{
+    const struct msy_stream *stream = &channel->serve->stream;
+    struct msy_tip tip = {.actor = stream->segments[0].actor, .seq = stream->segments[0].next_seq};
+    bool sealed = false;
+    memcpy(tip.hash, record->hash, sizeof tip.hash);
+    return gaps_installs(link) &&
+           msy_pins_sealed(txn, channel->space, &tip, &sealed) == MESHSYNC_OK && sealed;
+}
+
 bool msy_serve_can_stream(struct msy_mesh *mesh, struct msy_store_txn *txn,
                           const struct msy_mesh_link *link, const struct msy_channel *channel,
                           uint64_t lsn, const struct msy_record *record)
@@ -36,19 +48,22 @@ bool msy_serve_can_stream(struct msy_mesh *mesh, struct msy_store_txn *txn,
     }
     const struct msy_mesh_space *space = msy_space_find(mesh, channel->space);
     return !msy_record_lacks_ops(record) && (link->features & MSY_FEATURE_TRIMMED) != 0 &&
-           space != NULL && msy_space_trusts(mesh, txn, space, mesh->device) &&
+           space != NULL &&
+           (msy_space_trusts(mesh, txn, space, mesh->device) ||
+            (channel->peer_incomplete && !gaps_in_snapshot(txn, link, channel, record))) &&
            msy_unproven_check(txn, space->id, lsn) == MESHSYNC_OK;
 }
 
-void msy_serve_skip_chain(const struct msy_mesh_link *link, struct msy_channel *channel,
-                          const struct msy_record *record)
+void msy_serve_skip_chain(struct msy_store_txn *txn, const struct msy_mesh_link *link,
+                          struct msy_channel *channel, const struct msy_record *record)
 {
     struct msy_stream *stream = &channel->serve->stream;
     if (stream->gap.seq == 0) {
         stream->gap = (struct msy_tip){.actor = stream->segments[0].actor,
                                        .seq = stream->segments[0].next_seq};
         channel->serve->withheld = record != NULL && !msy_record_lacks_ops(record) &&
-                                   (link->features & MSY_FEATURE_TRIMMED) != 0;
+                                   (link->features & MSY_FEATURE_TRIMMED) != 0 &&
+                                   !gaps_in_snapshot(txn, link, channel, record);
     }
     msy_stream_cut(stream);
 }
