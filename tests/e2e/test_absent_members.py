@@ -166,6 +166,17 @@ def several_revocations(scene, checks):
     checks.equal((done.code, [bool(row(a, pod)["rights"]) for pod in pods]),
                  (0, [False, True, False]), "a name, a prefix and a repetition")
     checks.equal(do(a, "access", "revoke", "s", "pod")["id"], id_of(pods[1]), "now it is unique")
+    checks.equal(do(a, "access", "revoke", "s", "old laptop", "--stolen")["id"], id_of(pods[2]),
+                 "a revoked device keeps its name")
+    heir, bystander = scene.member(a, "heir"), scene.member(a, "bystander")
+    prefix = id_of(bystander)[:6]
+    for name, flags in ("old laptop", ["--stolen"]), (prefix, []):
+        do(heir, "access", "name", "s", name)
+        scene.carry(heir, a)
+        checks.equal(a.run("access", "revoke", "s", name, *flags).code, 2, f"ambiguous: {name}")
+    do(a, "access", "revoke", "s", id_of(heir))
+    for words in ("revoke", "s", prefix), ("grant", "s", prefix, "admin"):
+        checks.equal(a.run("access", *words).code, 2, f"{words[0]} takes no name for another's ID")
 
 
 def lost_laptop(scene, checks):
@@ -181,6 +192,12 @@ def lost_laptop(scene, checks):
     scene.carry(a, server)
     do(server, "access", "revoke", "s", id_of(reader))
     do(server, "erase", "s", "c", "k")
+    postdate(scene, server)
+    assert server.start()
+    checks.that("the administrator" not in notes(scene, server), "a signer waits for nobody")
+    do(a, "access", "grant", "s", id_of(server), "member")
+    scene.carry(a, server)
+    checks.that("the administrator" in notes(scene, server), "a member does")
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
@@ -28,6 +29,7 @@ _REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
 _ADMIN_LEVEL, _LEVEL_MAX = 2, 15
 _SECRET_PREFIXES = ("mst", "msr")
 _ID_CHARS = 64
+_CHANCE_CHARS = 8  # A shorter name, such as "db", can begin another device's ID by chance.
 _SHORT_CHARS = 16
 
 
@@ -198,9 +200,29 @@ def device_of(space: _core.Space, device: str | Access) -> str:
         device = device.device
     _check_id("device", device, "see space.access()")
     if len(device) < _ID_CHARS:
-        device = _expand_id(device, [one.device for one in devices(space)], "device",
+        prefix, known = device.lower(), devices(space)
+        device = _expand_id(device, [one.device for one in known], "device",
                             "see space.access(), or pass the full ID")
+        if len(prefix) < _CHANCE_CHARS and any(
+                one.name.lower() == prefix and one.device != device for one in known):
+            raise Invalid(f"{prefix!r} is the name of one device and begins the ID of another: "
+                          "pass an item of space.access()")
     return device.lower()
+
+
+def _device_named(space: _core.Space, who: str | Access, may_be_revoked: bool) -> str:
+    """Like device_of(), but also accept a name. No name can shadow a full ID."""
+    if not isinstance(who, str) or not who or re.fullmatch("[0-9a-fA-F]{64}", who):
+        return device_of(space, who)
+    known = devices(space)
+    named = [one for one in known if one.name == who]
+    if not named:
+        return device_of(space, who)
+    found = [one for one in named if one.rights or may_be_revoked] or named
+    found += [one for one in known if one.name != who and one.device.startswith(who.lower())]
+    if len(found) > 1:
+        raise Invalid(f"{who!r} matches {len(found)} devices: pass an item of space.access()")
+    return found[0].device
 
 
 def explain(space: _core.Space, device: str | Access, action: str, table: str | None,
@@ -316,7 +338,7 @@ class AccessMixin(SpaceBase):
         with grant(), sync both nodes, and revoke it again.
 
         Args:
-            device: A device ID, a unique ID prefix, or an item of access().
+            device: A device ID, a unique ID prefix or name, or an item of access().
             with_invited: Also revoke the members that the device invited or admitted, recursively.
             withdraw_tickets: Withdraw this node's tickets that can still admit devices.
             dry_run: Return the result without changing anything.
@@ -330,7 +352,7 @@ class AccessMixin(SpaceBase):
         with_invited, dry_run = flag("with_invited", with_invited), flag("dry_run", dry_run)
         withdraw_tickets = flag("withdraw_tickets", withdraw_tickets)
         what = _REVOKE_INVITED * with_invited | _REVOKE_STOLEN * flag("stolen", stolen)
-        device = device_of(self, device)
+        device = _device_named(self, device, what != 0)
         invited = _core.access_invited(self, device) if with_invited else []
         if not dry_run:
             _core.access_revoke(self, device, what)

@@ -11,6 +11,9 @@
 #include "print.h"
 #include "tables/tables.h"
 
+/* A shorter name, such as "db", can begin another device's ID by chance. */
+enum { ACCESS_CHANCE_DIGITS = 8 };
+
 static const struct {
     uint64_t action;
     const char *name;
@@ -261,6 +264,7 @@ int access_find_device(struct cli_context *ctx, meshsync_space *space, const cha
     meshsync_access access = {.size = sizeof access};
     meshsync_status status = MESHSYNC_OK;
     int found = 0;
+    bool is_name = false;
     size_t len = strlen(who);
     if (len == 0 || len >= sizeof text || strspn(who, "0123456789abcdefABCDEF") != len) {
         return cli_fail(
@@ -277,10 +281,18 @@ int access_find_device(struct cli_context *ctx, meshsync_space *space, const cha
         if (strncasecmp(text, who, len) == 0) {
             memcpy(device, access.device, sizeof access.device);
             found++;
+        } else if (len < ACCESS_CHANCE_DIGITS && strcasecmp(access.name, who) == 0) {
+            is_name = true;
         }
     }
     if (status != MESHSYNC_E_END) {
         return cli_error(ctx, status, &error);
+    }
+    if (is_name && found > 0) {
+        return cli_fail(ctx, MESHSYNC_E_INVALID,
+                        "'%s' is the name of one device and begins the ID of another; give an ID "
+                        "from 'meshnode access SPACE'",
+                        who);
     }
     if (found == 0) {
         return cli_fail(ctx, MESHSYNC_E_NOT_FOUND,
@@ -301,7 +313,10 @@ int access_find_named(struct cli_context *ctx, meshsync_space *space, const char
     meshsync_error error = {.status = MESHSYNC_OK};
     meshsync_access access = {.size = sizeof access};
     meshsync_status status = MESHSYNC_OK;
-    int named = 0, prefixed = 0;
+    int named = 0, former = 0, prefixed = 0;
+    /* With these options, the user may just as well mean a device that is revoked already. */
+    const bool again =
+        cli_given(&ctx->args, CLI_OPT_STOLEN) || cli_given(&ctx->args, CLI_OPT_WITH_INVITED);
     const size_t len = strlen(who);
     const bool hex = strspn(who, "0123456789abcdefABCDEF") == len;
     if (len == 0 || (hex && len == sizeof text - 1)) { /* No name can shadow a full ID. */
@@ -309,9 +324,11 @@ int access_find_named(struct cli_context *ctx, meshsync_space *space, const char
     }
     while ((status = meshsync_access_next(space, &access, &error)) == MESHSYNC_OK) {
         meshsync_hex_format(access.device, sizeof access.device, text);
-        if (access.rights != 0 && strcmp(access.name, who) == 0) {
-            memcpy(device, access.device, sizeof access.device);
-            named++;
+        if (strcmp(access.name, who) == 0) {
+            if (named == 0) {
+                memcpy(device, access.device, sizeof access.device);
+            }
+            *(access.rights != 0 || again ? &named : &former) += 1;
         } else if (strncasecmp(text, who, len) == 0) {
             prefixed++;
         }
@@ -319,6 +336,7 @@ int access_find_named(struct cli_context *ctx, meshsync_space *space, const char
     if (status != MESHSYNC_E_END) {
         return cli_error(ctx, status, &error);
     }
+    named = named > 0 ? named : former;
     if (named == 0) {
         return hex ? access_find_device(ctx, space, who, device)
                    : cli_fail(ctx, MESHSYNC_E_INVALID,

@@ -10,13 +10,17 @@ static void members_note_absent(struct probe *probe)
     meshsync_catch_up gap = {.size = sizeof gap};
     char label[PROBE_LABEL_BYTES];
     size_t away = 0;
+    bool has_signer = probe->self.signs;
+    for (size_t i = 0; i < probe->devices_count; i++) {
+        has_signer = has_signer || (probe->devices[i].signs && !probe->devices[i].away);
+    }
     for (size_t i = 0; i < probe->devices_count; i++) {
         const struct device *device = &probe->devices[i];
         away += device->away && !device->departed ? 1 : 0;
-        if (device->away && device->administers) {
+        if (device->away && device->administers && !has_signer) {
             report_note(probe->report,
-                        "space '%s': the administrator %s %s; unless the space has a signer, "
-                        "erasure and compaction wait until it returns or is revoked",
+                        "space '%s': the administrator %s %s; erasure and compaction wait until "
+                        "it returns or is revoked, or until a named signer syncs",
                         name, probe_label(probe, device->id, label),
                         device->departed ? "has left" : "is away");
         }

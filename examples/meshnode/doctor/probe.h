@@ -37,6 +37,7 @@ struct device {
     uint64_t since_ms;
     bool writes;
     bool administers;
+    bool signs;      /* It is a named signer. */
     bool configured; /* This node was given an address of it. */
     bool departed;
     bool met;                 /* It has had a session with this node. */
