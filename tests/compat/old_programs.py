@@ -121,8 +121,12 @@ REWORDED = {
     ("0.4", "tests/e2e/test_share.py"): [
         ('refused(checks, a.run("share", "work/file"), "--key")', "pass")],
     ("0.4", "tests/e2e/test_options.py"): [ONLY_RELEASED_OPTIONS],
-    # The test tries every route, also one that was added later.
-    ("0.4", "tests/e2e/test_http.py"): [CURRENT_HTTP_MANUAL],
+    # The test tries every route, also one that was added later. A reader's failure now counts.
+    ("0.4", "tests/e2e/test_http.py"): [
+        CURRENT_HTTP_MANUAL,
+        ('f"a reader after {step}")',
+         'f"a reader after {step}")\n        until(lambda: current(api) == "v0", 60)'),
+        ('"v100", "a reader rolls back no peer"', '"v0", "a reader rolls back its peer"')],
     ("0.3", "tests/e2e/test_http.py"): [
         CURRENT_HTTP_MANUAL,
         ('elif path.startswith("/v1/spaces"):',

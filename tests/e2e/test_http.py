@@ -429,9 +429,9 @@ def reader_falls_back(checks, api):
             answer = reader.node.json("rollout", "s", "prod", step)
             checks.equal((answer.code, answer.one()["current"], current(reader)), (0, tag, tag),
                          f"a reader after {step}")
+        checks.that(until(lambda: current(api) == "v0", 60), "its report rolls back its peer")
     reader.node.stop()
     checks.equal(reader.node.run("rollout", "s", "prod", "--begin").out, "v0\n", "a stopped reader")
-    checks.equal(current(api), "v100", "a reader rolls back no peer")
 
 
 def text_conflicts(checks, api):
