@@ -519,6 +519,7 @@ def compatibility(make):
             released_integrations(make, "0.2"), with_release("branches_with_release", "0.3"),
             with_release("fragments_with_release", "0.4"),
             with_release("shares_with_release", "0.4"),
+            with_release("members_with_release", "0.4"),
             with_release("slow_upload_to_release", "0.4")]
     for release in RELEASES:
         jobs += [*(with_release(name, release)

@@ -13,7 +13,7 @@ enum {
     /* The row may lack this many records, and one more for each INDEX_LAG_SHARE that it has.
      * Reading those from the log takes less time than loading the row. */
     INDEX_LAG_RECORDS = 4,
-    INDEX_LAG_SHARE = 256,
+    INDEX_LAG_SHARE = 1024,
     INDEX_BYTES_MAX = 15 << 20, /* Fits in a value of the store, and holds 100,000 records. */
     INDEX_ITEM_BYTES_MIN = 16,  /* Every item has an actor. */
     INDEX_FREE_FACTOR = 16      /* The row never takes the last free space. */

@@ -20,7 +20,7 @@ static meshsync_status admin_row(meshsync_space *space, struct msy_store_txn *tx
                                             meshsync_strerror(status));
 }
 
-/* Counts the devices that are members of the space. */
+/* Counts the members of a version 1 space, which has no permission snapshot. */
 static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *txn, uint32_t space,
                                      uint64_t *members)
 {
@@ -36,7 +36,6 @@ static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *
         if (status != MESHSYNC_OK) {
             return status;
         }
-        /* Do not count the recovery key, which has a member's rights but is not a device. */
         *members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
     }
 }
@@ -100,6 +99,7 @@ static meshsync_status admin_rights(meshsync_node *node, struct msy_store_txn *t
     struct msy_access own = {.actions = MSY_ACTIONS_ALL}; /* Version 1 has no roles. */
     const meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &perms);
     if (status == MESHSYNC_OK && perms != NULL) {
+        info->members = msy_perms_members(perms);
         msy_perms_why(perms, node->id, &own);
         if (info->joined == 0 && own.why == MSY_ACCESS_STRANGER && info->label[0] == 0) {
             own.actions = msy_guests_joins(perms, node->id).actions;
@@ -107,7 +107,8 @@ static meshsync_status admin_rights(meshsync_node *node, struct msy_store_txn *t
     }
     msy_spaces_return_perms(node);
     info->rights = own.actions | (own.signer ? MESHSYNC_ACTION_SIGN : 0U);
-    return status;
+    return status == MESHSYNC_OK && perms == NULL ? admin_members(node, txn, space, &info->members)
+                                                  : status;
 }
 
 static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_txn *txn,
@@ -148,10 +149,6 @@ static meshsync_status admin_info_read(meshsync_space *space, struct msy_store_t
         return status;
     }
     info->heads = vector->count;
-    status = admin_members(space->node, txn, msy_space_in(txn, space->number), &info->members);
-    if (status != MESHSYNC_OK) {
-        return status;
-    }
     status = admin_clashes(txn, msy_space_in(txn, space->number), &info->clashes);
     if (status == MESHSYNC_OK) {
         status = admin_install(space->node, txn, msy_space_in(txn, space->number), info);
