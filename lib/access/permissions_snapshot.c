@@ -671,15 +671,6 @@ const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index)
     return index < perms->devices_count ? perms->devices[index] : NULL;
 }
 
-uint32_t msy_perms_members(const struct msy_perms *perms)
-{
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < perms->devices_count; i++) {
-        count += perms->answers[i].now.member && i != perms->recovery;
-    }
-    return count;
-}
-
 const uint8_t *msy_perms_next_applicant(const struct msy_perms *perms, uint32_t *index)
 {
     while (*index < perms->devices_count) {

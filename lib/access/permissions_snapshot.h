@@ -55,8 +55,6 @@ bool msy_perms_same(const struct msy_perms *a, const struct msy_perms *b, const 
 /* Returns the device at an index, or NULL past the end. The snapshot lists every device that the
  * records mention, in ascending order. */
 const uint8_t *msy_perms_device(const struct msy_perms *perms, uint32_t index);
-/* Does not count the recovery key, which has a member's rights but is not a device. */
-uint32_t msy_perms_members(const struct msy_perms *perms);
 /* Returns the next device from *index on that has joined but is not a member, or has joined more
  * than once. Advances *index past it. Returns NULL at the end. */
 const uint8_t *msy_perms_next_applicant(const struct msy_perms *perms, uint32_t *index);

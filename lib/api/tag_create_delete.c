@@ -417,22 +417,17 @@ static meshsync_status delete_fill(struct tag_draft *draft, struct msy_store_txn
                                    const void *user, meshsync_error *error)
 {
     struct msy_tag tag = {.name = ""};
-    meshsync_status status = MESHSYNC_OK;
     (void)user;
     if (draft->context.len == 0) {
         return msy_fail(error, MESHSYNC_E_NOT_FOUND, "there is no tag or alias \"%s\" here",
                         draft->name);
     }
-    while (status == MESHSYNC_OK) {
-        char after[sizeof tag.name];
-        memcpy(after, tag.name, sizeof after);
-        status =
-            msy_tag_next(txn, msy_space_in(txn, draft->space->number), msy_key_name(after), &tag);
-        if (status == MESHSYNC_OK && strcmp(tag.of, draft->name) == 0) {
-            return msy_fail(error, MESHSYNC_E_STATE,
-                            "the alias \"%s\" stands for \"%s\": move it or delete it first",
-                            tag.name, draft->name);
-        }
+    const meshsync_status status = msy_tag_find_alias(txn, msy_space_in(txn, draft->space->number),
+                                                      msy_key_name(draft->name), &tag);
+    if (status == MESHSYNC_OK) {
+        return msy_fail(error, MESHSYNC_E_STATE,
+                        "the alias \"%s\" stands for \"%s\": move it or delete it first", tag.name,
+                        draft->name);
     }
     return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
 }

@@ -40,6 +40,19 @@ static meshsync_status admin_members(meshsync_node *node, struct msy_store_txn *
     }
 }
 
+static uint64_t admin_permitted(struct msy_perms *perms)
+{
+    uint64_t members = 0;
+    const uint8_t *device = NULL;
+    for (uint32_t i = 0; (device = msy_perms_device(perms, i)) != NULL; i++) {
+        struct msy_access access;
+        msy_perms_why(perms, device, &access);
+        /* Do not count the recovery key, which has a member's rights but is not a device. */
+        members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
+    }
+    return members;
+}
+
 static meshsync_status admin_clashes(struct msy_store_txn *txn, uint32_t space, uint64_t *clashes)
 {
     struct msy_schema schema = {.name = ""};
@@ -99,7 +112,7 @@ static meshsync_status admin_rights(meshsync_node *node, struct msy_store_txn *t
     struct msy_access own = {.actions = MSY_ACTIONS_ALL}; /* Version 1 has no roles. */
     const meshsync_status status = msy_spaces_borrow_perms(node, txn, space, &perms);
     if (status == MESHSYNC_OK && perms != NULL) {
-        info->members = msy_perms_members(perms);
+        info->members = admin_permitted(perms);
         msy_perms_why(perms, node->id, &own);
         if (info->joined == 0 && own.why == MSY_ACCESS_STRANGER && info->label[0] == 0) {
             own.actions = msy_guests_joins(perms, node->id).actions;

@@ -217,6 +217,45 @@ meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync
     return msy_control_next(txn, space, "tag", after, tag_read_row, tag);
 }
 
+struct tag_alias_search {
+    meshsync_bytes of;
+    struct msy_tag *alias;
+};
+
+/* Parses only records that begin with the target's name, because a tag lists every device. */
+static meshsync_status tag_read_alias(const struct msy_control_row *row, void *out)
+{
+    enum { HEAD_BYTES = 32 }; /* Covers the longest encoding of what precedes the name. */
+    const struct tag_alias_search *search = out;
+    const size_t most = HEAD_BYTES + search->of.len;
+    struct msy_leaf leaf;
+    struct msy_alloc alloc;
+    bool may_match = false;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    msy_leaf_init(&leaf, &alloc);
+    meshsync_status status = msy_leaf_read(&leaf, row->key, row->value);
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < leaf.entries_count && !may_match; i++) {
+        meshsync_bytes payload;
+        status = msy_control_payload(row->txn, &leaf.entries[i], &payload);
+        may_match = status == MESHSYNC_OK && payload.len > 0 &&
+                    memmem(payload.data, payload.len < most ? payload.len : most, search->of.data,
+                           search->of.len) != NULL;
+    }
+    msy_leaf_fini(&leaf);
+    status = may_match || status != MESHSYNC_OK ? tag_read_row(row, search->alias)
+                                                : MESHSYNC_E_NOT_FOUND;
+    return status == MESHSYNC_OK && !msy_bytes_equal(msy_key_name(search->alias->of), search->of)
+               ? MESHSYNC_E_NOT_FOUND
+               : status;
+}
+
+meshsync_status msy_tag_find_alias(struct msy_store_txn *txn, uint32_t space, meshsync_bytes of,
+                                   struct msy_tag *alias)
+{
+    struct tag_alias_search search = {of, alias};
+    return msy_control_next(txn, space, "tag", msy_bytes(NULL, 0), tag_read_alias, &search);
+}
+
 void msy_tag_id(const struct msy_tag *tag, uint8_t id[MSY_TAG_ID_BYTES])
 {
     uint8_t head[5] = {tag->lists_excluded ? 1 : 0};

@@ -29,6 +29,9 @@ meshsync_status msy_tag_find(struct msy_store_txn *txn, uint32_t space, meshsync
  * E_END after the last. */
 meshsync_status msy_tag_next(struct msy_store_txn *txn, uint32_t space, meshsync_bytes after,
                              struct msy_tag *tag);
+/* Gets the first alias that stands directly for `of`, or returns E_END. */
+meshsync_status msy_tag_find_alias(struct msy_store_txn *txn, uint32_t space, meshsync_bytes of,
+                                   struct msy_tag *alias);
 /* Finds a tag by name, following aliases. Returns E_NOT_FOUND if there is no such tag, or
  * E_CONFLICT if concurrent records define the name differently. Returns E_STATE if the aliases form
  * a cycle or too long a chain. Every failure sets an error message. */
