@@ -358,7 +358,7 @@ static meshsync_status keylog_fill(struct msy_keylog *keylog, struct msy_store_t
     struct msy_tip tip = {.actor = header->actor, .seq = header->seq};
     memcpy(tip.hash, found->hash, sizeof tip.hash);
     meshsync_status status = keylog_read(keylog, txn, header, &tip, &epoch);
-    if (status == MESHSYNC_OK && keylog->collection[0] == '\0') {
+    if (status == MESHSYNC_OK && keylog->collection[0] == '\0' && keylog->path_len == 0) {
         status = keylog_names(keylog, found->bytes, body);
     }
     if (status != MESHSYNC_OK) {
