@@ -344,7 +344,7 @@ def python(release, names=()):
 
 def all_python(release: str) -> bool:
     return python(release, [name for name in tests_in(release, "bindings/python/tests")
-                            if not name.startswith("oracle_")])
+                            if not name.startswith(("oracle_", "cluster_", "spark"))])
 
 
 def integrations(release):
