@@ -64,6 +64,7 @@ def slow_sharer(checks, a, b):
         a.write("target", why * 999)
         done = b.must("sync")
         checks.equal((b.text("data/link") == why * 999, done.err), (True, ""), f"sync: {why}")
+    checks.that("may be outdated" in b.must("sync", "--budget", "1MB").err, "no silent success")
     checks.that("laptop" in a.must("access", "data").out, "a request keeps the name")
 
 

@@ -304,8 +304,9 @@ static int sync_round(struct cli_context *ctx, uint64_t begin_ms, uint64_t budge
     meshsync_status status = sync_exchange(ctx, budget, timeout_ms, &report, &error);
     sync_watch_stop(&watch);
     bool differs = false;
-    if (status == MESHSYNC_OK && budget == 0) {
-        status = confirmations_sync(&progress, begin_ms, &report, &differs, &error);
+    if (status == MESHSYNC_OK) {
+        status =
+            confirmations_sync(&progress, budget == 0 ? begin_ms : 0, &report, &differs, &error);
     }
     if (status != MESHSYNC_OK) {
         return cli_error(ctx, status, &error);

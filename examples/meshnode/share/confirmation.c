@@ -12,6 +12,7 @@
 #include "base/deadline.h"
 
 #define CONFIRMATION_KEY "confirmation"
+#define CONFIRMATION_LACKING "'%s' is as the sharer last published it, and may be outdated; "
 
 enum {
     CONFIRMATION_REQUESTS_MAX = 128,    /* Further devices ask again. */
@@ -235,8 +236,8 @@ int confirmation_report(const struct confirmation_wait *wait, struct cli_context
         cli_warn(ctx, SOURCE_WARNING, name, wait->problem);
     } else if (wait->state == CONFIRMATION_MISSING && !source_warn(ctx, ctx->space)) {
         cli_warn(ctx,
-                 "'%s' is as the sharer last published it, and may be outdated; for later edits, "
-                 "'meshnode share' or 'meshnode run --shares' must run there",
+                 CONFIRMATION_LACKING
+                 "for later edits, 'meshnode share' or 'meshnode run --shares' must run there",
                  name);
     }
     return CLI_EXIT_DONE;
@@ -269,6 +270,16 @@ static meshsync_status confirmation_sync(struct confirmation_wait *wait, struct 
     return status;
 }
 
+/* True if this node still follows the share of another device. */
+static bool confirmation_is_foreign(struct cli_context *ctx)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    uint8_t self[MESHSYNC_NODE_ID_BYTES];
+    return meshsync_space_get_info(ctx->space, &info, NULL) == MESHSYNC_OK && info.left == 0 &&
+           meshsync_node_id(ctx->node, self) == MESHSYNC_OK &&
+           !sharing_is_sharer(ctx->space, self, sizeof self);
+}
+
 meshsync_status confirmations_sync(const struct progress *progress, uint64_t begin_ms,
                                    meshsync_sync_report *report, bool *differs,
                                    meshsync_error *error)
@@ -283,7 +294,7 @@ meshsync_status confirmations_sync(const struct progress *progress, uint64_t beg
          i++) {
         struct confirmation_wait wait = {.was_online = ctx->running};
         json_t *last = confirmation_read(ctx->space);
-        if (last != NULL && confirmation_find_sharer(&wait, &sharing)) {
+        if (last != NULL && begin_ms != 0 && confirmation_find_sharer(&wait, &sharing)) {
             status = confirmation_sync(&wait, &sharing, report, error);
             (void)source_notice_read(ctx->space, wait.notice); /* 'sync' reports that itself. */
             const bool has_news = wait.problem[0] != '\0' && strcmp(wait.problem, wait.notice) != 0;
@@ -294,6 +305,9 @@ meshsync_status confirmations_sync(const struct progress *progress, uint64_t beg
                              : "the comparison with the disk has not finished; repeat the command");
                 *differs = true;
             }
+        } else if (last != NULL && confirmation_is_foreign(ctx)) {
+            cli_warn(ctx, CONFIRMATION_LACKING "'meshnode clone' asks the sharer for later edits",
+                     meshsync_space_name(ctx->space));
         }
         json_decref(last);
     }

@@ -45,7 +45,8 @@ bool confirmation_is_awaited(struct confirmation_wait *wait, struct sharing *sha
 int confirmation_report(const struct confirmation_wait *wait, struct cli_context *ctx);
 
 /* For 'sync', which began at the monotonic `begin_ms`: adds rounds to the report until the
- * connected sharers have confirmed their shares. Sets *differs after a warning. */
+ * connected sharers have confirmed their shares. With 0 it adds none. Names the shares that stay
+ * unconfirmed, and sets *differs if a connected sharer may have other data. */
 meshsync_status confirmations_sync(const struct progress *progress, uint64_t begin_ms,
                                    meshsync_sync_report *report, bool *differs,
                                    meshsync_error *error);
