@@ -520,6 +520,10 @@ static void play(uint64_t seed, uint32_t upgrade_step, uint32_t third_step)
         say("\n");
     }
     sync_nodes(STEP_MS);
+    /* A tick may just have deleted an expired value, which takes one more step to arrive. */
+    if (world.expiring && meshsync_sim_converged(world.sim, NULL) != MESHSYNC_OK) {
+        sync_nodes(0);
+    }
     OK(meshsync_sim_converged(world.sim, &world.error));
     meshsync_sim_free(world.sim);
 }
