@@ -95,8 +95,10 @@ REWORDED = {
     ("0.3", "tests/e2e/test_relayed_spaces.py"): [
         ("id_of(c), *options)", 'id_of(c), "--with-invited", *options)')],
     # The test demands a line for every command, also for one that was added later.
-    ("0.3", "tests/e2e/test_times.py"): [
-        ("list(placeholders.uses())", "[use for use in placeholders.uses() if use[0] in LINES]")],
+    **{(release, "tests/e2e/test_times.py"): [
+        ("list(placeholders.uses())", "[use for use in placeholders.uses() if use[0] in LINES]")]
+       for release in ("0.3", "0.4")},
+    ("0.4", "tests/e2e/test_terminal.py"): [("commands() ^ set(table)", "set(table) - commands()")],
     ("0.3", "tests/e2e/test_options.py"): [
         ONLY_RELEASED_OPTIONS,
         # The history of a text lists a new field, whose name has a nonce.
