@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,6 +30,19 @@ uint32_t control_head_len(const uint8_t head[CONTROL_HEAD_BYTES])
            (uint32_t)head[4] << 24;
 }
 
+/* A driver that is just starting keeps the socket of its killed node open for a moment. */
+static bool control_has_listener(int fd)
+{
+    struct ucred peer = {.pid = 0};
+    socklen_t len = sizeof peer;
+    if (getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 && peer.pid > 0 &&
+        kill(peer.pid, 0) != 0 && errno == ESRCH) {
+        errno = ECONNREFUSED;
+        return false;
+    }
+    return true;
+}
+
 /* Binds or connects the socket, using a short path through the directory's file descriptor. The
  * full path may exceed the 107 bytes of a socket address, and chdir() would affect every thread. */
 static bool control_attach(int fd, int dir_fd, bool listening)
@@ -38,7 +52,7 @@ static bool control_attach(int fd, int dir_fd, bool listening)
                    control_name);
     const struct sockaddr *plain = (const struct sockaddr *)&address;
     if (!listening) {
-        return connect(fd, plain, sizeof address) == 0;
+        return connect(fd, plain, sizeof address) == 0 && control_has_listener(fd);
     }
     /* This process holds the writer lock, so an existing socket is stale. */
     if (unlinkat(dir_fd, control_name, 0) != 0 && errno != ENOENT) {
