@@ -133,6 +133,10 @@ REWORDED = {
         CURRENT_HTTP_MANUAL,
         ('elif path.startswith("/v1/spaces"):',
          'elif "/sql" in path: pass\n            elif path.startswith("/v1/spaces"):')],
+    # The counts race with the node's own compaction after one second, in the release too.
+    **{(release, "tests/e2e/test_counts.py"): [
+        ("node.start(listen=())", 'node.start(listen=()); __import__("time").sleep(1.5)')]
+       for release in ("0.3", "0.4")},
     # A note about discarded reads, which has no key, may follow the last write, in the release too.
     ("0.3", "tests/e2e/test_audit.py"): [
         ('[0].get("key"), "last"', '[0].get("key", "last"), "last"')],

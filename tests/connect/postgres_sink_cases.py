@@ -68,6 +68,10 @@ def sink_poison(checks, server):
                   "(value <> '13'), at date not null default now())", "encoding LATIN1")
     node = db.run("sink")
     create(node, "t", "€")
+    # A row that is written during the first copy may be delivered, and so refused, twice.
+    write(node, put("a", 0))
+    db.expect(checks, lambda: (table(db, "t"), node.connector("pg")["lag_ms"]), ({"a": 0}, 0),
+              "the first copy ends")
     write(node, put("a", "é"), put("b", 13), put("c", "€"), put("d", "[1e999999]", type="json"),
           put("e", 1, "€"), put("f", 2))
     db.expect(checks, lambda: table(db, "t"), {"a": "é", "f": 2}, "the other rows arrive")

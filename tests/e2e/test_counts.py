@@ -5,6 +5,7 @@
 import json
 import os
 import shlex
+import time
 
 from support import Place, main
 
@@ -101,6 +102,7 @@ def discarding(checks, place):
         return len({line["version"] for key in range(8) for name in ("r", "own")
                     for line in node.json("history", "s", name, f"k{key}").lines()})
     node.start(listen=())  # One writer, so that no commit is the last of its chain and must stay.
+    time.sleep(1.5)  # The node compacts "own" by itself after one second, and then every ten.
     for name in ("r", "own"):
         for key in range(8):
             txn(node, put(name, f"k{key}"))

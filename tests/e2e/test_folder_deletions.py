@@ -84,8 +84,8 @@ def slow_mistake(pair: Pair) -> None:
     pair.checks.that("keeps its earlier --guard-bytes" in again.out, "a kept option", again)
     for name in "dcba":
         write_large(shards / name, 6)
+        held(pair)  # A file that is committed after a deleted one counts as its replacement.
     before = tree(shards)
-    held(pair)
     for name, count in ("a", 0), ("b", 0), ("c", 1):
         (shards / name).unlink()
         pair.checks.equal(held(pair), count, f"held after deleting {name}")

@@ -4,6 +4,7 @@
 the same job without an interruption. Run it with a Python that has torch and tensorboard."""
 
 import contextlib
+import filecmp
 import os
 import random
 import re
@@ -74,6 +75,18 @@ def check_tag(checks: Checks, place: Place, saved: str) -> None:
     checks.that(scalars and scalars == truth[:len(scalars)], "TensorBoard reads the tagged events")
 
 
+def check_last_checkpoint(checks: Checks, shell: Shell, top: Path, steps: int) -> None:
+    """It may be a later one of the killed job, which was installed after the job had resumed."""
+    last = newest(top / "spare/run")
+    ahead = int(last.removeprefix("step-")) - steps
+    checks.that(ahead >= 0, "the resumed job's progress is saved", last)
+    if ahead > 0:
+        shell.expect(f"python train_resumable.py uninterrupted {ahead}", "...weights...")
+    checks.that(filecmp.cmp(top / "spare/run" / last / "model.pt",
+                            top / "uninterrupted" / last / "model.pt", shallow=False),
+                "the last checkpoint has the weights of its step", last)
+
+
 def run_guide(checks: Checks, place: Place, shell: Shell) -> None:
     top = Path(place.folder)
     chance = random.Random(os.environ.get("MESHSYNC_SEED", "1"))
@@ -91,9 +104,9 @@ def run_guide(checks: Checks, place: Place, shell: Shell) -> None:
         elif mark == "after the comparison":
             steps = int(result.split()[1].rstrip(":"))
             shell.expect(f"python train_resumable.py uninterrupted {steps}", f"...{result}...")
-            checks.equal(newest(top / "spare/run"), f"step-{steps:08}", "the last checkpoint")
             checks.equal(losses(top / "spare/run/log.sqlite")[-300:],
                          losses(top / "uninterrupted/log.sqlite")[-300:], "the resumed log")
+            check_last_checkpoint(checks, shell, top, steps)
             check_tag(checks, place, saved)
         for line, expected in COMMAND.findall(block):
             shell.expect(line, expected, mark)
