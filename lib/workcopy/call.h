@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The state of one public call on one path: its options, files, node, report and progress. Every
+ * function that takes a call explains its failure in call->error. */
+#ifndef MSY_WORKCOPY_CALL_H
+#define MSY_WORKCOPY_CALL_H
+
+#include <meshsync/meshsync.h>
+#include <meshsync/workcopy.h>
+
+#include "workcopy/key_node.h"
+#include "workcopy/pin.h"
+
+enum { MSY_WC_NAME_BYTES = MESHSYNC_NAME_BYTES_MAX + 1 };
+
+struct msy_wc_call {
+    meshsync_workcopy_options options; /* Complete, and with the default timeout. */
+    struct msy_alloc *alloc;
+    meshsync_error *error; /* Never NULL. */
+    meshsync_workcopy_report *report;
+
+    /* Set by msy_wc_open_path(). */
+    const char *shown; /* The path, for messages. */
+    struct msy_wc_place place;
+    struct msy_wc_record record;
+    struct msy_wc_pin pin;
+    meshsync_error pin_error; /* Its status is OK, E_NOT_FOUND or E_CONFLICT (Git's markers). */
+
+    /* Set by session.h. The handles are public ones. */
+    meshsync_node *node;
+    meshsync_space *space;
+    struct msy_key_node key;
+    char directory[PATH_MAX]; /* The node's folder, or "" for the node of a read key. */
+    bool has_synced;          /* Another member or a relay has answered. */
+    bool owns_node;
+    int turn_fd;
+
+    meshsync_workcopy_progress progress;
+    uint64_t progress_ms;
+};
+
+/* The options that a call accepts, as bits beside those of enum meshsync_workcopy_flag. */
+enum { MSY_WC_TAKES_AT = 1 << 24, MSY_WC_TAKES_ONLY = 1 << 25, MSY_WC_TAKES_TAG = 1 << 26 };
+
+struct msy_wc_command {
+    const char *name;
+    uint32_t takes;
+    meshsync_status (*run)(struct msy_wc_call *call, const void *arguments);
+};
+
+/* Checks the options, runs a command, closes whatever the call has opened, and hands over the
+ * report, whose `path`, `directory`, `space`, `version`, `pinned` and `error` it takes from the
+ * call. Reports may be chained through `next`. It is defined in session.c. */
+meshsync_status msy_wc_run(const struct msy_wc_command *command, const void *arguments,
+                           const meshsync_workcopy_options *options,
+                           meshsync_workcopy_report **report, meshsync_error *error);
+
+static inline bool msy_wc_has_flag(const struct msy_wc_call *call, uint64_t flag)
+{
+    return (call->options.flags & flag) != 0;
+}
+meshsync_status msy_wc_no_memory(struct msy_wc_call *call);
+
+/* Zeroes the counters of call->progress. */
+void msy_wc_phase(struct msy_wc_call *call, meshsync_workcopy_phase phase);
+/* Reports call->progress if that is due, and returns E_CANCELLED on request. It is cheap. */
+meshsync_status msy_wc_tick(struct msy_wc_call *call);
+/* Sleeps, and then ticks. */
+meshsync_status msy_wc_pause(struct msy_wc_call *call, uint32_t wait_ms);
+/* A meshsync_content_progress_fn whose `user` is the call. It copies the counters, and ticks. */
+int32_t msy_wc_forward_progress(void *user, const meshsync_content_progress *progress);
+
+/* Writes options.only in the form of msy_wc_state.only, which is "" if a pattern is "**". */
+meshsync_status msy_wc_only_format(struct msy_wc_call *call, char only[MSY_WC_ONLY_BYTES_MAX]);
+bool msy_wc_is_selected(const char *only, const char *path);
+
+#endif

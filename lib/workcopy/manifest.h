@@ -1,0 +1,26 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The space of a pushed path: its local name, its collections and its share manifest. */
+#ifndef MSY_WORKCOPY_MANIFEST_H
+#define MSY_WORKCOPY_MANIFEST_H
+
+#include "workcopy/call.h"
+
+#define MSY_WC_FILES "files" /* The collection of every pushed path. */
+#define MSY_WC_FORMAT "versions"
+
+struct msy_wc_manifest {
+    char format[16]; /* MSY_WC_FORMAT, or that of a live share, such as "folder" or "file". */
+    char collection[MSY_WC_NAME_BYTES];
+    char name[NAME_MAX + 1]; /* Safe as a new file name: no slash, control or leading . or -. */
+};
+
+/* Returns false if the text is no manifest. */
+bool msy_wc_manifest_parse(meshsync_bytes text, struct msy_wc_manifest *manifest);
+/* Returns E_NOT_FOUND if the space has none, or none has arrived yet. */
+meshsync_status msy_wc_manifest_read(struct msy_wc_call *call, struct msy_wc_manifest *manifest);
+/* Creates the collections and the manifest, unless they exist. */
+meshsync_status msy_wc_manifest_ensure(struct msy_wc_call *call);
+/* Derives a name that no space of the node has from a file name. */
+void msy_wc_space_name(meshsync_node *node, const char *wanted, char name[MSY_WC_NAME_BYTES]);
+
+#endif

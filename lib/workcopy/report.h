@@ -1,0 +1,30 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Builds the report of a call. If memory runs out, msy_wc_report_status() says so at the end. */
+#ifndef MSY_WORKCOPY_REPORT_H
+#define MSY_WORKCOPY_REPORT_H
+
+#include "workcopy/listing.h"
+#include "workcopy/versions.h"
+
+meshsync_workcopy_report *msy_wc_report_new(void);
+meshsync_status msy_wc_report_status(const meshsync_workcopy_report *report);
+/* Returns a copy that lives as long as the report. */
+const char *msy_wc_report_text(struct msy_wc_call *call, const char *text);
+void msy_wc_note(struct msy_wc_call *call, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Lists a file that needs attention, unless 1,000 are listed. */
+void msy_wc_report_file(struct msy_wc_call *call, const struct msy_wc_entry *entry,
+                        meshsync_workcopy_change change);
+/* Counts the difference between two entries, if there is one. Either may be NULL. */
+void msy_wc_report_change(struct msy_wc_call *call, const struct msy_wc_entry *before,
+                          const struct msy_wc_entry *after, bool is_listed);
+/* Lists a version, and sets `latest` and `heads`. Returns NULL if memory ran out. */
+meshsync_workcopy_version *msy_wc_report_version(struct msy_wc_call *call,
+                                                 const struct msy_wc_version *version,
+                                                 const struct msy_wc_heads *heads);
+void msy_wc_report_tag(struct msy_wc_call *call, meshsync_workcopy_version *version,
+                       const char *tag);
+/* Lists the heads, and returns E_CONFLICT with a message that names two of them. */
+meshsync_status msy_wc_refuse_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads);
+
+#endif

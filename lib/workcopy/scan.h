@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Lists the files that are in a working copy now. */
+#ifndef MSY_WORKCOPY_SCAN_H
+#define MSY_WORKCOPY_SCAN_H
+
+#include "workcopy/hash_cache.h"
+#include "workcopy/listing.h"
+
+#define MSY_WC_IGNORE_FILE ".meshignore"
+
+struct msy_wc_scan {
+    struct msy_wc_cache *cache; /* Open. The caller saves it. */
+    /* The base, or NULL. It names the entry of a single file. A link that leads outside is followed
+     * if the base has files in its place, as after MESHSYNC_WORKCOPY_COPY_LINKS. */
+    const struct msy_wc_listing *base;
+    bool follows_no_links; /* Overrides that. */
+    bool defers_hashes;    /* Files that are not in the cache get an id of zeros. */
+
+    /* Results. */
+    struct msy_wc_listing files; /* Without ignored files, .git, nodes, sockets, pipes, devices. */
+    struct msy_buf ignore;       /* The compiled .meshignore, for files/ignore.h. */
+    bool exists;
+    uint64_t specials;                /* Number of sockets, pipes and devices. */
+    char special[MSY_WC_SHOWN_BYTES]; /* The first of them. */
+};
+
+/* Scans call->place, whatever the selection. Call msy_wc_scan_fini() after a failure too. */
+meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan);
+void msy_wc_scan_fini(struct msy_wc_scan *scan);
+/* A hash of a file's inode, mode, size and times, which shows whether it has changed. */
+uint64_t msy_wc_stamp(const struct stat *file);
+/* Computes the root of an open file (a descriptor or handle), and adds to the progress. */
+meshsync_status msy_wc_hash_file(struct msy_wc_call *call, int file, const char *path,
+                                 struct msy_content_root *root);
+/* Keeps the files that a scan has ignored out of later pushes, until the user approves them. Call
+ * this before a pull replaces or removes .meshignore. */
+meshsync_status msy_wc_withhold(struct msy_wc_call *call, const struct msy_wc_scan *scan);
+
+#endif

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens the path, the node and the space of a call. msy_wc_run() closes them. */
+#ifndef MSY_WORKCOPY_SESSION_H
+#define MSY_WORKCOPY_SESSION_H
+
+#include "workcopy/call.h"
+
+/* Opens the place and the record, and reads the pin. A writer waits for the record's lock. */
+meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, bool writes);
+
+enum msy_wc_access {
+    MSY_WC_READS = 0,
+    MSY_WC_WRITES = 1,  /* Also needed to sync. Owns the node, or attaches to its owner. */
+    MSY_WC_CREATES = 2, /* With WRITES: creates a missing node. */
+    MSY_WC_USES_KEY = 4 /* msy_wc_open_space(): prefers a read key, if one is set. */
+};
+/* Chooses and opens the node. The path need not be open. */
+meshsync_status msy_wc_open_node(struct msy_wc_call *call, uint32_t access);
+/* Opens the node, and in it the space that the pin, or else the record, names. */
+meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access);
+/* Returns NULL if the node lacks the space. */
+meshsync_space *msy_wc_find_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
+
+#endif
