@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "api/check_arguments.h"
+#include "api/tag_publish.h"
+#include "base/path_encoding.h"
 #include "node/files_hooks.h"
 #include "node/keep_lineage.h"
 
@@ -20,8 +22,9 @@ _Static_assert(sizeof(meshsync_tag) == offsetof(meshsync_tag, clash) + sizeof(in
 struct tag_draft {
     meshsync_space *space;
     const char *name;
-    struct msy_buf array;   /* The encoded record, or empty to delete the tag. */
-    struct msy_buf lineage; /* A lineage record for the same change, or empty. */
+    struct msy_buf array;      /* The encoded record, or empty to delete the tag. */
+    struct msy_buf lineage;    /* A lineage record for the same change, or empty. */
+    struct msy_request others; /* Further writes of the same change. */
     struct msy_buf context;
     bool lists_excluded;
     struct msy_buf excluded;
@@ -36,6 +39,7 @@ static void draft_init(struct tag_draft *draft, meshsync_space *space, const cha
     memset(draft, 0, sizeof *draft);
     draft->space = space;
     draft->name = name;
+    msy_request_init(&draft->others, &space->node->alloc);
     msy_buf_init(&draft->array, &space->node->alloc, TAG_RECORD_BYTES_MAX);
     msy_buf_init(&draft->lineage, &space->node->alloc, MESHSYNC_VALUE_BYTES_MAX);
     msy_buf_init(&draft->context, &space->node->alloc, TAG_CONTEXT_BYTES_MAX);
@@ -44,6 +48,7 @@ static void draft_init(struct tag_draft *draft, meshsync_space *space, const cha
 
 static void draft_fini(struct tag_draft *draft)
 {
+    msy_request_fini(&draft->others);
     msy_buf_fini(&draft->array);
     msy_buf_fini(&draft->lineage);
     msy_buf_fini(&draft->context);
@@ -56,9 +61,6 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
 {
     const uint32_t space = msy_space_in(txn, draft->space->number);
     const meshsync_bytes name = msy_key_name(draft->name);
-    msy_buf_reset(&draft->array);
-    msy_buf_reset(&draft->lineage);
-    msy_buf_reset(&draft->context);
     meshsync_status status = msy_tag_find(txn, space, name, &draft->old);
     draft->exists = status == MESHSYNC_OK;
     if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
@@ -71,25 +73,43 @@ static meshsync_status draft_read(struct tag_draft *draft, struct msy_store_txn 
                : msy_fail(error, status, "the tag \"%s\" cannot be read", draft->name);
 }
 
+static struct msy_intent draft_intent(const struct tag_draft *draft,
+                                      uint8_t path[MESHSYNC_PATH_BYTES_MAX])
+{
+    return (struct msy_intent){.type = draft->array.len > 0 ? MSY_INTENT_PUT : MSY_INTENT_DELETE,
+                               .condition = draft->context.len > 0 ? MESHSYNC_IF_CONTEXT
+                                                                   : MESHSYNC_IF_ABSENT,
+                               .path = {path, msy_tag_path(path, msy_key_name(draft->name))},
+                               .payload = msy_buf_bytes(&draft->array),
+                               .context = msy_buf_bytes(&draft->context)};
+}
+
 /* Commits the new tag record. Returns E_CONFLICT if the stored record has changed since
  * draft_read(), or if the history of the version is gone. */
 static meshsync_status draft_commit(struct tag_draft *draft, meshsync_token *token,
                                     meshsync_error *error)
 {
     uint8_t path[MESHSYNC_PATH_BYTES_MAX];
-    const struct msy_intent intent = {
-        .type = draft->array.len > 0 ? MSY_INTENT_PUT : MSY_INTENT_DELETE,
-        .condition = draft->context.len > 0 ? MESHSYNC_IF_CONTEXT : MESHSYNC_IF_ABSENT,
-        .path = {path, msy_tag_path(path, msy_key_name(draft->name))},
-        .payload = msy_buf_bytes(&draft->array),
-        .context = msy_buf_bytes(&draft->context)};
     uint8_t lineage_path[MESHSYNC_PATH_BYTES_MAX];
-    struct msy_intent records[2] = {intent};
-    size_t count = 1;
+    struct msy_intent record = draft_intent(draft, path);
+    struct msy_buf records;
+    msy_buf_init(&records, draft->array.alloc, SIZE_MAX / 2);
+    const size_t start = msy_buf_begin(&records);
+    (void)msy_buf_append(&records, &record, sizeof record);
     if (draft->lineage.len > 0) {
-        records[count++] = msy_keep_intent(msy_buf_bytes(&draft->lineage), lineage_path);
+        record = msy_keep_intent(msy_buf_bytes(&draft->lineage), lineage_path);
+        (void)msy_buf_append(&records, &record, sizeof record);
     }
-    return msy_admin_write_from(draft->space, records, count, draft->lsn, token, error);
+    for (size_t at = 0; msy_request_next(&draft->others, &at, &record);) {
+        (void)msy_buf_append(&records, &record, sizeof record);
+    }
+    meshsync_status status = msy_buf_end(&records, start);
+    if (status == MESHSYNC_OK) {
+        status = msy_admin_write_from(draft->space, (const void *)records.data,
+                                      records.len / sizeof record, draft->lsn, token, error);
+    }
+    msy_buf_fini(&records);
+    return status;
 }
 
 /* Callback that encodes the new record into draft->array. It returns an error to refuse the
@@ -124,12 +144,12 @@ static meshsync_status draft_write(meshsync_space *space, const char *name, draf
     if (status != MESHSYNC_OK) {
         return status;
     }
-    draft_init(&draft, space, name);
     status = MESHSYNC_E_CONFLICT;
     for (int i = 0; i < TAG_TRIES_MAX && status == MESHSYNC_E_CONFLICT; i++) {
+        draft_init(&draft, space, name);
         status = draft_try(&draft, fill, spec, token, msy_check_inner(&inner));
+        draft_fini(&draft);
     }
-    draft_fini(&draft);
     status = msy_check_forward(status, &inner, "writing the tag", error);
     msy_progress_leave(&space->node->progress);
     return status;
@@ -207,6 +227,17 @@ static meshsync_status tag_put_version(struct tag_draft *draft, struct msy_store
     return status;
 }
 
+static meshsync_status tag_refuse_taken(const struct tag_draft *draft, meshsync_error *error)
+{
+    return msy_fail(
+        error, MESHSYNC_E_EXISTS,
+        draft->old.of[0] == '\0'
+            ? "tag \"%s\" exists, and tags never change: use another name or delete it first"
+            : "\"%s\" is an alias: use another name for the tag and move the "
+              "alias to it",
+        draft->name);
+}
+
 static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *txn,
                                 const void *user, meshsync_error *error)
 {
@@ -214,13 +245,7 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     struct msy_buf *out = &draft->array;
     uint8_t digest[MESHSYNC_DIGEST_BYTES];
     if (draft->context.len > 0) {
-        return msy_fail(
-            error, MESHSYNC_E_EXISTS,
-            draft->old.of[0] == '\0'
-                ? "tag \"%s\" exists, and tags never change: use another name or delete it first"
-                : "\"%s\" is an alias: use another name for the tag and move the "
-                  "alias to it",
-            draft->name);
+        return tag_refuse_taken(draft, error);
     }
     size_t start = msy_buf_begin(out);
     (void)msy_mp_put_array(out, 4);
@@ -247,7 +272,7 @@ static meshsync_status tag_fill(struct tag_draft *draft, struct msy_store_txn *t
     return msy_buf_end(out, start);
 }
 
-static meshsync_status tag_check_name(const char *name, meshsync_error *error)
+meshsync_status msy_tag_check_name(const char *name, meshsync_error *error)
 {
     meshsync_status status = msy_check_name(name, "tag name", error);
     return status != MESHSYNC_OK || !msy_resolve_is_reserved(name)
@@ -292,7 +317,7 @@ static bool tag_name_is_taken(meshsync_space *space, const char *name)
 static meshsync_status tag_create(meshsync_space *space, const struct tag_spec *spec,
                                   meshsync_tag_result *result, meshsync_error *error)
 {
-    meshsync_status status = tag_check_name(spec->name, error);
+    meshsync_status status = msy_tag_check_name(spec->name, error);
     status = status == MESHSYNC_OK ? tag_check_note(spec->note, error) : status;
     if (status != MESHSYNC_OK) {
         return status;
@@ -369,21 +394,14 @@ static meshsync_status alias_check(struct msy_store_txn *txn, uint32_t space, co
     return msy_tag_resolve(txn, space, of, &tag, error);
 }
 
-static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn *txn,
-                                  const void *user, meshsync_error *error)
+static meshsync_status alias_encode(struct tag_draft *draft, const char *of, meshsync_error *error)
 {
-    const char *of = (const char *)user;
     const bool alias = draft->exists && draft->old.of[0] != '\0' && !draft->old.clash;
     if (draft->context.len > 0 && !alias) {
         return msy_fail(error, MESHSYNC_E_EXISTS,
                         "\"%s\" is a tag, and tags never change: use another name or delete it "
                         "first",
                         draft->name);
-    }
-    meshsync_status status =
-        alias_check(txn, msy_space_in(txn, draft->space->number), draft->name, of, error);
-    if (status != MESHSYNC_OK) {
-        return status;
     }
     const size_t start = msy_buf_begin(&draft->array);
     (void)msy_mp_put_array(&draft->array, 2);
@@ -392,13 +410,23 @@ static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn 
     return msy_buf_end(&draft->array, start);
 }
 
+static meshsync_status alias_fill(struct tag_draft *draft, struct msy_store_txn *txn,
+                                  const void *user, meshsync_error *error)
+{
+    const char *of = (const char *)user;
+    const meshsync_status status = alias_encode(draft, of, error);
+    return status == MESHSYNC_OK
+               ? alias_check(txn, msy_space_in(txn, draft->space->number), draft->name, of, error)
+               : status;
+}
+
 meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, const char *of,
                                    meshsync_token *token, meshsync_error *error)
 {
     meshsync_space *handle = space;
     meshsync_status status = msy_check_space(space, &space, error);
     if (status == MESHSYNC_OK) {
-        status = tag_check_name(name, error);
+        status = msy_tag_check_name(name, error);
     }
     if (status == MESHSYNC_OK) {
         status = msy_check_name(of, "alias target", error);
@@ -409,6 +437,123 @@ meshsync_status meshsync_tag_alias(meshsync_space *space, const char *name, cons
         meshsync_tag_warn(handle, of);
     }
     return status;
+}
+
+/* ---- Publishing ---- */
+
+struct publish_spec {
+    struct tag_spec tag;
+    const struct msy_tag_publication *what;
+};
+
+static meshsync_status publish_fill_alias(struct tag_draft *draft, struct msy_store_txn *txn,
+                                          const void *user, meshsync_error *error)
+{
+    const struct msy_tag_publication *what = user;
+    const meshsync_status status = alias_encode(draft, what->name, error);
+    (void)txn;
+    return status == MESHSYNC_OK && what->alias_was != NULL &&
+                   strcmp(what->alias_was, draft->old.of) != 0
+               ? msy_fail(error, MESHSYNC_E_CONFLICT, "\"%s\" has moved in the meantime: try again",
+                          draft->name)
+               : status;
+}
+
+static meshsync_status publish_fill_second(struct tag_draft *draft, struct msy_store_txn *txn,
+                                           const void *user, meshsync_error *error)
+{
+    const struct msy_buf *array = user;
+    (void)txn;
+    return draft->context.len > 0 ? tag_refuse_taken(draft, error)
+                                  : msy_buf_append(&draft->array, array->data, array->len);
+}
+
+/* Adds the record of another name to the change, unless `name` is NULL. */
+static meshsync_status publish_add_name(struct tag_draft *draft, struct msy_store_txn *txn,
+                                        const char *name, draft_fn fill, const void *spec,
+                                        meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct tag_draft other;
+    if (name == NULL) {
+        return MESHSYNC_OK;
+    }
+    draft_init(&other, draft->space, name);
+    meshsync_status status = draft_read(&other, txn, error);
+    status = status == MESHSYNC_OK ? fill(&other, txn, spec, error) : status;
+    if (status == MESHSYNC_OK) {
+        const struct msy_intent intent = draft_intent(&other, path);
+        status = msy_request_add(&draft->others, &intent);
+    }
+    draft_fini(&other);
+    return status;
+}
+
+static meshsync_status publish_add_record(struct tag_draft *draft,
+                                          const struct msy_tag_annotation *record,
+                                          meshsync_error *error)
+{
+    uint8_t path[MESHSYNC_PATH_BYTES_MAX];
+    struct msy_intent intent = {
+        .type = MSY_INTENT_PUT, .collection = msy_key_name(record->collection), .path = {path, 0}};
+    struct msy_buf payload;
+    msy_buf_init(&payload, draft->array.alloc, MESHSYNC_VALUE_BYTES_MAX);
+    meshsync_status status = msy_path_append(path, &intent.path.len, sizeof path, record->key)
+                                 ? MESHSYNC_OK
+                                 : MESHSYNC_E_LIMIT;
+    status = status == MESHSYNC_OK ? msy_value_encode(&record->value, &payload, error) : status;
+    intent.payload = msy_buf_bytes(&payload);
+    status = status == MESHSYNC_OK ? msy_request_add(&draft->others, &intent) : status;
+    msy_buf_fini(&payload);
+    return status;
+}
+
+static meshsync_status publish_fill(struct tag_draft *draft, struct msy_store_txn *txn,
+                                    const void *user, meshsync_error *error)
+{
+    const struct publish_spec *spec = user;
+    const struct msy_tag_publication *what = spec->what;
+    meshsync_status status =
+        publish_add_name(draft, txn, what->alias, publish_fill_alias, what, error);
+    status = status == MESHSYNC_OK ? tag_fill(draft, txn, &spec->tag, error) : status;
+    if (status == MESHSYNC_OK) {
+        status = publish_add_name(draft, txn, what->second_name, publish_fill_second, &draft->array,
+                                  error);
+    }
+    for (size_t i = 0; i < what->records_count && status == MESHSYNC_OK; i++) {
+        status = publish_add_record(draft, &what->records[i], error);
+    }
+    return status;
+}
+
+static meshsync_status publish_commit(meshsync_space *space, const void *user,
+                                      meshsync_error *error)
+{
+    const struct publish_spec *spec = user;
+    return draft_write(space, spec->tag.name, publish_fill, spec, spec->tag.token, error);
+}
+
+meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publication *what,
+                                meshsync_token *token, meshsync_error *error)
+{
+    enum { NAMES = 3 };
+    const char *const names[NAMES] = {what->name, what->second_name, what->alias};
+    const struct publish_spec spec = {
+        {what->name, token, what->version, what->note == NULL ? "" : what->note}, what};
+    const struct msy_new_tag tag = {.name = what->name, .write = publish_commit, .user = &spec};
+    meshsync_status status = msy_check_space(space, &space, error);
+    for (int i = 0; i < NAMES && status == MESHSYNC_OK; i++) {
+        const char *next = names[(i + 1) % NAMES];
+        if (names[i] != NULL) {
+            status = next != NULL && strcmp(names[i], next) == 0
+                         ? msy_fail(error, MESHSYNC_E_EXISTS,
+                                    "the name \"%.64s\" is in use: choose another name for the tag",
+                                    next)
+                         : msy_tag_check_name(names[i], error);
+        }
+    }
+    status = status == MESHSYNC_OK ? tag_check_note(spec.tag.note, error) : status;
+    return status == MESHSYNC_OK ? msy_files_hooks.tag(space, &tag, error) : status;
 }
 
 /* ---- Deleting ---- */

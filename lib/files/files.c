@@ -470,14 +470,18 @@ static meshsync_status files_tag(meshsync_space *space, const struct msy_new_tag
     bool has_files = msy_files_space_exists(space);
     if (has_files) {
         status = files_secure(space);
-    } else if (!space->local && msy_node_may_block(space->node, true, NULL) == MESHSYNC_OK) {
+    } else if (tag->result != NULL && !space->local &&
+               msy_node_may_block(space->node, true, NULL) == MESHSYNC_OK) {
         status = msy_references_sample(space, &has_files);
     }
-    if (has_files && (status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL)) {
+    if (has_files && tag->result != NULL &&
+        (status == MESHSYNC_OK || status == MESHSYNC_E_DISK_FULL)) {
         const meshsync_status found = msy_tag_risks_find(space, tag->name, &risks);
         status = status == MESHSYNC_OK ? found : status;
     }
-    msy_tag_risks_report(&risks, tag->name, tag->result);
+    if (tag->result != NULL) {
+        msy_tag_risks_report(&risks, tag->name, tag->result);
+    }
     if (status == MESHSYNC_E_DISK_FULL) {
         return msy_fail(
             error, status,

@@ -14,7 +14,7 @@ static meshsync_status admin_add(struct msy_request *request, const struct msy_i
     struct msy_buf payload;
     meshsync_status status = MESHSYNC_OK;
     msy_buf_init(&payload, request->bytes.alloc, MSY_ADMIN_RECORD_BYTES + record->payload.len);
-    if (record->payload.len > 0) {
+    if (record->payload.len > 0 && record->collection.len == 0) { /* Data is encoded already. */
         status = msy_value_encode(&value, &payload, error);
         intent.payload = msy_buf_bytes(&payload);
     }

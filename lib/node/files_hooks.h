@@ -18,7 +18,7 @@ struct msy_new_tag {
     bool is_current; /* It names the current state, so the folders are committed first. */
     meshsync_status (*write)(meshsync_space *space, const void *user, meshsync_error *error);
     const void *user;
-    struct meshsync_tag_result *result;
+    struct meshsync_tag_result *result; /* NULL skips the search for files at risk. */
 };
 
 struct msy_files_hooks {

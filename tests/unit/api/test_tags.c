@@ -7,6 +7,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "api/tag_publish.h"
 #include "encrypted.h"
 #include "node/control_write.h"
 #include "state/state.h"
@@ -425,9 +426,50 @@ static void test_has_the_view_of_then(void **state)
     }
 }
 
+static void test_publishes_everything_or_nothing(void **state)
+{
+    struct sites *sites = *state;
+    meshsync_space *space = sites->spaces[0];
+    meshsync_error error = {0};
+    meshsync_token token;
+    meshsync_tag tag = {.size = sizeof tag};
+    char text[64];
+    struct msy_tag_annotation record = {
+        "r", {(const uint8_t *)"log", 3}, meshsync_value_string("1")};
+    struct msy_tag_publication what = {"p1", "z", NULL, "named", "main", "", &record, 1};
+    api_put(space, "a", "1");
+    make(space, "z", NULL);
+    api_put(space, "a", "2");
+    API_OK(msy_tag_publish(space, &what, &token, &error));
+    record.value = meshsync_value_string("2");
+    what.name = "p2";
+    assert_int_equal(msy_tag_publish(space, &what, NULL, &error), MESHSYNC_E_CONFLICT);
+    what.alias_was = "p1";
+    assert_int_equal(msy_tag_publish(space, &what, NULL, &error), MESHSYNC_E_EXISTS);
+    what.second_name = NULL;
+    record.collection = "absent";
+    assert_int_equal(msy_tag_publish(space, &what, NULL, &error), MESHSYNC_E_NOT_FOUND);
+    carry(sites, 0);
+    for (int i = 0; i < 3; i++) {
+        API_OK(meshsync_tag_next(sites->spaces[1], tag.name, &tag, &error));
+        assert_memory_equal(tag.version.bytes, token.bytes, token.len);
+        expect_at(sites->spaces[1], tag.name, "a=1");
+        expect_checked(sites->spaces[1], tag.name);
+    }
+    api_get(sites->spaces[1], "log", text);
+    assert_string_equal(text, "1");
+    make(space, "z2", NULL);
+    what.version = "z2";
+    record.collection = "r";
+    API_OK(msy_tag_publish(space, &what, NULL, &error));
+    expect_at(space, "main", "a=2 log=1");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_publishes_everything_or_nothing, sites_open,
+                                        sites_close),
         cmocka_unit_test_setup_teardown(test_reads_the_same_at_both, sites_open, sites_close),
         cmocka_unit_test_setup_teardown(test_names_earlier_versions, sites_open, sites_close),
         cmocka_unit_test_setup_teardown(test_tells_who_when_and_why, sites_open, sites_close),

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Tags a version, moves an alias to it and writes records about it, all in one change. */
+#ifndef MSY_API_TAG_PUBLISH_H
+#define MSY_API_TAG_PUBLISH_H
+
+#include <meshsync/meshsync.h>
+
+/* A value for a key of an existing register. It never expires, and no rule checks it. */
+struct msy_tag_annotation {
+    const char *collection;
+    meshsync_bytes key;
+    meshsync_value value; /* Must not be a content reference. */
+};
+
+struct msy_tag_publication {
+    const char *name;
+    const char *version;     /* As for meshsync_tag_create(), but not NULL. */
+    const char *note;        /* Or NULL. */
+    const char *second_name; /* Another tag of the same version, or NULL. */
+    const char *alias;       /* Is created or moved to `name`, unless it is NULL. */
+    const char *alias_was;   /* Its expected target, "" if it must be new, or NULL for either. */
+    const struct msy_tag_annotation *records; /* They follow the version, so the tag lacks them. */
+    size_t records_count;
+};
+
+/*
+ * Writes everything or nothing. `space` is a public handle. Returns E_EXISTS if a name is taken,
+ * and E_CONFLICT if the alias is not at `alias_was`. `token`, which may be NULL, receives the
+ * version of the change. It is also set if only copying files out of a synced folder fails.
+ * The caller answers for the files: no folder is scanned, and no peer is asked for its copies.
+ */
+meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publication *what,
+                                meshsync_token *token, meshsync_error *error);
+/* Checks the form of a name for a new tag or alias. */
+meshsync_status msy_tag_check_name(const char *name, meshsync_error *error);
+
+#endif
