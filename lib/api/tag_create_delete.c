@@ -497,6 +497,10 @@ static meshsync_status publish_add_record(struct tag_draft *draft,
     struct msy_intent intent = {
         .type = MSY_INTENT_PUT, .collection = msy_key_name(record->collection), .path = {path, 0}};
     struct msy_buf payload;
+    if (record->condition != NULL) {
+        intent.condition = (enum meshsync_condition_kind)record->condition->kind;
+        intent.context = record->condition->context;
+    }
     msy_buf_init(&payload, draft->array.alloc, MESHSYNC_VALUE_BYTES_MAX);
     meshsync_status status = msy_path_append(path, &intent.path.len, sizeof path, record->key)
                                  ? MESHSYNC_OK

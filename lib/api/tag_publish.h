@@ -9,7 +9,8 @@
 struct msy_tag_annotation {
     const char *collection;
     meshsync_bytes key;
-    meshsync_value value; /* Must not be a content reference. */
+    meshsync_value value;                /* Must not be a content reference. */
+    const meshsync_condition *condition; /* Or NULL. A context must come from a read of the key. */
 };
 
 struct msy_tag_publication {

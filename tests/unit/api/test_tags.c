@@ -435,7 +435,7 @@ static void test_publishes_everything_or_nothing(void **state)
     meshsync_tag tag = {.size = sizeof tag};
     char text[64];
     struct msy_tag_annotation record = {
-        "r", {(const uint8_t *)"log", 3}, meshsync_value_string("1")};
+        "r", {(const uint8_t *)"log", 3}, meshsync_value_string("1"), NULL};
     struct msy_tag_publication what = {"p1", "z", NULL, "named", "main", "", &record, 1};
     api_put(space, "a", "1");
     make(space, "z", NULL);
@@ -461,6 +461,9 @@ static void test_publishes_everything_or_nothing(void **state)
     make(space, "z2", NULL);
     what.version = "z2";
     record.collection = "r";
+    record.condition = &(meshsync_condition){.kind = MESHSYNC_IF_ABSENT};
+    assert_int_equal(msy_tag_publish(space, &what, NULL, &error), MESHSYNC_E_CONFLICT);
+    record.condition = NULL;
     API_OK(msy_tag_publish(space, &what, NULL, &error));
     expect_at(space, "main", "a=2 log=1");
 }
