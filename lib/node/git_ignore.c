@@ -8,11 +8,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/file.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/fs.h"
 #include "fs/kernel.h"
+#include "node/git_index.h"
 #include "system/thread.h"
 
 /* Patterns beyond this much of a user's file would not be found again. */
@@ -53,6 +55,7 @@ struct git_patterns {
     int node_fd, dir_fd;
     const char *prefix;  /* NULL for the directory's .gitignore, or its path in info/exclude. */
     const char *heading; /* NULL for that of a node. */
+    bool is_shared;      /* The .gitignore is meant to be committed. */
     bool has_added;      /* Result. */
     bool is_lasting;     /* Result: the .gitignore ignores itself, so Git will not revert it. */
 };
@@ -106,7 +109,8 @@ static void git_list_missing(struct git_patterns *patterns, const char *text, bo
     }
     patterns->is_lasting = git_has_line(text, "/" MSY_GIT_IGNORE_NAME);
     /* At the top of a repository, users add their own patterns and commit the file. */
-    if (is_empty && patterns->prefix == NULL && git_type_of(patterns->dir_fd, ".git") == 0) {
+    if (is_empty && patterns->prefix == NULL && !patterns->is_shared &&
+        git_type_of(patterns->dir_fd, ".git") == 0) {
         git_add(out, "/" MSY_GIT_IGNORE_NAME "\n");
         patterns->is_lasting = is_new; /* An empty file may be a committed placeholder. */
     }
@@ -221,6 +225,9 @@ static void git_exclude(struct git_patterns *patterns, int git_fd, char *below)
 {
     struct stat node, info;
     const char *name = git_type_of(git_fd, "commondir") != 0 ? "../../info" : "info";
+    if (patterns->is_shared) {
+        (void)mkdirat(git_fd, name, 0777); /* A repository without a template lacks it. */
+    }
     const int fd = openat(git_fd, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
     for (char *special = below; (special = strpbrk(special, "*[\\\r\n")) != NULL;) {
         *special = '?';
@@ -315,4 +322,99 @@ bool msy_git_hide_marker(const char *directory)
     msy_fs_close(fd);
     msy_free(&alloc, path, PATH_MAX);
     return patterns.has_added;
+}
+
+void msy_git_hide_path(const char *directory, const char *name, bool is_new)
+{
+    char line[2 * NAME_MAX + 2] = "/";
+    const char *const lines[] = {line, NULL};
+    struct msy_alloc alloc;
+    char *below = NULL;
+    for (size_t len = 1; *name != '\0' && len + 2 < sizeof line; name++) {
+        if (strchr("*?[\\ ", *name) != NULL) {
+            line[len++] = '\\';
+        }
+        line[len++] = *name;
+    }
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char *path = msy_new(&alloc, PATH_MAX);
+    const bool has_path = path != NULL && snprintf(path, PATH_MAX, "%s", directory) < PATH_MAX;
+    const int git_fd = has_path ? git_find(path, &below) : -1;
+    const int fd = open(directory, O_PATH | O_DIRECTORY | O_CLOEXEC);
+    struct git_patterns patterns = {.lines = lines,
+                                    .node_fd = fd,
+                                    .dir_fd = -1,
+                                    .heading = "# Fetched by 'meshnode pull'.\n",
+                                    .is_shared = true};
+    if (is_new) {
+        git_update(&patterns, fd, MSY_GIT_IGNORE_NAME);
+    }
+    if (git_fd >= 0) {
+        git_exclude(&patterns, git_fd, below);
+    }
+    msy_fs_close(git_fd);
+    msy_fs_close(fd);
+    msy_free(&alloc, path, PATH_MAX);
+}
+
+struct git_index {
+    void *map;
+    size_t len;
+    struct msy_git_lookup found;
+};
+
+/* Git replaces an index by renaming, so a mapped one never shrinks. */
+static int git_search(int git_fd, const char *name, const char *path, struct git_index *index)
+{
+    struct stat file;
+    const int fd = openat(git_fd, name, O_RDONLY | O_NONBLOCK | O_NOCTTY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno;
+    }
+    const size_t len = fstat(fd, &file) == 0 && S_ISREG(file.st_mode) ? (size_t)file.st_size : 0;
+    index->map = mmap(NULL, len, PROT_READ, MAP_PRIVATE, fd, 0);
+    index->len = index->map != MAP_FAILED ? len : 0;
+    msy_fs_close(fd);
+    const bool is_valid =
+        index->len > 0 && msy_git_index_find(msy_bytes(index->map, len), path, &index->found);
+    return is_valid && !index->found.is_in_sparse ? 0 : EBADMSG;
+}
+
+int msy_git_tracks(int git_fd, const char *path, bool *tracks)
+{
+    struct git_index parts[2] = {{0}};
+    const struct msy_git_lookup *own = &parts[0].found, *base = &parts[1].found;
+    int failure = git_search(git_fd, "index", path, &parts[0]);
+    if (failure == 0 && !own->is_listed && own->shared.len > 0) {
+        char name[96] = "sharedindex.";
+        msy_hex_encode(name + strlen(name), own->shared.data, own->shared.len);
+        failure = git_search(git_fd, name, path, &parts[1]);
+    } else if (failure == ENOENT) {
+        failure = 0; /* Nothing was added yet. */
+    }
+    *tracks =
+        own->is_listed || (base->is_listed && !msy_git_bitmap_has(own->deleted, base->position));
+    for (size_t i = 0; i < 2 && parts[i].len > 0; i++) {
+        (void)munmap(parts[i].map, parts[i].len);
+    }
+    return failure;
+}
+
+bool msy_git_tracks_path(const char *directory, const char *name)
+{
+    const size_t len = strcmp(directory, "/") != 0 ? strlen(directory) : 0;
+    const size_t size = len + strlen(name) + 2;
+    struct msy_alloc alloc;
+    char *below = NULL;
+    bool tracks = false;
+    msy_alloc_init(&alloc, NULL, NULL, 0);
+    char *path = msy_new(&alloc, size);
+    const int git_fd = path != NULL ? git_find(memcpy(path, directory, len), &below) : -1;
+    if (git_fd >= 0) {
+        (void)snprintf(path + len, size - len, "/%s", name);
+        tracks = msy_git_tracks(git_fd, below + 1, &tracks) == 0 && tracks;
+    }
+    msy_fs_close(git_fd);
+    msy_free(&alloc, path, size);
+    return tracks;
 }

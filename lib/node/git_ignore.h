@@ -18,5 +18,11 @@ void msy_git_hide_own(const char *folder);
 bool msy_git_hide_marker(const char *directory);
 /* Opens the Git directory of a work tree with O_PATH. Returns -1 and sets errno on failure. */
 int msy_git_open(int top_fd);
+/* Returns an errno value, which is EBADMSG if the index is sparse, damaged or unknown. */
+int msy_git_tracks(int git_fd, const char *path, bool *tracks);
+/* In these two, `directory` is absolute and has no links. A `name` may end with a slash here. */
+bool msy_git_tracks_path(const char *directory, const char *name);
+/* Hides a path that has versions: in info/exclude, and if `is_new` in a .gitignore to commit. */
+void msy_git_hide_path(const char *directory, const char *name, bool is_new);
 
 #endif

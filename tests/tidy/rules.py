@@ -86,6 +86,8 @@ MAY_INCLUDE = {
     "courier": (*STATE, "system", "node", "api", "access/relay_record.h", "relay/mailbox.h",
                 "relay/partial.h", "presence/address_book.h", "access/recipients.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
+    "workcopy": (*STATE, "system", "fs", "net/address.h", "node", "api", "content/content.h",
+                 "content_store/content_store.h", "files", "state/erasure_list.h"),
     "ml": UTILITIES,
     "reader": UTILITIES,
     "sim": (*STATE, "replica/replica.h", "mesh/mesh.h", "couple/couple.h", "node/node.h",
@@ -192,6 +194,7 @@ BANNED_IN_CORE = {
 # Files that exist to make a banned call.
 MAY_CALL = {
     "lib/api/options.c": ("getenv",),
+    "lib/workcopy/place.c": ("getenv",),
     "lib/base/errno_text.h": ("strerror_r",),
     "lib/fs/kernel.c": ("faccessat", "realpath"),
     "lib/fs/private_table.c": ("clock_gettime",),

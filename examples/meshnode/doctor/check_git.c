@@ -9,19 +9,18 @@
 #include <sys/stat.h>
 
 #include "doctor/checks.h"
-#include "doctor/git_index.h"
 #include "fs/fs.h"
 #include "fs/kernel.h"
 #include "node/git_ignore.h"
 
-enum { GIT_READ_BYTES_MAX = 512 << 20 }; /* An index of about five million files. */
+enum { GIT_READ_BYTES_MAX = 1 << 20 }; /* The library adds nothing to a longer .gitignore. */
 
 struct git_file {
     char *text; /* Owned, also after a failure. It ends with a zero. */
     size_t len;
 };
 
-/* The functions that return an int return 0 or an errno value. */
+/* Returns 0 or an errno value. */
 static int git_read(int dir_fd, const char *name, struct git_file *file)
 {
     struct stat found;
@@ -38,35 +37,6 @@ static int git_read(int dir_fd, const char *name, struct git_file *file)
                       : ENOMEM;
     }
     msy_fs_close(fd);
-    return failure;
-}
-
-static int git_search(int git_fd, const char *name, const char *path, struct git_file *file,
-                      struct git_lookup *found)
-{
-    const int failure = git_read(git_fd, name, file);
-    if (failure != 0) {
-        return failure;
-    }
-    const bool is_valid = git_index_find(msy_bytes(file->text, file->len), path, found);
-    return is_valid && !found->is_in_sparse ? 0 : EBADMSG;
-}
-
-static int git_tracks(int git_fd, const char *path, bool *tracks)
-{
-    struct git_file index = {0}, shared = {0};
-    struct git_lookup own = {0}, base = {0};
-    int failure = git_search(git_fd, "index", path, &index, &own);
-    if (failure == 0 && !own.is_listed && own.shared.len > 0) {
-        char name[96] = "sharedindex.";
-        msy_hex_encode(name + strlen(name), own.shared.data, own.shared.len);
-        failure = git_search(git_fd, name, path, &shared, &base);
-    } else if (failure == ENOENT) {
-        failure = 0; /* Nothing was added yet. */
-    }
-    *tracks = own.is_listed || (base.is_listed && !git_bitmap_has(own.deleted, base.position));
-    free(index.text);
-    free(shared.text);
     return failure;
 }
 
@@ -104,11 +74,11 @@ static bool git_check_top(struct report *report, struct finding_origin origin, c
     if (failure == ENOENT) {
         return false;
     }
-    failure = failure == 0 ? git_tracks(git_fd, path, &tracks) : failure;
+    failure = failure == 0 ? msy_git_tracks(git_fd, path, &tracks) : failure;
     if (failure == 0 && !tracks) {
         (void)snprintf(store, sizeof store, "%.*sdata.mdb", folder_len, path);
         path = store;
-        failure = git_tracks(git_fd, path, &tracks);
+        failure = msy_git_tracks(git_fd, path, &tracks);
     }
     msy_fs_close(git_fd);
     if (failure != 0) {

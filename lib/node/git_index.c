@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Parses the entries of a Git index, and the extension of a split index. */
-#include "doctor/git_index.h"
+#include "node/git_index.h"
 
 #include <string.h>
 
@@ -75,7 +75,7 @@ static bool index_read_entry(struct index_reader *in)
            (flags & INDEX_LENGTH_MASK) == stated;
 }
 
-static bool index_read_extensions(struct index_reader *in, struct git_lookup *found)
+static bool index_read_extensions(struct index_reader *in, struct msy_git_lookup *found)
 {
     static const uint8_t no_hash[INDEX_SHA256_BYTES] = {0};
     while (in->rest.len > in->hash_bytes) {
@@ -95,11 +95,11 @@ static bool index_read_extensions(struct index_reader *in, struct git_lookup *fo
 }
 
 static bool index_read(meshsync_bytes index, size_t hash_bytes, const char *path,
-                       struct git_lookup *found)
+                       struct msy_git_lookup *found)
 {
     struct index_reader in = {.rest = index, .hash_bytes = hash_bytes, .path = path};
     const uint8_t *header = index_take(&in.rest, INDEX_HEADER_BYTES);
-    *found = (struct git_lookup){0};
+    *found = (struct msy_git_lookup){0};
     in.version = header != NULL && memcmp(header, "DIRC", 4) == 0 ? msy_get_be32(header + 4) : 0;
     if (in.version < 2 || in.version > 4) {
         return false;
@@ -108,10 +108,12 @@ static bool index_read(meshsync_bytes index, size_t hash_bytes, const char *path
         if (!index_read_entry(&in)) {
             return false;
         }
-        if (in.matched == 0 || in.matched != in.name_len) {
+        if (in.matched == 0 ||
+            (in.matched != in.name_len && strcmp(path + in.matched - 1, "/") != 0)) {
             continue;
         }
-        found->is_in_sparse = found->is_in_sparse || path[in.matched - 1] == '/';
+        found->is_in_sparse =
+            found->is_in_sparse || (in.matched == in.name_len && path[in.matched - 1] == '/');
         if (path[in.matched] == '\0') {
             found->is_listed = true;
             found->position = i;
@@ -120,7 +122,7 @@ static bool index_read(meshsync_bytes index, size_t hash_bytes, const char *path
     return index_read_extensions(&in, found);
 }
 
-bool git_index_find(meshsync_bytes index, const char *path, struct git_lookup *found)
+bool msy_git_index_find(meshsync_bytes index, const char *path, struct msy_git_lookup *found)
 {
     /* The index does not name its hash function, but its lengths fit only one. */
     return index_read(index, INDEX_SHA1_BYTES, path, found) ||
@@ -128,7 +130,7 @@ bool git_index_find(meshsync_bytes index, const char *path, struct git_lookup *f
 }
 
 /* In EWAH, a marker word describes a run of equal words and counts the literal words after it. */
-bool git_bitmap_has(meshsync_bytes bitmap, uint32_t position)
+bool msy_git_bitmap_has(meshsync_bytes bitmap, uint32_t position)
 {
     const uint8_t *header = index_take(&bitmap, 8);
     const size_t len = header != NULL ? (size_t)msy_get_be32(header + 4) * 8 : 0;

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Looks up a path in a Git index of version 2 to 4, as gitformat-index(5) specifies it. */
-#ifndef MESHNODE_DOCTOR_GIT_INDEX_H
-#define MESHNODE_DOCTOR_GIT_INDEX_H
+#ifndef MSY_NODE_GIT_INDEX_H
+#define MSY_NODE_GIT_INDEX_H
 
 #include "base/buf.h"
 
 /* The byte ranges point into the index. */
-struct git_lookup {
+struct msy_git_lookup {
     bool is_listed;
     uint32_t position;      /* Of the path's entry. */
     bool is_in_sparse;      /* One entry stands for a whole directory above the path. */
@@ -14,9 +14,10 @@ struct git_lookup {
     meshsync_bytes deleted; /* A bitmap of the shared entries that no longer count. */
 };
 
-/* Returns false if the index is malformed or has another version. */
-bool git_index_find(meshsync_bytes index, const char *path, struct git_lookup *found);
+/* A path that ends with a slash stands for the last entry below it.
+ * Returns false if the index is malformed or has another version. */
+bool msy_git_index_find(meshsync_bytes index, const char *path, struct msy_git_lookup *found);
 /* Tests a bit of `deleted`. */
-bool git_bitmap_has(meshsync_bytes bitmap, uint32_t position);
+bool msy_git_bitmap_has(meshsync_bytes bitmap, uint32_t position);
 
 #endif

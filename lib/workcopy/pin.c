@@ -1,0 +1,364 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Parses, writes and finds pins. A pin consists of lines of the form "field: value". */
+#include "workcopy/pin.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "fs/fs.h"
+#include "net/address.h"
+#include "node/git_ignore.h"
+
+#define PIN_MARK "meshsync-pin"
+#define PIN_RESTORE "; restore it from Git"
+enum { PIN_LINE_BYTES_MAX = MESHSYNC_ADDRESS_BYTES_MAX + 32 };
+enum { PIN_DEPTH_MAX = 64 }; /* Each level of a search holds a descriptor. */
+
+enum pin_field { PIN_FORMAT, PIN_ID, PIN_VERSION, PIN_HASH, PIN_ADDRESS, PIN_FIELDS };
+static const char *const pin_fields[PIN_FIELDS] = {PIN_MARK, "id", "version", "hash", "address"};
+
+struct pin_parser {
+    struct msy_wc_pin *pin;
+    const char *shown;
+    meshsync_error *error;
+    unsigned line;
+    bool has_conflict, has[PIN_FIELDS];
+};
+
+static bool pin_is_plain(const char *text, const char *also)
+{
+    for (const char *at = text; *at != '\0'; at++) {
+        if (!((*at | 0x20) >= 'a' && (*at | 0x20) <= 'z') && !(*at >= '0' && *at <= '9') &&
+            strchr(also, *at) == NULL) {
+            return false;
+        }
+    }
+    return text[0] != '\0' && text[0] != '-';
+}
+
+bool msy_wc_pin_add_address(struct msy_wc_pin *pin, const char *address)
+{
+    struct msy_address parsed;
+    if (strlen(address) >= MESHSYNC_ADDRESS_BYTES_MAX || !pin_is_plain(address, "-_.:[]") ||
+        msy_address_parse(address, &parsed, NULL) != MESHSYNC_OK || parsed.is_unix ||
+        !msy_address_is_portable(&parsed)) {
+        return false;
+    }
+    for (uint32_t i = 0; i < pin->addresses_count; i++) {
+        if (strcmp(pin->addresses[i], address) == 0) {
+            return true;
+        }
+    }
+    if (pin->addresses_count < MSY_WC_PIN_ADDRESSES_MAX) {
+        memcpy(pin->addresses[pin->addresses_count++], address, strlen(address) + 1);
+    }
+    return true;
+}
+
+static bool pin_set(struct pin_parser *parser, enum pin_field field, const char *value)
+{
+    struct msy_wc_pin *pin = parser->pin;
+    uint8_t id[MESHSYNC_SPACE_ID_BYTES];
+    const bool repeats = parser->has[field];
+    parser->has[field] = true;
+    if (field == PIN_ADDRESS) {
+        return msy_wc_pin_add_address(pin, value);
+    }
+    if (repeats && !parser->has_conflict) {
+        return false;
+    }
+    if (field == PIN_ID) {
+        return meshsync_hex_parse(value, repeats ? id : pin->space, sizeof id, NULL) ==
+                   MESHSYNC_OK &&
+               (!repeats || memcmp(id, pin->space, sizeof id) == 0);
+    }
+    if (field == PIN_VERSION) {
+        return pin_is_plain(value, "-_.") &&
+               snprintf(repeats ? pin->other : pin->version.name, sizeof pin->other, "%s", value) <
+                   (int)sizeof pin->other;
+    }
+    return field == PIN_FORMAT || meshsync_hex_parse(value, pin->version.hash,
+                                                     sizeof pin->version.hash, NULL) == MESHSYNC_OK;
+}
+
+static meshsync_status pin_damaged(const struct pin_parser *parser)
+{
+    return msy_fail(parser->error, MESHSYNC_E_INVALID, "line %u of the pin '%s.mesh' %s",
+                    parser->line, parser->shown,
+                    parser->has_conflict ? "is part of a Git conflict; keep one side of it"
+                                         : "is invalid or repeated" PIN_RESTORE);
+}
+
+static meshsync_status pin_parse_line(struct pin_parser *parser, meshsync_bytes text)
+{
+    char line[PIN_LINE_BYTES_MAX] = "";
+    while (text.len > 0 && memchr(" \t\r", text.data[text.len - 1], 3) != NULL) {
+        text.len--;
+    }
+    if (text.len == 0 || text.data[0] == '#') {
+        return MESHSYNC_OK;
+    }
+    if (text.len >= 7 && memchr("<|=>", text.data[0], 4) != NULL &&
+        memcmp(text.data, text.data + 1, 6) == 0) {
+        parser->has_conflict = true;
+        return MESHSYNC_OK;
+    }
+    memcpy(line, text.data, text.len < sizeof line ? text.len : 0);
+    char *value = strchr(line, ':');
+    if (value == NULL || strlen(line) != text.len) {
+        return pin_damaged(parser);
+    }
+    *value++ = '\0';
+    value += strspn(value, " \t");
+    if (strcmp(line, PIN_MARK) == 0 && strcmp(value, "1") != 0) {
+        return msy_fail(parser->error, MESHSYNC_E_UNSUPPORTED,
+                        "the pin '%s.mesh' is from a later release; update meshsync",
+                        parser->shown);
+    }
+    for (enum pin_field field = 0; field < PIN_FIELDS; field++) {
+        if (strcmp(line, pin_fields[field]) == 0) {
+            return pin_set(parser, field, value) ? MESHSYNC_OK : pin_damaged(parser);
+        }
+    }
+    return !pin_is_plain(line, "-_")
+               ? pin_damaged(parser)
+               : msy_fail(parser->error, MESHSYNC_E_INVALID,
+                          "the pin '%s.mesh' has the field '%.32s', which a pin may not set; "
+                          "remove line %u",
+                          parser->shown, line, parser->line);
+}
+
+meshsync_status msy_wc_pin_parse(meshsync_bytes text, const char *shown, struct msy_wc_pin *pin,
+                                 meshsync_error *error)
+{
+    struct pin_parser parser = {.pin = pin, .shown = shown, .error = error};
+    memset(pin, 0, sizeof *pin);
+    /* Three-dimensional models have the same suffix. */
+    if (text.len > 0 && memmem(text.data, text.len, "meshsync", strlen("meshsync")) == NULL) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "'%s.mesh' is not a pin; rename that file, or restore the pin from Git",
+                        shown);
+    }
+    for (size_t at = text.len >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0 ? 3 : 0;
+         at < text.len;) {
+        const uint8_t *end = memchr(text.data + at, '\n', text.len - at);
+        const size_t len = end != NULL ? (size_t)(end - text.data) - at : text.len - at;
+        parser.line++;
+        const meshsync_status status = pin_parse_line(&parser, msy_bytes(text.data + at, len));
+        if (status != MESHSYNC_OK) {
+            return status;
+        }
+        at += len + 1;
+    }
+    for (enum pin_field field = 0; field < PIN_ADDRESS; field++) {
+        if (!parser.has[field]) {
+            return msy_fail(error, MESHSYNC_E_INVALID,
+                            "the pin '%s.mesh' lacks the field '%s'" PIN_RESTORE, shown,
+                            pin_fields[field]);
+        }
+    }
+    return !parser.has_conflict
+               ? MESHSYNC_OK
+               : msy_fail(error, MESHSYNC_E_CONFLICT,
+                          "the pin '%s.mesh' has a Git conflict; keep one side, or combine them: "
+                          "pull with --at %s --merge, and push",
+                          shown, pin->other[0] != '\0' ? pin->other : pin->version.name);
+}
+
+static void pin_add_line(struct msy_buf *text, enum pin_field field, const char *value)
+{
+    (void)msy_buf_append(text, pin_fields[field], strlen(pin_fields[field]));
+    (void)msy_buf_append(text, ": ", 2);
+    (void)msy_buf_append(text, value, strlen(value));
+    (void)msy_buf_append_u8(text, '\n');
+}
+
+meshsync_status msy_wc_pin_format(const struct msy_wc_pin *pin, struct msy_buf *text)
+{
+    static const char comment[] =
+        "# meshsync: commit this file. 'meshnode pull' fetches the version that it names.\n";
+    char hex[2 * MESHSYNC_DIGEST_BYTES + 1];
+    const size_t start = msy_buf_begin(text);
+    (void)msy_buf_append(text, comment, strlen(comment));
+    pin_add_line(text, PIN_FORMAT, "1");
+    pin_add_line(text, PIN_VERSION, pin->version.name);
+    msy_hex_encode(hex, pin->version.hash, sizeof pin->version.hash);
+    pin_add_line(text, PIN_HASH, hex);
+    /* With a constant line between them, Git merges a new version with new addresses. */
+    msy_hex_encode(hex, pin->space, sizeof pin->space);
+    pin_add_line(text, PIN_ID, hex);
+    for (uint32_t i = 0; i < pin->addresses_count; i++) {
+        pin_add_line(text, PIN_ADDRESS, pin->addresses[i]);
+    }
+    return msy_buf_end(text, start);
+}
+
+meshsync_status msy_wc_pin_read(const struct msy_wc_place *place, struct msy_wc_pin *pin,
+                                meshsync_error *error)
+{
+    struct msy_buf text;
+    msy_buf_init(&text, place->alloc, MSY_WC_PIN_BYTES_MAX);
+    const int failure = msy_wc_read_file(place->parent_fd, place->pin_name, &text);
+    const meshsync_status status = msy_wc_pin_parse(msy_buf_bytes(&text), place->shown, pin, error);
+    msy_buf_fini(&text);
+    if (failure == 0 || status == MESHSYNC_E_TYPE) {
+        return status;
+    }
+    if (failure == ENOENT) {
+        return msy_fail(error, MESHSYNC_E_NOT_FOUND,
+                        "there is no pin '%s.mesh'; get it from Git, clone a ticket, or push the "
+                        "path first",
+                        place->shown);
+    }
+    if (failure == EFBIG || failure == EINVAL || failure == ELOOP) {
+        return msy_fail(error, MESHSYNC_E_TYPE,
+                        "'%s.mesh' is not a pin, because it is %s; rename it", place->shown,
+                        failure == EFBIG ? "too large" : "no regular file");
+    }
+    return msy_fs_fail(place->shown, failure, "cannot read its pin", error);
+}
+
+meshsync_status msy_wc_pin_write(const struct msy_wc_record *record, const struct msy_wc_pin *pin,
+                                 meshsync_error *error)
+{
+    const struct msy_wc_place *place = record->place;
+    char temporary[NAME_MAX + sizeof MSY_WC_WORK_NAME "//pin.new"];
+    struct msy_wc_pin old;
+    struct msy_buf text, old_text;
+    const meshsync_status found = msy_wc_pin_read(place, &old, NULL);
+    if (found == MESHSYNC_E_TYPE) {
+        return msy_wc_pin_read(place, &old, error);
+    }
+    msy_git_hide_path(place->parent, place->name, found == MESHSYNC_E_NOT_FOUND);
+    msy_buf_init(&text, place->alloc, MSY_WC_PIN_BYTES_MAX);
+    msy_buf_init(&old_text, place->alloc, MSY_WC_PIN_BYTES_MAX);
+    int failure = msy_wc_pin_format(pin, &text) == MESHSYNC_OK ? 0 : ENOMEM;
+    /* Git would show a pin as modified that only lost its CRLF or comments. */
+    if (failure == 0 &&
+        (found != MESHSYNC_OK || msy_wc_pin_format(&old, &old_text) != MESHSYNC_OK ||
+         !msy_bytes_equal(msy_buf_bytes(&text), msy_buf_bytes(&old_text)))) {
+        (void)snprintf(temporary, sizeof temporary, MSY_WC_WORK_NAME "/%s/pin.new", place->name);
+        failure =
+            msy_wc_write_file(place->parent_fd, place->pin_name, temporary, msy_buf_bytes(&text));
+    }
+    msy_buf_fini(&text);
+    msy_buf_fini(&old_text);
+    return failure == 0 ? MESHSYNC_OK
+                        : msy_fs_fail(place->shown, failure, "cannot write its pin", error);
+}
+
+/* ---- Finding all pins ---- */
+
+struct pin_search {
+    struct msy_buf *paths, text;
+    size_t start; /* Of the results in `paths`. */
+    struct msy_wc_pin pin;
+    char path[PATH_MAX], name[NAME_MAX + sizeof MSY_WC_WORK_NAME "//record"];
+};
+
+/* A damaged or unreadable pin counts, so that it is reported and not skipped. */
+static bool pin_is_at(struct pin_search *search, int dir_fd, const char *stem, size_t len)
+{
+    struct stat found;
+    (void)snprintf(search->name, sizeof search->name, "%.*s" MSY_WC_PIN_SUFFIX, (int)len, stem);
+    msy_buf_reset(&search->text);
+    const int failure = msy_wc_read_file(dir_fd, search->name, &search->text);
+    if (failure == ENOENT || failure == ENAMETOOLONG || failure == EINVAL) {
+        return false;
+    }
+    (void)snprintf(search->name, sizeof search->name, MSY_WC_WORK_NAME "/%.*s/record", (int)len,
+                   stem);
+    return (failure != ELOOP && msy_wc_pin_parse(msy_buf_bytes(&search->text), "", &search->pin,
+                                                 NULL) != MESHSYNC_E_TYPE) ||
+           fstatat(dir_fd, search->name, &found, 0) == 0;
+}
+
+static int pin_insert(struct pin_search *search)
+{
+    struct msy_buf *paths = search->paths;
+    const size_t len = strlen(search->path) + 1;
+    size_t at = search->start;
+    if (msy_buf_reserve(paths, len) != MESHSYNC_OK) {
+        return ENOMEM;
+    }
+    while (at < paths->len && strcmp((char *)paths->data + at, search->path) < 0) {
+        at += strlen((char *)paths->data + at) + 1;
+    }
+    memmove(paths->data + at + len, paths->data + at, paths->len - at);
+    memcpy(paths->data + at, search->path, len);
+    paths->len += len;
+    return 0;
+}
+
+static bool pin_may_enter(struct pin_search *search, int dir_fd, const struct dirent *entry)
+{
+    const char *name = entry->d_name;
+    struct stat found;
+    if ((entry->d_type != DT_DIR && entry->d_type != DT_UNKNOWN) || strcmp(name, ".") == 0 ||
+        strcmp(name, "..") == 0 || strcmp(name, ".git") == 0 ||
+        strcmp(name, MSY_WC_WORK_NAME) == 0) {
+        return false;
+    }
+    (void)snprintf(search->name, sizeof search->name, "%s/.git", name);
+    return fstatat(dir_fd, search->name, &found, AT_SYMLINK_NOFOLLOW) != 0 && errno != EACCES &&
+           !msy_wc_is_node(dir_fd, name) && !pin_is_at(search, dir_fd, name, strlen(name));
+}
+
+/* search->path has the directory's prefix, of `len` bytes. Returns an errno value. */
+/* NOLINTNEXTLINE(misc-no-recursion) */
+static int pin_search(struct pin_search *search, int dir_fd, const char *name, size_t len,
+                      int depth)
+{
+    const size_t suffix = strlen(MSY_WC_PIN_SUFFIX);
+    const int fd =
+        openat(dir_fd, name, O_RDONLY | O_DIRECTORY | O_CLOEXEC | (depth > 0 ? O_NOFOLLOW : 0));
+    DIR *directory = fd >= 0 ? fdopendir(fd) : NULL;
+    if (directory == NULL) {
+        msy_fs_close(fd);
+        return depth > 0 && (errno == EACCES || errno == ENOENT || errno == ENOTDIR) ? 0 : errno;
+    }
+    int failure = depth > PIN_DEPTH_MAX ? ENAMETOOLONG : 0;
+    errno = 0;
+    for (const struct dirent *at; failure == 0 && (at = readdir(directory)) != NULL; errno = 0) {
+        const size_t own = strlen(at->d_name);
+        if (len + own + 2 > PATH_MAX) {
+            continue;
+        }
+        memcpy(search->path + len, at->d_name, own + 1);
+        if (own > suffix && strcmp(at->d_name + own - suffix, MSY_WC_PIN_SUFFIX) == 0 &&
+            pin_is_at(search, fd, at->d_name, own - suffix)) {
+            failure = pin_insert(search);
+        } else if (pin_may_enter(search, fd, at)) {
+            search->path[len + own] = '/';
+            failure = pin_search(search, fd, at->d_name, len + own + 1, depth + 1);
+        }
+    }
+    failure = failure != 0 ? failure : errno;
+    (void)closedir(directory);
+    return failure;
+}
+
+meshsync_status msy_wc_pin_find_all(const char *directory, struct msy_buf *paths,
+                                    meshsync_error *error)
+{
+    char shown[MSY_WC_SHOWN_BYTES];
+    struct pin_search *search = msy_new(paths->alloc, sizeof *search);
+    int failure = ENOMEM;
+    if (search != NULL) {
+        const int len =
+            strcmp(directory, ".") == 0 ? 0 : snprintf(search->path, PATH_MAX, "%s/", directory);
+        search->paths = paths;
+        search->start = paths->len;
+        msy_buf_init(&search->text, paths->alloc, MSY_WC_PIN_BYTES_MAX);
+        failure = pin_search(search, AT_FDCWD, directory, (size_t)len, 0);
+        msy_buf_fini(&search->text);
+    }
+    msy_free(paths->alloc, search, sizeof *search);
+    return failure == 0 ? MESHSYNC_OK
+                        : msy_fs_fail(msy_wc_show(directory, shown), failure,
+                                      "cannot search for pins", error);
+}

@@ -1,0 +1,39 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Resolves the path that a user names, beside which its pin and its record lie. */
+#ifndef MSY_WORKCOPY_PLACE_H
+#define MSY_WORKCOPY_PLACE_H
+
+#include <limits.h>
+
+#include "base/buf.h"
+#include "base/error.h"
+
+#define MSY_WC_PIN_SUFFIX ".mesh"
+#define MSY_WC_WORK_NAME ".meshwork"
+#define MSY_WC_NODE_NAME "meshnode-data"
+enum { MSY_WC_SHOWN_BYTES = 64 }; /* A message must also hold its remedy. */
+
+/* Too large for a stack. The path itself need not exist, and may be a link. */
+struct msy_wc_place {
+    struct msy_alloc *alloc;
+    int parent_fd;
+    char name[NAME_MAX + 1], pin_name[NAME_MAX + 1];
+    char shown[MSY_WC_SHOWN_BYTES];        /* For messages. */
+    char parent[PATH_MAX], path[PATH_MAX]; /* Absolute. `parent` has no links. */
+};
+
+/* Accepts "X", "X/", "X.mesh" and ".". Call msy_wc_place_close() after a failure too. */
+meshsync_status msy_wc_place_open(struct msy_wc_place *place, struct msy_alloc *alloc,
+                                  const char *given, meshsync_error *error);
+void msy_wc_place_close(struct msy_wc_place *place);
+/* Escapes a path for a message, and keeps the end of a long one. Returns `out`. */
+const char *msy_wc_show(const char *path, char out[MSY_WC_SHOWN_BYTES]);
+/* True if the directory `name` holds a node. */
+bool msy_wc_is_node(int dir_fd, const char *name);
+/* Writes the absolute path of the node to use, which may not exist yet. `place`, `given` (the
+ * user's choice) and `recorded` may be NULL. */
+meshsync_status msy_wc_choose_node(const struct msy_wc_place *place, const char *given,
+                                   const char *recorded, char node[PATH_MAX],
+                                   meshsync_error *error);
+
+#endif
