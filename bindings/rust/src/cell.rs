@@ -65,6 +65,20 @@ impl Cell {
         fields.iter().find(|field| field.0.as_name() == Some(name)).map(|field| &field.1)
     }
 
+    /// Returns whether a column of this kind lacks digits of a float.
+    pub fn is_rounded_in(&self, kind: i32) -> bool {
+        match (self, kind) {
+            (Self::List(items), _) => items.iter().any(|item| item.is_rounded_in(kind)),
+            (Self::Float(real), _) if !real.is_finite() => false,
+            (&Self::Float(real), sys::MESHSYNC_KIND_F4) => f64::from(real as f32) != real,
+            // An f2 has 42 fewer bits in its fraction than an f8, and is a multiple of 2^-24.
+            (Self::Float(real), sys::MESHSYNC_KIND_F2) => {
+                real.to_bits().trailing_zeros() < 42 || (real * f64::from(1 << 24)).fract() != 0.0
+            }
+            _ => false,
+        }
+    }
+
     /// Serde represents a `Vec<u8>` as a list.
     pub fn to_bytes(&self) -> Option<Vec<u8>> {
         let byte = |item: &Self| if let Self::Int(n) = item { (*n).try_into().ok() } else { None };

@@ -51,6 +51,7 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
     mut row: Cell,
     names: &[String],
     key: impl Fn() -> Result<Vec<Cell>>,
+    policy: missing::Policy<'_>,
 ) -> Result<R> {
     let mut fields = None;
     R::deserialize(Fields(&mut fields)).ok();
@@ -60,17 +61,17 @@ pub fn convert_row<R: Serialize + DeserializeOwned>(
                 push(&mut row, name, key()?.get(at).unwrap_or(&Cell::Null));
             }
         }
-        return missing::convert(row);
+        return missing::convert(row, policy);
     }
 
     // Enums and structs that use flatten hide their fields, and a map must not receive the key.
-    let result = exempting(names, || missing::convert::<R>(row.clone()));
+    let result = exempting(names, || missing::convert::<R>(row.clone(), policy));
     if result.as_ref().is_ok_and(|row| matches!(outline(row), Outline::Other)) {
         return result;
     }
     let is_filled =
         key().is_ok_and(|key| exempting(names, || fill(attempt::<R>, &mut row, names, &key)));
-    if is_filled { missing::convert(row) } else { result }
+    if is_filled { missing::convert(row, policy) } else { result }
 }
 
 /// Adds the key cells for which a type has fields, and returns whether there were any.

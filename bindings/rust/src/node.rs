@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //! Opening and closing a node, its connections, and its list of spaces.
 
-use std::{ffi::c_void, path::Path, ptr, sync::Arc};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::{collections::BTreeSet, ffi::c_void, path::Path, ptr};
 
 use crate::error::checked;
 use crate::ffi::{c_path, c_string, list, or_null, text, unless};
@@ -93,7 +94,7 @@ impl<'a> Builder<'a> {
             }
             handle!(meshsync_node_open(&options)).map_err(with_remedy)?
         };
-        let mut open = Open { raw, encrypted: true };
+        let mut open = Open { raw, encrypted: true, warnings: Mutex::default() };
         // SAFETY: the node is open.
         let keys = unsafe { output!(meshsync_node_key_info(raw)) };
         // A reader may lack access to the key file. Assuming encryption only costs copies.
@@ -121,6 +122,7 @@ fn with_remedy(error: Error) -> Error {
 struct Open {
     raw: *mut sys::meshsync_node,
     encrypted: bool,
+    warnings: Mutex<BTreeSet<String>>,
 }
 
 // SAFETY: any thread may use or close a node.
@@ -176,6 +178,18 @@ impl Node {
     /// The handle for the functions in [`sys`]. Do not close it.
     pub fn as_raw(&self) -> *mut sys::meshsync_node {
         self.0.raw
+    }
+
+    /// Logs a warning, unless this node has logged it before.
+    pub(crate) fn warn_once(&self, mut message: String) {
+        while message.len() >= sys::MESHSYNC_ERROR_MESSAGE_BYTES_MAX {
+            message.pop();
+        }
+        let Ok(text) = c_string(message.as_str()) else { return };
+        if self.0.warnings.lock().unwrap_or_else(PoisonError::into_inner).insert(message) {
+            // SAFETY: the text outlives the call.
+            unsafe { call!(meshsync_node_alarm(self.as_raw(), text.as_ptr())) }.ok();
+        }
     }
 
     pub(crate) fn is_encrypted(&self) -> bool {

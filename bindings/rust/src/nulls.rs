@@ -9,7 +9,7 @@ use crate::{Error, Result};
 
 const NESTED: &str = "Some(None) or Some(null) would read back as None; write None, or use an enum";
 const UNIT: &str = "a flattened variant without data leaves no cell; give its enum a serde tag";
-const ENTRY: &str = "a null in a flattened map would read back as no entry; remove the entry";
+pub const ENTRY: &str = "a null in a flattened map would read back as no entry; remove the entry";
 
 /// Where a value is stored. As a serializer, it returns whether the value is null.
 #[derive(Clone, Copy, PartialEq)]
@@ -182,7 +182,7 @@ compounds! {
             let is_row = matches!(self, Self::Row | Self::FlatRow);
             // The name of a struct's field is a str, which a map cannot have as its key.
             let is_entry = *self == Self::FlatRow && type_name::<K>() != type_name::<str>();
-            // As in release 0.4, a map of the user's own nullable type receives every column.
+            // For the user's own nullable type, the table's definition decides; see `missing`.
             let kind = type_name::<V>().trim_start_matches('&');
             let is_entry = is_entry && (kind.starts_with("core::") || kind.starts_with("serde"));
             let checked = if is_row && type_name::<V>() == type_name::<()>() {

@@ -41,9 +41,14 @@ pub fn field_types(row: &impl Serialize) -> Types {
     select(row, Filter::All)
 }
 
-/// Returns the fields that serialize as null, other than those of the type `Option`.
-pub fn custom_nulls(row: &impl Serialize) -> Vec<String> {
-    select(row, Filter::CustomNull).into_iter().map(|field| field.0).collect()
+/// Returns the fields that serialize as null.
+pub fn null_fields(row: &impl Serialize) -> Vec<String> {
+    select(row, Filter::NullField).into_iter().map(|field| field.0).collect()
+}
+
+/// Returns the keys of the maps that a row flattens.
+pub fn entries(row: &impl Serialize) -> Vec<String> {
+    select(row, Filter::Entry).into_iter().map(|field| field.0).collect()
 }
 
 /// Returns the fields whose values a place cannot hold.
@@ -54,18 +59,16 @@ pub fn unfit(row: &impl Serialize, place: Place) -> Vec<String> {
 #[derive(Clone, Copy)]
 enum Filter {
     All,
-    CustomNull,
+    NullField,
+    Entry,
     Unfit(Place),
 }
 
 impl Filter {
     fn accepts<T: Serialize + ?Sized>(self, value: &T) -> bool {
         match self {
-            Self::All => true,
-            Self::CustomNull => {
-                !type_name::<T>().starts_with("core::option::")
-                    && matches!(value.serialize(Place::Document), Ok(true))
-            }
+            Self::All | Self::Entry => true,
+            Self::NullField => matches!(value.serialize(Place::Document), Ok(true)),
             Self::Unfit(place) => {
                 value.serialize(place).is_err() && value.serialize(Place::Document).is_ok()
             }
@@ -109,7 +112,8 @@ impl SerializeMap for Skipped<'_> {
         let types = self.types.as_mut().ok_or(Error)?;
         let (name, key) = types.pop().ok_or(Error)?;
         // The entries of a flattened map are not fields.
-        if matches!(self.filter, Filter::CustomNull) && key != type_name::<str>() {
+        let is_field = key == type_name::<str>();
+        if matches!((self.filter, is_field), (Filter::NullField, false) | (Filter::Entry, true)) {
             return Ok(());
         }
         types.extend(self.filter.accepts(value).then_some((name, type_name::<T>())));

@@ -109,7 +109,8 @@ struct Handle {
     /// Without declared columns, the library would clear those that the row's type lacks.
     insert_mode: sys::meshsync_row_mode,
     /// Without this, the node could close before the destructor runs.
-    _space: Space,
+    space: Space,
+    name: String,
 }
 
 impl Drop for Handle {
@@ -195,7 +196,8 @@ impl Handle {
                 key: vec![],
                 key_names: vec![key_fields::UNTYPED.into()],
                 columns: [].into(),
-                _space: space.clone(),
+                space: space.clone(),
+                name: schema.name.into(),
             };
             let current = writes.then(|| space.begin_read()).transpose()?;
             let snapshot = current.as_ref().map_or(source, Source::Read).snapshot()?;
@@ -209,6 +211,33 @@ impl Handle {
             table.columns = columns.map(|column| (text_at(column.name), column.type_)).collect();
             Ok(table)
         }
+    }
+
+    fn has_columns(&self) -> bool {
+        self.insert_mode == sys::MESHSYNC_ROW_REPLACE
+    }
+
+    fn warn(&self, message: &str) {
+        self.space.node().warn_once(format!("table {:?}: {message}", self.name));
+    }
+
+    /// Programs of release 0.4 rely on the rounding, so only a verified table refuses it.
+    fn check_floats(&self, row: &Cell) -> Result<()> {
+        let Cell::Map(cells) = row else { return Ok(()) };
+        for (name, cell) in cells {
+            let name = name.as_name().unwrap_or_default();
+            if self.columns.get(name).is_some_and(|column| cell.is_rounded_in(column.kind)) {
+                let message = format!(
+                    "column {name:?}: the column rounds the float; round it first, or declare a \
+                     wider type and call TableDefinition::widen"
+                );
+                if self.read_back.is_some() {
+                    return Err(Error::mismatch(message));
+                }
+                self.warn(&message);
+            }
+        }
+        Ok(())
     }
 
     fn pack_key(&self, key: Cell, is_prefix: bool) -> Result<Vec<u8>> {
@@ -300,7 +329,13 @@ impl Handle {
         key: &[u8],
         cell: Result<Cell>,
     ) -> Result<T> {
-        cell.and_then(|row| key_fields::convert_row(row, &self.key_names, || self.key_cells(key)))
+        let policy = missing::Policy {
+            is_verified: self.read_back.is_some(),
+            has_columns: self.has_columns(),
+            warn: &|message| self.warn(message),
+        };
+        let key_cells = || self.key_cells(key);
+        cell.and_then(|row| key_fields::convert_row(row, &self.key_names, key_cells, policy))
             .map_err(|error| self.name_key(key, error))
     }
 
@@ -327,6 +362,7 @@ impl Handle {
         let stored = Cell::to_store(row, place).and_then(|mut stored| {
             self.check_offsets(row, &stored)?;
             self.check_spans(row)?;
+            self.check_floats(&stored)?;
             // A map would not read the key back, so the library refuses it as an unknown column.
             if let (Cell::Map(cells), outline @ (Outline::Struct(_) | Outline::Flattened)) =
                 (&mut stored, outline(row))
@@ -334,6 +370,12 @@ impl Handle {
                 if place == Place::Row && self.read_back.is_none() {
                     missing::check(row, &outline, cells)?;
                     check_wide(row, cells)?;
+                }
+                if place == Place::Row
+                    && self.has_columns()
+                    && matches!(outline, Outline::Flattened)
+                {
+                    missing::check_entries(row, cells)?;
                 }
                 self.strip_key(key, cells)?;
                 if let (Place::Row, Outline::Struct(mut names)) = (place, outline) {
@@ -575,7 +617,7 @@ impl<K, R: Serialize> Table<'_, K, R, WriteTransaction> {
     /// Without declared columns, a cell that the row omits may be outdated or another program's.
     fn check_omitted(&self, key: &[u8], row: &R, cells: &Cell) -> Result<()> {
         let table = &self.handle;
-        if table.insert_mode != sys::MESHSYNC_ROW_UPDATE {
+        if table.has_columns() {
             return Ok(());
         }
         let omits = || table.columns.keys().any(|name| cells.field(name).is_none());

@@ -115,10 +115,88 @@ fn no_value_is_invented() -> Outcome {
     Ok(())
 }
 
+/// Checks a type whose field has a value, is null, or is skipped.
+fn three_states<R>(columns: &[(&str, &str)], [set, null, skipped]: [R; 3]) -> Outcome
+where
+    R: Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug,
+{
+    let (_folder, space) = lab(offline())?;
+    let (txn, plain) =
+        (space.begin_write()?, TableDefinition::<String, R>::new("t").columns(columns));
+    let mut table = txn.open_table(plain)?;
+    for row in [&null, &skipped] {
+        fails(table.insert("k", row).and_then(|()| table.get("k")), Type, "verified");
+    }
+    fails(table.insert("k", &null), Type, "skipped field");
+    table.insert("set", &set)?;
+    assert_eq!(table.get("set")?, Some(set));
+    let mut table = txn.open_table(plain.verified())?;
+    fails(table.insert("k", &null), Type, "\"x\"");
+    table.insert("k", &skipped)?;
+    assert_eq!(table.get("k")?, Some(skipped));
+    Ok(())
+}
+
 #[test]
-fn a_skipped_double_option_is_none() -> Outcome {
+fn an_option_that_skips_its_default_reads_back_or_fails() -> Outcome {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Row {
+        #[serde(default = "usual", skip_serializing_if = "is_usual")]
+        x: Option<u8>,
+        y: Option<u8>,
+    }
+    fn usual() -> Option<u8> {
+        Some(3)
+    }
+    fn is_usual(x: &Option<u8>) -> bool {
+        *x == usual()
+    }
+    three_states(&[("x", "u1"), ("y", "u1")], [Some(1), None, usual()].map(|x| Row { x, y: None }))
+}
+
+fn alarms(events: &mut meshsync::Watch) -> Vec<String> {
+    let all = std::iter::from_fn(|| events.next_timeout(std::time::Duration::ZERO).unwrap());
+    let alarms = all.filter(|event| event.kind == meshsync::EventKind::Alarm);
+    alarms.map(|event| format!("{:?}", event.value)).collect()
+}
+
+#[test]
+fn a_flattened_map_of_a_nullable_type_is_exact_or_warns() -> Outcome {
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Score(Option<u8>);
+    let row = |a| Flat { inner: BTreeMap::from([("a".to_string(), Score(a))]) };
+    let columns = [("a", "u1"), ("b", "u1")];
+    same_rows(&columns, &[row(Some(1)), Flat { inner: [].into() }])?;
+    fails(same_rows(&columns, &[row(None)]), Type, "remove the entry");
+    let (_folder, space) = lab(offline())?;
+    let (txn, bare) = (space.begin_write()?, TableDefinition::<String, _>::new("t"));
+    let mut events = space.node().events()?;
+    txn.open_table(bare.columns(&columns))?.insert("k", &row(Some(1)))?;
+    txn.open_table(bare)?.get("k")?;
+    assert!(matches!(&alarms(&mut events)[..], [one] if one.contains("::columns")));
+    Ok(())
+}
+
+#[test]
+fn a_rounded_float_warns_once() -> Outcome {
+    let (_folder, space) = lab(offline())?;
+    let (txn, mut events) = (space.begin_write()?, space.node().events()?);
+    let columns = [("a", "f4"), ("b", "f2[1]"), ("c", "f2")];
+    let definition = TableDefinition::<String, Json>::new("t").columns(&columns);
+    let exact = json!({"a": 0.1f32, "b": [2047.0], "c": 0.5f64.powi(24)});
+    let rounded = json!({"a": 0.1, "b": [2049.0], "c": 0.5f64.powi(25)});
+    for (row, count) in [(&exact, 0), (&rounded, 3), (&rounded, 0)] {
+        txn.open_table(definition)?.insert("k", row)?;
+        assert_eq!(alarms(&mut events).len(), count);
+    }
+    fails(txn.open_table(definition.verified())?.update("k", &rounded), Type, "widen");
+    Ok(())
+}
+
+#[test]
+fn a_double_option_reads_back_or_fails() -> Outcome {
     type Double = Option<Option<u8>>;
-    #[derive(Debug, Serialize, Deserialize)]
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
     struct Row {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[serde(serialize_with = "write", deserialize_with = "read")]
@@ -133,10 +211,10 @@ fn a_skipped_double_option_is_none() -> Outcome {
         Deserialize::deserialize(from).map(Some)
     }
     let (columns, row) = ([("x", "u1"), ("at", "i8")], |x| Row { x, at: None });
-    same_rows(&columns, &[Some(Some(1)), None].map(row))?;
-    fails(same_rows(&columns, &[row(Some(None))]), Type, "skipped field");
-    same_rows(&columns, &[Flat { inner: row(None) }])?;
-    fails(same_rows(&columns, &[Flat { inner: row(Some(None)) }]), Type, "skipped field");
+    let states = [Some(Some(1)), Some(None), None];
+    three_states(&columns, states.map(row))?;
+    three_states(&columns, states.map(|x| Flat { inner: row(x) }))?;
+    three_states(&[columns[0], columns[1], ("kind", "str")], states.map(|x| Tagged::A(row(x))))?;
     Ok(same_rows(&[("x", "json")], &[None, Some(None)].map(|x| One { x: row(x) }))?)
 }
 
