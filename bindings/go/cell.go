@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 	"time"
 	"unsafe"
 
@@ -61,7 +62,8 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 	case isUnset(given):
 		return cell
 	case given.Kind() == reflect.Struct && traitsOf(given.Type()).value != nil &&
-		(column.Kind != raw.KIND_STR || !isText(given.Type())):
+		(column.Kind != raw.KIND_STR || !isText(given.Type()) ||
+			isNullableText(given.Type()) && textOf(c, given) == ""):
 		checkConcealed(c, given)
 		inner := given.FieldByIndex(traitsOf(given.Type()).value)
 		return rawCell(c, inner.Interface(), column, depth+1)
@@ -127,6 +129,21 @@ func rawCell(c *raw.Call, value any, column raw.Type, depth int) (cell raw.Cell)
 		c.Failf(raw.E_TYPE, "%T needs a column of the type json", value)
 	}
 	return cell
+}
+
+// isRounded reports whether a column of this kind lacks digits of a float.
+func isRounded(cell *raw.Cell, kind int32) bool {
+	switch x := cell.Real; {
+	case kind != raw.KIND_F4 && kind != raw.KIND_F2, math.IsNaN(x), math.IsInf(x, 0):
+		return false
+	case cell.Type.Lists > 0:
+		return slices.ContainsFunc(unsafe.Slice(cell.Items, cell.ItemsCount),
+			func(item raw.Cell) bool { return isRounded(&item, kind) })
+	case kind == raw.KIND_F4:
+		return float64(float32(x)) != x
+	default: // An f2 has 42 fewer bits in its fraction than an f8, and is a multiple of 2^-24.
+		return math.Float64bits(x)%(1<<42) != 0 || math.Trunc(x*0x1p24) != x*0x1p24
+	}
 }
 
 // embedding is the type f4[length], whose elements are copied at once.

@@ -54,6 +54,9 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 	case isJSONLeaf(v.Type()):
 		if checkUTF8(c, v); !implements[json.Marshaler](v.Type()) {
 			checkConcealed(c, v)
+		} else if hasRandomValue(v) &&
+			!isRandomized(func() (any, error) { return json.Marshal(pointerTo(v)) }) {
+			refuseConcealed(c, v, useColumn)
 		}
 		return pointerTo(v)
 	case needsMethods(v) && !traitsOf(v.Type()).time:
@@ -74,6 +77,7 @@ func forJSON(c *raw.Call, v reflect.Value, depth int) any {
 	members := reflect.MakeMap(reflect.MapOf(v.Type().Key(), reflect.TypeFor[any]()))
 	for key, item := range v.Seq2() {
 		checkUTF8(c, key)
+		checkConcealedKey(c, key)
 		member := forJSON(c, item, depth+1)
 		members.SetMapIndex(key, reflect.ValueOf(&member).Elem())
 	}

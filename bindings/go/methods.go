@@ -182,28 +182,82 @@ func concealsFields(v reflect.Value) bool {
 	return size > 0 && len(stored) >= size && !json.Valid(stored)
 }
 
-// checkConcealed refuses to store text or bytes as they are if their Value method hides them, as
-// encryption does. Calling Value instead would pass the rows of release 0.4 to Scan.
-func checkConcealed(c *raw.Call, v reflect.Value) {
-	if v.Kind() == reflect.Struct && concealsFields(v) {
-		c.Failf(raw.E_TYPE, "%v would be stored without its Value method, which may encrypt it; "+
-			"tag its column `meshsync:\",bytes\"`, unexport its fields, or use a type without "+
-			"the method", v.Type())
+// isRandomized reports whether an encoding differs between two calls, as one with a nonce does.
+// It ignores the order of the bytes, which may follow that of a map.
+func isRandomized(encode func() (any, error)) bool {
+	var counts [2][256]int
+	for i := range counts {
+		value, _ := encode()
+		own := reflect.ValueOf(value)
+		if !own.IsValid() || !own.CanConvert(bytesType) {
+			return false
+		}
+		for _, b := range own.Convert(bytesType).Bytes() {
+			counts[i][b]++
+		}
 	}
-	if v.Kind() != reflect.String && v.Kind() != reflect.Slice || v.Len() == 0 ||
-		v.Type().PkgPath() == "" || !v.CanConvert(bytesType) ||
-		!implements[driver.Valuer](v.Type()) || isText(v.Type()) {
-		return
+	return counts[0] != counts[1]
+}
+
+func hasRandomValue(v reflect.Value) bool {
+	return traitsOf(v.Type()).valuer && isRandomized(func() (any, error) { return sqlValue(v) })
+}
+
+// isConcealed reports whether simplify would expose content that a Value method hides, as
+// encryption does. Calling Value instead would pass the rows of release 0.4 to Scan.
+func isConcealed(c *raw.Call, v reflect.Value) bool {
+	if isNil(v) || v.Kind() != reflect.Struct && v.Type().PkgPath() == "" {
+		return false
+	}
+	switch is := traitsOf(v.Type()); {
+	case !is.valuer:
+		return false
+	case is.text:
+		return hasRandomValue(v) && !isRandomized(func() (any, error) { return textOf(c, v), nil })
+	case v.Kind() == reflect.Struct:
+		return concealsFields(v) || !needsMethods(v) && hasRandomValue(v)
+	case !v.CanConvert(bytesType):
+		return hasRandomValue(v)
+	case v.Len() == 0:
+		return false
 	}
 	value, err := sqlValue(v)
 	mismatch(c, err)
-	if own := reflect.ValueOf(value); own.IsValid() && own.CanConvert(bytesType) {
-		if !reveals(own.Convert(bytesType).Bytes(), v.Convert(bytesType).Bytes()) {
-			c.Failf(raw.E_TYPE, "%v would be stored without its Value method, which may encrypt it; "+
-				"tag a string's column `meshsync:\",bytes\"`, make the type a struct with an "+
-				"unexported field, or use a plain string or []byte", v.Type())
-		}
+	own := reflect.ValueOf(value)
+	return own.IsValid() && own.CanConvert(bytesType) &&
+		(!reveals(own.Convert(bytesType).Bytes(), v.Convert(bytesType).Bytes()) || hasRandomValue(v))
+}
+
+func refuseConcealed(c *raw.Call, v reflect.Value, remedy string) {
+	c.Failf(raw.E_TYPE, "%v would be stored without its Value method, which may encrypt it; %s, "+
+		"or use a type without the method", v.Type(), remedy)
+}
+
+const (
+	useColumn = "give it a column tagged `meshsync:\",bytes\"`"
+	useHash   = "use a keyed hash of it as the key"
+)
+
+func checkConcealed(c *raw.Call, v reflect.Value) {
+	const useStruct = "make it a struct with only unexported fields and no marshaler"
+	if !isConcealed(c, v) {
+		return
+	} else if v.Kind() == reflect.Slice && v.CanConvert(bytesType) {
+		refuseConcealed(c, v, useStruct)
+	} else {
+		refuseConcealed(c, v, useColumn+", "+useStruct)
 	}
+}
+
+func checkConcealedKey(c *raw.Call, v reflect.Value) {
+	if isConcealed(c, v) {
+		refuseConcealed(c, v, useHash)
+	}
+}
+
+// isNullableText selects types like null.String, whose text is empty for both "" and null.
+func isNullableText(t reflect.Type) bool {
+	return t.Kind() == reflect.Struct && isText(t) && unwrapped(t) == reflect.TypeFor[string]()
 }
 
 // ownType is the type to which a type's methods encode its zero value, or else any.

@@ -52,6 +52,7 @@ func packable(c *raw.Call, v reflect.Value) any {
 	case v.Kind() == reflect.Map && v.Type().Key().Kind() != reflect.String && !isText(v.Type()):
 		named := make(map[string]any, v.Len())
 		for key, item := range v.Seq2() {
+			checkConcealedKey(c, key)
 			named[memberName(c, key)] = item.Interface()
 		}
 		return named

@@ -10,6 +10,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/hex"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -39,6 +40,7 @@ type node struct {
 	life      context.Context
 	cancel    context.CancelCauseFunc
 	spaces    sync.Map // From raw.Space to *Space.
+	warnings  sync.Map // The messages that warnOnce has logged.
 
 	closing  atomic.Bool
 	guardsMu sync.Mutex
@@ -222,4 +224,12 @@ func (n *Node) Spaces() ([]*Space, error) {
 		c.SpaceAt(n.handle, index, &handle)
 		return n.intern(c, handle)
 	})
+}
+
+// warnOnce logs a warning, unless this node has logged it before.
+func (n *node) warnOnce(message string) {
+	if _, known := n.warnings.LoadOrStore(message, true); !known {
+		message = strings.ToValidUTF8(message[:min(len(message), raw.ERROR_MESSAGE_BYTES_MAX-1)], "")
+		_ = n.do(func(c *raw.Call) { c.NodeAlarm(n.handle, c.CString(message)) })
+	}
 }

@@ -56,6 +56,10 @@ func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind()
 func simplifyValue(c *raw.Call, value any) any {
 	if v := follow(c, value); v.IsValid() {
 		checkConcealed(c, v)
+		// Empty text reads as not Valid, so this takes the form of a sql.NullString.
+		if isNullableText(v.Type()) && !isUnset(v) && textOf(c, v) == "" {
+			return map[string]any{v.Type().FieldByIndex(traitsOf(v.Type()).value).Name: "", "Valid": true}
+		}
 	}
 	return simplify(c, value)
 }
@@ -130,6 +134,7 @@ func simplifyContainer(c *raw.Call, v reflect.Value) any {
 		return itemsOf(v)
 	case v.Kind() == reflect.Map && v.Type().Key().Kind() == reflect.String:
 		for key, item := range v.Seq2() {
+			checkConcealedKey(c, key)
 			named[key.String()] = item.Interface()
 		}
 	case v.Kind() == reflect.Struct:

@@ -218,7 +218,9 @@ func TestAValuerThatConcealsIsNeverSkipped(t *testing.T) {
 	} {
 		fails(t, err, ErrType, "without its Value method")
 	}
-	type key struct{ K sealed }
+	type key struct {
+		K sealed `meshsync:",bytes"`
+	}
 	check(store(space, "d", key{"k"}, tagged{"pin", "A@b"}))
 	equal(t, must(reading[key, tagged](space, "d").Get(key{"k"})), tagged{"pin", "A@b"})
 	equal(t, must(reading[key, struct{ V []byte }](space, "d").Get(key{"k"})).V, []byte("cGlu"))

@@ -5,6 +5,8 @@
 package meshsync
 
 import (
+	"errors"
+	"fmt"
 	"iter"
 	"maps"
 	"reflect"
@@ -112,9 +114,8 @@ func (t *Table[K, R]) packParts(c *raw.Call, parts []any) (key string) {
 		if at, ok := part.(time.Time); ok && at.IsZero() && t.keyTypes[i].Kind == raw.KIND_TIME_NS {
 			c.Failf(raw.E_TYPE, "the key has an unset time, but %s", timeRange)
 		}
-		if v := follow(c, part); v.IsValid() && v.Type() != numberType &&
-			v.CanConvert(bytesType) && !usesValuer(v.Type(), t.keyTypes[i]) {
-			part = simplify(c, part) // Keys are exempt from checkConcealed.
+		if v := follow(c, part); t.exposes(c, i, v) {
+			part = simplify(c, part) // Reads must still find the rows of release 0.4.
 		}
 		cells[i] = rawCell(c, part, t.keyTypes[i], 0)
 	}
@@ -316,6 +317,35 @@ func (t *Table[K, R]) Scan(keys Range) iter.Seq2[Item[K, R], error] {
 	}
 }
 
+// exposes reports whether a part of a key would be stored without the Value method that hides it.
+func (t *table) exposes(c *raw.Call, at int, part reflect.Value) bool {
+	return isConcealed(c, part) && (at >= len(t.keyTypes) || !usesValuer(part.Type(), t.keyTypes[at]))
+}
+
+// checkSecrets refuses to write a key that should be encrypted as plain text.
+func (t *Table[K, R]) checkSecrets(c *raw.Call, key K, parts []any) {
+	if given := follow(c, key); given.IsValid() && isRecord(given.Type()) {
+		checkConcealedKey(c, given)
+	}
+	for at, part := range parts {
+		if v := follow(c, part); t.exposes(c, at, v) {
+			refuseConcealed(c, v, useHash)
+		}
+	}
+}
+
+// warnOfRounding does not refuse the write, because programs of release 0.4 rely on the rounding.
+func (t *Table[K, R]) warnOfRounding(cells []raw.Cell) {
+	for i := range cells {
+		if !isRounded(&cells[i], raw.KIND_F2) {
+			continue // It fits every float column, so its name need not be copied.
+		} else if name := raw.GoString(cells[i].Name); isRounded(&cells[i], t.columns[name].Kind) {
+			t.values.tx.space.node.warnOnce(fmt.Sprintf("table %q: column %q: the column rounds the "+
+				"float; round it first, or widen the column with TableOptions.Widen", t.values.name, name))
+		}
+	}
+}
+
 // checkKey refuses a key that would read back as another, and so could overwrite that row.
 func (t *Table[K, R]) checkKey(c *raw.Call, key K, packed string) {
 	given := follow(c, key)
@@ -329,6 +359,9 @@ func (t *Table[K, R]) checkKey(c *raw.Call, key K, packed string) {
 		}
 	}
 	if !isPlain(given.Type()) {
+		if t.packKey(c, key) != packed {
+			c.Failf(raw.E_TYPE, "its encoding differs in each call, so no read would find the row; "+useHash)
+		}
 		verify(c, given, func(to reflect.Value) { t.assignKey(c, to, packed) })
 	}
 }
@@ -365,6 +398,7 @@ func (t *Table[K, R]) put(key K, row any, when Condition) error {
 		var cells []raw.Cell
 		split := t.splitKey(c, key)
 		packed := t.packParts(c, split)
+		t.checkSecrets(c, key, split) // Its message must not show the key.
 		within(c, "key", key, func() {
 			given := follow(c, row)
 			t.checkKey(c, key, packed)
@@ -373,6 +407,9 @@ func (t *Table[K, R]) put(key K, row any, when Condition) error {
 		write := raw.TableWrite{Key: raw.Copy(c, packed), Condition: *when.raw(c),
 			Cells: unsafe.SliceData(cells), CellsCount: len(cells), Mode: raw.ROW_UPDATE}
 		t.locked(c, func(tx *Tx) { c.TablePut(t.handle, tx.writer(c), &write) })
+		if c.OK() {
+			t.warnOfRounding(cells)
+		}
 	})
 }
 
@@ -398,6 +435,12 @@ func (t *Table[K, R]) Delete(key K) error {
 	var packed string
 	if err := unlocked(func(c *raw.Call) { packed = t.packKey(c, key) }); err != nil {
 		return err
+	}
+	// A delete replicates its key, which must not expose a secret that no row has exposed.
+	if err := unlocked(func(c *raw.Call) { t.checkSecrets(c, key, t.splitKey(c, key)) }); err != nil {
+		if _, found := t.Get(key); errors.Is(found, ErrNotFound) {
+			return err
+		}
 	}
 	return t.values.Delete(packed)
 }

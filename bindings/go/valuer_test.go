@@ -7,6 +7,10 @@ package meshsync
 import (
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"strings"
 	"testing"
 )
 
@@ -30,7 +34,7 @@ type sealedCard struct{ Number string }
 func (s sealedCard) Value() (driver.Value, error) { return sealed(s.Number).Value() }
 func (s *sealedCard) Scan(v any) error            { return (*sealed)(&s.Number).Scan(v) }
 
-// A blankable has the text methods of null.String.
+// A blankable has the methods of null.String.
 type blankable struct{ sql.NullString }
 
 func (b blankable) MarshalText() ([]byte, error) { return []byte(b.String), nil }
@@ -38,6 +42,30 @@ func (b *blankable) UnmarshalText(text []byte) error {
 	b.String, b.Valid = string(text), len(text) > 0
 	return nil
 }
+
+func (b blankable) MarshalJSON() ([]byte, error) { return json.Marshal(must(b.Value())) }
+func (b *blankable) UnmarshalJSON(text []byte) error {
+	b.Valid = string(text) != "null"
+	return json.Unmarshal(text, &b.String)
+}
+
+// A salted value is encoded with a nonce.
+type salted struct{ text string }
+
+func (s salted) Value() (driver.Value, error) {
+	return fmt.Sprintf("%016x%016x%x", rand.Uint64(), rand.Uint64(), s.text), nil
+}
+
+func (s *salted) Scan(v any) error { return errOf(fmt.Sscanf(v.(string)[32:], "%x", &s.text)) }
+
+type printable struct{ salted }
+
+func (p printable) MarshalText() ([]byte, error)  { return []byte(p.text), nil }
+func (p *printable) UnmarshalText(b []byte) error { p.text = string(b); return nil }
+
+type salary int
+
+func (s salary) Value() (driver.Value, error) { return salted{fmt.Sprint(s)}.Value() }
 
 func refusedEverywhere[T any](t *testing.T, value T, words string) {
 	t.Helper()
@@ -53,7 +81,9 @@ func TestASkippedValuerChangesNothingSilently(t *testing.T) {
 	refusedEverywhere(t, redacted{"pin"}, "Value method sees")
 	refusedEverywhere(t, valueOnly{"EUR", 5}, "Value method sees")
 	refusedEverywhere(t, sealedCard{"4111"}, "without its Value method")
-	refusedEverywhere(t, blankable{sql.NullString{Valid: true}}, "sql.Null")
+	refusedEverywhere(t, salary(5), "without its Value method")
+	refusedEverywhere(t, printable{salted{"pin"}}, "without its Value method")
+	refusedEverywhere(t, map[sealed]int{"pin": 1}, "keyed hash")
 	type row struct {
 		M redacted   `meshsync:",bytes"`
 		C sealedCard `meshsync:",bytes"`
@@ -62,4 +92,69 @@ func TestASkippedValuerChangesNothingSilently(t *testing.T) {
 	fails(t, store(space, "a", redacted{"k"}, want), ErrType, "Value method sees")
 	check(store(space, "a", email("A@b"), want))
 	equal(t, collect(reading[email, row](space, "a").All()), []Item[email, row]{{"A@b", want}})
+}
+
+func TestAKeyThatEncryptsItselfIsNeverPlainText(t *testing.T) {
+	type row struct{ N int }
+	type key struct{ K sealed }
+	space := lab(newNode(t))
+	for _, err := range []error{
+		store(space, "a", sealed("4111"), row{}),
+		store(space, "b", key{"4111"}, row{}),
+		store(space, "c", sealedCard{"4111"}, row{}),
+		store(space, "d", salary(4111), row{}),
+		store(space, "e", printable{salted{"4111"}}, row{}),
+	} {
+		fails(t, err, ErrType, "without its Value method", "keyed hash")
+		equal(t, strings.Contains(fmt.Sprint(err), "4111"), false)
+	}
+	fails(t, store(space, "f", salted{"4111"}, row{}), ErrType, "differs in each call")
+	check(store(space, "b", struct{ K string }{"old"}, row{1})) // As release 0.4 stored it.
+	table := must(OpenTable[key, row](must(space.Begin(ctx, true)), "b"))
+	equal(t, must(table.Get(key{"old"})), row{1})
+	check(table.Delete(key{"old"}))
+	fails(t, table.Delete(key{"4111"}), ErrType, "keyed hash")
+}
+
+func TestEmptyTextIsNotNull(t *testing.T) {
+	type inner struct{ V blankable }
+	type row struct {
+		V    blankable
+		List []blankable
+		JSON inner
+	}
+	space := lab(newNode(t))
+	for _, cell := range []any{nil, "", "a"} {
+		var v blankable
+		check(v.Scan(cell))
+		want := row{v, []blankable{v}, inner{v}}
+		check(store(space, "t", "k", want))
+		equal(t, must(reading[string, row](space, "t").Get("k")), want)
+		equal(t, must(reading[string, object](space, "t").Get("k"))["V"], cell)
+		must(put(space, "k", want))
+		equal(t, must(As[row](get(space, "k"))), want)
+		must(put(space, "k", v))
+		equal(t, must(As[blankable](get(space, "k"))), v)
+	}
+}
+
+func TestARoundedFloatWarnsOnce(t *testing.T) {
+	type row struct {
+		A float64   `meshsync:",f4"`
+		B []float32 `meshsync:",f2[1]"`
+		C float64
+	}
+	node := newNode(t)
+	space, events := lab(node), must(node.Events())
+	check(store(space, "exact", "k", row{float64(float32(0.1)), []float32{2047}, 0.1}))
+	for _, name := range []string{"t", "t", "u"} {
+		check(store(space, name, "k", row{0.1, []float32{2049}, 0.1}))
+	}
+	for _, want := range []string{`"t": column "A"`, `"t": column "B"`, `"u": column "A"`} {
+		var event Event
+		for event.Kind != EventAlarm {
+			event = must(events.Next(ctx))
+		}
+		equal(t, strings.Contains(event.Value.(string), want), true)
+	}
 }

@@ -211,6 +211,7 @@ import "unsafe"
 const ADDRESS_BYTES_MAX = 300
 const ARRAY_HEAD_BYTES_MAX = 130
 const CURSOR_BYTES_MAX = 32
+const ERROR_MESSAGE_BYTES_MAX = 248
 const KEY_COLUMNS_MAX = 8
 const LISTS_MAX = 3
 const NODE_ID_BYTES = 32
@@ -261,6 +262,7 @@ const KIND_NULL = 0
 const KIND_BOOL = 1
 const KIND_I8 = 5
 const KIND_U8 = 9
+const KIND_F2 = 10
 const KIND_F4 = 11
 const KIND_F8 = 12
 const KIND_STR = 16
