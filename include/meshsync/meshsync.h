@@ -52,6 +52,7 @@
 #include <meshsync/outlook.h>
 #include <meshsync/queue.h>
 #include <meshsync/read.h>
+#include <meshsync/read_key.h>
 #include <meshsync/relay.h>
 #include <meshsync/roles.h>
 #include <meshsync/rotation.h>

@@ -41,7 +41,8 @@ static meshsync_status gap_find_member(const struct msy_gap_space *space,
         if (memcmp(device, self, sizeof self) != 0 && !gap_has_heard(gap, device)) {
             status = msy_perms_cache_may(space->perms, space->txn, space->number, device, &access);
         }
-        if (status == MESHSYNC_OK && access.member && access.why != MSY_ACCESS_RECOVERY) {
+        if (status == MESHSYNC_OK && access.member && access.why != MSY_ACCESS_RECOVERY &&
+            !access.read_key) {
             struct msy_last_change last;
             status = msy_last_change_of(changes, device, &last);
             if (!last.departed) { /* A departure follows everything that the device had. */

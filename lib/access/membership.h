@@ -46,6 +46,7 @@ enum msy_access_why {
 struct msy_access {
     bool member;
     bool signer;      /* True if the device is a named signer of snapshots. */
+    bool read_key;    /* True if the device is a read key, even a revoked one. */
     uint32_t actions; /* Bitmask of enum msy_action; 0 for a non-member. */
     uint32_t level;   /* Administrator level, 0 to 15, or 255 for other devices. */
     enum msy_access_why why;

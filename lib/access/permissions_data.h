@@ -76,4 +76,19 @@ static inline uint32_t msy_perms_author(const struct msy_perms *perms, uint32_t 
     return perms->chains[perms->records[record].at.chain].device;
 }
 
+/* Implements msy_perms_read_key(). `found` may be NULL. */
+static inline uint64_t msy_perms_key_grant(const struct msy_perms *perms,
+                                           const struct perms_device *found)
+{
+    /* Later decisions do not matter, because earlier releases do not copy the label. */
+    for (uint32_t i = 0; found != NULL && i < found->about_count; i++) {
+        const uint32_t number = perms->about[found->about_first + i];
+        if (perms->source.records[number].read_key && found->now.level >= MSY_RULES_LEVELS &&
+            msy_rules_effective_level(perms->rules, number) < MSY_RULES_LEVELS) {
+            return perms->source.records[number].lsn;
+        }
+    }
+    return 0;
+}
+
 #endif

@@ -21,9 +21,9 @@ enum {
 
 /* The stored fields of a record, by type. */
 #define INDEX_AT(field) offsetof(struct msy_records_entry, field)
-static const size_t index_flags[] = {INDEX_AT(revokes),      INDEX_AT(own),      INDEX_AT(signer),
-                                     INDEX_AT(stolen),       INDEX_AT(labelled), INDEX_AT(retries),
-                                     INDEX_AT(kills_earlier)};
+static const size_t index_flags[] = {INDEX_AT(revokes),       INDEX_AT(own),      INDEX_AT(signer),
+                                     INDEX_AT(stolen),        INDEX_AT(labelled), INDEX_AT(retries),
+                                     INDEX_AT(kills_earlier), INDEX_AT(read_key)};
 static const size_t index_longs[] = {INDEX_AT(lsn), INDEX_AT(uses), INDEX_AT(time_ms),
                                      INDEX_AT(open_ms)};
 static const size_t index_words[] = {

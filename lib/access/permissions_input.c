@@ -282,6 +282,8 @@ static meshsync_status records_value(struct records_at *at, const struct msy_pat
     }
     if (at->type == MSY_RULES_DECISION) {
         record.labelled = records_has_label(decision.labels, at->from->label);
+        record.read_key = !record.labelled && !record.revokes &&
+                          records_has_label(decision.labels, MSY_READ_KEY_LABEL);
         status = records_tips(list, decision, &record);
         status = status == MESHSYNC_OK ? records_supersedes(list, change, said, &record) : status;
     }

@@ -23,6 +23,7 @@ struct msy_records_entry {
     bool signer;
     bool stolen;
     bool labelled; /* True if the decision lists the label that the space requires. */
+    bool read_key; /* True if the decision creates a read key. */
     bool compared; /* True once the `late` field has been computed (access/dependent_members.c). */
     bool late;     /* True if this join is concurrent with its ticket's withdrawal, or later. */
     bool retries;  /* True if this member record supersedes one, because a ticket was refused. */

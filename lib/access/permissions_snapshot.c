@@ -740,6 +740,7 @@ void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy
     access->actions = found->now.member ? found->now.actions & msy_guests_limit(perms, device) : 0;
     access->member = found->now.member;
     access->signer = found->now.signer;
+    access->read_key = msy_perms_key_grant(perms, found) != 0;
     access->level = found->now.level;
     if (index == perms->recovery) {
         access->why = MSY_ACCESS_RECOVERY;

@@ -39,6 +39,12 @@ struct msy_rules_answer msy_perms_now(const struct msy_perms *perms, const uint8
 /* Gets a device's current permissions and the reason for them. access->why is MSY_ACCESS_STRANGER
  * if no effective record applies to the device. */
 void msy_perms_why(struct msy_perms *perms, const uint8_t device[32], struct msy_access *access);
+/* Returns the LSN of the grant that made the device a read key, or 0 if it is none. */
+uint64_t msy_perms_read_key(const struct msy_perms *perms, const uint8_t device[32]);
+/* Gets the name that this grant gives a read key. Leaves `name` unchanged for other devices. */
+meshsync_status msy_perms_read_key_name(const struct msy_perms *perms, struct msy_store_txn *txn,
+                                        uint32_t space, const uint8_t device[32],
+                                        char name[MESHSYNC_NAME_BYTES_MAX + 1]);
 /* True if the device has the same permissions at all of its changes. That is the case when no
  * access decision about the device exempts earlier changes. */
 bool msy_perms_steady(const struct msy_perms *perms, const uint8_t device[32]);

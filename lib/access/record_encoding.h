@@ -72,6 +72,7 @@ meshsync_status msy_decision_write_invite(const struct msy_decision_invite *invi
 meshsync_status msy_decision_tips(struct msy_tip *tips, uint32_t count, struct msy_buf *items,
                                   struct msy_decision_list *from);
 
+#define MSY_READ_KEY_LABEL "read-key"
 enum { MSY_DECISION_LABEL_BYTES = 2 + MESHSYNC_NAME_BYTES_MAX };
 /* Returns a list, stored in `item`, of one valid label. The list is empty if `label` is "". */
 struct msy_decision_list msy_decision_label(const char *label,

@@ -60,6 +60,7 @@ static void access_format_reason(struct msy_store_txn *txn, const meshsync_space
         [MESHSYNC_ACCESS_DECIDED] = "an administrator set its rights",
         [MESHSYNC_ACCESS_REMOVED] = "an administrator removed it",
         [MESHSYNC_ACCESS_LET_IN] = "a member admitted it",
+        [MESHSYNC_ACCESS_READ_KEY] = "it is a read key",
         [MESHSYNC_ACCESS_UNLABELLED] =
             "it is waiting for an administrator to grant the required label",
     };
@@ -133,6 +134,9 @@ static meshsync_status access_read_ticket(meshsync_node *node, struct msy_store_
         }
         status = msy_guests_find(perms, txn, space, MSY_GUESTS_LATE, NULL);
         access->withdrawn = msy_guests_has(perms, MSY_GUESTS_LATE, access->device) ? 1 : 0;
+        if (status == MESHSYNC_OK) {
+            status = msy_perms_read_key_name(perms, txn, space, access->device, access->name);
+        }
     }
     msy_spaces_return_perms(node);
     return status;
@@ -149,11 +153,11 @@ static meshsync_status access_read(meshsync_node *node, struct msy_store_txn *tx
     if (status != MESHSYNC_OK) {
         return status;
     }
-    *access = (meshsync_access){.size = sizeof *access,
-                                .rights = (answer.actions & ACCESS_ALL) |
-                                          (answer.signer ? MESHSYNC_ACTION_SIGN : 0U),
-                                .reason = (int32_t)answer.why,
-                                .level = answer.level < MSY_RULES_LEVELS ? answer.level : 0};
+    *access = (meshsync_access){
+        .size = sizeof *access,
+        .rights = (answer.actions & ACCESS_ALL) | (answer.signer ? MESHSYNC_ACTION_SIGN : 0U),
+        .reason = answer.read_key && answer.member ? MESHSYNC_ACCESS_READ_KEY : (int32_t)answer.why,
+        .level = answer.level < MSY_RULES_LEVELS ? answer.level : 0};
     memcpy(access->device, device, sizeof access->device);
     status = msy_device_name(txn, space, device, access->name);
     if (status == MESHSYNC_OK && answer.why == MSY_ACCESS_FOUNDER) {

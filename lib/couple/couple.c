@@ -20,6 +20,17 @@ static meshsync_status port_is_member(void *user, struct msy_store_txn *txn, uin
     return status;
 }
 
+static meshsync_status port_is_read_key(void *user, struct msy_store_txn *txn, uint32_t space,
+                                        const uint8_t device[32], bool *is_key)
+{
+    struct msy_perms *perms = NULL;
+    const meshsync_status status = msy_perms_cache_get(user, txn, space, &perms);
+    if (status == MESHSYNC_OK) {
+        *is_key = perms != NULL && msy_perms_read_key(perms, device) != 0;
+    }
+    return status == MESHSYNC_E_STORE_CORRUPT ? MESHSYNC_OK : status;
+}
+
 static meshsync_status port_may_join(void *user, struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_join_claim *claim, bool *may)
 {
@@ -100,6 +111,7 @@ static meshsync_status port_collection(void *user, struct msy_store_txn *txn, ui
 struct msy_mesh_ports msy_couple_ports(struct msy_perms_cache *perms_cache)
 {
     return (struct msy_mesh_ports){.is_member = port_is_member,
+                                   .is_read_key = port_is_read_key,
                                    .may_join = port_may_join,
                                    .refusal = port_refusal,
                                    .revocation = port_removal,

@@ -4,6 +4,7 @@
 
 #include "courier/compression.h"
 #include "courier/recipients.h"
+#include "node/courier_hooks.h"
 #include "secure/aead.h"
 #include "secure/join_proof.h"
 #include "secure/keyring.h"
@@ -224,6 +225,14 @@ static meshsync_status join_post(struct join *join, meshsync_error *error)
 meshsync_status msy_courier_request(struct msy_courier *courier, meshsync_error *error)
 {
     const struct msy_relay_view *view = &courier->view;
+    if (courier->node->is_read_key) {
+        courier->has_read = true;
+        return msy_fail(
+            error, MESHSYNC_E_REFUSED,
+            msy_mailbox_state(courier->client)->role == MSY_MAILBOX_GUEST
+                ? MSY_COURIER_KEY_UNLISTED
+                : "the relay has nothing for this read key yet; let the key's creator sync");
+    }
     meshsync_status status = join_with(courier, NULL, join_learn, error);
     /* A refused device still asks: the refusal is unsigned and may come from a wrong clock. */
     status = status == MESHSYNC_OK
@@ -399,7 +408,7 @@ static meshsync_status join_answer(struct join *join, meshsync_error *error)
     const uint8_t *device = join->item->sender;
     struct msy_join_request request;
     int32_t reason = MESHSYNC_REFUSAL_NONE;
-    if (!courier->view.member || msy_courier_is_omitted(courier) ||
+    if (!courier->view.member || courier->node->is_read_key || msy_courier_is_omitted(courier) ||
         !(join_open(join, false, &request) || join_open(join, true, &request))) {
         return MESHSYNC_OK; /* Anybody can post a request. */
     }
@@ -460,7 +469,7 @@ meshsync_status msy_courier_allow(struct msy_courier *courier, meshsync_error *e
     const size_t count = members + barred.len / 32;
     uint8_t hash[16];
     msy_hash(hash, sizeof hash, parts, 4);
-    if (courier->allowed == msy_get_be64(hash)) {
+    if (courier->allowed == msy_get_be64(hash) || courier->node->is_read_key) {
         return MESHSYNC_OK;
     }
     struct msy_mailbox_device *list = msy_new_array(&courier->node->alloc, count, sizeof *list);

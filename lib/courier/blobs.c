@@ -263,10 +263,11 @@ static meshsync_status blobs_transfer(struct msy_blobs *blobs)
         blobs->turn_min_ms =
             turn < 4 && blobs->until_ms != UINT64_MAX ? now_ms + slice_ms : blobs->until_ms;
         blobs->turn_max_ms = now_ms + BLOBS_TURN_SLICES * slice_ms;
-        status = part == 0   ? blobs_with_turn(blobs, blobs_recheck)
-                 : part == 1 ? blobs_renew(blobs)
-                 : part == 2 ? msy_blobs_fetch(blobs)
-                             : blobs_send(blobs);
+        status = part == 0                    ? blobs_with_turn(blobs, blobs_recheck)
+                 : part == 2                  ? msy_blobs_fetch(blobs)
+                 : courier->node->is_read_key ? MESHSYNC_E_END
+                 : part == 1                  ? blobs_renew(blobs)
+                                              : blobs_send(blobs);
         idle = status == MESHSYNC_E_END ? idle + 1 : 0;
         status = msy_files_ended(status);
         if (status == MESHSYNC_OK && part == 3 && idle < 4 &&
@@ -305,7 +306,8 @@ static meshsync_status blobs_work(struct msy_blobs *blobs)
         blobs_room(msy_mailbox_state(courier->client)) > blobs->refused_room) {
         msy_courier_due(courier, 0);
     }
-    if (status == MESHSYNC_OK && courier->complete && blobs->refusal.status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && courier->complete && blobs->refusal.status == MESHSYNC_OK &&
+        !courier->node->is_read_key) {
         status = blobs_finish(blobs);
     }
     return status == MESHSYNC_OK && courier->order.hurry

@@ -110,7 +110,8 @@ static meshsync_status receipt_book(struct msy_courier *courier, const struct ms
      * joining device knows only the mailbox of its ticket. */
     const bool forwarded = note->mailbox != msy_get_be64(courier->ledger.place.id) &&
                            (view->joining || note->mailbox == msy_get_be64(view->place.id));
-    if (replayed && !forwarded) {
+    /* The nodes of a read key send their notes independently. */
+    if (replayed && !forwarded && !msy_relay_view_may(view, item.sender, MSY_RELAY_READ_KEY)) {
         msy_courier_fault(courier, MSY_FAULT_REPLAYED);
     }
     const bool counts =

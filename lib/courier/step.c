@@ -66,6 +66,10 @@ static meshsync_status step_plan(struct msy_courier *courier, struct step_plan *
                  (view->admin && msy_ledger_outgrown(ledger, view->erasures, view->seals));
     plan->stored = plan->lacking.count == 0;
     plan->sends = !plan->stored || plan->full || msy_courier_has_extras(courier);
+    if (courier->node->is_read_key) { /* It only asks for tags whose history is compacted. */
+        plan->sends = !plan->full && view->tags.len > 0 &&
+                      msy_note_requests(msy_buf_bytes(&view->tags)) != ledger->at.tags;
+    }
     return status;
 }
 

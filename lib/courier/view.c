@@ -103,8 +103,10 @@ static meshsync_status view_members(struct msy_relay_view *view, struct msy_perm
     for (size_t at = 0; at < view->members.len && status == MESHSYNC_OK; at += 32) {
         const struct msy_rules_answer now = msy_perms_now(perms, view->members.data + at);
         status = msy_buf_append_u8(
-            &view->rights, (now.level < MSY_RULES_LEVELS ? MSY_RELAY_ADMINISTERS : 0) |
-                               ((now.actions & MSY_ACTION_DELETE) != 0 ? MSY_RELAY_REDACTS : 0));
+            &view->rights,
+            (now.level < MSY_RULES_LEVELS ? MSY_RELAY_ADMINISTERS : 0) |
+                (msy_perms_read_key(perms, view->members.data + at) != 0 ? MSY_RELAY_READ_KEY : 0) |
+                ((now.actions & MSY_ACTION_DELETE) != 0 ? MSY_RELAY_REDACTS : 0));
     }
     if (status == MESHSYNC_OK) {
         status = msy_relay_founder_joins(view->log.txn, view->log.space, perms, &view->joining);

@@ -6,7 +6,7 @@
 #include "courier/ledger.h"
 #include "node/common.h"
 
-enum msy_relay_right { MSY_RELAY_ADMINISTERS = 1, MSY_RELAY_REDACTS = 2 };
+enum msy_relay_right { MSY_RELAY_ADMINISTERS = 1, MSY_RELAY_REDACTS = 2, MSY_RELAY_READ_KEY = 4 };
 
 struct msy_relay_view {
     meshsync_space *space;

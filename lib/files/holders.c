@@ -334,7 +334,8 @@ bool msy_holders_is_member(struct msy_files_space *own, const uint8_t *device)
     const meshsync_status status =
         msy_spaces_may(node, txn, msy_space_in(txn, own->space->number), device, &access);
     msy_node_end_read(txn);
-    return status == MESHSYNC_OK && (access.actions & MESHSYNC_ACTION_READ) != 0;
+    return status == MESHSYNC_OK && (access.actions & MESHSYNC_ACTION_READ) != 0 &&
+           !access.read_key;
 }
 
 static bool holders_has_change(struct msy_files_space *own, const uint8_t *id)
@@ -374,6 +375,9 @@ bool msy_holders_decide(struct msy_files_space *own, const struct msy_content_ro
 {
     struct msy_policy_verdict verdict;
     const struct msy_cstore_info *info = &verdict.info;
+    if (own->files->node->is_read_key) { /* Earlier releases still ask. */
+        return false;
+    }
     if (question == MSY_TRANSFER_HAS_CHANGE) {
         return holders_has_change(own, root->id);
     }

@@ -101,7 +101,8 @@ meshsync_status msy_mesh_space_peer_at(struct msy_mesh *mesh, uint32_t space, ui
     uint32_t at = 0;
     while (own != NULL &&
            (channel = msy_channel_next(mesh, own->number, MSY_DIR_BOTH, &at, &link)) != NULL) {
-        if (msy_session_with(mesh, link->device, NULL) == link && index-- == 0) {
+        if (!channel->read_key && msy_session_with(mesh, link->device, NULL) == link &&
+            index-- == 0) {
             memcpy(peer->id, link->device, sizeof peer->id);
             peer->has_clock = msy_peer_time_offset(link, &peer->clock_offset_ms) ? 1 : 0;
             /* For folder/stall.c: a release with this feature also keeps deleted files. */
@@ -117,11 +118,13 @@ uint32_t msy_mesh_space_moved(struct msy_mesh *mesh, uint32_t space, uint64_t *m
 {
     const struct msy_mesh_space *own = msy_space_find(mesh, msy_space_current(mesh, space));
     struct msy_mesh_link *link = NULL;
+    const struct msy_channel *channel = NULL;
     uint32_t at = 0;
     uint32_t peers = 0;
     *moved_ms = own != NULL ? own->moved_ms : 0;
-    while (own != NULL && msy_channel_next(mesh, own->number, MSY_DIR_BOTH, &at, &link) != NULL) {
-        peers += 1;
+    while (own != NULL &&
+           (channel = msy_channel_next(mesh, own->number, MSY_DIR_BOTH, &at, &link)) != NULL) {
+        peers += channel->read_key ? 0 : 1;
     }
     return peers;
 }

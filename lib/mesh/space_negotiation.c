@@ -477,6 +477,10 @@ static meshsync_status spaces_evaluate(struct msy_mesh *mesh, struct msy_store_t
     int32_t reason = MESHSYNC_REFUSAL_NONE;
     msy_mesh_link_touch(mesh, link);
     meshsync_status status = msy_refusals_evaluate(mesh, txn, link, channel, space, &reason);
+    if (status == MESHSYNC_OK && mesh->ports.is_read_key != NULL) {
+        status = mesh->ports.is_read_key(mesh->ports.user, txn, space->number, link->device,
+                                         &channel->read_key);
+    }
     if (status == MESHSYNC_OK) {
         spaces_update_inbound(mesh, link, channel, space, reason);
     }

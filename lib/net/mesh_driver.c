@@ -45,6 +45,10 @@ meshsync_status msy_network_open_mesh(struct msy_network *net, meshsync_error *e
         .exchange = port->options->exchange,
         .full_until_ms = net->full_until_ms,
         .offer.features = port->mailbox != NULL ? MSY_FEATURE_MAILBOX : 0,
+        /* These features keep state for each device, and many nodes share a read key. */
+        .offer.lacks = port->is_read_key ? MSY_FEATURE_MEMBERS | MSY_FEATURE_NEAR |
+                                               MSY_FEATURE_SINCE | MSY_FEATURE_SITE
+                                         : 0,
     };
     net->mesh_timer_ms = 0;
     (void)pthread_mutex_lock(&net->mesh_lock);

@@ -32,6 +32,7 @@ struct msy_net_port {
     struct msy_store *store;
     const struct msy_identity *identity;
     struct msy_addrfile *addrfile;
+    bool is_read_key;
 
     void *node; /* Passed to the callbacks below, which never block. */
     /* Notifies the application. May be called on any thread. `message` may be NULL. */

@@ -53,6 +53,7 @@ struct meshsync_node {
     meshsync_options options; /* The node owns options.path. */
     size_t path_size;
     bool read_only;     /* True if the store is read-only. A client can still commit. */
+    bool is_read_key;   /* True for the temporary node of a read key. */
     int folder_fd;      /* The node's folder, or -1 if it is simulated. */
     uint64_t opened_ms; /* Monotonic time. */
     struct msy_opening *_Atomic opening; /* Owned by node/private_state.c, or NULL. */

@@ -55,7 +55,8 @@ struct decide_spec {
     bool out;
     bool signer;
     bool stolen;
-    const char *label; /* The label that the caller grants, or NULL. */
+    const char *label;    /* The label that the caller grants, or NULL. */
+    const char *key_name; /* The name of the read key that the grant creates, or NULL. */
     bool always; /* True if the rights also apply retroactively to the device's earlier changes. */
 };
 
@@ -138,6 +139,14 @@ static meshsync_status decide_check_label(struct decide *decide, const uint8_t d
     return MESHSYNC_OK;
 }
 
+static meshsync_status decide_refuse_key(struct decide *decide, const uint8_t device[32])
+{
+    char name[DECIDE_LABEL_BYTES];
+    return msy_fail(decide->error, MESHSYNC_E_REFUSED,
+                    "%s is a read key, which can only be revoked: create a new key or a ticket",
+                    decide_name(decide, device, name));
+}
+
 /* Checks that the signer, decide->author, may change the access of `device`. The signer must be an
  * administrator, and must outrank the device at both its current and its new level. */
 static meshsync_status decide_check(struct decide *decide, const uint8_t device[32],
@@ -167,6 +176,9 @@ static meshsync_status decide_check(struct decide *decide, const uint8_t device[
         return msy_fail(decide->error, MESHSYNC_E_REFUSED,
                         "an administrator of level %u can grant the levels %u to %d only",
                         (unsigned)decide->level, (unsigned)decide->level + 1, MSY_RULES_LEVELS - 1);
+    }
+    if (!spec->out && msy_perms_read_key(decide->perms, device) != 0) {
+        return decide_refuse_key(decide, device);
     }
     return decide_check_label(decide, device, spec);
 }
@@ -285,6 +297,10 @@ static meshsync_status decide_put(struct decide *decide, const uint8_t device[32
     struct msy_theft theft;
     uint8_t label[MSY_DECISION_LABEL_BYTES];
     decision.labels = msy_decision_label(spec->out ? "" : msy_perms_label(decide->perms), label);
+    if (spec->key_name != NULL) {
+        decision.labels = msy_decision_label(MSY_READ_KEY_LABEL, label);
+        decision.name = msy_key_name(spec->key_name);
+    }
     msy_theft_init(&theft, &decide->space->node->alloc);
     meshsync_status status =
         msy_query_read_with(&decide->query, decide->perms, decide->txn, number, device);
@@ -403,13 +419,8 @@ static meshsync_status decide_signer(struct decide *decide, const uint8_t device
 }
 
 static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t device[32],
-                                        uint32_t actions, uint32_t level, const char *label,
-                                        meshsync_error *error)
+                                        struct decide_spec spec, meshsync_error *error)
 {
-    struct decide_spec spec = {.actions = actions & MSY_ACTIONS_ALL,
-                               .label = label,
-                               .signer = (actions & MESHSYNC_ACTION_SIGN) != 0,
-                               .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
     struct decide decide;
     meshsync_status status = decide_init(&decide, space, NULL, error);
     if (status == MESHSYNC_OK && spec.signer) {
@@ -430,7 +441,9 @@ static meshsync_status decide_try_grant(meshsync_space *space, const uint8_t dev
 
 static meshsync_status decide_revoke(struct decide *decide, const uint8_t device[32], uint32_t what)
 {
-    const bool with_invited = (what & MESHSYNC_REVOKE_INVITED) != 0;
+    /* Any reader can admit further devices of its own. */
+    const bool with_invited =
+        (what & MESHSYNC_REVOKE_INVITED) != 0 || msy_perms_read_key(decide->perms, device) != 0;
     const struct decide_spec out = {.out = true,
                                     .stolen = (what & MESHSYNC_REVOKE_STOLEN) != 0,
                                     .level = MSY_RULES_LEVEL_OTHERS};
@@ -497,6 +510,8 @@ static meshsync_status decide_try_replace(meshsync_space *space, const uint8_t f
                               now.member ? "%s cannot replace itself"
                                          : "there is no member %s in \"%s\"",
                               decide_name(&decide, from, name), space->name);
+        } else if (msy_perms_read_key(decide.perms, from) != 0) {
+            status = decide_refuse_key(&decide, from);
         }
         if (status == MESHSYNC_OK) {
             status = decide_check_and_put(&decide, to, &spec);
@@ -527,14 +542,32 @@ static bool decide_again(meshsync_status status, uint32_t *tries)
     return status == MESHSYNC_E_CONFLICT && *tries <= DECIDE_TRIES_MAX;
 }
 
-meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
-                                 uint32_t level, const char *label, meshsync_error *error)
+static meshsync_status decide_grant(meshsync_space *space, const uint8_t device[32],
+                                    const struct decide_spec *spec, meshsync_error *error)
 {
     meshsync_status status = MESHSYNC_E_CONFLICT;
     for (uint32_t tries = 0; decide_again(status, &tries);) {
-        status = decide_try_grant(space, device, actions, level, label, error);
+        status = decide_try_grant(space, device, *spec, error);
     }
     return status;
+}
+
+meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
+                                 uint32_t level, const char *label, meshsync_error *error)
+{
+    const struct decide_spec spec = {.actions = actions & MSY_ACTIONS_ALL,
+                                     .label = label,
+                                     .signer = (actions & MESHSYNC_ACTION_SIGN) != 0,
+                                     .level = level == 0 ? MSY_RULES_LEVEL_OTHERS : level};
+    return decide_grant(space, device, &spec, error);
+}
+
+meshsync_status msy_decide_read_key(meshsync_space *space, const uint8_t device[32],
+                                    const char *name, meshsync_error *error)
+{
+    const struct decide_spec spec = {
+        .actions = MSY_ACTION_READ, .level = MSY_RULES_LEVEL_OTHERS, .key_name = name};
+    return decide_grant(space, device, &spec, error);
 }
 
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t what,

@@ -15,7 +15,10 @@
  * rights. `actions` is as in meshsync_grant.rights. */
 meshsync_status msy_decide_grant(meshsync_space *space, const uint8_t device[32], uint32_t actions,
                                  uint32_t level, const char *label, meshsync_error *error);
-/* Revokes a device. `what` has flags of enum meshsync_revoke. */
+/* Makes a new device a read key. */
+meshsync_status msy_decide_read_key(meshsync_space *space, const uint8_t device[32],
+                                    const char *name, meshsync_error *error);
+/* Revokes a device. `what` has flags of enum meshsync_revoke; a read key implies INVITED. */
 meshsync_status msy_decide_revoke(meshsync_space *space, const uint8_t device[32], uint32_t what,
                                   meshsync_error *error);
 /* Gives the rights of device `from` to device `to`, and revokes `from`. */

@@ -5,6 +5,7 @@
 #include "base/path_encoding.h"
 #include "node/control_write.h"
 #include "node/courier_hooks.h"
+#include "node/grant_revoke.h"
 #include "node/key_rotation.h"
 #include "node/node_status.h"
 #include "state/state.h"
@@ -205,6 +206,35 @@ meshsync_status msy_invites_create(meshsync_space *space, const struct msy_invit
         }
         msy_ticket_wipe(&ticket);
     }
+    msy_wipe(&facts, sizeof facts);
+    return status;
+}
+
+meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, char *text,
+                                       meshsync_error *error)
+{
+    meshsync_node *node = space->node;
+    struct invites_facts facts;
+    struct msy_ticket key;
+    uint8_t device[MSY_SIGN_PUBLIC_BYTES];
+    meshsync_status status = invites_read(space, false, &facts, error);
+    if (status == MESHSYNC_OK && facts.row.label[0] != 0) {
+        status = msy_fail(error, MESHSYNC_E_REFUSED,
+                          "\"%s\" requires the label %s of each device, but a read key works "
+                          "anywhere: use tickets",
+                          space->name, facts.row.label);
+    }
+    if (status == MESHSYNC_OK) {
+        invites_ticket(node, &facts.row, 0, &key);
+        key.is_read_key = true;
+        node->entropy.fill(node->entropy.user, key.invite_seed, sizeof key.invite_seed);
+        msy_sign_public(device, key.invite_seed);
+        status = invites_addresses(node, &key, error);
+    }
+    status = status == MESHSYNC_OK ? msy_courier_hooks.invite(space, &key, error) : status;
+    status = status == MESHSYNC_OK ? msy_decide_read_key(space, device, name, error) : status;
+    status = status == MESHSYNC_OK ? msy_ticket_encode(&key, text, error) : status;
+    msy_ticket_wipe(&key);
     msy_wipe(&facts, sizeof facts);
     return status;
 }

@@ -33,5 +33,8 @@ meshsync_status msy_invites_withdraw(meshsync_space *space, const uint8_t id[32]
  * whose access reason is MSY_ACCESS_CLOSED. */
 const char *msy_invites_why_closed(struct msy_store_txn *txn, const meshsync_space *space,
                                    const uint8_t ticket[32]);
+/* Implements meshsync_read_key_create(). */
+meshsync_status msy_invites_create_key(meshsync_space *space, const char *name, char *text,
+                                       meshsync_error *error);
 
 #endif

@@ -95,6 +95,7 @@ struct msy_net_port msy_node_net_port(meshsync_node *node)
         .store = node->store,
         .identity = node->identity,
         .addrfile = node->remember,
+        .is_read_key = node->is_read_key,
         .node = node,
         .notice = port_notice,
         .submit = port_submit,

@@ -192,7 +192,8 @@ static meshsync_status node_open_writer(meshsync_node *node, meshsync_error *err
     return status == MESHSYNC_OK ? msy_succession_keep(node, error) : status;
 }
 
-static meshsync_status node_open_parts(meshsync_node *node, const char *path, meshsync_error *error)
+static meshsync_status node_open_parts(meshsync_node *node, const char *path, const uint8_t *seed,
+                                       meshsync_error *error)
 {
     bool known = false;
     meshsync_status status = node_copy_path(node, path, error);
@@ -214,6 +215,10 @@ static meshsync_status node_open_parts(meshsync_node *node, const char *path, me
     status = node_read_id(node, &known, error);
     if (status != MESHSYNC_OK) {
         return status;
+    }
+    if (seed != NULL) {
+        node->is_read_key = true;
+        memcpy(node->keyring->keys.seed, seed, sizeof node->keyring->keys.seed);
     }
     status = node_open_identity(node, known, error);
     if (status != MESHSYNC_OK) {
@@ -366,6 +371,12 @@ meshsync_status msy_node_new(const meshsync_options *options, meshsync_node **ou
 meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **out,
                               meshsync_error *error)
 {
+    return msy_node_open_as(options, NULL, out, error);
+}
+
+meshsync_status msy_node_open_as(const meshsync_options *options, const uint8_t *seed,
+                                 meshsync_node **out, meshsync_error *error)
+{
     meshsync_node *node = NULL;
     *out = NULL;
     meshsync_status status = msy_node_new(options, &node, error);
@@ -373,7 +384,7 @@ meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **o
         return status;
     }
     msy_reserve_std_fds();
-    status = node_open_parts(node, options->path, error);
+    status = node_open_parts(node, options->path, seed, error);
     if (status == MESHSYNC_OK) {
         status = node->read_only ? msy_trim_open(node, error) : msy_sampler_open(node, error);
     }

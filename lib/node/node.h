@@ -34,6 +34,9 @@
 /* Opens a node. options must be complete and validated. */
 meshsync_status msy_node_open(const meshsync_options *options, meshsync_node **node,
                               meshsync_error *error);
+/* Opens a new node under a read key's `seed`, which never reaches the disk. */
+meshsync_status msy_node_open_as(const meshsync_options *options, const uint8_t *seed,
+                                 meshsync_node **node, meshsync_error *error);
 /* The next two functions open a node in separate steps. msy_node_new() creates a node without
  * store, identity or network, and msy_node_open_network() adds the network. msy_node_finish() can
  * free the node after either step. */

@@ -240,6 +240,17 @@ meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char
     return status;
 }
 
+meshsync_status msy_admin_join_key(meshsync_node *node, struct msy_ticket *key,
+                                   meshsync_space **space, meshsync_error *error)
+{
+    const struct msy_replica_event event = {
+        .type = MSY_REPLICA_JOIN, .ticket = key, .gap = MESHSYNC_GAP_JOINED};
+    struct msy_answer answer = {.space = 0};
+    node->entropy.fill(node->entropy.user, key->invite_seed, sizeof key->invite_seed);
+    const meshsync_status status = admin_call(node, &event, "", &answer, error);
+    return status == MESHSYNC_OK ? msy_spaces_by_number(node, answer.space, space, error) : status;
+}
+
 meshsync_status msy_admin_read_ticket(const char *text, uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                                       uint32_t *role, meshsync_error *error)
 {

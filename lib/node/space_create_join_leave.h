@@ -21,6 +21,10 @@ meshsync_status msy_admin_create(meshsync_node *node, const char *name,
 /* With `asks`, returns E_CONFLICT instead of replacing a ticket by one for a limited role. */
 meshsync_status msy_admin_join(meshsync_node *node, const char *text, const char *name, bool asks,
                                meshsync_space **space, meshsync_error *error);
+/* Joins without a member record, in a node that msy_node_open_as() has opened. Replaces the key's
+ * seed, which must not be stored. */
+meshsync_status msy_admin_join_key(meshsync_node *node, struct msy_ticket *key,
+                                   meshsync_space **space, meshsync_error *error);
 /* Gets a ticket's space id and role. */
 meshsync_status msy_admin_read_ticket(const char *text, uint8_t space[MESHSYNC_SPACE_ID_BYTES],
                                       uint32_t *role, meshsync_error *error);

@@ -47,8 +47,8 @@ static uint64_t admin_permitted(struct msy_perms *perms)
     for (uint32_t i = 0; (device = msy_perms_device(perms, i)) != NULL; i++) {
         struct msy_access access;
         msy_perms_why(perms, device, &access);
-        /* Do not count the recovery key, which has a member's rights but is not a device. */
-        members += access.member && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
+        /* Do not count the recovery key or read keys, which are not devices. */
+        members += access.member && !access.read_key && access.why != MSY_ACCESS_RECOVERY ? 1 : 0;
     }
     return members;
 }

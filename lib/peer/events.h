@@ -40,6 +40,9 @@ struct msy_tag_page;
 struct msy_mesh_ports {
     meshsync_status (*is_member)(void *user, struct msy_store_txn *txn, uint32_t space,
                                  const uint8_t device[32], bool *has);
+    /* Like is_member, for read keys. May be NULL. */
+    meshsync_status (*is_read_key)(void *user, struct msy_store_txn *txn, uint32_t space,
+                                   const uint8_t device[32], bool *is_key);
     meshsync_status (*may_join)(void *user, struct msy_store_txn *txn, uint32_t space,
                                 const struct msy_join_claim *claim, bool *may);
     /* Evaluates a device that is not a member. If this callback is NULL, may_join is used

@@ -51,6 +51,7 @@ struct msy_channel {
      * requests, because they were sent before we withdrew access. */
     uint64_t fence;
     bool grants;        /* True if the peer's last OPEN granted us access. */
+    bool read_key;      /* True if the peer is a temporary node, on which nothing may rely. */
     bool has_invite;    /* True if the peer is joining and has presented an invitation. */
     bool ignored;       /* True if we accept no data because the peer is revoked or its ticket is
                            invalid. */

@@ -120,7 +120,8 @@ static bool time_votes(struct msy_mesh *mesh, const struct msy_mesh_link *link)
     }
     for (uint32_t i = 0; i < link->channels_count && !member; i++) {
         const struct msy_mesh_space *space = msy_space_find(mesh, link->channels[i]->space);
-        member = space != NULL && !space->joining && msy_channel_is(link->channels[i], MSY_DIR_OUT);
+        member = space != NULL && !space->joining && !link->channels[i]->read_key &&
+                 msy_channel_is(link->channels[i], MSY_DIR_OUT);
         /* A joining node also counts the peers whose data it accepts. */
         member = member ||
                  (space != NULL && space->joining && msy_channel_is(link->channels[i], MSY_DIR_IN));

@@ -31,7 +31,7 @@ static bool member_has_open(const struct msy_mesh_link *link)
         return false;
     }
     for (uint32_t i = 0; i < link->channels_count; i++) {
-        if (link->channels[i]->state == MSY_CHANNEL_OPEN) {
+        if (link->channels[i]->state == MSY_CHANNEL_OPEN && !link->channels[i]->read_key) {
             return true;
         }
     }

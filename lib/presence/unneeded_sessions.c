@@ -52,7 +52,7 @@ static void need_count(struct msy_mesh *mesh, const struct msy_mesh_link *link)
         struct msy_mesh_space *space = link->channels[i]->state == MSY_CHANNEL_OPEN
                                            ? msy_space_find(mesh, link->channels[i]->space)
                                            : NULL;
-        if (space != NULL) {
+        if (space != NULL && !link->channels[i]->read_key) {
             space->kept_count += 1;
         }
     }

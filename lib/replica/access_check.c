@@ -175,6 +175,9 @@ meshsync_status msy_permit_check(const struct msy_commit *at, const struct msy_i
 {
     const uint32_t actions = at->rights.member ? at->rights.actions : 0;
     const bool control = intent->collection.len == 0;
+    if (at->rights.read_key) {
+        return msy_fail(error, MESHSYNC_E_REFUSED, "a read key cannot write; ask for a ticket");
+    }
     if (!control && actions == MSY_ACTIONS_ALL) {
         return at->unadmitted && !at->space->warned ? check_warn(at) : MESHSYNC_OK;
     }

@@ -266,7 +266,7 @@ static meshsync_status spaces_apply(struct msy_replica *replica, struct msy_spac
     if (status == MESHSYNC_OK) {
         status = msy_relay_remember(replica->alloc, replica->txn, space->first, ticket);
     }
-    if (status == MESHSYNC_OK) {
+    if (status == MESHSYNC_OK && !ticket->is_read_key) { /* A grant has admitted a read key. */
         status = spaces_record(replica, space, parts, 2, msy_buf_bytes(&array), tip);
     }
     msy_buf_fini(&array);

@@ -31,6 +31,7 @@ enum {
 };
 
 static const char ticket_prefix[] = "mst1"; /* The digit is ticket_digit(). */
+static const char read_key_prefix[sizeof ticket_prefix] = "msk1";
 
 /* Returns the digit of the prefix that goes with a ticket's first byte, or 0 if there is none. */
 static int ticket_digit(uint8_t first)
@@ -61,10 +62,10 @@ void msy_space_id(uint8_t space[MESHSYNC_SPACE_ID_BYTES],
     msy_hash(space, MESHSYNC_SPACE_ID_BYTES, parts, 3);
 }
 
-static void ticket_checksum(meshsync_bytes content, uint8_t check[16])
+static void ticket_checksum(meshsync_bytes content, bool is_read_key, uint8_t check[16])
 {
-    static const char label[] = "meshsync ticket 1";
-    const meshsync_bytes parts[] = {{(const uint8_t *)label, sizeof label - 1}, content};
+    const char *label = is_read_key ? "meshsync read key 1" : "meshsync ticket 1";
+    const meshsync_bytes parts[] = {{(const uint8_t *)label, strlen(label)}, content};
     msy_hash(check, 16, parts, 2);
 }
 
@@ -182,7 +183,7 @@ static const char *ticket_write(const struct msy_ticket *ticket, uint8_t bytes[T
         problem = ticket_put_text(bytes, len, ticket->relay_address, sizeof ticket->relay_address,
                                   ticket_address_error);
     }
-    ticket_checksum((meshsync_bytes){bytes, *len}, check);
+    ticket_checksum((meshsync_bytes){bytes, *len}, ticket->is_read_key, check);
     ticket_put(bytes, len, check, TICKET_CHECK_BYTES);
     return problem;
 }
@@ -201,6 +202,9 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
     if (problem == NULL) {
         memcpy(text, ticket_prefix, sizeof ticket_prefix - 1);
         text[sizeof ticket_prefix - 2] = (char)('0' + ticket_digit(bytes[0]));
+        if (ticket->is_read_key) {
+            memcpy(text, read_key_prefix, sizeof read_key_prefix - 1);
+        }
         (void)msy_base64url_encode(text + sizeof ticket_prefix - 1, bytes, len);
     }
     msy_wipe(bytes, sizeof bytes);
@@ -293,14 +297,14 @@ static const char *ticket_copy_strings(struct msy_ticket *ticket,
     return problem != NULL ? problem : ticket_space_error(ticket);
 }
 
-static bool ticket_checksum_good(meshsync_bytes bytes)
+static bool ticket_checksum_good(meshsync_bytes bytes, bool is_read_key)
 {
     uint8_t check[16];
     if (bytes.len < TICKET_CHECK_BYTES) {
         return false;
     }
     meshsync_bytes content = {bytes.data, bytes.len - TICKET_CHECK_BYTES};
-    ticket_checksum(content, check);
+    ticket_checksum(content, is_read_key, check);
     return msy_secret_equal(check, content.data + content.len, TICKET_CHECK_BYTES);
 }
 
@@ -317,7 +321,7 @@ static const char *ticket_open(meshsync_bytes bytes, struct msy_ticket *ticket)
     ticket->version = version & ~(uint32_t)TICKET_FLAGS;
     bool whole =
         ticket_read(&cursor, ticket, &strings) && msy_cursor_left(&cursor) >= TICKET_CHECK_BYTES;
-    if (!ticket_checksum_good(bytes)) {
+    if (!ticket_checksum_good(bytes, ticket->is_read_key)) {
         return whole ? "it was altered: wrong checksum; copy it again"
                      : "it was cut short or altered";
     }
@@ -355,6 +359,10 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
     size_t common = sizeof ticket_prefix - 2; /* Compare the prefix without its last digit, which is
                                                  the format version. */
     memset(ticket, 0, sizeof *ticket);
+    if (text_len > common && memcmp(text, read_key_prefix, common + 1) == 0) {
+        return msy_fail(error, MESHSYNC_E_INVALID,
+                        "invalid ticket: this is a read key; put it in MESHNODE_KEY, and pull");
+    }
     if (text_len <= common || memcmp(text, ticket_prefix, common) != 0 || text[common] < '0' ||
         text[common] > '9') {
         return msy_fail(error, MESHSYNC_E_INVALID,
@@ -382,6 +390,37 @@ meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_
     }
     msy_wipe(bytes, len);
     return status;
+}
+
+meshsync_status msy_read_key_decode(const char *text, size_t text_len, struct msy_ticket *key,
+                                    meshsync_error *error)
+{
+    uint8_t bytes[TICKET_BYTES_MAX];
+    size_t len = 0;
+    const size_t common = sizeof read_key_prefix - 2;
+    const char *problem = NULL;
+    bool is_newer = false;
+    memset(key, 0, sizeof *key);
+    key->is_read_key = true;
+    if (text_len > common && memcmp(text, ticket_prefix, common) == 0) {
+        problem = "it is a ticket, which a colleague clones; ask for a read key";
+    } else if (text_len <= common || memcmp(text, read_key_prefix, common) != 0 ||
+               text[common] < '1' || text[common] > '9') {
+        problem = "it does not begin with \"msk1\"";
+    } else if (text[common] != read_key_prefix[common]) {
+        is_newer = true;
+    } else if ((problem = ticket_text_error(text, text_len, bytes, &len)) == NULL) {
+        is_newer = ticket_digit(bytes[0]) == 0 && ticket_checksum_good(msy_bytes(bytes, len), true);
+        problem = ticket_open(msy_bytes(bytes, len), key);
+    }
+    msy_wipe(bytes, sizeof bytes);
+    if (problem == NULL && !is_newer) {
+        return MESHSYNC_OK;
+    }
+    msy_ticket_wipe(key);
+    return is_newer ? msy_fail(error, MESHSYNC_E_UNSUPPORTED,
+                               "it was created by a later release; update meshsync")
+                    : msy_fail(error, MESHSYNC_E_INVALID, "%s", problem);
 }
 
 static meshsync_bytes ticket_join_bytes(uint8_t out[sizeof join_label - 1 + JOIN_BYTES],

@@ -34,6 +34,7 @@ struct msy_ticket {
     char addresses[MSY_TICKET_ADDRESSES_MAX][MSY_TICKET_ADDRESS_BYTES_MAX]; /* "host:port" */
     char name[MESHSYNC_NAME_BYTES_MAX + 1];  /* Suggested local name. */
     char label[MESHSYNC_NAME_BYTES_MAX + 1]; /* The label that the space requires, or "". */
+    bool is_read_key; /* True if `invite_seed` is the seed of a device that may read already. */
     bool has_mailbox; /* True if the fields below name the space's mailbox. */
     uint8_t relay_key[MSY_SIGN_PUBLIC_BYTES];
     uint8_t mailbox[MSY_TICKET_MAILBOX_BYTES];
@@ -60,6 +61,9 @@ meshsync_status msy_ticket_encode(const struct msy_ticket *ticket, char *text,
  */
 meshsync_status msy_ticket_decode(const char *text, size_t text_len, struct msy_ticket *ticket,
                                   meshsync_error *error);
+/* Decodes a read key, which is a ticket with the prefix "msk1" and another checksum. */
+meshsync_status msy_read_key_decode(const char *text, size_t text_len, struct msy_ticket *key,
+                                    meshsync_error *error);
 /* Creates the proof that `device` may join, which is a signature made with the ticket's key. The
  * proof is sent in sessions and stored in the device's member record. */
 void msy_ticket_prove(const struct msy_ticket *ticket, const uint8_t device[MSY_SIGN_PUBLIC_BYTES],

@@ -80,7 +80,7 @@ void msy_catch_up_synced(struct msy_mesh *mesh, const struct msy_mesh_space *spa
     msy_fetch_repair_unproven(mesh, space);
     const bool due =
         space->incomplete || (space->had_loss && !channel->reported && space->unproven_lsn == 0);
-    uint8_t *bytes = due ? msy_effect_alloc(mesh, sizeof report) : NULL;
+    uint8_t *bytes = due && !channel->read_key ? msy_effect_alloc(mesh, sizeof report) : NULL;
     struct msy_mesh_effect *effect = bytes != NULL ? msy_effect_add(mesh, MSY_MESH_REMEMBER) : NULL;
     if (effect != NULL) {
         channel->reported = !space->incomplete;

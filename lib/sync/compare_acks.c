@@ -216,7 +216,7 @@ struct msy_known_space *msy_acks_cached(struct msy_mesh *mesh, const struct msy_
 void msy_acks_cache(struct msy_mesh *mesh, const struct msy_mesh_link *link,
                     const struct msy_channel *channel)
 {
-    if (!channel->vector_known || channel->durable.count == 0) {
+    if (!channel->vector_known || channel->durable.count == 0 || channel->read_key) {
         return;
     }
     struct msy_known *known = known_make(mesh, link->device);
@@ -314,7 +314,7 @@ static meshsync_status holders_check_sessions(const struct msy_mesh *mesh,
             continue;
         }
         const struct msy_channel *channel = msy_channel_find(link, query->space);
-        if (channel != NULL && channel->vector_known) {
+        if (channel != NULL && channel->vector_known && !channel->read_key) {
             *told = true;
             status = holders_cover(mesh, query, &channel->durable, holds);
         }

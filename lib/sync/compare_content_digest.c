@@ -358,6 +358,9 @@ void msy_digest_agreement(struct msy_mesh *mesh, uint32_t space, uint64_t lsn,
     const struct msy_channel *channel = NULL;
     *agreement = (struct msy_agreement){.agree = 0};
     while ((channel = msy_channel_next(mesh, space, MSY_DIR_BOTH, &at, &link)) != NULL) {
+        if (channel->read_key) {
+            continue;
+        }
         if (channel->compare->digest_differs > 0) {
             agreement->differs = true;
             memcpy(agreement->device, link->device, sizeof agreement->device);

@@ -101,7 +101,7 @@ void msy_want_update_status(struct msy_mesh *mesh, struct msy_mesh_space *space)
         }
         synced = !msy_fetch_tags_awaited(mesh, space, link, channel) && synced &&
                  !want_awaits_snapshot(mesh, space, link, channel);
-        if (synced && !channel->fetch->synced) {
+        if (synced && !channel->fetch->synced && !channel->read_key) {
             msy_catch_up_synced(mesh, space, link, channel);
             struct msy_mesh_effect *effect = msy_effect_add(mesh, MSY_MESH_SYNCED);
             if (effect != NULL) {

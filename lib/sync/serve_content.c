@@ -46,6 +46,7 @@ static void content_report(struct msy_mesh *mesh, const struct msy_mesh_link *li
 {
     content.link = link->number;
     content.space = channel->serve->content.space;
+    content.read_key = channel->read_key;
     content.rtt_us = link->rtt_us;
     content.pipelines = channel->serve->content.pipelines;
     memcpy(content.device, link->device, sizeof content.device);

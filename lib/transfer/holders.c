@@ -66,7 +66,8 @@ static void holders_ask(struct xfer_query *query, struct xfer_peer *peer,
         question == MSY_TRANSFER_TAKES_OVER ? MSY_GET_TAKE_OVER : MSY_GET_HOLDS;
     /* Repeated queries must not use up the request numbers of a peer that is paused. */
     bool has_room = !peer->is_silent && peer->requests.count < MSY_CONTENT_REQUESTS_MAX / 2;
-    struct xfer_request *request = has_room ? msy_xfer_request_new(peer, NULL, kind) : NULL;
+    struct xfer_request *request =
+        has_room && !peer->read_key ? msy_xfer_request_new(peer, NULL, kind) : NULL;
     if (request != NULL) {
         struct msy_get_record get = {
             .number = request->number,
@@ -195,7 +196,7 @@ static unsigned holders_visit(struct msy_transfer *transfer, const struct msy_ge
 
 static bool holders_is_beyond(const struct xfer_job *job, const struct xfer_peer *peer)
 {
-    return !holders_same(peer->info.device, job->peer->info.device) &&
+    return !peer->read_key && !holders_same(peer->info.device, job->peer->info.device) &&
            !holders_same(peer->info.device, job->get.base.id);
 }
 

@@ -55,6 +55,7 @@ static void transfer_peer_up(struct xfer_space *space, const struct msy_content_
     }
     peer->space = space;
     peer->link = event->link;
+    peer->read_key = event->read_key;
     peer->pipelines = event->pipelines;
     XFER_EACH (xfer_peer, other, &space->peers, in_space) {
         other->has_forwarded = false; /* The new peer may be a shorter route. */
@@ -647,7 +648,8 @@ bool msy_transfer_peer(const struct msy_transfer *transfer, uint32_t space, uint
 {
     const struct xfer_space *found = transfer_space(transfer, space);
     const struct xfer_peer *entry = found != NULL ? msy_xfer_first(&found->peers) : NULL;
-    for (uint32_t i = 0; entry != NULL && i < index; i++) {
+    for (uint32_t i = 0; entry != NULL && (entry->read_key || i < index);) {
+        i += entry->read_key ? 0 : 1;
         entry = msy_xfer_next(&entry->in_space);
     }
     if (entry != NULL) {

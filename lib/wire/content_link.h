@@ -49,6 +49,7 @@ struct msy_content_link {
     uint8_t message;
     bool paused;
     bool pipelines;  /* In PEER_UP: the peer supports held requests, descents and MOVING. */
+    bool read_key;   /* In PEER_UP: the peer is a temporary node, which holds no copy. */
     bool has_writes; /* In SENT: new changes share the link, so its queues should stay short. */
     uint64_t count;
     uint64_t serve_bytes; /* In BUDGET: how many more bytes may be served, or UINT64_MAX. */

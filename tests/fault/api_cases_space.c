@@ -204,6 +204,11 @@ meshsync_status case_upgrade(struct api_world *world)
     if (status == MESHSYNC_OK) {
         status = meshsync_space_upgrade_to(space, 3, MESHSYNC_UPGRADE_IF_READY, &world->error);
     }
+    if (status == MESHSYNC_OK) {
+        char text[MESHSYNC_READ_KEY_BYTES_MAX];
+        status = meshsync_read_key_create(space, "ci", text, &world->error);
+    }
+    status = status == MESHSYNC_OK ? meshsync_read_key_revoke(space, "ci", &world->error) : status;
     return status == MESHSYNC_OK ? meshsync_space_leave(space, MESHSYNC_LEAVE_ERASE, &world->error)
                                  : status;
 }

@@ -193,6 +193,7 @@ BANNED_IN_CORE = {
 }
 # Files that exist to make a banned call.
 MAY_CALL = {
+    "lib/workcopy/key_node.c": ("getenv",),
     "lib/api/options.c": ("getenv",),
     "lib/workcopy/place.c": ("getenv",),
     "lib/base/errno_text.h": ("strerror_r",),

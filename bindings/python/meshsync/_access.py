@@ -21,13 +21,13 @@ from ._values import from_us
 
 _ACTIONS = {"read": 1, "write": 2, "delete": 4, "tag": 8, "invite": 16, "sign": 32}
 _REASONS = ("stranger", "uninvited", "late", "unproven", "invited", "founder", "recovery",
-            "decided", "removed", "let in", "closed", "unlabelled")
+            "decided", "removed", "let in", "closed", "unlabelled", "read key")
 _ROTATION_ACTIONS = ("replace", "revoke", "recover", "upgrade", "impossible")
 _ROLES = {"reader": 1, "writer": 7, "member": 31}
 _GRANTS = {**_ROLES, "admin": _ROLES["member"], "signer": _ACTIONS["sign"]}
 _REVOKE_INVITED, _REVOKE_STOLEN = 1, 2
 _ADMIN_LEVEL, _LEVEL_MAX = 2, 15
-_SECRET_PREFIXES = ("mst", "msr")
+_SECRET_PREFIXES = ("mst", "msr", "msk")
 _ID_CHARS = 64
 _CHANCE_CHARS = 8  # A shorter name, such as "db", can begin another device's ID by chance.
 _SHORT_CHARS = 16

@@ -37,10 +37,10 @@ static const char *access_reason_name(int32_t reason)
                                         [MESHSYNC_ACCESS_REMOVED] = "removed",
                                         [MESHSYNC_ACCESS_LET_IN] = "let in",
                                         [MESHSYNC_ACCESS_UNLABELLED] = "unlabelled",
+                                        [MESHSYNC_ACCESS_READ_KEY] = "read key",
                                         [MESHSYNC_ACCESS_CLOSED] = "closed"};
-    return reason >= MESHSYNC_ACCESS_STRANGER && reason <= MESHSYNC_ACCESS_UNLABELLED
-               ? names[reason]
-               : "unknown";
+    return reason >= MESHSYNC_ACCESS_STRANGER && reason <= MESHSYNC_ACCESS_READ_KEY ? names[reason]
+                                                                                    : "unknown";
 }
 
 json_t *json_of_rights(uint64_t rights)
@@ -163,7 +163,8 @@ static void access_print(struct cli_context *ctx, const meshsync_access *access,
     }
     const char *why = strrchr(access->words, '"'); /* The explanation follows the quoted space
                                                       name. */
-    if (access->reason >= MESHSYNC_ACCESS_CLOSED && why != NULL && strncmp(why, "\": ", 3) == 0) {
+    if (access->reason >= MESHSYNC_ACCESS_CLOSED && access->reason != MESHSYNC_ACCESS_READ_KEY &&
+        why != NULL && strncmp(why, "\": ", 3) == 0) {
         io_printf(&ctx->io, "  [%s]", why + 3);
     }
     if (access->withdrawn != 0) {

@@ -35,7 +35,8 @@ static int upgrade_members(struct cli_context *ctx, meshsync_space *space, uint6
         const uint64_t supported = upgrade_peer_version(ctx->node, access.device);
         /* The recovery key is in the access list, but it is not a device that could connect. */
         if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY ||
-            supported >= version || memcmp(access.device, own, sizeof own) == 0) {
+            access.reason == MESHSYNC_ACCESS_READ_KEY || supported >= version ||
+            memcmp(access.device, own, sizeof own) == 0) {
             continue;
         }
         if (json_array_append_new(supported != 0 ? old : away,

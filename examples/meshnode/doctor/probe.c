@@ -134,7 +134,8 @@ static void probe_rights(struct probe *probe)
     meshsync_access access = {.size = sizeof access};
     while (probe_ok(probe, meshsync_access_next(probe->space, &access, &probe->error))) {
         probe->recoverable = probe->recoverable || access.reason == MESHSYNC_ACCESS_RECOVERY;
-        if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY) {
+        if (access.allowed == 0 || access.reason == MESHSYNC_ACCESS_RECOVERY ||
+            access.reason == MESHSYNC_ACCESS_READ_KEY) {
             continue;
         }
         struct device *device = memcmp(access.device, probe->self.id, sizeof access.device) == 0

@@ -378,6 +378,23 @@ static meshsync_status budget_await(struct budget *at, meshsync_space *space, bo
     return status;
 }
 
+/* Any job with a read key may have seen a later total, and none can report for the others. */
+static meshsync_status budget_check_keys(struct budget *at, meshsync_space *space)
+{
+    meshsync_access access = {.size = sizeof access};
+    meshsync_status status = MESHSYNC_OK;
+    while ((status = meshsync_access_next(space, &access, &at->error)) == MESHSYNC_OK) {
+        if (access.reason == MESHSYNC_ACCESS_READ_KEY) {
+            return msy_fail(&at->error, MESHSYNC_E_REFUSED,
+                            "this node was restored from a backup, and the users of a read key of "
+                            "space \"%s\" cannot report what they have seen; state what the budget "
+                            "has spent",
+                            meshsync_space_name(space));
+        }
+    }
+    return status == MESHSYNC_E_END ? MESHSYNC_OK : status;
+}
+
 /* A restored node learns only from a current ledger entry what it has spent. Without one, it may
  * have spent anything: in a space that it no longer knows, or before the entry was erased. */
 static meshsync_status budget_recover(struct budget *at)
@@ -398,6 +415,7 @@ static meshsync_status budget_recover(struct budget *at)
         status = meshsync_space_get_info(space, &info, &at->error);
         if (status == MESHSYNC_OK && info.left == 0) {
             status = budget_await(at, space, &informed);
+            status = status == MESHSYNC_OK ? budget_check_keys(at, space) : status;
         }
         status = status == MESHSYNC_OK ? budget_find_entry(at, space, true, &follows) : status;
         known = known || (informed && follows);

@@ -279,7 +279,8 @@ static meshsync_status report_count_all(struct msy_rollout *rollout)
     while (status == MESHSYNC_OK) {
         status = meshsync_access_next(rollout->space, &access, rollout->error);
         if (status == MESHSYNC_OK && access.reason != MESHSYNC_ACCESS_RECOVERY &&
-            access.reason != MESHSYNC_ACCESS_UNLABELLED) {
+            access.reason != MESHSYNC_ACCESS_UNLABELLED &&
+            access.reason != MESHSYNC_ACCESS_READ_KEY) {
             status = report_count(rollout, &access);
         }
     }

@@ -56,6 +56,7 @@ static bool plan_matches(const char *pattern, const uint8_t *key, const meshsync
     const size_t len = strlen(pattern);
     meshsync_hex_format(key, MESHSYNC_NODE_ID_BYTES, id);
     return len > 0 && access->rights != 0 && access->reason != MESHSYNC_ACCESS_RECOVERY &&
+           access->reason != MESHSYNC_ACCESS_READ_KEY &&
            ((len >= ID_DIGITS_MIN && strncasecmp(pattern, id, len) == 0) ||
             strcmp(pattern, access->name) == 0 || fnmatch(pattern, access->name, 0) == 0);
 }

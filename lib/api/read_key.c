@@ -1,0 +1,74 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Public functions that create and revoke read keys. */
+#include <meshsync/read_key.h>
+
+#include <stdio.h>
+
+#include <meshsync/access.h>
+
+#include "api/check_arguments.h"
+
+_Static_assert(MESHSYNC_READ_KEY_BYTES_MAX == MSY_TICKET_TEXT_BYTES_MAX, "the same format");
+
+/* The message omits the name, which may be a key that was passed by mistake. */
+static meshsync_status read_key_check_name(const char *name, meshsync_error *error)
+{
+    const meshsync_status status = msy_check_given(name, "name", error);
+    return status != MESHSYNC_OK || (name[0] != '\0' && msy_device_name_valid(msy_key_name(name)))
+               ? status
+               : msy_fail(error, MESHSYNC_E_INVALID,
+                          "the name of a read key must be 1 to %d bytes of UTF-8 without control "
+                          "characters, such as \"ci\"",
+                          MESHSYNC_NAME_BYTES_MAX);
+}
+
+meshsync_status meshsync_read_key_create(meshsync_space *space, const char *name, char *text,
+                                         meshsync_error *error)
+{
+    meshsync_error inner;
+    meshsync_status status = msy_check_space(space, &space, error);
+    status = status == MESHSYNC_OK ? msy_check_given(text, "text", error) : status;
+    status = status == MESHSYNC_OK ? read_key_check_name(name, error) : status;
+    status = status == MESHSYNC_OK ? msy_check_enter(space->node, error) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    text[0] = '\0';
+    status = msy_invites_create_key(space, name, text, msy_check_inner(&inner));
+    status = msy_check_forward(status, &inner, "creating a read key", error);
+    msy_progress_leave(&space->node->progress);
+    return status;
+}
+
+meshsync_status meshsync_read_key_revoke(meshsync_space *space, const char *name,
+                                         meshsync_error *error)
+{
+    meshsync_access access = {.size = sizeof access};
+    meshsync_error inner;
+    meshsync_space *own = NULL;
+    char others[2 * MESHSYNC_NAME_BYTES_MAX] = "";
+    bool found = false;
+    meshsync_status status = msy_check_space(space, &own, &inner);
+    status = status == MESHSYNC_OK ? read_key_check_name(name, &inner) : status;
+    while (status == MESHSYNC_OK &&
+           (status = meshsync_access_next(space, &access, &inner)) == MESHSYNC_OK) {
+        const size_t len = strlen(others);
+        if (access.reason != MESHSYNC_ACCESS_READ_KEY) {
+            continue;
+        }
+        if (strcmp(access.name, name) == 0) {
+            found = true;
+            status = meshsync_access_revoke(space, access.device, MESHSYNC_REVOKE_INVITED, &inner);
+        } else if (snprintf(others + len, sizeof others - len, "%s \"%s\"", len > 0 ? "," : "",
+                            access.name) >= (int)(sizeof others - len)) {
+            others[len] = '\0';
+        }
+    }
+    if (status != MESHSYNC_E_END) {
+        return msy_check_forward(status, &inner, "revoking a read key", error);
+    }
+    return found ? MESHSYNC_OK
+                 : msy_fail(error, MESHSYNC_E_NOT_FOUND, "no valid read key is named \"%s\"; %s%s",
+                            name, others[0] != '\0' ? "the names include" : "there is none at all",
+                            others);
+}

@@ -1,0 +1,37 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Opens a temporary node from a read key. The node neither listens nor writes. */
+#ifndef MSY_WORKCOPY_KEY_NODE_H
+#define MSY_WORKCOPY_KEY_NODE_H
+
+#include <meshsync/node.h>
+
+struct msy_key_request {
+    const char *keys;                /* Read keys, separated by white space or commas. */
+    const uint8_t *space_id;         /* Selects the key. NULL requires exactly one key. */
+    const char *path;                /* Names the path in messages. */
+    const char *parent;              /* The directory for the node, or NULL for $TMPDIR. */
+    const meshsync_options *options; /* The log and network settings to use, or NULL. */
+    const char *const *peers;        /* Addresses to dial besides those in the key. */
+    size_t peers_count;
+    uint64_t timeout_ms; /* The time without progress after which the first sync fails. */
+};
+
+struct msy_key_node {
+    meshsync_node *node; /* Public handles. */
+    meshsync_space *space;
+    struct msy_key_folder *folder;
+};
+
+/* Returns `given`, or else $MESHNODE_KEY, or NULL if that is unset or blank. */
+const char *msy_key_text(const char *given);
+/* Opens and starts the node, and waits for its first sync. Returns E_NOT_FOUND if no key is for
+ * the space, and E_REFUSED if the key is revoked. Also deletes the nodes of killed processes. */
+meshsync_status msy_key_node_open(const struct msy_key_request *request, struct msy_key_node *out,
+                                  meshsync_error *error);
+/* Returns E_REFUSED if the key has been revoked since. Call this while waiting for files. Returns
+ * OK for a zeroed struct. */
+meshsync_status msy_key_node_check(const struct msy_key_node *opened, meshsync_error *error);
+/* Closes the node and deletes its folder. Accepts a zeroed struct. */
+void msy_key_node_close(struct msy_key_node *opened);
+
+#endif
