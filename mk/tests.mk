@@ -178,6 +178,7 @@ TESTS := \
     tests/unit/content_store/test_split.c \
     tests/unit/couple/test_couple.c \
     tests/unit/files/test_archive.c \
+    tests/unit/files/test_bulk.c \
     tests/unit/files/test_clients.c \
     tests/unit/files/test_cold.c \
     tests/unit/files/test_cold_recovery.c \

@@ -24,6 +24,7 @@
 
 enum {
     MSY_CSTORE_PACKED_BYTES_MAX = 1 << 20, /* A larger content has a plain file of its own. */
+    MSY_CSTORE_MOVED_BYTES_MIN = 16 << 10, /* A smaller one is cheaper to copy than to move. */
     MSY_CSTORE_PRIORITIES = 5,             /* 0 to 3 as on the wire; 4 for tagged versions. */
     MSY_CSTORE_KEY_BYTES_MAX = 500         /* Keys of the rows of upper layers. */
 };
@@ -152,7 +153,9 @@ enum msy_cstore_flag {
     /* Makes msy_cstore_copy_in() verify the store's copy, which it then marks as VERIFIED at
      * touched_ms. */
     MSY_CSTORE_VERIFY = 32,
-    MSY_CSTORE_VERIFIED = 64
+    MSY_CSTORE_VERIFIED = 64,
+    /* Fetched to become a user's file. If it arrives whole, it gets a plain file to move out. */
+    MSY_CSTORE_OUTBOUND = 128
 };
 struct msy_cstore_info {
     struct msy_content_root root;
@@ -188,6 +191,10 @@ meshsync_status msy_cstore_next(struct msy_cstore *store, struct msy_cstore_info
  * disagree about the root, one that stored bytes or lists have confirmed wins. */
 meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_CONTENT_ID_BYTES],
                                 struct msy_cstore_info *info);
+/* Finds the local content with this id, even if it has no use. Never pass it a peer's id. */
+meshsync_status msy_cstore_find_local(struct msy_cstore *store,
+                                      const uint8_t id[MSY_CONTENT_ID_BYTES],
+                                      struct msy_cstore_info *info);
 meshsync_status msy_cstore_set_flags(struct msy_cstore *store, const struct msy_content_root *root,
                                      uint32_t set, uint32_t clear);
 /* Tells the cache that an application, or a peer that it was fetched for, read the content. */
@@ -279,13 +286,20 @@ struct msy_cstore_source {
     /* The file's absolute path, to register it as an in-place copy. NULL copies the bytes. */
     const char *in_place;
     bool is_tentative; /* The caller does not know yet whether it will commit the file. */
-    bool hash_only;    /* Computes the root and stores nothing. */
+    /* With `in_place`: the file must hold this content, and serves only as a base for deltas until
+     * msy_cstore_end_loan(). A content that this node must retain is refused. */
+    const struct msy_content_root *lent;
+    bool hash_only; /* Computes the root and stores nothing. */
     struct msy_cstore_progress progress;
 };
 /* Returns E_BUSY if the file changed while it was read. */
 meshsync_status msy_cstore_add_file(struct msy_cstore *store,
                                     const struct msy_cstore_source *source,
                                     struct msy_cstore_added *added, meshsync_error *error);
+/* Like `hash_only`, without a store. */
+meshsync_status msy_cstore_hash_file(struct msy_alloc *alloc, int fd,
+                                     const struct msy_cstore_progress *progress,
+                                     struct msy_cstore_added *added, meshsync_error *error);
 meshsync_status msy_cstore_add_bytes(struct msy_cstore *store, meshsync_bytes bytes,
                                      struct msy_cstore_added *added, meshsync_error *error);
 struct msy_cstore_writer;
@@ -356,6 +370,14 @@ meshsync_status msy_cstore_copy_forget(struct msy_cstore *store,
  * Returns E_UNSUPPORTED if there is no such file, retention needs it, or `path` is on another file
  * system; use msy_cstore_save() then. */
 meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const char *path);
+/* True if the data files are on this file system. */
+bool msy_cstore_is_on(const struct msy_cstore *store, uint64_t device);
+/* Gives up an OUTBOUND content that is only cache, and registers no copy. With a name, its plain
+ * file is renamed to that, unsynced, and gets `mode`. Returns E_UNSUPPORTED if it stays. */
+meshsync_status msy_cstore_give_away(struct msy_cstore *store, const struct msy_content_root *root,
+                                     int dir_fd, const char *name, uint32_t mode);
+meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_content_root *root,
                                     const char *path);
 /* Drops the store's own copy if an in-place copy exists and retention allows it. Call this once a
  * saved file is durable and registered. */

@@ -15,6 +15,7 @@ enum {
     COPIES_HEAD_BYTES = 17,               /* Of a row: the inode, mtime and state. */
     COPIES_PATH_BYTES_MAX = 3 * PATH_MAX, /* A folder's path and a path inside it. */
     COPIES_PATH_STEP_BYTES = 1024,
+    COPIES_FRESH_MS = 600000, /* An older small file is copied, which verifies it. */
     /* A file this large is indexed at its new path before it moves, so a crash cannot cost it. */
     COPIES_SYNCED_MOVE_BYTES = 16 << 20
 };
@@ -243,11 +244,9 @@ meshsync_status msy_cstore_check_copies(struct msy_cstore *store,
 
 /* ---- Giving up the store's own copy ---- */
 
-/* True if a user's file may be the only copy. */
 static bool copies_suffice(struct msy_cstore *store, const struct msy_cs_record *record)
 {
-    return record->is.pins == 0 && (record->is.flags & MSY_CSTORE_OWN_COPY) == 0 &&
-           msy_cs_ok(store);
+    return msy_cs_may_leave(&record->is) && msy_cs_ok(store);
 }
 
 meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
@@ -267,7 +266,7 @@ meshsync_status msy_cstore_drop_duplicate(struct msy_cstore *store,
     if (record.is.copies > 0 && !is_old && (is_excess || copies_suffice(store, &record))) {
         msy_cs_drop_bytes(store, &record);
     }
-    record.is.flags &= ~(uint64_t)MSY_CSTORE_PASSING;
+    record.is.flags &= ~(uint64_t)(MSY_CSTORE_PASSING | MSY_CSTORE_OUTBOUND);
     msy_cs_save(store, &record);
     return msy_cs_end(store);
 }
@@ -292,12 +291,15 @@ static meshsync_status copies_move(struct msy_cstore *store, const struct msy_co
     msy_cs_copy_set(store, &record, path, &stamp, moves ? MSY_CS_COPY_FRESH : MSY_CS_COPY_STALE);
     if (moves) {
         msy_cs_drop_bytes(store, &record);
-        store->unsynced_bytes += root->size < COPIES_SYNCED_MOVE_BYTES ? root->size : 0;
+        store->unsynced_bytes +=
+            root->size < COPIES_SYNCED_MOVE_BYTES && root->size > MSY_CSTORE_PACKED_BYTES_MAX
+                ? root->size
+                : 0;
     }
     msy_cs_save(store, &record);
     if (moves && msy_cs_ok(store)) {
         const int dir_fd = copies_approach(&path);
-        if (dir_fd == -1 || msy_cs_disk_move(&store->disk, *number, dir_fd, path) != 0) {
+        if (dir_fd == -1 || msy_cs_disk_move(&store->disk, *number, dir_fd, path, 0600) != 0) {
             (void)msy_cs_check(store, MESHSYNC_E_UNSUPPORTED);
         }
         msy_fs_close(dir_fd);
@@ -305,13 +307,38 @@ static meshsync_status copies_move(struct msy_cstore *store, const struct msy_co
     return msy_cs_end(store);
 }
 
+static meshsync_status copies_move_small(struct msy_cstore *store,
+                                         const struct msy_content_root *root, const char *path)
+{
+    struct msy_cs_record record;
+    msy_cs_begin(store);
+    msy_cs_load(store, root, &record);
+    const bool is_plain = record.is.file != 0 && !msy_cs_is_pack(record.is.file);
+    const bool is_dirty = is_plain && msy_cs_is_dirty(store, record.is.file);
+    meshsync_status status = msy_cs_end(store);
+    if (!is_plain || msy_cs_now(store) > record.is.touched_ms + COPIES_FRESH_MS) {
+        return MESHSYNC_E_UNSUPPORTED;
+    }
+    status = status == MESHSYNC_OK && is_dirty ? msy_cs_sync_data(store) : status;
+    return status == MESHSYNC_OK ? copies_move(store, root, path, true, &record.is.file) : status;
+}
+
+bool msy_cstore_is_on(const struct msy_cstore *store, uint64_t device)
+{
+    struct stat data;
+    return store->disk.fd >= 0 && fstat(store->disk.fd, &data) == 0 && data.st_dev == device;
+}
+
 meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_content_root *root,
                                     const char *path)
 {
     uint64_t number = 0;
-    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || store->disk.memory != NULL ||
+    if (root->size < MSY_CSTORE_MOVED_BYTES_MIN || store->disk.memory != NULL ||
         store->key != NULL) {
         return MESHSYNC_E_UNSUPPORTED;
+    }
+    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX) {
+        return copies_move_small(store, root, path);
     }
     meshsync_status status = copies_move(store, root, path, false, &number);
     if (status != MESHSYNC_OK) {
@@ -324,6 +351,54 @@ meshsync_status msy_cstore_move_out(struct msy_cstore *store, const struct msy_c
         (void)msy_cstore_copy_forget(store, root, path); /* A stale row is harmless. */
     }
     return status;
+}
+
+static void copies_drop_unneeded_lists(struct msy_cstore *store, struct msy_cs_record *record)
+{
+    if (!msy_cs_has_bytes(&record->is) && record->is.copies + record->is.stale_copies == 0 &&
+        (record->is.flags & MSY_CS_HAS_EXTENTS) == 0) {
+        msy_cs_drop_lists(store, record);
+    }
+}
+
+meshsync_status msy_cstore_give_away(struct msy_cstore *store, const struct msy_content_root *root,
+                                     int dir_fd, const char *name, uint32_t mode)
+{
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    const uint64_t number = record.is.file;
+    const bool is_movable = msy_cs_is_stored(&record) && number != 0 && !msy_cs_is_pack(number) &&
+                            store->key == NULL && store->disk.memory == NULL;
+    if (!msy_cs_is_cache(&record.is) || (record.is.flags & MSY_CSTORE_OUTBOUND) == 0 ||
+        (name != NULL && !is_movable)) {
+        const meshsync_status status = msy_cs_end(store);
+        return status != MESHSYNC_OK ? status : MESHSYNC_E_UNSUPPORTED;
+    }
+    msy_cs_drop_bytes(store, &record);
+    copies_drop_unneeded_lists(store, &record);
+    record.is.flags &= ~(uint64_t)(MSY_CSTORE_PASSING | MSY_CSTORE_OUTBOUND);
+    msy_cs_save(store, &record);
+    if (name != NULL && msy_cs_ok(store) &&
+        msy_cs_disk_move(&store->disk, number, dir_fd, name, mode) != 0) {
+        (void)msy_cs_check(store, MESHSYNC_E_UNSUPPORTED);
+    }
+    return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_end_loan(struct msy_cstore *store, const struct msy_content_root *root,
+                                    const char *path)
+{
+    const struct msy_cstore_stamp none = {0};
+    struct msy_cs_record record;
+    msy_cs_begin_update(store);
+    msy_cs_load(store, root, &record);
+    msy_cs_copy_set(store, &record, path, &none, MSY_CS_COPY_FORGOTTEN);
+    if (record.was.copies + record.was.stale_copies > 0) {
+        copies_drop_unneeded_lists(store, &record);
+    }
+    msy_cs_save(store, &record);
+    return msy_cs_end(store);
 }
 
 meshsync_status msy_cstore_erase(struct msy_cstore *store, const struct msy_content_root *root,

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "fs/fs.h"
+#include "fs/sync_all.h"
 #include "store/store.h"
 
 /* Contents leave the smaller of these free, so that commits and other programs keep working. */
@@ -315,6 +316,11 @@ int msy_cs_disk_sync(const struct msy_cs_disk *disk, uint64_t number)
     return result == ENOENT ? 0 : result;
 }
 
+int msy_cs_disk_sync_all(const struct msy_cs_disk *disk)
+{
+    return disk->memory != NULL ? 0 : msy_fs_sync_all(disk->fd);
+}
+
 int msy_cs_disk_unlink(const struct msy_cs_disk *disk, uint64_t number)
 {
     char name[MSY_CS_NAME_BYTES];
@@ -326,7 +332,8 @@ int msy_cs_disk_unlink(const struct msy_cs_disk *disk, uint64_t number)
     return unlinkat(disk->fd, name, 0) == 0 || errno == ENOENT ? 0 : errno;
 }
 
-int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd, const char *name)
+int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd, const char *name,
+                     uint32_t mode)
 {
     char own[MSY_CS_NAME_BYTES];
     struct stat file;
@@ -337,7 +344,7 @@ int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd
     if (renameat(disk->fd, own, dir_fd, name) != 0) {
         return errno;
     }
-    (void)fchmodat(dir_fd, name, 0600, 0); /* Some file systems have no modes. */
+    (void)fchmodat(dir_fd, name, mode, 0); /* Some file systems have no modes. */
     return 0;
 }
 

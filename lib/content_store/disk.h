@@ -51,8 +51,11 @@ bool msy_cs_reflink(int from_fd, int to_fd);
 /* Syncs a file, or the directory if `number` is 0. Neither call needs the file to exist. */
 int msy_cs_disk_sync(const struct msy_cs_disk *disk, uint64_t number);
 int msy_cs_disk_unlink(const struct msy_cs_disk *disk, uint64_t number);
+/* Syncs the whole file system. Returns ENOSYS if that would not report a failed write. */
+int msy_cs_disk_sync_all(const struct msy_cs_disk *disk);
 /* Renames a file that has no other links to `name` in `dir_fd`. */
-int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd, const char *name);
+int msy_cs_disk_move(const struct msy_cs_disk *disk, uint64_t number, int dir_fd, const char *name,
+                     uint32_t mode);
 /* Returns the bytes that must stay free. */
 uint64_t msy_cs_disk_reserve(const struct msy_cs_disk *disk);
 /* Returns the free bytes beyond the reserve, which is negative once the reserve is in use. */

@@ -22,7 +22,8 @@
 enum {
     INDEX_BATCH_BYTES_MAX = 6 << 20,      /* Holds the rows of several thousand contents. */
     CSTORE_UNSYNCED_BYTES_MAX = 48 << 20, /* Bounds what is fetched again after a crash. */
-    INDEX_DIRTY_FILES_MAX = 256,          /* The list is searched at each write. */
+    INDEX_FEW_FILES = 32,                 /* More cost less as one sync of the file system. */
+    INDEX_DIRTY_FILES_MAX = 1024,         /* The list is searched at each write. */
     /* In an index of more than this many contents, each changed record can be on a page of its own,
      * which a commit holds in memory. A batch is then limited to a number of pages. */
     INDEX_SMALL_CONTENTS = 16384,
@@ -498,9 +499,20 @@ meshsync_status msy_cs_end(struct msy_cstore *store)
 
 /* ---- Syncing ---- */
 
+bool msy_cs_is_dirty(const struct msy_cstore *store, uint64_t file)
+{
+    for (size_t at = 0; at < store->dirty.len; at += 8) {
+        const uint64_t entry = msy_get_be64(store->dirty.data + at);
+        if (entry == file || entry == UINT64_MAX) { /* See index_sync_files(). */
+            return true;
+        }
+    }
+    return false;
+}
+
 void msy_cs_mark_dirty(struct msy_cstore *store, uint64_t file)
 {
-    for (size_t at = store->dirty.len; at > 0; at -= 8) {
+    for (size_t at = store->dirty.len; at > store->syncing_len; at -= 8) {
         if (msy_get_be64(store->dirty.data + at - 8) == file) {
             return;
         }
@@ -508,9 +520,32 @@ void msy_cs_mark_dirty(struct msy_cstore *store, uint64_t file)
     (void)msy_cs_check(store, msy_buf_append_be64(&store->dirty, file));
 }
 
+/* After a failure, the files stay dirty, and their own syncs tell which of them it concerns. */
+static bool index_sync_together(struct msy_cstore *store, bool unlocks)
+{
+    const size_t len = store->dirty.len;
+    if (unlocks) {
+        store->syncing_len = len;
+        (void)msy_cs_end(store);
+    }
+    const int result = msy_cs_disk_sync_all(&store->disk);
+    if (unlocks) {
+        msy_cs_begin(store);
+        store->syncing_len = 0;
+    }
+    if (result == 0) {
+        msy_buf_consume(&store->dirty, len);
+    }
+    return result == 0;
+}
+
 /* Syncs the files that are dirty now. With `unlocks`, other operations run meanwhile. */
 static void index_sync_files(struct msy_cstore *store, bool unlocks)
 {
+    if (msy_cs_ok(store) && store->dirty.len / 8 > INDEX_FEW_FILES &&
+        index_sync_together(store, unlocks)) {
+        return;
+    }
     for (size_t left = store->dirty.len / 8; left > 0 && msy_cs_ok(store); left--) {
         const uint64_t file = msy_get_be64(store->dirty.data);
         /* The entry keeps its slot, but a write meanwhile no longer finds it and adds another. */

@@ -102,6 +102,7 @@ struct msy_cstore {
     bool limits_resident;
     struct msy_cs_meta meta;
     struct msy_buf dirty;    /* be64: files to sync before the batch is committed. */
+    size_t syncing_len;      /* Its first bytes, whose files a running sync may have passed. */
     struct msy_buf obsolete; /* be64: files to unlink afterwards. */
     uint64_t unsynced_bytes;
     uint64_t batch_records, last_record; /* Counts changed records, except immediate repeats. */
@@ -156,6 +157,7 @@ void msy_cs_end_reading(struct msy_cstore *store);
 /* Returns false if the index is empty. */
 bool msy_cs_load_meta(struct msy_cstore *store);
 int msy_cs_request_rebuild(const struct msy_cstore *store);
+bool msy_cs_is_dirty(const struct msy_cstore *store, uint64_t file);
 void msy_cs_mark_dirty(struct msy_cstore *store, uint64_t file);
 /* Syncs the data files but not the index. Runs outside an operation. */
 meshsync_status msy_cs_sync_data(struct msy_cstore *store);

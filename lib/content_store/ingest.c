@@ -34,7 +34,8 @@ struct ingest_window {
 };
 
 struct msy_cstore_writer {
-    struct msy_cstore *store;
+    struct msy_cstore *store; /* May be NULL for INGEST_HASH. */
+    struct msy_alloc *alloc;
     enum ingest_purpose purpose;
     bool is_tentative;
     bool joins;                              /* Its bytes replace the pieces of a split content. */
@@ -101,28 +102,34 @@ static meshsync_status ingest_put_node(void *user, const struct msy_content_root
     return msy_cs_end(store);
 }
 
-static meshsync_status ingest_new(struct msy_cstore *store, enum ingest_purpose purpose,
-                                  struct msy_cstore_writer **out)
+static meshsync_status ingest_allocate(struct msy_alloc *alloc, struct msy_cstore *store,
+                                       enum ingest_purpose purpose, struct msy_cstore_writer **out)
 {
-    *out = NULL;
-    if (store->options.read_only && purpose != INGEST_HASH) {
-        return MESHSYNC_E_READ_ONLY;
-    }
-    struct msy_cstore_writer *writer = msy_new(store->options.alloc, sizeof *writer);
+    struct msy_cstore_writer *writer = msy_new(alloc, sizeof *writer);
     if (writer == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     writer->store = store;
+    writer->alloc = alloc;
     writer->purpose = purpose;
     writer->file.fd = -1;
-    msy_tree_builder_init(&writer->builder, store->options.alloc);
+    msy_tree_builder_init(&writer->builder, alloc);
     writer->builder.emit = purpose != INGEST_HASH ? ingest_put_node : NULL;
     writer->builder.user = writer;
     for (size_t i = 0; i < INGEST_WINDOWS; i++) {
-        msy_buf_init(&writer->windows[i].bytes, store->options.alloc, INGEST_WINDOW_BYTES);
+        msy_buf_init(&writer->windows[i].bytes, alloc, INGEST_WINDOW_BYTES);
     }
     *out = writer;
     return MESHSYNC_OK;
+}
+
+static meshsync_status ingest_new(struct msy_cstore *store, enum ingest_purpose purpose,
+                                  struct msy_cstore_writer **out)
+{
+    *out = NULL;
+    return store->options.read_only && purpose != INGEST_HASH
+               ? MESHSYNC_E_READ_ONLY
+               : ingest_allocate(store->options.alloc, store, purpose, out);
 }
 
 meshsync_status msy_cstore_writer_new(struct msy_cstore *store, struct msy_cstore_writer **writer)
@@ -236,9 +243,10 @@ static void ingest_submit(struct msy_cstore_writer *writer, bool is_last)
                                                 .alloc = writer->store->options.alloc,
                                                 .is_new = true};
     }
-    window->has_thread = !is_last && writer->store->disk.memory == NULL &&
-                         msy_thread_start(&window->thread, "msy-ingest", false, ingest_process,
-                                          window, NULL) == MESHSYNC_OK;
+    window->has_thread =
+        !is_last && (writer->store == NULL || writer->store->disk.memory == NULL) &&
+        msy_thread_start(&window->thread, "msy-ingest", false, ingest_process, window, NULL) ==
+            MESHSYNC_OK;
     if (!window->has_thread) {
         (void)ingest_process(window);
     }
@@ -296,6 +304,7 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
 {
     struct msy_cstore *store = writer->store;
     const bool is_in_place = writer->purpose == INGEST_IN_PLACE;
+    const bool is_lent = is_in_place && writer->expected != NULL;
     struct msy_cs_record record;
     struct msy_cs_key key;
     msy_cs_begin_update(store);
@@ -321,12 +330,13 @@ static void ingest_publish(struct msy_cstore_writer *writer, const struct msy_cs
     } else if (writer->purpose == INGEST_ADOPT) {
         (void)msy_cs_check(store, MESHSYNC_E_CONFLICT);
     }
-    if (writer->purpose == INGEST_ADD || is_in_place) {
+    if (writer->purpose == INGEST_ADD || (is_in_place && !is_lent)) {
         ingest_count_add(writer, &record);
-    } else if ((record.is.flags & MSY_CS_ERASED) != 0) {
+    } else if ((record.is.flags & MSY_CS_ERASED) != 0 ||
+               (is_lent && !msy_cs_is_cache(&record.is))) {
         (void)msy_cs_check(store, MESHSYNC_E_NOT_FOUND);
     }
-    record.is.flags |= writer->purpose != INGEST_COPY_IN ? MSY_CSTORE_KEEP : 0;
+    record.is.flags |= writer->purpose != INGEST_COPY_IN && !is_lent ? MSY_CSTORE_KEEP : 0;
     record.is.flags |= is_in_place ? 0 : MSY_CSTORE_OWN_COPY;
     msy_cs_refresh(store, &record);
     msy_cs_save(store, &record);
@@ -389,15 +399,10 @@ static meshsync_status ingest_finish(struct msy_cstore_writer *writer,
     return status;
 }
 
-void msy_cstore_writer_free(struct msy_cstore_writer *writer)
+static void ingest_discard(struct msy_cstore_writer *writer)
 {
-    if (writer == NULL) {
-        return;
-    }
     struct msy_cstore *store = writer->store;
     struct msy_cs_key key;
-    writer->status = MESHSYNC_E_STATE;
-    ingest_collect_all(writer);
     msy_cs_file_close(&writer->file);
     /* If either removal fails, the next opening repeats it. */
     if (ingest_copies(writer) && writer->file.number != 0) {
@@ -412,11 +417,23 @@ void msy_cstore_writer_free(struct msy_cstore_writer *writer)
         msy_cs_delete(store, msy_cs_bytes(&key));
     }
     (void)msy_cs_end(store);
+}
+
+void msy_cstore_writer_free(struct msy_cstore_writer *writer)
+{
+    if (writer == NULL) {
+        return;
+    }
+    writer->status = MESHSYNC_E_STATE;
+    ingest_collect_all(writer);
+    if (writer->store != NULL) {
+        ingest_discard(writer);
+    }
     for (size_t i = 0; i < INGEST_WINDOWS; i++) {
         msy_buf_fini(&writer->windows[i].bytes);
     }
     msy_tree_builder_fini(&writer->builder);
-    msy_free(store->options.alloc, writer, sizeof *writer);
+    msy_free(writer->alloc, writer, sizeof *writer);
 }
 
 meshsync_status msy_cstore_writer_append(struct msy_cstore_writer *writer, meshsync_bytes bytes,
@@ -554,6 +571,23 @@ static meshsync_status ingest_file(struct msy_cstore_writer *writer, int fd,
     return ingest_finish(writer, added);
 }
 
+/* Frees the writer, and describes the result of ingest_file(). */
+static meshsync_status ingest_end_file(struct msy_cstore_writer *writer, meshsync_status status,
+                                       meshsync_error *error)
+{
+    const struct msy_cstore *store = writer->store;
+    const int input_errno = writer->input_errno;
+    msy_cstore_writer_free(writer);
+    if (input_errno != 0) {
+        return msy_fail_errno(error, status, input_errno, "cannot read the file");
+    }
+    if (status == MESHSYNC_E_BUSY) {
+        return msy_fail(error, status,
+                        "the file changed while it was read; add it again once it is complete");
+    }
+    return store != NULL ? msy_cs_explain(store, status, error) : status;
+}
+
 meshsync_status msy_cstore_add_file(struct msy_cstore *store,
                                     const struct msy_cstore_source *source,
                                     struct msy_cstore_added *added, meshsync_error *error)
@@ -574,16 +608,20 @@ meshsync_status msy_cstore_add_file(struct msy_cstore *store,
     }
     writer->path = source->in_place;
     writer->is_tentative = source->is_tentative;
-    status = ingest_file(writer, source->fd, &source->progress, added);
-    const int input_errno = writer->input_errno;
-    msy_cstore_writer_free(writer);
-    if (input_errno != 0) {
-        return msy_fail_errno(error, status, input_errno, "cannot read the file");
-    }
-    return status == MESHSYNC_E_BUSY
-               ? msy_fail(error, status,
-                          "the file changed while it was read; add it again once it is complete")
-               : msy_cs_explain(store, status, error);
+    writer->expected = source->lent;
+    return ingest_end_file(writer, ingest_file(writer, source->fd, &source->progress, added),
+                           error);
+}
+
+meshsync_status msy_cstore_hash_file(struct msy_alloc *alloc, int fd,
+                                     const struct msy_cstore_progress *progress,
+                                     struct msy_cstore_added *added, meshsync_error *error)
+{
+    struct msy_cstore_writer *writer;
+    const meshsync_status status = ingest_allocate(alloc, NULL, INGEST_HASH, &writer);
+    return status == MESHSYNC_OK
+               ? ingest_end_file(writer, ingest_file(writer, fd, progress, added), error)
+               : status;
 }
 
 /* Copies the first intact in-place copy. */
@@ -681,7 +719,7 @@ meshsync_status msy_cs_adopt_file(struct msy_cstore *store, const struct msy_cs_
     struct msy_cstore_writer *writer;
     struct msy_cstore_added added;
     if (!msy_cs_stamp(file->fd, &added.stamp) ||
-        msy_cs_region_size(store->key, added.stamp.size) <= MSY_CSTORE_PACKED_BYTES_MAX) {
+        msy_cs_region_size(store->key, added.stamp.size) < MSY_CSTORE_MOVED_BYTES_MIN) {
         return MESHSYNC_E_CONFLICT;
     }
     meshsync_status status = ingest_new(store, INGEST_ADOPT, &writer);

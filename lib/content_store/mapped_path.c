@@ -13,7 +13,7 @@ static meshsync_status path_find(struct msy_cstore *store, const struct msy_cont
                                  char name[MSY_CS_NAME_BYTES])
 {
     struct msy_cs_record record;
-    if (store->dir_fd < 0 || store->key != NULL) {
+    if (store->dir_fd < 0 || store->key != NULL || root->size <= MSY_CSTORE_PACKED_BYTES_MAX) {
         return MESHSYNC_E_NOT_FOUND;
     }
     msy_cs_begin(store);
@@ -68,8 +68,7 @@ meshsync_status msy_cstore_recheck(struct msy_cstore *store, const struct msy_co
     struct stat before = {0};
     struct stat after;
     uint64_t damaged = 0;
-    if (root->size <= MSY_CSTORE_PACKED_BYTES_MAX || path_find(store, root, name) != MESHSYNC_OK ||
-        path_is_untouched(store, name, &before)) {
+    if (path_find(store, root, name) != MESHSYNC_OK || path_is_untouched(store, name, &before)) {
         return MESHSYNC_OK;
     }
     const meshsync_status status = msy_cstore_verify(store, root, NULL, &damaged);

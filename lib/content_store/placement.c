@@ -180,6 +180,17 @@ static void placement_append(struct msy_cstore *store, struct msy_cs_record *rec
     msy_cs_pack_put(store, file->number, &pack);
 }
 
+bool msy_cs_open_plain(struct msy_cstore *store, struct msy_cs_record *record,
+                       struct msy_cs_file *file)
+{
+    *file = (struct msy_cs_file){.fd = -1};
+    if (placement_create(store, false, file)) {
+        msy_cs_attach(store, record, file->number, 0);
+        msy_cs_mark_dirty(store, file->number);
+    }
+    return msy_cs_ok(store);
+}
+
 bool msy_cs_open_for_writing(struct msy_cstore *store, struct msy_cs_record *record,
                              struct msy_cs_file *file)
 {
@@ -194,10 +205,9 @@ bool msy_cs_open_for_writing(struct msy_cstore *store, struct msy_cs_record *rec
     }
     if (record->is.file == 0 && record->root.size <= MSY_CSTORE_PACKED_BYTES_MAX) {
         placement_append(store, record, file);
-    } else if (record->is.file == 0 && placement_create(store, false, file)) {
+    } else if (record->is.file == 0 && msy_cs_open_plain(store, record, file)) {
         (void)msy_cs_check_errno(
             store, msy_cs_file_resize(file, msy_cs_region_bytes(store->key, record->root.size)));
-        msy_cs_attach(store, record, file->number, 0);
     }
     msy_cs_mark_dirty(store, record->is.file);
     return msy_cs_ok(store);

@@ -36,6 +36,9 @@ bool msy_cs_entry_find(struct msy_cstore *store, uint64_t file, uint64_t offset,
 /* Opens a content's file for writing, and first allocates one if needed. Always close `file`. */
 bool msy_cs_open_for_writing(struct msy_cstore *store, struct msy_cs_record *record,
                              struct msy_cs_file *file);
+/* The same for a content without a file, which gets an empty plain one whatever its size. */
+bool msy_cs_open_plain(struct msy_cstore *store, struct msy_cs_record *record,
+                       struct msy_cs_file *file);
 void msy_cs_attach(struct msy_cstore *store, struct msy_cs_record *record, uint64_t file,
                    uint64_t offset);
 /* Gives up the file or entry, but not the ranges. */

@@ -116,14 +116,25 @@ static void receive_put(struct msy_cstore *store, const struct msy_cs_record *re
     }
 }
 
+/* A file that is moved out is neither hashed nor written a second time. */
+static bool receive_bypasses_pack(const struct msy_cstore *store,
+                                  const struct msy_cs_record *record, meshsync_bytes chunks)
+{
+    return (record->is.flags & MSY_CSTORE_OUTBOUND) != 0 && record->is.file == 0 &&
+           chunks.len == record->root.size && chunks.len >= MSY_CSTORE_MOVED_BYTES_MIN &&
+           msy_cs_may_leave(&record->is) && store->key == NULL && store->disk.memory == NULL;
+}
+
 /* Fills a range with repetitions of `chunks`, or with a hole if that is empty. */
 static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
                          struct msy_cstore_range range, meshsync_bytes chunks)
 {
     struct msy_cs_file file;
     const uint64_t unsynced = store->unsynced_bytes;
+    const bool bypasses = receive_bypasses_pack(store, record, chunks);
     const bool is_plain =
-        msy_cs_open_for_writing(store, record, &file) && !msy_cs_is_pack(file.number);
+        bypasses ? msy_cs_open_plain(store, record, &file)
+                 : msy_cs_open_for_writing(store, record, &file) && !msy_cs_is_pack(file.number);
     const struct msy_cs_region region = msy_cs_region_of(store, record, &file);
     if (is_plain && (record->is.flags & MSY_CS_DAMAGED) != 0 &&
         msy_cs_check_errno(
@@ -152,8 +163,8 @@ static void receive_fill(struct msy_cstore *store, struct msy_cs_record *record,
         }
         msy_cs_refresh(store, record);
     }
-    if (seals ||
-        unsynced / RECEIVE_WRITE_BACK_BYTES != store->unsynced_bytes / RECEIVE_WRITE_BACK_BYTES) {
+    if (!bypasses && (seals || unsynced / RECEIVE_WRITE_BACK_BYTES !=
+                                   store->unsynced_bytes / RECEIVE_WRITE_BACK_BYTES)) {
         msy_cs_file_write_back(&file);
         if (!seals && record->root.size >= RECEIVE_FLUSHED_BYTES_MIN) {
             receive_start_flush(store);

@@ -445,8 +445,8 @@ meshsync_status msy_cstore_next(struct msy_cstore *store, struct msy_cstore_info
     return msy_cs_end(store);
 }
 
-meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_CONTENT_ID_BYTES],
-                                struct msy_cstore_info *info)
+static meshsync_status record_find(struct msy_cstore *store, const uint8_t id[MSY_CONTENT_ID_BYTES],
+                                   bool is_local, struct msy_cstore_info *info)
 {
     struct msy_cs_record record = {0};
     bool found = false;
@@ -454,7 +454,7 @@ meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_C
     memcpy(record.root.id, id, sizeof record.root.id);
     msy_cs_begin(store);
     while (!confirmed && msy_cs_record_next(store, MSY_CONTENT_ID_BYTES, &record)) {
-        if (record.is.uses > 0) {
+        if (is_local ? msy_cs_is_local(&record) : record.is.uses > 0) {
             record_describe(store, &record, info);
             found = true;
             confirmed = info->present_bytes > 0 || record.is.lists != 0;
@@ -462,6 +462,19 @@ meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_C
     }
     (void)msy_cs_check(store, found ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
     return msy_cs_end(store);
+}
+
+meshsync_status msy_cstore_find(struct msy_cstore *store, const uint8_t id[MSY_CONTENT_ID_BYTES],
+                                struct msy_cstore_info *info)
+{
+    return record_find(store, id, false, info);
+}
+
+meshsync_status msy_cstore_find_local(struct msy_cstore *store,
+                                      const uint8_t id[MSY_CONTENT_ID_BYTES],
+                                      struct msy_cstore_info *info)
+{
+    return record_find(store, id, true, info);
 }
 
 meshsync_status msy_cstore_set_flags(struct msy_cstore *store, const struct msy_content_root *root,

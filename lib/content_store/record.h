@@ -65,6 +65,15 @@ static inline bool msy_cs_is_passing(const struct msy_cs_fields *fields)
 {
     return (fields->flags & MSY_CSTORE_PASSING) != 0 && fields->live_uses > 0;
 }
+static inline bool msy_cs_is_cache(const struct msy_cs_fields *fields)
+{
+    return (fields->flags & MSY_CSTORE_KEEP) == 0 && fields->pins == 0 && fields->position == 0;
+}
+/* True if a user's file may be the only copy. */
+static inline bool msy_cs_may_leave(const struct msy_cs_fields *fields)
+{
+    return fields->pins == 0 && (fields->flags & MSY_CSTORE_OWN_COPY) == 0;
+}
 void msy_cs_dequeue(struct msy_cstore *store, struct msy_cs_record *record);
 /* Queues a content that has lost bytes, if this node is responsible for it. */
 void msy_cs_requeue(struct msy_cstore *store, struct msy_cs_record *record);

@@ -364,21 +364,31 @@ static bool save_has(const struct save *save, meshsync_content_flag flag)
 }
 
 /* Writes a content that does not fit in the cache, as its parts arrive. */
-static meshsync_status save_stream(struct save *save, int fd)
+static meshsync_status save_stream(struct msy_content_call *call, meshsync_content *content, int fd)
 {
-    struct msy_content_call *call = save->call;
     const struct msy_cstore_progress progress = msy_content_call_work(call);
-    const uint64_t size = save->content.root.size;
+    const uint64_t size = content->root.size;
     meshsync_status status = MESHSYNC_OK;
     uint8_t *buffer = msy_content_call_scratch(call, MSY_CSTORE_PACKED_BYTES_MAX, &status);
     for (uint64_t at = 0; status == MESHSYNC_OK && at < size; at += MSY_CSTORE_PACKED_BYTES_MAX) {
         const size_t len = (size_t)msy_files_min(size - at, MSY_CSTORE_PACKED_BYTES_MAX);
-        status = read_stored(call, &save->content, at, buffer, len);
+        status = read_stored(call, content, at, buffer, len);
         status = status == MESHSYNC_OK
                      ? msy_content_write_all(fd, msy_bytes(buffer, len), &call->error)
                      : status;
         status = status == MESHSYNC_OK ? msy_files_report(&progress, at + len, size) : status;
     }
+    return status;
+}
+
+meshsync_status msy_content_stream(struct msy_content_call *call,
+                                   const struct msy_content_root *root, int fd)
+{
+    meshsync_content content = {.root = *root};
+    const meshsync_status status = save_stream(call, &content, fd);
+    read_touch(call, &content);
+    msy_cstore_reader_free(content.reader);
+    msy_files_release(content.common.own);
     return status;
 }
 
@@ -404,7 +414,7 @@ static meshsync_status save_copy(struct save *save)
     }
     meshsync_status status =
         read_is_inline(&save->content) ? msy_content_write_all(fd, reference->data, error)
-        : save->streams                ? save_stream(save, fd)
+        : save->streams                ? save_stream(save->call, &save->content, fd)
                         : msy_cstore_save(save->content.common.own->store, &reference->root, fd,
                                           &progress, error);
     save->is_missing = status == MESHSYNC_E_NOT_FOUND && !save->streams;

@@ -8,6 +8,7 @@
 #include <meshsync/spool.h>
 
 #include "files/api_call.h"
+#include "files/bulk.h"
 #include "files/holders.h"
 #include "files/spaces.h"
 #include "files/worker.h"
@@ -122,6 +123,44 @@ meshsync_status meshsync_content_add(meshsync_space *space, const char *path,
         msy_fs_close(fd);
     }
     return msy_content_call_end(&call, status, "adding the file", error);
+}
+
+meshsync_status msy_bulk_hash(struct msy_alloc *alloc, int fd,
+                              const struct msy_cstore_progress *progress,
+                              struct msy_cstore_added *added, meshsync_error *error)
+{
+    return msy_cstore_hash_file(alloc, fd, progress, added, error);
+}
+
+meshsync_status msy_bulk_add(meshsync_space *space, int fd, const meshsync_content_options *options,
+                             struct msy_cstore_added *added, meshsync_error *error)
+{
+    const struct msy_files_request request = {.op = MSY_FILES_ADD_FILE, .fd = fd};
+    struct msy_content_call call;
+    meshsync_status status =
+        msy_content_call_begin(&call, space, options, MESHSYNC_CONTENT_NO_SYNC);
+    call.options.flags |= MESHSYNC_CONTENT_NO_SYNC;
+    status = status == MESHSYNC_OK ? write_request(&call, request, added) : status;
+    call.progress.total_bytes = status == MESHSYNC_OK ? added->root.size : 0;
+    return msy_content_call_end(&call, status, "adding the file", error);
+}
+
+meshsync_status msy_bulk_is_kept(meshsync_space *space, const struct msy_content_root *root,
+                                 bool *is_kept, meshsync_error *error)
+{
+    struct msy_cstore_info info = {.flags = 0};
+    struct msy_files_space *own = NULL;
+    struct msy_content_call call;
+    meshsync_status status = msy_content_call_begin(&call, space, NULL, 0);
+    status =
+        status == MESHSYNC_OK ? msy_files_acquire(call.space, false, &own, &call.error) : status;
+    status = status == MESHSYNC_OK ? msy_cstore_info(own->store, root, &info) : status;
+    msy_files_release(own);
+    *is_kept = root->size <= MSY_CONTENT_INLINE_BYTES_MAX ||
+               (info.is_secured &&
+                (info.flags & (MSY_CSTORE_KEEP | MSY_CSTORE_EXPENDABLE)) == MSY_CSTORE_KEEP);
+    return msy_content_call_end(&call, status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status,
+                                "looking up the file", error);
 }
 
 /* A new owner cannot vouch for what a client gave to its predecessor. */

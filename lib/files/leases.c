@@ -256,8 +256,21 @@ static meshsync_status leases_fetch(struct msy_files_space *own,
     return msy_transfer_fetch(own->files->transfer, own->space->number, fetch);
 }
 
+static void leases_set_base(const struct msy_demand *demand, size_t index,
+                            struct msy_transfer_fetch *fetch)
+{
+    struct msy_content_root base = {.size = 0};
+    struct msy_cursor in;
+    if (demand->bases != NULL) {
+        msy_cursor_init(&in, msy_bytes(demand->bases + index * MSY_ROOT_BYTES, MSY_ROOT_BYTES));
+        fetch->has_base = fetch->is_base_lent = msy_root_read(&in, &base);
+        memcpy(fetch->base, base.id, sizeof fetch->base);
+    }
+}
+
 static meshsync_status leases_start(struct msy_files_space *own, const struct msy_demand *demand,
-                                    const struct msy_content_root *root, meshsync_error *error)
+                                    const struct msy_content_root *root, size_t index,
+                                    meshsync_error *error)
 {
     struct msy_transfer_fetch fetch = {.root = *root,
                                        .first = demand->range.first,
@@ -290,6 +303,7 @@ static meshsync_status leases_start(struct msy_files_space *own, const struct ms
                    : MESHSYNC_OK;
     }
     lease->failure = MESHSYNC_OK;
+    leases_set_base(demand, index, &fetch);
     msy_places_hint(own, &fetch);
     if (is_missing) {
         status = leases_fetch(own, &fetch);
@@ -369,8 +383,9 @@ meshsync_status msy_leases_demand(struct msy_files_space *own, const struct msy_
         status = msy_follower_catch_up(own, deadline_ms);
         status = status == MESHSYNC_E_CANCELLED ? status : MESHSYNC_OK;
     }
-    for (msy_cursor_init(&in, demand->roots); status == MESHSYNC_OK && msy_root_read(&in, &root);) {
-        status = leases_start(own, demand, &root, error);
+    msy_cursor_init(&in, demand->roots);
+    for (size_t i = 0; status == MESHSYNC_OK && msy_root_read(&in, &root); i++) {
+        status = leases_start(own, demand, &root, i, error);
     }
     status = status == MESHSYNC_E_LIMIT ? MESHSYNC_OK : status; /* The next request tries again. */
     msy_files_wake_space(own);

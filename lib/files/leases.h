@@ -13,6 +13,7 @@ struct msy_demand {
     uint64_t ahead_bytes;          /* To prefetch after the range. */
     bool will_read;                /* Keep the leases until msy_leases_end(). */
     bool is_hint;                  /* No caller waits yet. */
+    const uint8_t *bases;          /* NULL, or for each root an encoded base or as many zeros. */
 };
 
 meshsync_status msy_leases_open(struct msy_files_space *own);

@@ -7,6 +7,7 @@
 
 #include "base/interrupt.h"
 #include "files/archive_import.h"
+#include "files/bulk_owner.h"
 #include "files/cold_link.h"
 #include "files/cold_space.h"
 #include "files/collect.h"
@@ -148,9 +149,12 @@ static meshsync_status call_demand(struct call *call)
 {
     const struct msy_files_request *request = call->request;
     const struct msy_cstore_range *range = &request->range;
-    const struct msy_demand demand = {request->data, *range, request->number,
+    const struct msy_demand demand = {request->data,
+                                      *range,
+                                      request->number,
                                       (request->flags & MSY_FILES_LEASED) != 0,
-                                      (request->flags & MSY_FILES_HINT) != 0};
+                                      (request->flags & MSY_FILES_HINT) != 0,
+                                      NULL};
     struct msy_files_space *own = call->own;
     meshsync_status status = MESHSYNC_OK;
     uint64_t damaged = 0;
@@ -177,6 +181,22 @@ static meshsync_status call_demand(struct call *call)
     call->must_sync = call->is_remote && demand.will_read && request->wait_ms > 0 &&
                       call->as.state.done_count > 0;
     return status;
+}
+
+static meshsync_status call_gather(struct call *call)
+{
+    return msy_bulk_gather(call->own, call->request->data, call->deadline_ms, &call->as.state,
+                           call->error);
+}
+
+static meshsync_status call_take(struct call *call)
+{
+    return msy_bulk_take(call->own, call->request, call->reply);
+}
+
+static meshsync_status call_lend(struct call *call)
+{
+    return msy_bulk_lend(call->own, call->request);
 }
 
 static meshsync_status call_touch(struct call *call)
@@ -607,6 +627,9 @@ static const struct request_type {
     [MSY_FILES_ADD_BYTES] = {call_add, CREATES, sizeof(struct msy_files_added)},
     [MSY_FILES_FLUSH] = {call_flush, 0, 0},
     [MSY_FILES_DEMAND] = {call_demand, CREATES | ROOTS | NOT_EMPTY, sizeof(struct msy_files_state)},
+    [MSY_FILES_GATHER] = {call_gather, CREATES | TURN, sizeof(struct msy_files_state)},
+    [MSY_FILES_TAKE] = {call_take, 0, 0},
+    [MSY_FILES_LEND] = {call_lend, CREATES, 0},
     [MSY_FILES_TOUCH] = {call_touch, ROOTS | NOT_EMPTY, 0},
     [MSY_FILES_PREFETCH] = {call_prefetch, CREATES | TURN | ROOTS, 0},
     [MSY_FILES_HOLDERS] = {call_holders, TURN | ROOTS | NOT_EMPTY,

@@ -43,6 +43,9 @@ enum msy_files_op {
     MSY_FILES_COLD_WAIT, /* flags, number (the tier's failures before the wait), wait_ms: state. */
     MSY_FILES_COLD_VERIFY, /* flags, number (the last `resume`): state. */
     MSY_FILES_KEPT_TAG,    /* Data (struct msy_kept_tag) to set it, or none to get it. */
+    MSY_FILES_GATHER,      /* data (roots, then as many bases, or zeros), wait_ms: state. */
+    MSY_FILES_TAKE,        /* fd, data, flags: a byte for each content. See files/bulk_owner.h. */
+    MSY_FILES_LEND, /* data (a root and a zero-terminated path), number (0 to end the loan). */
     MSY_FILES_OPS
 };
 

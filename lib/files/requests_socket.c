@@ -69,16 +69,18 @@ meshsync_status msy_requests_send(meshsync_space *space, const struct msy_files_
     if (request->name.len > 0) {
         memcpy(text + len, request->name.data, request->name.len);
     }
-    struct msy_client_call call = {.request = {.code = MSY_SHARE_FILES,
-                                               .space = space->number,
-                                               .a = request->op,
-                                               .text = {text, len + request->name.len},
-                                               .data = request->data},
-                                   .fd = request->op == MSY_FILES_ADD_FILE ? &request->fd : NULL,
-                                   .result = result,
-                                   .result_size = result_size,
-                                   .poll = request->progress.report != NULL ? requests_poll : NULL,
-                                   .user = request,
-                                   .until_ms = request->until_ms};
+    struct msy_client_call call = {
+        .request = {.code = MSY_SHARE_FILES,
+                    .space = space->number,
+                    .a = request->op,
+                    .text = {text, len + request->name.len},
+                    .data = request->data},
+        .fd = request->op == MSY_FILES_ADD_FILE || request->op == MSY_FILES_TAKE ? &request->fd
+                                                                                 : NULL,
+        .result = result,
+        .result_size = result_size,
+        .poll = request->progress.report != NULL ? requests_poll : NULL,
+        .user = request,
+        .until_ms = request->until_ms};
     return msy_client_call(space->node, &call, error);
 }

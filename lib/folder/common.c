@@ -415,10 +415,13 @@ struct msy_cstore_info msy_folder_content_info(struct msy_folder *folder,
 bool msy_folder_fetch(struct msy_folder *folder, const struct msy_content_root *root)
 {
     const struct msy_cstore_info info = msy_folder_content_info(folder, root);
-    if (!info.is_complete && (info.flags & MSY_CSTORE_PASSING) == 0 &&
-        (folder->is_tight || root->size > MSY_CSTORE_PACKED_BYTES_MAX)) {
-        (void)msy_rows_check(&folder->rows,
-                             msy_cstore_set_flags(folder->contents, root, MSY_CSTORE_PASSING, 0),
+    const bool is_large = root->size > MSY_CSTORE_PACKED_BYTES_MAX;
+    const bool bypasses =
+        !is_large && folder->is_beside_store && root->size >= MSY_CSTORE_MOVED_BYTES_MIN;
+    const uint32_t flags = (folder->is_tight || is_large ? MSY_CSTORE_PASSING : 0u) |
+                           (bypasses ? MSY_CSTORE_OUTBOUND : 0u);
+    if (!info.is_complete && (info.flags & flags) != flags) {
+        (void)msy_rows_check(&folder->rows, msy_cstore_set_flags(folder->contents, root, flags, 0),
                              NULL);
     }
     /* Until the worker has seen the reference, leave it the choice of priority and base. */
@@ -432,7 +435,8 @@ void msy_folder_stop_awaiting(struct msy_folder *folder, const struct msy_conten
 {
     if (root->size > MSY_CONTENT_INLINE_BYTES_MAX) {
         (void)msy_rows_check(&folder->rows,
-                             msy_cstore_set_flags(folder->contents, root, 0, MSY_CSTORE_PASSING),
+                             msy_cstore_set_flags(folder->contents, root, 0,
+                                                  MSY_CSTORE_PASSING | MSY_CSTORE_OUTBOUND),
                              NULL);
     }
 }

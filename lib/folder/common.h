@@ -129,10 +129,11 @@ struct msy_folder {
     bool has_shared;     /* The content store has updates on which the rows depend. */
     bool lacks_contents; /* The content store was fetching something when the last scan began. */
     bool has_new_contents;
-    bool is_tight;       /* The pending files may not fit into the budget of the content store. */
-    bool is_guard_known; /* The guard has decided about all queued deletions. */
-    bool is_settling;    /* Some changed paths are not queued yet. */
-    uint64_t missing;    /* Number of missing files since the queue of removals was empty. */
+    bool is_beside_store; /* Files can be renamed from the content store into the folder. */
+    bool is_tight;        /* The pending files may not fit into the budget of the content store. */
+    bool is_guard_known;  /* The guard has decided about all queued deletions. */
+    bool is_settling;     /* Some changed paths are not queued yet. */
+    uint64_t missing;     /* Number of missing files since the queue of removals was empty. */
     uint64_t first_missing_ms;
     uint64_t missing_ms;  /* When a file last went missing, or was found under a new name. */
     bool is_hurried;      /* A caller waits, so closed files need no time to settle, */

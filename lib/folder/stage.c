@@ -8,10 +8,12 @@
 
 #include "folder/whole.h"
 #include "fs/fs.h"
+#include "fs/tree.h"
 #include "system/thread.h"
 
 /* Writing this many files back takes longer than the flush that ends a sync. */
 enum { STAGE_FLUSH_FILES = 1024 };
+enum { STAGE_DEPTH_MAX = 64 }; /* Bounds the stack. Deeper leftovers are fetched again. */
 
 /* Writes staged files back while later ones are being created, so that the batch's own sync has
  * little left to wait for. */
@@ -77,8 +79,7 @@ static int stage_file(struct msy_folder_batch *batch, struct msy_folder_action *
     const uint32_t mode = msy_folder_local_mode(folder, action->copy.mode,
                                                 action->has_previous ? &action->previous : NULL);
     int fd = -1;
-    action->is_moved_out = data == NULL && root->size > MSY_CSTORE_PACKED_BYTES_MAX &&
-                           msy_folder_ok(folder) &&
+    action->is_moved_out = data == NULL && msy_folder_ok(folder) &&
                            msy_cstore_move_out(folder->contents, root, absolute) == MESHSYNC_OK;
     int result = action->is_moved_out ? msy_disk_open(&folder->disk, slot, O_RDONLY, &fd)
                                       : msy_disk_create(&folder->disk, slot, mode | 0600, &fd);
@@ -142,6 +143,61 @@ static void stage_keep(struct msy_folder_batch *batch, struct msy_folder_action 
     if ((info.flags & MSY_CSTORE_KEEP) != 0) {
         stage_check(batch, action, msy_cstore_copy_in(folder->contents, root, &progress, &error),
                     &error);
+    }
+}
+
+struct stage_leftovers {
+    struct msy_folder *folder;
+    const char *directory;
+    uint32_t depth;
+};
+
+/* A failure only costs a second transfer. */
+static int stage_register(void *user, int dir_fd, const char *name)
+{
+    const struct stage_leftovers *parent = user;
+    struct msy_folder *folder = parent->folder;
+    const char *path = msy_rows_join(&folder->rows, parent->directory, name);
+    struct msy_cstore_source source = {.hash_only = true};
+    struct msy_cstore_added added;
+    struct msy_disk_stamp stamp;
+    if (!msy_folder_ok(folder) || msy_disk_stat_at(dir_fd, name, &stamp) != 0) {
+        return 0;
+    }
+    if (S_ISDIR(stamp.mode) && parent->depth < STAGE_DEPTH_MAX) {
+        return msy_fs_each(dir_fd, name, stage_register,
+                           &(struct stage_leftovers){folder, path, parent->depth + 1});
+    }
+    if (!S_ISREG(stamp.mode) || stamp.size < MSY_CSTORE_MOVED_BYTES_MIN ||
+        (source.fd = msy_fs_open_user(dir_fd, name, O_RDONLY | O_NOFOLLOW)) < 0) {
+        return 0;
+    }
+    source.progress = msy_folder_long_call(folder, stamp.size);
+    if (msy_cstore_add_file(folder->contents, &source, &added, NULL) == MESHSYNC_OK) {
+        const struct msy_cstore_info info = msy_folder_content_info(folder, &added.root);
+        source.hash_only = false;
+        source.in_place = msy_folder_absolute(folder, path);
+        if (info.is_live && !info.is_complete && msy_folder_ok(folder) &&
+            msy_cstore_add_file(folder->contents, &source, &added, NULL) == MESHSYNC_OK) {
+            (void)msy_cstore_withdraw(folder->contents, &added.root);
+            msy_files_gained(folder->space, &added.root);
+        }
+    }
+    msy_fs_close(source.fd);
+    return 0;
+}
+
+void msy_folder_stage_open(struct msy_folder *folder)
+{
+    struct stat here;
+    int fd = -1;
+    folder->is_beside_store =
+        fstat(folder->disk.root, &here) == 0 && msy_cstore_is_on(folder->contents, here.st_dev);
+    if (folder->is_beside_store &&
+        msy_disk_open(&folder->disk, MSY_FOLDER_NEW, O_RDONLY | O_DIRECTORY, &fd) == 0) {
+        (void)msy_fs_each(fd, ".", stage_register,
+                          &(struct stage_leftovers){folder, MSY_FOLDER_NEW, 0});
+        msy_fs_close(fd);
     }
 }
 

@@ -15,6 +15,9 @@ uint32_t msy_folder_local_mode(const struct msy_folder *folder, uint32_t mode,
  * action's copy holds the wanted mtime before, and describes the staged file afterwards. */
 void msy_batch_stage_one(struct msy_folder_batch *batch, struct msy_folder_action *action,
                          const char *data);
+/* Prepares for staging. A file that left the content store just before a crash may be the only
+ * copy, so this registers it. */
+void msy_folder_stage_open(struct msy_folder *folder);
 /* Stages the other installs, saves the contents that would be lost, and syncs the staged files. */
 void msy_batch_stage(struct msy_folder_batch *batch);
 

@@ -22,6 +22,7 @@
 #include "folder/patterns.h"
 #include "folder/rebuild.h"
 #include "folder/serial.h"
+#include "folder/stage.h"
 #include "folder/stale.h"
 #include "folder/stall.h"
 #include "folder/watch.h"
@@ -251,6 +252,7 @@ static void step_recover(struct msy_folder *folder)
     msy_stale_recount(folder);
     msy_folder_guard_open(folder);
     msy_folder_recover(folder);
+    msy_folder_stage_open(folder);
     msy_folder_old_expire(folder); /* A full disk may be why the folder has restarted. */
     msy_folder_clear(folder, MSY_ROW_DIRECTORY);
     msy_folder_clear(folder, MSY_ROW_GROUP);

@@ -83,6 +83,7 @@ bool msy_tcp_info_get(int fd, struct msy_tcp_info *info)
                                   .unsent_bytes = raw.tcpi_notsent_bytes,
                                   .window_bytes = raw.tcpi_rcv_ssthresh,
                                   .send_limited_us = raw.tcpi_sndbuf_limited,
+                                  .delivered_bytes_per_s = raw.tcpi_delivery_rate,
                                   .rtt_us = raw.tcpi_rtt,
                                   .rtt_min_us = raw.tcpi_min_rtt,
                                   .silent_ms = raw.tcpi_last_data_recv,

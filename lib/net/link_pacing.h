@@ -30,8 +30,9 @@ void msy_pacing_update(struct msy_pacing *pacing, int fd, uint64_t now_ms);
 /* The parts of the kernel's struct tcp_info, whose header conflicts with that of libuv. */
 struct msy_tcp_info {
     uint64_t acked_bytes, received_bytes, unsent_bytes;
-    uint64_t window_bytes;    /* The largest receive window that the socket offers. */
-    uint64_t send_limited_us; /* Total time in which the send buffer was the limit. */
+    uint64_t window_bytes;          /* The largest receive window that the socket offers. */
+    uint64_t send_limited_us;       /* Total time in which the send buffer was the limit. */
+    uint64_t delivered_bytes_per_s; /* During the latest round trip. */
     uint64_t rtt_us, rtt_min_us;
     uint64_t silent_ms;   /* Time since data last arrived in order. */
     uint32_t segments_in; /* Counts those with data, in any order. */

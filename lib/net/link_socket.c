@@ -368,6 +368,7 @@ static uint64_t link_step_tunnel(struct msy_link *link, uint64_t now_ms)
     (void)snprintf(message, sizeof message, "%.72s%.170s", link->message,
                    msy_tunnel_problem(link->tunnel));
     link->fd = msy_tunnel_take_socket(link->tunnel);
+    link->is_tunnelled = true;
     msy_tunnel_free(&link->tunnel);
     if (status != MESHSYNC_OK) {
         link_fail(link, status, message);

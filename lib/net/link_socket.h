@@ -89,6 +89,7 @@ struct msy_link {
     char text[MESHSYNC_ADDRESS_BYTES_MAX]; /* The dialled or remote address. */
     char message[MESHSYNC_ERROR_MESSAGE_BYTES_MAX];
     struct msy_tunnel *tunnel; /* The attempt through a proxy (owned), or NULL. */
+    bool is_tunnelled;         /* True if the socket leads to a proxy. */
     bool tunnel_alone;         /* True if a direct attempt has failed, or none is made. */
 };
 

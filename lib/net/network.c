@@ -75,8 +75,14 @@ static void net_content(struct msy_network *net, struct msy_link *link,
     } else if (link != NULL && content->has_writes) {
         msy_link_pace(link);
     }
+    struct msy_content_link event = *content;
+    struct msy_tcp_info info;
+    if (link != NULL && content->type == MSY_CONTENT_SENT && !content->is_limited &&
+        !link->is_tunnelled && msy_tcp_info_get(link->fd, &info)) {
+        event.link_bytes_per_s = info.delivered_bytes_per_s;
+    }
     const meshsync_status status =
-        net->port.content != NULL ? net->port.content(net->port.node, content) : MESHSYNC_OK;
+        net->port.content != NULL ? net->port.content(net->port.node, &event) : MESHSYNC_OK;
     if (status == MESHSYNC_OK) {
         return;
     }

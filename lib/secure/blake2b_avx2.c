@@ -312,7 +312,14 @@ void msy_hash_four(struct msy_short four[MSY_SHORTS])
 void msy_hash_many(const meshsync_bytes *messages, size_t count, uint8_t (*hashes)[MSY_HASH_BYTES])
 {
 #if defined(__x86_64__)
-    if (count > 1 && __builtin_cpu_supports("avx2")) {
+    size_t longest = 0;
+    size_t total = 0;
+    for (size_t i = 0; i < count; i++) {
+        longest = messages[i].len > longest ? messages[i].len : longest;
+        total += messages[i].len;
+    }
+    /* The lanes pay off only if they are at least half full. */
+    if (total >= 2 * longest && __builtin_cpu_supports("avx2")) {
         for (size_t at = 0; at < count; at += LANES_BATCH) {
             lanes_hash_many(messages + at, count - at < LANES_BATCH ? count - at : LANES_BATCH,
                             hashes + at);

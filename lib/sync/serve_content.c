@@ -326,6 +326,8 @@ static bool content_send(struct msy_mesh *mesh, struct msy_mesh_link *link,
         struct msy_content_link sent = {.type = MSY_CONTENT_SENT, .count = state->unreported_bytes};
         const uint64_t pushed_ms = link->serve->pushed_ms[1];
         sent.has_writes = pushed_ms > 0 && mesh->now_ms < pushed_ms + CONTENT_WRITES_MS;
+        sent.is_limited = mesh->serve->content.metered || mesh->serve->quota.bytes_per_day > 0 ||
+                          mesh->serve->rate.bytes_per_s > 0 || link->serve->rate.bytes_per_s > 0;
         content_report(mesh, link, channel, sent);
         state->unreported_bytes = 0;
     }

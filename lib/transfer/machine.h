@@ -132,7 +132,7 @@ struct xfer_fetch {
     enum xfer_state state;
     enum msy_transfer_reason reason;
     uint8_t *guess_misses; /* The counter of the series, if the base is a guess. */
-    bool has_base, has_sender, is_held, is_complete;
+    bool has_base, is_base_lent, has_sender, is_held, is_complete;
     bool has_turn, was_helped;
     bool is_successor; /* A member of its family was complete when its turn began. */
     bool is_forwarded; /* A peer started it, so it takes none of the owner's room. */
@@ -245,7 +245,8 @@ struct xfer_peer {
     uint64_t queued_bytes, piece_bytes_out, credit, report_us;
     uint64_t served_us; /* When it was last sent a piece or MOVING. */
     uint32_t job_spans, compressed_samples, raw_streak, complaints_left;
-    uint8_t retry_level; /* 1 more than the value of the latest RETRY since a refusal, or 0. */
+    uint16_t fast_samples; /* A bit for each recent sample of the link, set if it was fast. */
+    uint8_t retry_level;   /* 1 more than the value of the latest RETRY since a refusal, or 0. */
     bool was_refused, was_refused_forward, is_fast, has_writes;
 
     /* Holder queries. */
@@ -559,7 +560,7 @@ void msy_xfer_fetches_wake(struct xfer_space *space);
 bool msy_xfer_on_get(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_cancel(struct xfer_peer *peer, struct msy_cursor *in);
 bool msy_xfer_on_corrupt(struct xfer_peer *peer, struct msy_cursor *in);
-void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes);
+void msy_xfer_on_sent(struct xfer_peer *peer, const struct msy_content_link *sent);
 /* True if the space uses a content, so that members may learn of it and read it. */
 bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root *root,
                         struct msy_cstore_info *info);

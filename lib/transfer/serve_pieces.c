@@ -8,6 +8,7 @@ enum {
     PIECES_RAW_STREAK =
         8, /* After this many incompressible small pieces, one in as many is tried. */
     PIECES_FAST_BYTES_PER_S = 150000000, /* On a faster link, compression loses time. */
+    PIECES_FAST_SAMPLES = 8,   /* Of the last 16. A burst can pass a slow link at any rate. */
     PIECES_PROBE_SAMPLES = 16, /* Compression may itself limit the rate, so it pauses this often. */
     PIECES_REPORT_US = 20000,  /* The least time between reports of new spans to a peer. */
     PIECES_JOB_WORK_BYTES = 2048, /* What a lookup counts towards the work of a step. */
@@ -21,15 +22,21 @@ bool msy_xfer_may_serve(struct xfer_space *space, const struct msy_content_root 
            msy_cstore_info(space->store, root, info) == MESHSYNC_OK && info->is_used;
 }
 
-void msy_xfer_on_sent(struct xfer_peer *peer, uint64_t bytes)
+void msy_xfer_on_sent(struct xfer_peer *peer, const struct msy_content_link *sent)
 {
+    const uint64_t bytes = sent->count;
+    peer->fast_samples =
+        (uint16_t)(peer->fast_samples << 1 | (sent->link_bytes_per_s > PIECES_FAST_BYTES_PER_S));
     peer->queued_bytes -= xfer_min(peer->queued_bytes, bytes);
     if (msy_xfer_rate_add(&peer->send_rate, bytes, peer->space->transfer->now_us,
                           PIECES_SAMPLE_US)) {
         uint64_t rate = peer->send_rate.bytes_per_s;
+        /* A busy host achieves less than its link carries. The achieved rate still counts, because
+         * TCP measures only the first hop of a forwarded port. */
+        const bool is_link_fast = __builtin_popcount(peer->fast_samples) >= PIECES_FAST_SAMPLES;
         peer->is_fast = rate > PIECES_FAST_BYTES_PER_S ||
                         (rate > PIECES_FAST_BYTES_PER_S / 4 &&
-                         peer->compressed_samples++ % PIECES_PROBE_SAMPLES == 0);
+                         (is_link_fast || peer->compressed_samples++ % PIECES_PROBE_SAMPLES == 0));
     }
 }
 

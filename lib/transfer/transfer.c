@@ -315,7 +315,7 @@ static void transfer_on_peer_event(struct xfer_space *space, const struct msy_co
         transfer_on_message(peer, event);
     } else if (event->type == MSY_CONTENT_SENT) {
         peer->has_writes = event->has_writes;
-        msy_xfer_on_sent(peer, event->count);
+        msy_xfer_on_sent(peer, event);
     }
 }
 
@@ -482,6 +482,7 @@ meshsync_status msy_transfer_fetch(struct msy_transfer *transfer, uint32_t space
     }
     if (fetch->has_base && entry->base.size == 0 && entry->trees == NULL) {
         entry->has_base = true;
+        entry->is_base_lent = fetch->is_base_lent;
         memcpy(entry->base.id, fetch->base, sizeof entry->base.id);
         if (entry->state == XFER_ACTIVE) {
             msy_xfer_base_open(entry);

@@ -51,6 +51,8 @@ struct msy_content_link {
     bool pipelines;  /* In PEER_UP: the peer supports held requests, descents and MOVING. */
     bool read_key;   /* In PEER_UP: the peer is a temporary node, which holds no copy. */
     bool has_writes; /* In SENT: new changes share the link, so its queues should stay short. */
+    bool is_limited; /* In SENT: metering, a quota or a rate limit applies. */
+    uint64_t link_bytes_per_s; /* In SENT: a sample of what an unlimited link carries, or 0. */
     uint64_t count;
     uint64_t serve_bytes; /* In BUDGET: how many more bytes may be served, or UINT64_MAX. */
     uint64_t rtt_us;      /* In PEER_UP, RECEIVED and SENT; 0 if unknown. */
