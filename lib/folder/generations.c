@@ -99,13 +99,14 @@ static uint64_t generations_pause_ms(uint64_t deleted)
 static uint64_t generations_survey(struct msy_folder *folder, bool is_held)
 {
     struct generations_moment at, last = {.ms = 0};
-    uint64_t began_ms = 0, added_ms = 0, added = 0;
+    uint64_t began_ms = 0, added_ms = 0, added = 0, newest = 0;
     for (struct msy_row row = {.kind = MSY_ROW_PUT, .prefix = msy_key_name(GENERATIONS_MOMENT)};
          msy_folder_next(folder, &row);) {
         memcpy(&at, row.value.data, sizeof at);
         if (at.added > 0) {
             added = at.added + (at.ms - added_ms <= GENERATIONS_PAUSE_MS ? added : 0);
             added_ms = at.ms;
+            newest = at.added;
         }
         if (at.deleted == 0) {
             if (at.ms - last.ms <= generations_pause_ms(last.deleted)) {
@@ -128,6 +129,10 @@ static uint64_t generations_survey(struct msy_folder *folder, bool is_held)
         if (added_ms > at.oldest_ms && at.ms - added_ms <= generations_pause_ms(at.deleted)) {
             at = generations_add(&folder->rows,
                                  (struct generations_moment){at.ms, .replacing = added});
+        }
+        /* Once the newest files are deleted themselves, they replace nothing. */
+        if (at.oldest_ms == added_ms && at.added == 0 && at.deleted >= newest) {
+            added_ms = 0;
         }
         last = at;
         added = 0;
