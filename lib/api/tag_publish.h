@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tags a version, moves an alias to it and writes records about it, all in one change. */
+/* Tags a version, moves an alias to it and writes records about it, all in one change.
+ * Also deletes such tags in bulk. */
 #ifndef MSY_API_TAG_PUBLISH_H
 #define MSY_API_TAG_PUBLISH_H
 
@@ -32,6 +33,10 @@ struct msy_tag_publication {
  */
 meshsync_status msy_tag_publish(meshsync_space *space, const struct msy_tag_publication *what,
                                 meshsync_token *token, meshsync_error *error);
+/* Deletes many tags, in few changes. Absent names are skipped. Returns E_STATE, before deleting
+ * any, if an alias that is not listed stands for one of them. */
+meshsync_status msy_tags_delete(meshsync_space *space, const char *const *names, size_t count,
+                                meshsync_error *error);
 /* Checks the form of a name for a new tag or alias. */
 meshsync_status msy_tag_check_name(const char *name, meshsync_error *error);
 
