@@ -39,6 +39,9 @@ meshsync_status msy_bundle_apply(meshsync_node *node, const char *path,
                                  const struct msy_bundle_job *job, meshsync_bundle_info *info,
                                  meshsync_error *error);
 
+/* A flag in the base of a requested tag: it may be sent against another requested tag instead. */
+enum { MSY_REQUEST_CHAINS = 16 };
+
 /* An excerpt is the messages of a bundle without its header and vector. */
 struct msy_bundle_excerpt {
     struct msy_store_txn *txn;

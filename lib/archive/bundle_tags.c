@@ -9,7 +9,7 @@
 
 /* The receiver stores a page of this size in a few milliseconds. */
 enum { TAGS_PAGE_BYTES = 32768 };
-/* An entry of msy_bundle.wanted is the id of a tag and an msy_page_base. */
+/* An entry of msy_bundle.wanted is the id of a tag and an msy_page_base, with its flag. */
 enum { TAGS_WANTED_BYTES = MSY_TAG_ID_BYTES + 1 };
 
 /* ---- Writing ---- */
@@ -37,6 +37,7 @@ meshsync_status msy_bundle_put_tag_requests(struct msy_bundle *bundle, struct ms
         const struct msy_pinned_tag entry = msy_tag_table_at(table, i);
         /* A difference fails if this node has overwritten a value that the creator still has. */
         struct msy_tag_page page = {.base = entry.failures == 0 ? MSY_BASE_NOW : MSY_BASE_NONE};
+        page.serial = entry.failures < MSY_TAG_DIFFERENCES_MAX ? MSY_REQUEST_CHAINS : 0;
         memcpy(page.tag, entry.id, sizeof page.tag);
         status = msy_pin_is_fetched(entry.state) ? tags_put_page(bundle, &page) : MESHSYNC_OK;
     }
@@ -56,6 +57,7 @@ meshsync_status msy_bundle_note_tag_request(struct msy_bundle *base, meshsync_by
     }
     memcpy(entry, page.tag, sizeof page.tag);
     entry[MSY_TAG_ID_BYTES] = page.base == MSY_BASE_NONE ? MSY_BASE_NONE : MSY_BASE_NOW;
+    entry[MSY_TAG_ID_BYTES] |= (uint8_t)(page.serial & MSY_REQUEST_CHAINS);
     return msy_buf_append(&base->wanted, entry, sizeof entry) == MESHSYNC_OK
                ? MESHSYNC_OK
                : msy_fail(base->error, MESHSYNC_E_NO_MEMORY, "out of memory");
@@ -76,8 +78,8 @@ struct tags_choice {
     uint64_t lsn;
     uint8_t id[MSY_TAG_ID_BYTES];
     enum msy_page_base base;
-    bool is_requested;
-    bool is_base; /* True if a node that installs the bundle's snapshot pins this tag. */
+    bool is_requested, chains;
+    bool is_base; /* True if the receiver pins this tag, or will with the bundle's snapshot. */
 };
 
 /* Writes all pages of a tag, or none if this node cannot read it. `newer` may be NULL. */
@@ -90,7 +92,7 @@ static meshsync_status tags_put_one(struct msy_bundle *bundle, struct msy_store_
     struct msy_buf rows;
     meshsync_status status = MESHSYNC_OK;
     memcpy(page.tag, tag->id, sizeof page.tag);
-    if (newer != NULL && !tag->is_requested) { /* A request must not fail with another tag. */
+    if (newer != NULL && tag->chains) {
         page.base = MSY_BASE_TAG;
         memcpy(page.base_tag, newer->id, sizeof page.base_tag);
     }
@@ -158,13 +160,16 @@ static meshsync_status tags_choose(struct msy_bundle *bundle, struct msy_store_t
         const uint8_t *wanted = tags_find(&base->wanted, entry);
         /* Tags of one data version share an id. bundle->wanted lists the ids already written. */
         if ((sends || wanted != NULL) && tags_find(&bundle->wanted, entry) == NULL) {
-            entry[MSY_TAG_ID_BYTES] = wanted != NULL ? wanted[MSY_TAG_ID_BYTES] : MSY_BASE_NOW;
+            const int kind =
+                wanted != NULL ? wanted[MSY_TAG_ID_BYTES] : MSY_BASE_NOW | MSY_REQUEST_CHAINS;
             status = msy_buf_append(&bundle->wanted, entry, sizeof entry);
-            struct tags_choice choice = {.lsn = tag.lsn,
-                                         .base = (enum msy_page_base)entry[MSY_TAG_ID_BYTES],
-                                         .is_requested = wanted != NULL,
-                                         .is_base = tag.lists_excluded && !tag.clash &&
-                                                    tag.lsn < watermark.lsn};
+            struct tags_choice choice = {
+                .lsn = tag.lsn,
+                .base = (enum msy_page_base)(kind & ~MSY_REQUEST_CHAINS),
+                .chains = (kind & MSY_REQUEST_CHAINS) != 0,
+                .is_requested = wanted != NULL,
+                .is_base = wanted != NULL ||
+                           (tag.lists_excluded && !tag.clash && tag.lsn < watermark.lsn)};
             memcpy(choice.id, entry, sizeof choice.id);
             status =
                 status == MESHSYNC_OK ? msy_buf_append(chosen, &choice, sizeof choice) : status;
@@ -186,7 +191,8 @@ static int tags_newest_first(const void *a, const void *b)
 meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_txn *txn,
                                     uint32_t space, const struct msy_bundle *base)
 {
-    const struct tags_choice *newer = NULL;
+    /* A request must not depend on the snapshot, nor one for all rows on the current state. */
+    const struct tags_choice *newest[2][2] = {{NULL}};
     struct msy_buf chosen;
     msy_buf_init(&chosen, bundle->alloc, SIZE_MAX / 2); /* bundle->wanted limits their number. */
     meshsync_status status = tags_choose(bundle, txn, space, base, &chosen);
@@ -197,8 +203,10 @@ meshsync_status msy_bundle_put_tags(struct msy_bundle *bundle, struct msy_store_
         qsort(tags, count, sizeof *tags, tags_newest_first);
     }
     for (size_t i = 0; i < count && status == MESHSYNC_OK; i++) {
-        status = tags_put_one(bundle, txn, space, &tags[i], newer);
-        newer = tags[i].is_base ? &tags[i] : newer;
+        const struct tags_choice **newer =
+            &newest[tags[i].is_requested][tags[i].base == MSY_BASE_NONE];
+        status = tags_put_one(bundle, txn, space, &tags[i], *newer);
+        *newer = tags[i].is_base ? &tags[i] : *newer;
     }
     msy_buf_fini(&chosen);
     return status;

@@ -52,6 +52,7 @@ static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes 
 {
     struct msy_buf *wanted = &courier->wanted;
     meshsync_status status = MESHSYNC_OK;
+    int chains = 0;
     for (size_t i = 0; i < tags.len && status == MESHSYNC_OK; i += MSY_NOTE_TAG_BYTES) {
         const uint8_t *entry = tags.data + i;
         const uint8_t kind = entry[MSY_TAG_ID_BYTES];
@@ -60,11 +61,15 @@ static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes 
         if (kind == MSY_NOTE_FILE_REQUEST && owed->len < owed->max) {
             status = msy_buf_append(owed, entry, MSY_TAG_ID_BYTES);
         }
-        if (kind == MSY_NOTE_FILE_REQUEST || kind == MSY_NOTE_EARLIER_SECRET) {
+        chains = kind == MSY_REQUEST_CHAINS ? kind : chains;
+        if (kind == MSY_NOTE_FILE_REQUEST || kind == MSY_NOTE_EARLIER_SECRET ||
+            kind == MSY_REQUEST_CHAINS) {
             continue;
         }
+        int flag = chains;
         for (size_t at = 0; at < wanted->len; at += MSY_NOTE_TAG_BYTES) {
             if (memcmp(wanted->data + at, entry, MSY_TAG_ID_BYTES) == 0) {
+                flag &= wanted->data[at + MSY_TAG_ID_BYTES]; /* One answer serves both members. */
                 wanted->len -= MSY_NOTE_TAG_BYTES;
                 memmove(wanted->data + at, wanted->data + wanted->len, MSY_NOTE_TAG_BYTES);
             }
@@ -72,7 +77,10 @@ static meshsync_status receipt_tags(struct msy_courier *courier, meshsync_bytes 
         status = msy_tag_table_lookup(courier->view.log.txn, courier->view.log.space, entry, &own);
         if (status == MESHSYNC_OK && !msy_pin_is_fetched(own.state) && wanted->len < wanted->max &&
             (kind == MSY_BASE_NOW || kind == MSY_BASE_NONE)) {
-            status = msy_buf_append(wanted, entry, MSY_NOTE_TAG_BYTES);
+            uint8_t request[MSY_NOTE_TAG_BYTES];
+            memcpy(request, entry, MSY_TAG_ID_BYTES);
+            request[MSY_TAG_ID_BYTES] = (uint8_t)(kind | flag);
+            status = msy_buf_append(wanted, request, sizeof request);
         }
     }
     return status;

@@ -154,7 +154,18 @@ static meshsync_status view_tags(struct msy_relay_view *view)
 {
     meshsync_bytes table;
     meshsync_status status = msy_tag_table_get(view->log.txn, view->log.space, &table);
+    int failures = -1;
     msy_buf_reset(&view->tags);
+    for (uint32_t i = 0; i < msy_tag_table_count(table); i++) {
+        const struct msy_pinned_tag tag = msy_tag_table_at(table, i);
+        failures =
+            msy_pin_is_fetched(tag.state) && tag.failures > failures ? tag.failures : failures;
+    }
+    if (failures >= 0 && failures < MSY_TAG_DIFFERENCES_MAX) {
+        /* The flag has its own entry, because earlier releases ignore an unknown base. */
+        static const uint8_t chains[] = {[MSY_TAG_ID_BYTES] = MSY_REQUEST_CHAINS};
+        status = msy_buf_append(&view->tags, chains, sizeof chains);
+    }
     for (uint32_t i = 0; status == MESHSYNC_OK && i < msy_tag_table_count(table); i++) {
         const struct msy_pinned_tag tag = msy_tag_table_at(table, i);
         uint8_t entry[MSY_NOTE_TAG_BYTES];

@@ -149,7 +149,7 @@ meshsync_status msy_tag_fetch_page(struct msy_tag_job *job, struct msy_space_sta
 
 /* ---- Checking ---- */
 
-/* Opens the tag that the staged rows describe. Returns E_NOT_FOUND if its base is gone. */
+/* Opens the tag that the staged rows describe. Fails if its base is missing. */
 static meshsync_status fetch_open(struct msy_tag_job *job, const struct msy_tag_fetch *fetch,
                                   struct msy_tag_source **source)
 {
@@ -160,8 +160,11 @@ static meshsync_status fetch_open(struct msy_tag_job *job, const struct msy_tag_
         msy_source_open(replica->alloc, replica->txn, job->fetched.space, source);
     if (status == MESHSYNC_OK && fetch->base == MSY_BASE_TAG) {
         status = msy_tag_table_lookup(replica->txn, job->fetched.space, fetch->base_tag, &base);
-        status =
-            status == MESHSYNC_OK && base.state != MSY_PIN_HELD ? MESHSYNC_E_NOT_FOUND : status;
+        /* Count the failure until the requests no longer permit a difference. */
+        if (status == MESHSYNC_OK && base.state != MSY_PIN_HELD) {
+            status = job->fetched.entry.failures < MSY_TAG_DIFFERENCES_MAX ? MESHSYNC_E_PROTOCOL
+                                                                           : MESHSYNC_E_NOT_FOUND;
+        }
     }
     if (status != MESHSYNC_OK) {
         msy_source_close(*source);

@@ -120,3 +120,41 @@ def test_each_tag_names_an_unchanged_file_that_was_lost(tmp_path, size):
             space.contents.verify()
     with ms.open(tmp_path / "node", network=False) as node:
         assert all("data/old" in tag(node.space("lab"), name) for name in ("v3", "v4"))
+
+
+@pytest.mark.parametrize("route", ["bundle", "relay"])
+def test_requested_tags_share_their_values(tmp_path, route):
+    """The founder discards a value that ten tags of an offline member have."""
+    large, sent = os.urandom(100_000), 0
+    with ms.open(tmp_path / "hub", listen="127.0.0.1:0") as hub:
+        with ms.open(tmp_path / "a") as a, ms.open(tmp_path / "b") as b:
+            here = a.space("lab")
+            here.add_relay(hub.create_mailbox("lab", quota=10 ** 8))
+            here.table("t")["k"] = large
+            b.join(here.invite(), wait=60).wait_relay(60)
+            here.wait_relay(60)
+        with (ms.open(tmp_path / "a", network=False) as a,
+              ms.open(tmp_path / "b", network=False) as b):
+            here, there = a.space("lab"), b.space("lab")
+            for n in range(10):
+                here.table("t")["k"] = there.table("t")["n"] = n
+                there.tag(f"t{n}")
+            version = there.version
+            here.compact()
+            for n in range(4 if route == "bundle" else 0):
+                here.request_bundle(tmp_path / f"request{n}")
+                there.create_bundle(tmp_path / f"answer{n}", since=tmp_path / f"request{n}")
+                a.apply_bundle(tmp_path / f"answer{n}")
+                sent += (tmp_path / f"answer{n}").stat().st_size
+        for name in "bababa" if route == "relay" else "":
+            before = hub.mailboxes()[0].stored_bytes
+            with ms.open(tmp_path / name, metered=True) as node:
+                node.sync()
+                node.sync()
+            sent += max(0, hub.mailboxes()[0].stored_bytes - before)
+        with ms.open(tmp_path / "a") as a, ms.open(tmp_path / "b", network=route == "relay"):
+            a.space("lab").wait(version, timeout=90)
+            for n in range(10):
+                with a.space("lab").at(f"t{n}") as tagged:
+                    assert dict(tagged["t"]) == {"k": large, "n": n}
+    assert sent < 6 * len(large)
