@@ -138,6 +138,7 @@ $(O)/tests/unit/ml/test_query: TEST_WRAPS = -Wl,--wrap=malloc,--wrap=calloc,--wr
 $(O)/tests/unit/replica/test_bulk_cost: TEST_WRAPS = \
     -Wl,--wrap=msy_aead_open,--wrap=msy_crc32c,--wrap=msy_hash_short
 $(O)/tests/unit/api/test_history_cost: TEST_WRAPS = -Wl,--wrap=msy_aead_open,--wrap=msy_crc32c
+$(O)/tests/unit/files/test_tag_cost: TEST_WRAPS = -Wl,--wrap=msy_store_get
 $(O)/tests/unit/api/test_share: TEST_WRAPS = -Wl,--wrap=fstatat
 $(O)/tests/unit/api/test_encrypted_reads: TEST_WRAPS = -Wl,--wrap=msy_aead_open
 $(O)/tests/unit/content_store/test_content_store: TEST_WRAPS = \

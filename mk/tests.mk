@@ -187,6 +187,7 @@ TESTS := \
     tests/unit/files/test_one_node.c \
     tests/unit/files/test_peers.c \
     tests/unit/files/test_reinstated.c \
+    tests/unit/files/test_tag_cost.c \
     tests/unit/folder/test_folder_guard.c \
     tests/unit/folder/test_folder_lifecycle.c \
     tests/unit/folder/test_folder_model.c \

@@ -60,8 +60,13 @@ static meshsync_status follower_save(struct msy_files_space *own)
     memcpy(value + 3, cursor->bytes, cursor->len);
     memcpy(value + 3 + cursor->len, follower->version.bytes, follower->version.len);
     follower->unsaved = 0;
-    return msy_files_row_put(own, MSY_ROW_STATE, msy_bytes(NULL, 0),
-                             msy_bytes(value, 3 + cursor->len + follower->version.len));
+    /* An outdated feed has yet to report that tags may have taken or lost effect. */
+    const meshsync_status status =
+        msy_tag_scan_remember(own, follower->feed.outdated ? NULL : cursor);
+    return status == MESHSYNC_OK
+               ? msy_files_row_put(own, MSY_ROW_STATE, msy_bytes(NULL, 0),
+                                   msy_bytes(value, 3 + cursor->len + follower->version.len))
+               : status;
 }
 
 static meshsync_status follower_start(struct msy_files_space *own)
@@ -342,6 +347,9 @@ meshsync_status msy_follower_step(struct msy_files_space *own, uint64_t *due_ms)
         return status;
     }
     status = msy_tag_scan_step(own, due_ms);
+    if (status == MESHSYNC_OK && msy_tag_scan_has_progress(own)) {
+        (void)follower_save(own); /* After a failure, the next opening repeats the round. */
+    }
     if (status == MESHSYNC_OK && own->has_deferred && msy_tag_scan_is_idle(own)) {
         status = msy_policy_apply_deferred(own);
         own->files->has_news = true;
@@ -353,6 +361,11 @@ meshsync_status msy_follower_step(struct msy_files_space *own, uint64_t *due_ms)
 const meshsync_cursor *msy_follower_end(const struct msy_files_space *own)
 {
     return &own->follower->end;
+}
+
+const meshsync_cursor *msy_follower_position(const struct msy_files_space *own)
+{
+    return &own->follower->cursor;
 }
 
 void msy_follower_committed(struct msy_files_space *own)

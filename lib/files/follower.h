@@ -21,5 +21,7 @@ bool msy_follower_is_idle(const struct msy_files_space *own);
 meshsync_status msy_follower_catch_up(struct msy_files_space *own, uint64_t deadline_ms);
 /* While the follower is idle, the index has all commits before this position. */
 const meshsync_cursor *msy_follower_end(const struct msy_files_space *own);
+/* The position after the last event that was handled. */
+const meshsync_cursor *msy_follower_position(const struct msy_files_space *own);
 
 #endif

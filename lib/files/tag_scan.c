@@ -3,6 +3,7 @@
 #include "files/tag_scan.h"
 
 #include "files/collect.h"
+#include "files/follower.h"
 #include "files/policy.h"
 #include "files/references.h"
 
@@ -15,12 +16,19 @@ enum { TAG_SCAN_KEY_BYTES = MSY_TAG_ID_BYTES + MESHSYNC_NAME_BYTES_MAX + 1 };
 /* While another tag relies on a tag that is not scanned yet, its row is one byte: `is_repeat`. */
 enum { TAG_SCAN_OWED_BYTES = 1 };
 
+/* Under this key, MSY_ROW_GENERATION has a stamp, and then the names of the tags that were still to
+ * be scanned, each with a zero. An earlier release that has done any work outdates the stamp. */
+#define TAG_SCAN_PENDING msy_key_name("pending")
+enum { TAG_SCAN_STAMP_BYTES = TAG_SCAN_GENERATION_BYTES + 1 + MESHSYNC_CURSOR_BYTES_MAX };
+enum { TAG_SCAN_PENDING_BYTES = 512 }; /* With more names, the opening looks at all tags. */
+
 enum tag_scan_phase { TAG_SCAN_IDLE, TAG_SCAN_CHECK, TAG_SCAN_SCAN, TAG_SCAN_SWEEP };
 
 struct msy_tag_scan {
     enum tag_scan_phase phase;
     bool has_changed, is_waiting, must_sweep;
-    bool is_repeat; /* An earlier generation has recorded the uses of this tag. */
+    bool is_unsaved; /* A round has looked at a tag since the last stamp. */
+    bool is_repeat;  /* An earlier generation has recorded the uses of this tag. */
     uint64_t retry_at_ms;
     uint8_t generation[TAG_SCAN_GENERATION_BYTES];
     struct msy_files_key checked;
@@ -33,6 +41,63 @@ struct msy_tag_scan {
     struct msy_content_root swept;
 };
 
+static size_t tag_scan_stamp(const struct msy_tag_scan *tags, const meshsync_cursor *cursor,
+                             uint8_t stamp[TAG_SCAN_STAMP_BYTES])
+{
+    memcpy(stamp, tags->generation, TAG_SCAN_GENERATION_BYTES);
+    stamp[TAG_SCAN_GENERATION_BYTES] = (uint8_t)cursor->len;
+    memcpy(stamp + TAG_SCAN_GENERATION_BYTES + 1, cursor->bytes, cursor->len);
+    return TAG_SCAN_GENERATION_BYTES + 1 + cursor->len;
+}
+
+/* True if new_names has all the work that is left. */
+static bool tag_scan_knows_rest(const struct msy_tag_scan *tags)
+{
+    return !tags->has_changed && !tags->must_sweep && tags->retry_at_ms == UINT64_MAX &&
+           (tags->phase == TAG_SCAN_IDLE || tags->is_partial);
+}
+
+meshsync_status msy_tag_scan_remember(struct msy_files_space *own, const meshsync_cursor *cursor)
+{
+    struct msy_tag_scan *tags = own->tags;
+    uint8_t value[TAG_SCAN_PENDING_BYTES];
+    size_t len = cursor != NULL && tags != NULL && tag_scan_knows_rest(tags)
+                     ? tag_scan_stamp(tags, cursor, value)
+                     : 0;
+    for (uint32_t i = 0; len > 0 && i < tags->new_count; i++) {
+        const size_t more = strlen(tags->new_names[i]) + 1;
+        len = len + more <= sizeof value ? len + more : 0;
+        if (len > 0) {
+            memcpy(value + len - more, tags->new_names[i], more);
+        }
+    }
+    if (len == 0) {
+        return msy_files_row_delete(own, MSY_ROW_GENERATION, TAG_SCAN_PENDING);
+    }
+    tags->is_unsaved = false;
+    return msy_files_row_put(own, MSY_ROW_GENERATION, TAG_SCAN_PENDING, msy_bytes(value, len));
+}
+
+/* Takes the pending tags from own->row. Returns false if the row is outdated. */
+static bool tag_scan_resume(struct msy_files_space *own)
+{
+    struct msy_tag_scan *tags = own->tags;
+    uint8_t stamp[TAG_SCAN_STAMP_BYTES];
+    size_t at = tag_scan_stamp(tags, msy_follower_position(own), stamp);
+    if (own->row.len < at || memcmp(own->row.data, stamp, at) != 0) {
+        return false;
+    }
+    while (at < own->row.len && tags->new_count < TAG_SCAN_NEW_MAX) {
+        const size_t len = strnlen((const char *)own->row.data + at, own->row.len - at);
+        if (len > MESHSYNC_NAME_BYTES_MAX) {
+            return false;
+        }
+        memcpy(tags->new_names[tags->new_count++], own->row.data + at, len);
+        at += len + 1;
+    }
+    return at == own->row.len;
+}
+
 meshsync_status msy_tag_scan_open(struct msy_files_space *own)
 {
     struct msy_tag_scan *tags = (struct msy_tag_scan *)msy_new(own->alloc, sizeof *tags);
@@ -41,12 +106,16 @@ meshsync_status msy_tag_scan_open(struct msy_files_space *own)
     }
     own->tags = tags;
     msy_paths_init(&tags->scan.paths, own->alloc);
-    tags->has_changed = true;
-    const meshsync_status status = msy_files_row_get(own, MSY_ROW_GENERATION, msy_bytes(NULL, 0));
+    tags->retry_at_ms = UINT64_MAX;
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_GENERATION, msy_bytes(NULL, 0));
     if (status == MESHSYNC_OK && own->row.len > sizeof tags->generation) {
         memcpy(tags->generation, own->row.data, sizeof tags->generation);
         tags->must_sweep = own->row.data[sizeof tags->generation] != 0;
     }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_NOT_FOUND) {
+        status = msy_files_row_get(own, MSY_ROW_GENERATION, TAG_SCAN_PENDING);
+    }
+    tags->has_changed = status != MESHSYNC_OK || tags->must_sweep || !tag_scan_resume(own);
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status;
 }
 
@@ -178,14 +247,17 @@ static meshsync_status tag_scan_rely(struct msy_files_space *own, const struct m
     struct msy_tag_scan *tags = own->tags;
     uint8_t bytes[TAG_SCAN_KEY_BYTES];
     const meshsync_bytes key = tag_scan_key(tag, bytes);
-    const meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
+    meshsync_status status = msy_files_row_get(own, MSY_ROW_TAG, key);
     if (status == MESHSYNC_OK ? tag_scan_is_fresh(own) : status != MESHSYNC_E_NOT_FOUND) {
         return status;
     }
     const uint8_t owed = tag_scan_was_scanned(own) ? 1 : 0;
     tags->has_changed =
         tags->has_changed || tags->is_partial || strcmp(tag->name, tags->finished) <= 0;
-    return msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(&owed, TAG_SCAN_OWED_BYTES));
+    status = msy_tag_scan_remember(own, NULL);
+    return status == MESHSYNC_OK
+               ? msy_files_row_put(own, MSY_ROW_TAG, key, msy_bytes(&owed, TAG_SCAN_OWED_BYTES))
+               : status;
 }
 
 /* Starts the scan of a tag, without what the tag before it has. */
@@ -201,8 +273,9 @@ static meshsync_status tag_scan_begin(struct msy_files_space *own, struct msy_st
     bool is_whole = !tag->lists_excluded && msy_store_has_excluded(txn);
     meshsync_status status = msy_history_record_raw(txn, tag->lsn, &record);
     if (status == MESHSYNC_OK && !is_whole && !tags->is_repeat &&
-        (record.flags & MSY_RECORD_LOCAL) != 0) {
-        /* Tagging again must repeat the copies that have failed or were lost. */
+        (record.flags & MSY_RECORD_LOCAL) != 0 && !msy_change_has_data(record.change)) {
+        /* Tagging again must repeat the copies that have failed or were lost. A tag that comes with
+         * data is from msy_tag_publish(), whose caller has stored the files. */
         status = msy_kept_tag_get(own, false, &kept);
         is_whole = kept.name[0] == '\0';
     }
@@ -286,6 +359,7 @@ static meshsync_status tag_scan_next(struct msy_files_space *own, struct msy_sto
     if (status != MESHSYNC_OK) {
         return status;
     }
+    tags->is_unsaved = true;
     status = tag.of[0] == '\0' ? tag_scan_slice(own, txn, &tag) : MESHSYNC_E_END;
     if (status == MESHSYNC_E_END && tags->is_partial) {
         memmove(tags->new_names, tags->new_names + 1, --tags->new_count * sizeof *tags->new_names);
@@ -370,8 +444,10 @@ void msy_tag_scan_changed(struct msy_files_space *own)
 void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event)
 {
     struct msy_tag_scan *tags = own->tags;
-    if (event->value.type != MESHSYNC_VALUE_MSGPACK || !msy_control_is(event->key, "tag") ||
-        tags->new_count == TAG_SCAN_NEW_MAX) {
+    if (!msy_control_is(event->key, "tag")) { /* It may have made a tag readable. */
+        tags->has_changed = tags->has_changed || tags->retry_at_ms != UINT64_MAX ||
+                            msy_control_is(event->key, "access");
+    } else if (event->value.type != MESHSYNC_VALUE_MSGPACK || tags->new_count == TAG_SCAN_NEW_MAX) {
         tags->has_changed = true;
     } else if (msy_tag_name_in(event->key, tags->new_names[tags->new_count])) {
         tags->new_count += 1;
@@ -382,6 +458,11 @@ meshsync_status msy_tag_scan_repeat(struct msy_files_space *own)
 {
     own->tags->has_changed = true;
     return tag_scan_save(own, true);
+}
+
+bool msy_tag_scan_has_progress(const struct msy_files_space *own)
+{
+    return own->tags->is_unsaved && msy_tag_scan_is_idle(own) && tag_scan_knows_rest(own->tags);
 }
 
 bool msy_tag_scan_is_idle(const struct msy_files_space *own)

@@ -7,7 +7,11 @@
 
 #include "files/common.h"
 
+/* Needs the follower's saved position. */
 meshsync_status msy_tag_scan_open(struct msy_files_space *own);
+/* Records which tags before that position remain to be scanned, so that the next opening need not
+ * look at all. If `cursor` is NULL, or they are unknown, it will. */
+meshsync_status msy_tag_scan_remember(struct msy_files_space *own, const meshsync_cursor *cursor);
 void msy_tag_scan_close(struct msy_files_space *own);
 /* Tags may have been created or deleted. */
 void msy_tag_scan_changed(struct msy_files_space *own);
@@ -17,6 +21,8 @@ void msy_tag_scan_note(struct msy_files_space *own, const meshsync_event *event)
 meshsync_status msy_tag_scan_repeat(struct msy_files_space *own);
 /* Does a bounded amount of work, and lowers *due_ms to the time of the next step. */
 meshsync_status msy_tag_scan_step(struct msy_files_space *own, uint64_t *due_ms);
+/* True if a finished round is worth msy_tag_scan_remember(). */
+bool msy_tag_scan_has_progress(const struct msy_files_space *own);
 /* True if every readable tag has been scanned. */
 bool msy_tag_scan_is_idle(const struct msy_files_space *own);
 /* True if the data of a tag is still being fetched from a peer. */

@@ -27,6 +27,18 @@ static meshsync_bytes watermark_dead_key(uint8_t key[MSY_DEAD_KEY_BYTES], uint32
     return msy_bytes(key, MSY_DEAD_KEY_BYTES);
 }
 
+meshsync_status msy_history_last_marked(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn)
+{
+    uint8_t key[MSY_DEAD_KEY_BYTES];
+    struct msy_store_each row = {
+        .txn = txn, .table = MSY_TABLE_NAMES, .prefix = {key, 5}, .releases = true};
+    row.from = watermark_dead_key(key, space, *lsn, 0);
+    while (msy_store_has_compacted(txn) && msy_store_each(&row)) {
+        *lsn = row.key.len == sizeof key ? msy_get_be64(row.key.data + 5) : *lsn;
+    }
+    return row.status;
+}
+
 /* Reads the number of ops in the space that compaction has marked as superseded. */
 static meshsync_status watermark_dead(struct msy_store_txn *txn, uint32_t space, uint64_t *dead)
 {

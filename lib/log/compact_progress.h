@@ -46,6 +46,8 @@ meshsync_status msy_watermark_read(struct msy_store_txn *txn, uint32_t space,
 meshsync_status msy_watermark_write(struct msy_store_txn *txn, uint32_t space,
                                     const struct msy_watermark *watermark);
 
+/* Raises *lsn to that of the last change with a marked op. Dropped ops are marked too. */
+meshsync_status msy_history_last_marked(struct msy_store_txn *txn, uint32_t space, uint64_t *lsn);
 /* Sets *dead to true if a compacted change superseded op number `index` of the change at `lsn`.
  * *dead is false on failure. */
 meshsync_status msy_history_dead(struct msy_store_txn *txn, uint32_t space, uint64_t lsn,

@@ -509,6 +509,35 @@ static meshsync_status history_step_back(struct msy_store_txn *txn, uint32_t spa
     return status == MESHSYNC_E_NOT_FOUND ? MESHSYNC_OK : status; /* The caller ends there too. */
 }
 
+meshsync_status msy_history_skip_epochs(struct msy_store_txn *txn, uint32_t space, uint64_t after,
+                                        struct msy_tip *tip)
+{
+    meshsync_status status = MESHSYNC_OK;
+    for (uint64_t bound = 0; status == MESHSYNC_OK;) {
+        struct msy_epoch epoch;
+        struct msy_tip to = *tip;
+        uint64_t lsn = 0;
+        status = history_first(txn, space, &tip->actor, &epoch);
+        status = status == MESHSYNC_OK ? msy_history_find(txn, space, &tip->actor, 1, NULL, &lsn)
+                                       : status;
+        if (status != MESHSYNC_OK || lsn <= after || !epoch.has_predecessor) {
+            break;
+        }
+        /* A jump reads all its epochs at first, so it must not be much longer than the way. */
+        const uint64_t reach = MSY_EPOCH_ORDINAL_STEP * (lsn - after);
+        bound = epoch.ordinal > bound + reach ? epoch.ordinal - reach : bound;
+        status = history_step_back(txn, space, &epoch, bound, 0, &to);
+        if (!msy_actor_equal(&to.actor, &epoch.predecessor.actor) &&
+            (msy_history_find(txn, space, &to.actor, to.seq, NULL, &lsn) != MESHSYNC_OK ||
+             lsn <= after)) {
+            bound = (epoch.ordinal & (epoch.ordinal - 1)) + 1;
+            to = epoch.predecessor;
+        }
+        *tip = to;
+    }
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ? MESHSYNC_OK : status;
+}
+
 meshsync_status msy_history_includes(struct msy_store_txn *txn, uint32_t space,
                                      const struct msy_vector *vector, const struct msy_actor *actor,
                                      uint64_t seq, bool *includes)

@@ -168,6 +168,9 @@ enum { MSY_EPOCH_ORDINAL_STEP = 2 };
  * if the chain is unknown. */
 meshsync_status msy_history_epoch(struct msy_store_txn *txn, uint32_t space,
                                   const struct msy_actor *chain, struct msy_epoch *epoch);
+/* Moves a device's tip back over its epochs that begin after an LSN, in a store without forks. */
+meshsync_status msy_history_skip_epochs(struct msy_store_txn *txn, uint32_t space, uint64_t after,
+                                        struct msy_tip *tip);
 /* Sets *covers to true if the version vector includes the change (actor, seq). If this node lacks
  * the change that a vector entry names, that entry covers only its own chain. If the actor has
  * forked, pass the shared or local id of the branch as `actor`. */

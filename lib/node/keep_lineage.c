@@ -5,16 +5,19 @@
 #include "wire/value.h"
 
 /* Tagging stays fast in a space without lineage. The next compaction examines all changes. */
-enum { KEEP_PROBES = 1024 };
+enum { KEEP_PROBES = 1024, KEEP_RECENT_PROBES = 16384 };
 /* These keep the change small. The next compaction handles the rest. */
 enum { KEEP_DELETES_MAX = 16384, KEEP_REWRITE_BYTES = 1 << 20 };
 
-/* Clears *may_declare if no change outside the last tag has metadata. That tag saw the rest. */
+/* Clears *may_declare if no change outside the last tag declares lineage. That tag saw the rest. */
 static meshsync_status keep_probe_recent(const struct msy_kept *kept, bool *may_declare)
 {
     struct msy_alloc *alloc = kept->runs.alloc;
     struct msy_change_header *header = msy_new(alloc, sizeof *header);
     struct msy_tag last;
+    meshsync_lineage lineage = {.job = NULL};
+    struct msy_lineage_storage texts;
+    msy_lineage_init(&texts, alloc);
     uint64_t lsn = 0;
     meshsync_status status =
         header != NULL ? msy_history_last_lsn(kept->txn, &lsn) : MESHSYNC_E_NO_MEMORY;
@@ -23,13 +26,18 @@ static meshsync_status keep_probe_recent(const struct msy_kept *kept, bool *may_
     if (status == MESHSYNC_OK) {
         status = msy_cut_first_beyond(kept->txn, alloc, kept->space, &last.tips, &lsn);
     }
-    for (int i = 0; i < KEEP_PROBES && status == MESHSYNC_OK && header->meta.len == 0; i++, lsn++) {
+    for (int i = 0; i < KEEP_RECENT_PROBES && status == MESHSYNC_OK && lineage.inputs_count == 0 &&
+                    lineage.job == NULL && lineage.run == NULL;
+         i++, lsn++) {
         struct msy_record record;
         status = msy_history_peek_from(kept->txn, &lsn, &record);
         if (status == MESHSYNC_OK && record.space == kept->space && !msy_record_is_stub(&record)) {
             status = msy_control_header(&record, header);
+            status =
+                status == MESHSYNC_OK ? msy_lineage_read(&texts, header->meta, &lineage) : status;
         }
     }
+    msy_lineage_fini(&texts);
     msy_free(alloc, header, sizeof *header);
     *may_declare = status != MESHSYNC_E_END;
     return status == MESHSYNC_E_END || status == MESHSYNC_E_NOT_FOUND ||

@@ -262,10 +262,10 @@ struct cut_lacking {
     uint64_t first;      /* Lowest LSN of these changes, or UINT64_MAX if none is stored. */
     bool forgotten;      /* True if one of them is discarded or has dropped ops. */
     struct msy_cut *cut; /* If not NULL, receives those up to cut->last as gaps. */
-    struct msy_buf
-        *epochs; /* If not NULL, the search skips intact epochs after the LSN `after`, and
-                               ends once `forgotten` is set. */
+    /* If not 0, the search skips intact epochs after this LSN, and ends once `forgotten` is set. */
     uint64_t after;
+    uint64_t watermark;            /* A change before this LSN counts as forgotten. */
+    struct msy_buf *epochs;        /* As in struct msy_cut. */
     struct msy_cut_search *search; /* If not NULL, receives the gaps as runs. */
 };
 
@@ -349,7 +349,8 @@ static meshsync_status cut_lacks_from(struct cut_lacking *at, struct msy_tip tip
         if (status == MESHSYNC_OK && covered < tip.seq) {
             status = cut_lacks(at, &tip, covered);
         }
-        if (status != MESHSYNC_OK || covered >= line.seq || (at->forgotten && at->epochs != NULL)) {
+        at->forgotten = at->forgotten || at->first < at->watermark;
+        if (status != MESHSYNC_OK || covered >= line.seq || (at->forgotten && at->after != 0)) {
             return status;
         }
         status = msy_history_epoch(at->txn, at->space, &tip.actor, &epoch);
@@ -429,6 +430,21 @@ static meshsync_status cut_skip_epochs(const struct cut_lacking *at, struct msy_
     return status;
 }
 
+/* Raises at->after until no later change is discarded or has dropped ops. */
+static meshsync_status cut_pass_compacted(struct cut_lacking *at)
+{
+    struct msy_watermark highest = {.lsn = 0};
+    uint64_t discarded = 0;
+    meshsync_status status =
+        msy_watermarks_read(at->txn, at->space, MSY_WATERMARKS_HIGHEST, &highest);
+    if (status == MESHSYNC_OK) {
+        status = msy_history_last_discarded(at->txn, at->space, false, &discarded);
+    }
+    at->after = highest.past > at->after ? highest.past : at->after;
+    at->after = discarded > at->after ? discarded : at->after;
+    return status == MESHSYNC_OK ? msy_history_last_marked(at->txn, at->space, &at->after) : status;
+}
+
 static meshsync_status cut_find_lacking(struct cut_lacking *at)
 {
     struct msy_vector now;
@@ -436,8 +452,14 @@ static meshsync_status cut_find_lacking(struct cut_lacking *at)
     at->first = UINT64_MAX;
     meshsync_status status = msy_history_vector(at->txn, at->space, &now);
     status = status == MESHSYNC_OK && at->epochs != NULL ? cut_skip_epochs(at, &now) : status;
-    for (uint32_t i = 0; i < now.count && status == MESHSYNC_OK; i++) {
-        status = cut_lacks_from(at, now.tips[i]);
+    const bool jumps = at->after != 0 && at->epochs == NULL && !msy_store_forked(at->txn);
+    status = status == MESHSYNC_OK && jumps ? cut_pass_compacted(at) : status;
+    for (uint32_t i = 0;
+         i < now.count && status == MESHSYNC_OK && !(at->forgotten && at->after != 0); i++) {
+        if (jumps && msy_vector_get(at->tips, &now.tips[i].actor) == NULL) {
+            status = msy_history_skip_epochs(at->txn, at->space, at->after, &now.tips[i]);
+        }
+        status = status == MESHSYNC_OK ? cut_lacks_from(at, now.tips[i]) : status;
     }
     msy_vector_fini(&now);
     return status;
@@ -453,10 +475,11 @@ static meshsync_status cut_find_gaps(struct msy_cut *cut, struct msy_store_txn *
     meshsync_status status = msy_watermark_read(txn, space, &watermark);
     if (status == MESHSYNC_OK) {
         at.epochs = cut->epochs;
+        at.watermark = watermark.lsn;
         at.after = cut->from > watermark.lsn ? cut->from : watermark.lsn;
         status = cut_find_lacking(&at);
     }
-    if (status != MESHSYNC_OK || at.forgotten || at.first < watermark.lsn) {
+    if (status != MESHSYNC_OK || at.forgotten) {
         return status == MESHSYNC_OK ? MESHSYNC_E_FORGOTTEN : status;
     }
     if (cut->from < watermark.lsn) { /* The cut may end with discarded changes. */

@@ -26,6 +26,7 @@ void msy_kept_init(struct msy_kept *kept, struct msy_alloc *alloc)
     msy_buf_init(&kept->records, alloc, INT32_MAX);
     kept->spans = kept->commits = kept->runs = kept->wanted = kept->records;
     kept->erased = kept->purged = kept->records;
+    msy_vector_init(&kept->described, alloc);
 }
 
 void msy_kept_fini(struct msy_kept *kept)
@@ -37,6 +38,7 @@ void msy_kept_fini(struct msy_kept *kept)
     msy_buf_fini(&kept->wanted);
     msy_buf_fini(&kept->erased);
     msy_buf_fini(&kept->purged);
+    msy_vector_fini(&kept->described);
 }
 
 /* Every release requires the right to tag for this path, and none takes it for a tag. */
@@ -276,6 +278,17 @@ meshsync_status msy_kept_want_earlier(struct msy_kept *kept)
         memcpy(&key, kept->wanted.data + i * sizeof key, sizeof key);
         if (i >= tips &&
             msy_array_find(kept->wanted.data, tips, sizeof key, &key, kept_actor_order, &at)) {
+            continue;
+        }
+        bool is_described = false;
+        if (kept->described.count > 0) {
+            status = msy_history_covers(kept->txn, kept->space, &kept->described, &key.actor,
+                                        key.seq, &is_described);
+        }
+        if (status != MESHSYNC_OK || is_described ||
+            msy_vector_get(&kept->described, &key.actor) != NULL) {
+            key.seq = is_described ? 0 : key.seq;
+            memcpy(kept->wanted.data + i * sizeof key, &key, sizeof key);
             continue;
         }
         status = msy_history_epoch(kept->txn, kept->space, &key.actor, &epoch);

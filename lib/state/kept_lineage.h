@@ -49,7 +49,8 @@ struct msy_kept {
     uint32_t space;
     bool has_commits; /* Set before loading, for msy_kept_next() and msy_kept_locate(). */
     struct msy_buf records, spans, commits, runs;
-    struct msy_buf wanted; /* Of struct msy_kept_key: the last tagged change of each actor. */
+    struct msy_buf wanted;       /* Of struct msy_kept_key: the last tagged change of each actor. */
+    struct msy_vector described; /* Set by msy_kept_cover_last_tag(). */
     size_t returned;
     enum msy_kept_use use; /* Set before loading. */
     bool has_erasures;     /* True once `erased` has been listed. */
@@ -70,12 +71,12 @@ meshsync_status msy_kept_purge(struct msy_kept *kept, meshsync_bytes array, stru
 meshsync_status msy_kept_add(struct msy_kept *kept, meshsync_bytes array);
 meshsync_status msy_kept_load(struct msy_kept *kept, struct msy_store_txn *txn, uint32_t space);
 /* A tag describes all its changes that have no record. If a recent tag of this node thus makes
- * further loading needless for a draft, adds spans for its changes and returns E_END. */
+ * further loading needless for a draft, notes its tips and returns E_END. */
 meshsync_status msy_kept_cover_last_tag(struct msy_kept *kept);
 
 /* Adds the tips of a tag to kept->wanted. */
 meshsync_status msy_kept_want(struct msy_kept *kept, struct msy_decision_list tips);
-/* Adds their earlier epochs, and sorts kept->wanted. */
+/* Adds their earlier epochs, back to kept->described, and sorts kept->wanted. */
 meshsync_status msy_kept_want_earlier(struct msy_kept *kept);
 /* Returns the sequence number up to which records describe an actor without interruption. Marks the
  * records that are needed for the changes up to `tip`. */

@@ -75,23 +75,18 @@ meshsync_status msy_kept_cover_last_tag(struct msy_kept *kept)
     struct msy_alloc *alloc = kept->runs.alloc;
     struct msy_change *change = msy_new(alloc, sizeof *change);
     struct msy_decision_list tips = {0};
-    struct msy_kept last;
+    struct msy_tip tip;
     if (change == NULL) {
         return MESHSYNC_E_NO_MEMORY;
     }
     msy_change_init(change, alloc);
-    msy_kept_init(&last, alloc);
-    last.txn = kept->txn;
-    last.space = kept->space;
     const bool found = recent_find(kept, change, &tips);
-    meshsync_status status = found ? msy_kept_want(&last, tips) : MESHSYNC_OK;
-    status = status == MESHSYNC_OK ? msy_kept_want_earlier(&last) : status;
-    const struct msy_kept_key *keys = (void *)last.wanted.data;
-    for (size_t i = 0; i < last.wanted.len / sizeof *keys && status == MESHSYNC_OK; i++) {
-        const struct msy_kept_span span = {.after.actor = keys[i].actor, .last = keys[i].seq};
+    meshsync_status status = MESHSYNC_OK;
+    while (found && status == MESHSYNC_OK && msy_decision_next_tip(&tips, &tip)) {
+        const struct msy_kept_span span = {.after.actor = tip.actor, .last = tip.seq};
         status = msy_buf_append(&kept->spans, &span, sizeof span);
+        status = status == MESHSYNC_OK ? msy_vector_raise(&kept->described, &tip) : status;
     }
-    msy_kept_fini(&last);
     msy_change_fini(change);
     msy_free(alloc, change, sizeof *change);
     return status == MESHSYNC_OK && found ? MESHSYNC_E_END : status;

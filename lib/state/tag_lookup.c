@@ -441,11 +441,16 @@ static meshsync_status tag_search(struct msy_store_txn *txn, uint32_t space, con
 {
     uint8_t found[MSY_TAG_ID_BYTES];
     meshsync_status status;
+    enum { FEW_TAGS = 16 }; /* A search that is this short needs no hint. */
+    uint64_t passed = 0;
     memset(tag, 0, sizeof *tag);
     memcpy(tag->name, after, strlen(after) + 1);
     do {
         status = msy_tag_step(txn, space, tag, found);
         status = tag->dormant && after[0] != '\0' ? MESHSYNC_E_END : status;
+        if (status == MESHSYNC_OK && ++passed > FEW_TAGS) {
+            (void)msy_tag_hint(txn, space, found, tag->lsn);
+        }
     } while (status == MESHSYNC_E_NOT_FOUND ||
              (status == MESHSYNC_OK && memcmp(found, id, sizeof found) != 0));
     return status;
@@ -469,6 +474,9 @@ meshsync_status msy_tag_by_id(struct msy_store_txn *txn, uint32_t space,
     struct msy_pinned_tag entry;
     status = msy_tag_table_lookup(txn, space, id, &entry);
     status = status == MESHSYNC_OK ? tag_search_log(txn, space, entry.bound, id, tag) : status;
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        status = tag_search_log(txn, space, msy_tag_hint(txn, space, id, 0), id, tag);
+    }
     if (status != MESHSYNC_E_NOT_FOUND && status != MESHSYNC_E_STORE_CORRUPT) {
         return status;
     }

@@ -171,6 +171,7 @@ void msy_shortcuts_free(struct msy_store *store)
         spans_fini(&shortcuts->earlier[i]);
     }
     struct msy_alloc alloc = shortcuts->alloc;
+    msy_free(&alloc, shortcuts->tag_hints, MSY_TAG_HINTS_MAX * sizeof *shortcuts->tag_hints);
     msy_free(&alloc, shortcuts->jumps, MSY_EPOCH_JUMPS_MAX * sizeof *shortcuts->jumps);
     msy_free(&alloc, shortcuts, sizeof *shortcuts);
 }

@@ -42,6 +42,8 @@ struct msy_epoch_jump {
 };
 enum { MSY_EPOCH_JUMPS_MAX = 8192 }; /* Every eighth epoch needs one. */
 
+enum { MSY_TAG_HINTS_MAX = 32768 }; /* Twice the number of tags that a space can pin. */
+
 struct msy_shortcuts {
     struct msy_alloc alloc;
     /* For the write transaction. Each put cuts them, and each rollback outdates them all. */
@@ -51,6 +53,7 @@ struct msy_shortcuts {
     /* For snapshots. `earlier` serves those that are older than a span of `latest`. */
     struct msy_key_spans latest[MSY_SPAN_KINDS], earlier[MSY_SPAN_KINDS];
     struct msy_epoch_jump *jumps; /* Owned. A hash table, or NULL. */
+    uint64_t *tag_hints;          /* Likewise. See log/tag_hints.c. */
 };
 
 /* Gets the shortcuts of a transaction's store. Returns NULL if memory runs out. */
