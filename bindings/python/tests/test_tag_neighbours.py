@@ -158,3 +158,27 @@ def test_requested_tags_share_their_values(tmp_path, route):
                 with a.space("lab").at(f"t{n}") as tagged:
                     assert dict(tagged["t"]) == {"k": large, "n": n}
     assert sent < 6 * len(large)
+
+
+def test_tags_omit_the_later_openings_of_another_node(tmp_path):
+    """The cut of each tag has gaps, which lie among many epochs."""
+    rng, tags, seen = random.Random(2), {}, {}
+    with ms.open(tmp_path / "tagger", network=False) as tagger:
+        space = tagger.space("lab")
+        for n in range(70):
+            with ms.open(tmp_path / "writer", network=False) as writer:
+                there = writer.space("lab") if n else writer.join(space.invite())
+                if n % 9 == 0 or n == 69:
+                    space.table("rows")["own"] = seen["own"] = n
+                    space.tag(f"t{n}")
+                    tags[f"t{n}"] = {"rows": dict(seen)}
+                    space.create_bundle(tmp_path / f"out{n}")
+                    writer.apply_bundle(tmp_path / f"out{n}")
+                there.table("rows")[f"k{n}"] = n
+                if rng.random() < 0.1:
+                    there.create_bundle(tmp_path / f"in{n}")
+                    tagger.apply_bundle(tmp_path / f"in{n}")
+                    seen.update({f"k{k}": k for k in range(n + 1)})
+                if n == 69:
+                    compare(there, tags)
+        compare(space, tags)

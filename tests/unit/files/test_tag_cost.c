@@ -140,6 +140,20 @@ static void test_a_restart_forgets_no_tag(void **state)
     for (unsigned n = 0; n < FEW; n++) {
         assert_int_equal(site_has(0, &files[n]), n % 10 != 2);
     }
+
+    /* Each of these changes has a tag, and an alias and a value that were superseded. */
+    meshsync_compact_report compacted = {.size = sizeof compacted};
+    meshsync_tag_report checked = {.size = sizeof checked};
+    site_close(0);
+    site_open(0);
+    API_OK(meshsync_space_compact(sites[0].space, NULL, &compacted, &error));
+    site_join(1, 0, MESHSYNC_WANT_ALL);
+    site_settle(0, 1);
+    for (unsigned n = 0; n < FEW; n++) {
+        assert_int_equal(meshsync_tag_check(sites[1].space, names[n], &checked, &error),
+                         n % 10 != 2 ? MESHSYNC_OK : MESHSYNC_E_NOT_FOUND);
+        assert_int_equal(checked.files_missing, 0);
+    }
 }
 
 int main(void)
