@@ -28,6 +28,8 @@ static const struct msy_collection_traits internal_collections[] = {
      "change it by publishing a table"},
     {MESHSYNC_SURVEY_COLLECTION, true, MSY_UNDOABLE_NEVER, MSY_IMPORTABLE_NEVER,
      "renew it with 'meshnode survey'"},
+    {MSY_VERSIONS_COLLECTION, true, MSY_UNDOABLE_NEVER, MSY_IMPORTABLE_NEVER,
+     "change it with 'meshnode push'"},
     /* These describe the user's data, and must be reverted and copied with it. */
     {MSY_OLD_SCHEMAS_TABLE, false, MSY_UNDOABLE_ALWAYS, MSY_IMPORTABLE_ALWAYS, NULL},
     {MSY_SHARE_MANIFEST, false, MSY_UNDOABLE_ALWAYS, MSY_IMPORTABLE_ALWAYS, NULL},

@@ -20,6 +20,7 @@
 #define MSY_ROLLOUTS "meshsync.rollouts"
 #define MSY_SHARE_MANIFEST "meshsync.share"
 #define MSY_SOURCE_CLAIMS "meshsync.sources"
+#define MSY_VERSIONS_COLLECTION "meshsync.versions"
 
 enum msy_undoable { MSY_UNDOABLE_ALWAYS, MSY_UNDOABLE_BY_NAME, MSY_UNDOABLE_NEVER };
 /* A program that copies a space exports and imports every listed collection. IF_EMPTY lets it do

@@ -31,11 +31,12 @@ struct msy_wc_call {
     struct msy_key_node key;
     char directory[PATH_MAX]; /* The node's folder, or "" for the node of a read key. */
     bool has_synced;          /* Another member or a relay has answered. */
-    bool owns_node;
+    bool owns_node, has_connected, has_addresses, is_online;
     int turn_fd;
 
     meshsync_workcopy_progress progress;
     uint64_t progress_ms;
+    bool is_cancelled;
 };
 
 /* The options that a call accepts, as bits beside those of enum meshsync_workcopy_flag. */

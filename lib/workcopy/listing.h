@@ -7,6 +7,9 @@
 #include "wire/value_content.h"
 #include "workcopy/call.h"
 
+#define MSY_WC_LISTING_PREFIX "listing-"
+enum { MSY_WC_SUMMARY_BYTES = 42 };
+
 /* Its pointers live as long as its listing. */
 struct msy_wc_entry {
     const char *path;
@@ -25,11 +28,15 @@ struct msy_wc_listing {
     bool is_file;   /* The path is a single file, which is the only entry. */
 
     struct msy_buf buffer;
-    uint64_t *offsets;
-    uint32_t offsets_cap;
+    union msy_wc_slot {
+        size_t offset; /* Until the listing is finished. */
+        const char *path;
+    } * slots;
+    uint32_t slots_cap;
+    bool has_tried_spill;
     int spill_fd;
-    uint64_t spilled_bytes;
-    uint8_t *map;
+    size_t spilled_bytes;
+    void *map;
 };
 
 /* Add entries in any order, and then finish the listing, which makes it readable. */
@@ -45,6 +52,10 @@ void msy_wc_listing_at(const struct msy_wc_listing *listing, uint32_t index,
 bool msy_wc_listing_find(const struct msy_wc_listing *listing, const char *path,
                          struct msy_wc_entry *entry);
 bool msy_wc_listing_has_below(const struct msy_wc_listing *listing, const char *directory);
+/* The same for an entry of the listing, and faster. */
+bool msy_wc_listing_is_parent(const struct msy_wc_listing *listing, uint32_t index);
+/* Encodes the kind, the executable bit, the length and the content id. */
+void msy_wc_entry_summary(const struct msy_wc_entry *entry, uint8_t out[MSY_WC_SUMMARY_BYTES]);
 /* Covers `is_file`, and each path, kind, executable bit, length and content id. */
 void msy_wc_listing_hash(const struct msy_wc_listing *listing, uint8_t hash[MESHSYNC_DIGEST_BYTES]);
 /* Compares what the hash covers, except the path. Either entry may be NULL. */
@@ -67,15 +78,21 @@ bool msy_wc_join_next(struct msy_wc_join *join);
 
 /* ---- listing_file.c: the copies in .meshwork/NAME, which outlive prunes, erasures and nodes ---- */
 
-/* Stores a listing durably under `hash`, the listing hash of its version, and deletes those that
- * call->record.state does not name. The listing may lack erased files. */
+/* Stores a listing durably under `hash`, the listing hash of its version. It may lack erased files. */
 meshsync_status msy_wc_listing_save(struct msy_wc_call *call, const struct msy_wc_listing *listing,
                                     const uint8_t hash[MESHSYNC_DIGEST_BYTES]);
-/* Only deletes. Call this after saving the record. */
+/* Deletes the listings that the saved record does not name. */
 void msy_wc_listing_sweep(struct msy_wc_call *call);
 /* Gets the saved listing of a version, or else that in call->space. An empty name has no files. */
 meshsync_status msy_wc_listing_load(struct msy_wc_call *call, const struct msy_wc_ref *version,
                                     struct msy_wc_listing *listing);
+/* These use any file name. */
+meshsync_status msy_wc_listing_write_file(struct msy_wc_call *call, const char *name,
+                                          const struct msy_wc_listing *listing);
+meshsync_status msy_wc_listing_read_file(struct msy_wc_call *call, const char *name,
+                                         struct msy_wc_listing *listing);
+meshsync_status msy_wc_listing_parse(struct msy_wc_call *call, meshsync_bytes bytes,
+                                     struct msy_wc_listing *listing);
 
 /* ---- listing_read.c ---- */
 

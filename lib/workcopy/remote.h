@@ -3,7 +3,7 @@
 #ifndef MSY_WORKCOPY_REMOTE_H
 #define MSY_WORKCOPY_REMOTE_H
 
-#include "workcopy/call.h"
+#include "workcopy/versions.h"
 
 /* Starts the node's network, and dials the addresses of the pin and the options. It does not wait,
  * may be repeated, and does nothing for an offline call. */
@@ -11,9 +11,14 @@ meshsync_status msy_wc_connect(struct msy_wc_call *call);
 /* Connects, and waits until this node has what the reachable members have. If none is reachable,
  * it soon returns OK, and call->has_synced stays false. Returns E_REFUSED after a revocation. */
 meshsync_status msy_wc_sync(struct msy_wc_call *call);
-/* Hands the node's versions to another place, and sets report->copies. Returns E_TIMEOUT if that
- * fails on a node that does not keep the path's files for the others. */
-meshsync_status msy_wc_deliver(struct msy_wc_call *call, const char *id);
+/* Hands a version to another place, and reports where it is held. If no place takes it, that is
+ * E_TIMEOUT only if `is_required`. */
+meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_version *version,
+                               bool is_required);
+/* True if this node keeps the bytes of all versions, which a clone does not. */
+bool msy_wc_is_keeper(const struct msy_wc_call *call);
+/* Puts the addresses on which the node listens, or last did, first in call->pin. */
+void msy_wc_pin_own_addresses(struct msy_wc_call *call);
 /* Gives connected members a moment to store this node's changes. */
 void msy_wc_announce(struct msy_wc_call *call);
 

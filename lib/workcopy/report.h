@@ -18,12 +18,19 @@ void msy_wc_report_file(struct msy_wc_call *call, const struct msy_wc_entry *ent
 /* Counts the difference between two entries, if there is one. Either may be NULL. */
 void msy_wc_report_change(struct msy_wc_call *call, const struct msy_wc_entry *before,
                           const struct msy_wc_entry *after, bool is_listed);
+/* The same for all selected paths of two listings. */
+void msy_wc_report_changes(struct msy_wc_call *call, const struct msy_wc_listing *before,
+                           const struct msy_wc_listing *after, const char *only, bool is_listed);
 /* Lists a version, and sets `latest` and `heads`. Returns NULL if memory ran out. */
 meshsync_workcopy_version *msy_wc_report_version(struct msy_wc_call *call,
                                                  const struct msy_wc_version *version,
                                                  const struct msy_wc_heads *heads);
 void msy_wc_report_tag(struct msy_wc_call *call, meshsync_workcopy_version *version,
                        const char *tag);
+void msy_wc_report_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads,
+                         const char *except);
+/* Adds a note if there are several heads. */
+void msy_wc_note_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads);
 /* Lists the heads, and returns E_CONFLICT with a message that names two of them. */
 meshsync_status msy_wc_refuse_heads(struct msy_wc_call *call, const struct msy_wc_heads *heads);
 

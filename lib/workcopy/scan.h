@@ -7,6 +7,7 @@
 #include "workcopy/listing.h"
 
 #define MSY_WC_IGNORE_FILE ".meshignore"
+#define MSY_WC_WITHHELD_NAME "withheld"
 
 struct msy_wc_scan {
     struct msy_wc_cache *cache; /* Open. The caller saves it. */
@@ -19,6 +20,9 @@ struct msy_wc_scan {
     /* Results. */
     struct msy_wc_listing files; /* Without ignored files, .git, nodes, sockets, pipes, devices. */
     struct msy_buf ignore;       /* The compiled .meshignore, for files/ignore.h. */
+    struct msy_wc_listing ignored;  /* Only the paths of the topmost ignored entries. */
+    struct msy_wc_listing withheld; /* See msy_wc_withhold(). `files` lacks these too. */
+    int root_fd;
     bool exists;
     uint64_t specials;                /* Number of sockets, pipes and devices. */
     char special[MSY_WC_SHOWN_BYTES]; /* The first of them. */
@@ -27,6 +31,11 @@ struct msy_wc_scan {
 /* Scans call->place, whatever the selection. Call msy_wc_scan_fini() after a failure too. */
 meshsync_status msy_wc_scan(struct msy_wc_call *call, struct msy_wc_scan *scan);
 void msy_wc_scan_fini(struct msy_wc_scan *scan);
+/* Completes the entry of a scanned file, and stores its bytes if `space` is not NULL. Returns E_BUSY
+ * if the file has changed since the scan. */
+meshsync_status msy_wc_scan_read(struct msy_wc_call *call, const struct msy_wc_scan *scan,
+                                 meshsync_space *space, struct msy_wc_entry *entry,
+                                 uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX]);
 /* A hash of a file's inode, mode, size and times, which shows whether it has changed. */
 uint64_t msy_wc_stamp(const struct stat *file);
 /* Computes the root of an open file (a descriptor or handle), and adds to the progress. */

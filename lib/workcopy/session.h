@@ -10,15 +10,29 @@ meshsync_status msy_wc_open_path(struct msy_wc_call *call, const char *path, boo
 
 enum msy_wc_access {
     MSY_WC_READS = 0,
-    MSY_WC_WRITES = 1,  /* Also needed to sync. Owns the node, or attaches to its owner. */
-    MSY_WC_CREATES = 2, /* With WRITES: creates a missing node. */
-    MSY_WC_USES_KEY = 4 /* msy_wc_open_space(): prefers a read key, if one is set. */
+    MSY_WC_WRITES = 1,   /* Also needed to sync. Owns the node, or attaches to its owner. */
+    MSY_WC_CREATES = 2,  /* With WRITES: creates a missing node. */
+    MSY_WC_OR_READS = 8, /* With WRITES: reads instead of waiting or failing. */
+    MSY_WC_USES_KEY = 4  /* msy_wc_open_space(): prefers a read key, if one is set. */
 };
+enum { MSY_WC_BROWSES = MSY_WC_WRITES | MSY_WC_OR_READS | MSY_WC_USES_KEY };
 /* Chooses and opens the node. The path need not be open. */
 meshsync_status msy_wc_open_node(struct msy_wc_call *call, uint32_t access);
 /* Opens the node, and in it the space that the pin, or else the record, names. */
 meshsync_status msy_wc_open_space(struct msy_wc_call *call, uint32_t access);
 /* Returns NULL if the node lacks the space. */
 meshsync_space *msy_wc_find_space(meshsync_node *node, const uint8_t id[MESHSYNC_SPACE_ID_BYTES]);
+/* True while a call owns the node in this folder. It will close the node when it ends. */
+bool msy_wc_node_is_borrowed(const char *directory);
+
+/* A working copy, or only its space. */
+struct msy_wc_subject {
+    const char *path;
+    meshsync_space *space;
+    bool is_space;
+};
+/* Sets call->space, and checks that it holds versions. The record is opened for reading. */
+meshsync_status msy_wc_open_subject(struct msy_wc_call *call, const struct msy_wc_subject *subject,
+                                    uint32_t access);
 
 #endif

@@ -24,6 +24,7 @@ struct msy_wc_version {
     bool is_file, is_detached;
     uint32_t parents_count;
     char parents[MSY_WC_PARENTS_MAX][MSY_WC_ID_BYTES];
+    char token[2 * MESHSYNC_TOKEN_BYTES_MAX]; /* The data version that was tagged. */
     char tag[MSY_WC_NAME_BYTES]; /* The tag that the push gave it, unless that is deleted. */
     char message[MESHSYNC_TAG_NOTE_BYTES_MAX + 1];
 
@@ -41,6 +42,28 @@ struct msy_wc_heads {
     size_t context_len;                          /* 0 if the context is too long. */
     uint8_t context[MSY_WC_CONTEXT_BYTES_MAX];
 };
+
+struct msy_wc_tag {
+    char name[MSY_WC_NAME_BYTES];
+    uint8_t
+        digest[MESHSYNC_DIGEST_BYTES]; /* Equal for all tags of a version. Zeros for an alias. */
+    bool is_ambiguous;
+};
+enum msy_wc_seek { MSY_WC_EXACT, MSY_WC_NEXT, MSY_WC_TARGET /* Follows aliases. */ };
+/* `name` may be out->name. */
+meshsync_status msy_wc_tag_get(struct msy_wc_call *call, const char *name, enum msy_wc_seek seek,
+                               struct msy_wc_tag *out);
+static inline bool msy_wc_tag_names(const struct msy_wc_tag *tag,
+                                    const struct msy_wc_version *version)
+{
+    return !version->is_pruned && memcmp(tag->digest, version->digest, sizeof tag->digest) == 0;
+}
+/* True if a failure concerns only one version, which is missing or invalid. */
+static inline bool msy_wc_is_unusable(meshsync_status status)
+{
+    return status == MESHSYNC_E_NOT_FOUND || status == MESHSYNC_E_FORGOTTEN ||
+           status == MESHSYNC_E_PROTOCOL || status == MESHSYNC_E_UNSUPPORTED;
+}
 
 bool msy_wc_is_id(meshsync_bytes name);
 meshsync_status msy_wc_version_encode(const struct msy_wc_version *version, struct msy_buf *out);

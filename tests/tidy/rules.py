@@ -87,6 +87,7 @@ MAY_INCLUDE = {
                 "relay/partial.h", "presence/address_book.h", "access/recipients.h",
                 "sync/pace_daily_quota.h", "sync/pace_rate_limit.h", "archive", "files"),
     "workcopy": (*STATE, "system", "fs", "net/address.h", "node", "api", "content/content.h",
+                 "net/net.h", "folder/names.h",
                  "content_store/content_store.h", "files", "state/erasure_list.h"),
     "ml": UTILITIES,
     "reader": UTILITIES,

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Combines a scan with the base. */
+#include "workcopy/edits.h"
+
+#include <inttypes.h>
+
+#include "workcopy/report.h"
+
+static void edits_note(struct msy_wc_call *call, uint64_t count, const char *first, const char *why)
+{
+    if (count == 1) {
+        msy_wc_note(call, "a push leaves out %s: %s", first, why);
+    } else if (count > 1) {
+        msy_wc_note(call, "a push leaves out %s and %" PRIu64 " more: %s", first, count - 1, why);
+    }
+}
+
+static meshsync_status edits_select(struct msy_wc_call *call, const struct msy_wc_edits *edits,
+                                    struct msy_wc_listing *selected)
+{
+    struct msy_wc_join join = {.listings = {&edits->scan.files, &edits->base}};
+    char stray[MSY_WC_SHOWN_BYTES] = "";
+    uint64_t strays = 0;
+    bool matches = edits->only[0] == '\0';
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
+        const struct msy_wc_entry *found = join.at[0];
+        const bool is_wanted = msy_wc_is_selected(edits->only, join.path);
+        const bool is_pulled = msy_wc_is_selected(call->record.state.only, join.path);
+        const struct msy_wc_entry *entry = is_wanted && is_pulled ? found : join.at[1];
+        if (is_wanted && !is_pulled && found != NULL && found->kind != MSY_CONTENT_DIRECTORY &&
+            !msy_wc_entry_equal(found, entry) && strays++ == 0) {
+            (void)msy_wc_show(join.path, stray);
+        }
+        matches = matches || is_wanted;
+        status = entry != NULL ? msy_wc_listing_add(call, selected, entry) : status;
+    }
+    edits_note(call, strays, stray,
+               "this copy covers only the files that its pull selected; widen it with a pull with "
+               "--only and --merge");
+    if (status == MESHSYNC_OK && !matches) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID, "--only matches no file in %s",
+                        call->shown);
+    }
+    return status == MESHSYNC_OK ? msy_wc_listing_finish(call, selected) : status;
+}
+
+/* The two sources may disagree on whether a path is a directory. */
+static meshsync_status edits_reconcile(struct msy_wc_call *call,
+                                       const struct msy_wc_listing *selected,
+                                       struct msy_wc_listing *files)
+{
+    char shown[MSY_WC_SHOWN_BYTES];
+    struct msy_wc_entry entry;
+    meshsync_status status = MESHSYNC_OK;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < selected->count; i++) {
+        msy_wc_listing_at(selected, i, &entry);
+        if (!msy_wc_listing_is_parent(selected, i)) {
+            status = msy_wc_listing_add(call, files, &entry);
+        } else if (entry.kind != MSY_CONTENT_DIRECTORY) {
+            status = msy_fail(call->error, MESHSYNC_E_INVALID,
+                              "%s in %s would be both a file and a directory; select all of it",
+                              msy_wc_show(entry.path, shown), call->shown);
+        }
+    }
+    return status == MESHSYNC_OK ? msy_wc_listing_finish(call, files) : status;
+}
+
+meshsync_status msy_wc_edits_find(struct msy_wc_call *call, struct msy_wc_edits *edits)
+{
+    struct msy_wc_scan *scan = &edits->scan;
+    struct msy_wc_listing selected = {.count = 0};
+    char shown[MSY_WC_SHOWN_BYTES];
+    struct msy_wc_entry entry;
+    msy_wc_cache_open(&edits->cache, &call->record);
+    scan->cache = &edits->cache;
+    scan->base = &edits->base;
+    meshsync_status status = msy_wc_scan(call, scan);
+    if (status != MESHSYNC_OK) {
+        msy_wc_cache_close(&edits->cache); /* Saving would drop the files that were not reached. */
+        return status;
+    }
+    edits_note(call, scan->specials, scan->special, "a version holds no sockets, pipes or devices");
+    if (scan->withheld.count > 0) {
+        msy_wc_listing_at(&scan->withheld, 0, &entry);
+        edits_note(call, scan->withheld.count, msy_wc_show(entry.path, shown),
+                   "files that were ignored until a pull changed " MSY_WC_IGNORE_FILE
+                   " need a push with --approve");
+    }
+    edits->files.is_file = scan->files.is_file;
+    if (edits->only[0] == '\0' && call->record.state.only[0] == '\0') {
+        edits->files = scan->files;
+        scan->files = (struct msy_wc_listing){.is_file = edits->files.is_file};
+        return MESHSYNC_OK;
+    }
+    status = edits_select(call, edits, &selected);
+    status = status == MESHSYNC_OK ? edits_reconcile(call, &selected, &edits->files) : status;
+    msy_wc_listing_fini(&selected);
+    return status;
+}
+
+void msy_wc_edits_fini(struct msy_wc_edits *edits)
+{
+    msy_wc_cache_save(&edits->cache);
+    msy_wc_cache_close(&edits->cache);
+    msy_wc_scan_fini(&edits->scan);
+    msy_wc_listing_fini(&edits->files);
+    msy_wc_listing_fini(&edits->base);
+}

@@ -1,0 +1,22 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* What a push would record: the scanned files within the selection, and the base's outside it. */
+#ifndef MSY_WORKCOPY_EDITS_H
+#define MSY_WORKCOPY_EDITS_H
+
+#include "workcopy/scan.h"
+
+/* Zero it, and then set `base`, `only` and the options of `scan`. */
+struct msy_wc_edits {
+    struct msy_wc_listing base;
+    char only[MSY_WC_ONLY_BYTES_MAX]; /* Narrows the selection of the working copy. */
+    struct msy_wc_scan scan;
+    struct msy_wc_cache cache;
+    struct msy_wc_listing files; /* The result. Entries of the base have no stamp. */
+};
+
+/* Adds a note for each kind of file that it leaves out. */
+meshsync_status msy_wc_edits_find(struct msy_wc_call *call, struct msy_wc_edits *edits);
+/* Also saves the hashes. */
+void msy_wc_edits_fini(struct msy_wc_edits *edits);
+
+#endif

@@ -1,0 +1,532 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Decides whether a path may be pushed, and orders the steps so that a repeat completes them. */
+#include "workcopy/push.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "api/tag_publish.h"
+#include "folder/names.h"
+#include "fs/fs.h"
+#include "secure/crypto.h"
+#include "workcopy/manifest.h"
+#include "workcopy/remote.h"
+#include "workcopy/report.h"
+#include "workcopy/session.h"
+
+/* Only a forged record is deeper. Its children start again, so that no depth overflows. */
+#define PUSH_DEPTH_MAX (UINT64_C(1) << 62)
+enum { PUSH_RIGHTS = MESHSYNC_ACTION_WRITE | MESHSYNC_ACTION_DELETE | MESHSYNC_ACTION_TAG };
+
+static meshsync_status push_check_options(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    const char *tag = call->options.tag;
+    const char *message = call->options.message != NULL ? call->options.message : "";
+    if (strlen(message) > MESHSYNC_TAG_NOTE_BYTES_MAX || !msy_utf8_valid(msy_key_name(message))) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "the message must be at most %d bytes of UTF-8",
+                        MESHSYNC_TAG_NOTE_BYTES_MAX);
+    }
+    if (tag != NULL && (strcmp(tag, MSY_WC_MAIN) == 0 ||
+                        strncmp(tag, MSY_WC_ID_PREFIX, strlen(MSY_WC_ID_PREFIX)) == 0)) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "a tag cannot be \"%s\" or begin with \"%s\"; choose another name",
+                        MSY_WC_MAIN, MSY_WC_ID_PREFIX);
+    }
+    push->version.is_detached = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_DETACH);
+    if (push->version.is_detached && msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE)) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "--force replaces main, and --detach leaves it alone; choose one");
+    }
+    (void)snprintf(push->version.message, sizeof push->version.message, "%s", message);
+    (void)snprintf(push->version.tag, sizeof push->version.tag, "%s", tag != NULL ? tag : "");
+    const meshsync_status status = tag != NULL ? msy_tag_check_name(tag, call->error) : MESHSYNC_OK;
+    return status == MESHSYNC_OK ? msy_wc_only_format(call, push->edits.only) : status;
+}
+
+static meshsync_status push_refuse_live(struct msy_wc_call *call, const char *shown)
+{
+    return msy_fail(call->error, MESHSYNC_E_STATE,
+                    "%s belongs to a live share or synced folder, which publishes its changes "
+                    "itself; tag that, or push a copy of the files",
+                    shown);
+}
+
+/* Runs before anything is created, so that a mistyped path leaves no trace. */
+static meshsync_status push_check_place(struct msy_wc_call *call, const char *path)
+{
+    struct msy_wc_place *place = &call->place;
+    char marker[sizeof place->name + sizeof MSY_FOLDER_META];
+    struct stat about;
+    meshsync_status status = msy_wc_place_open(place, call->alloc, path, call->error);
+    if (status == MESHSYNC_OK && fstatat(place->parent_fd, place->name, &about, 0) != 0) {
+        status = errno == ENOENT
+                     ? msy_fail(call->error, MESHSYNC_E_NOT_FOUND,
+                                "%s does not exist, so there is nothing to push", place->shown)
+                     : msy_fs_fail(place->shown, errno, "reading it", call->error);
+    }
+    (void)snprintf(marker, sizeof marker, "%s/" MSY_FOLDER_META, place->name);
+    if (status == MESHSYNC_OK && fstatat(place->parent_fd, marker, &about, 0) == 0) {
+        status = push_refuse_live(call, place->shown);
+    }
+    msy_wc_place_close(place);
+    place->parent_fd = -1;
+    return status;
+}
+
+static meshsync_status push_check_space(struct msy_wc_call *call)
+{
+    struct msy_wc_manifest manifest;
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_status status = msy_wc_manifest_read(call, &manifest);
+    if (status == MESHSYNC_OK && strcmp(manifest.format, MSY_WC_FORMAT) != 0) {
+        return push_refuse_live(call, call->shown);
+    }
+    /* A pin must not turn another space of the node into a pushed path. */
+    if (status == MESHSYNC_OK ||
+        (status == MESHSYNC_E_NOT_FOUND && call->pin_error.status == MESHSYNC_E_NOT_FOUND)) {
+        status = meshsync_space_get_info(call->space, &info, call->error);
+    }
+    if (status == MESHSYNC_OK && (info.rights & PUSH_RIGHTS) != PUSH_RIGHTS) {
+        return msy_fail(call->error, MESHSYNC_E_REFUSED,
+                        "this machine may read %s, but may not push it; ask its owner for the "
+                        "rights write, delete and tag, which a ticket from share --write has",
+                        call->shown);
+    }
+    return status;
+}
+
+/* Leaves call->space NULL for a first push. */
+static meshsync_status push_open(struct msy_wc_call *call)
+{
+    const struct msy_wc_state *state = &call->record.state;
+    const bool has_pin = call->pin_error.status != MESHSYNC_E_NOT_FOUND;
+    if (state->pulling.name[0] != '\0') {
+        return msy_fail(call->error, MESHSYNC_E_STATE,
+                        "a pull of %s was interrupted; repeat the pull before you push",
+                        call->shown);
+    }
+    if (has_pin && call->record.exists &&
+        memcmp(call->pin.space, state->space, sizeof state->space) != 0) {
+        return msy_fail(call->error, MESHSYNC_E_STATE,
+                        "the pin of %s names another data set than the one that its files came "
+                        "from; pull it, or restore the earlier pin",
+                        call->shown);
+    }
+    meshsync_status status = msy_wc_open_space(call, MSY_WC_WRITES);
+    if (status == MESHSYNC_E_NOT_FOUND && !has_pin && state->only[0] == '\0') {
+        memset(&call->record.state, 0, sizeof call->record.state);
+        return MESHSYNC_OK;
+    }
+    if (status == MESHSYNC_E_NOT_FOUND) {
+        msy_wc_note(call, "to start a new history of %s instead, delete its pin and push again",
+                    call->shown);
+    }
+    status = status == MESHSYNC_OK ? msy_wc_sync(call) : status;
+    return status == MESHSYNC_OK ? push_check_space(call) : status;
+}
+
+static meshsync_status push_save_record(struct msy_wc_call *call)
+{
+    struct msy_wc_state *state = &call->record.state;
+    const uint8_t *id = meshsync_space_id(call->space);
+    if (id == NULL) {
+        return MESHSYNC_E_CANCELLED;
+    }
+    memcpy(state->space, id, sizeof state->space);
+    if (call->directory[0] != '\0') {
+        memcpy(state->node, call->directory, sizeof state->node);
+    }
+    return msy_wc_record_save(&call->record, call->error);
+}
+
+static meshsync_status push_create(struct msy_wc_call *call)
+{
+    char name[MSY_WC_NAME_BYTES];
+    meshsync_status status = msy_wc_open_node(call, MSY_WC_WRITES | MSY_WC_CREATES);
+    while (status == MESHSYNC_OK && call->space == NULL) {
+        meshsync_space *rival = NULL;
+        msy_wc_space_name(call->node, call->place.name, name);
+        status = meshsync_space_create(call->node, name, &call->space, call->error);
+        if (status == MESHSYNC_E_EXISTS) { /* A simultaneous push may have taken the name. */
+            status = meshsync_space_find(call->node, name, &rival, call->error);
+        }
+    }
+    return status == MESHSYNC_OK ? push_save_record(call) : status;
+}
+
+static meshsync_status push_advance_base(struct msy_wc_call *call)
+{
+    struct msy_wc_state *state = &call->record.state;
+    state->base = state->pushing;
+    memset(state->merged, 0, sizeof state->merged);
+    return push_save_record(call);
+}
+
+/* Delivers the base, and pins it. */
+static meshsync_status push_finish(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_state *state = &call->record.state;
+    const struct msy_wc_ref pinned = call->pin.version;
+    const bool is_keeper = msy_wc_is_keeper(call);
+    meshsync_status status = msy_wc_deliver(call, &push->base,
+                                            !is_keeper && state->pushing.name[0] != '\0' &&
+                                                !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE));
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    if (is_keeper && strcmp(pinned.name, state->base.name) != 0) {
+        msy_wc_pin_own_addresses(call);
+    }
+    memcpy(call->pin.space, state->space, sizeof state->space);
+    call->pin.version = state->base;
+    status = msy_wc_pin_write(&call->record, &call->pin, call->error);
+    if (status != MESHSYNC_OK) {
+        call->pin.version = pinned;
+        return status;
+    }
+    memset(&state->pushing, 0, sizeof state->pushing);
+    status = push_save_record(call);
+    msy_wc_listing_sweep(call);
+    return status;
+}
+
+/* ---- The base ---- */
+
+/* An interrupted push has either made its version, which becomes the base, or nothing. */
+static meshsync_status push_find_base(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_state *state = &call->record.state;
+    meshsync_status status = msy_wc_version_get(call, state->pushing.name, &push->base);
+    if (status == MESHSYNC_OK) {
+        status = push_advance_base(call);
+    } else if (msy_wc_is_unusable(status)) {
+        memset(&state->pushing, 0, sizeof state->pushing);
+        status = msy_wc_version_get(call, state->base.name, &push->base);
+    }
+    if (msy_wc_is_unusable(status)) {
+        push->base = (struct msy_wc_version){.is_pruned = true};
+        status = MESHSYNC_OK;
+    }
+    push->trusts_base = !msy_wc_is_keeper(call);
+    /* A prune may have freed bytes that an undelivered version took over from its parent. */
+    if (state->pushing.name[0] != '\0' && push->base.parents_count > 0) {
+        struct msy_wc_version parent;
+        push->trusts_base &=
+            msy_wc_version_resolve(call, push->base.parents[0], &parent) == MESHSYNC_OK;
+    }
+    return status == MESHSYNC_OK ? msy_wc_heads_get(call, &push->heads) : status;
+}
+
+/* Lists the base and the merged versions. */
+static size_t push_sources(const struct msy_wc_state *state, const char **ids)
+{
+    size_t count = 0;
+    ids[count++] = state->base.name;
+    for (size_t i = 0; i < MSY_WC_MERGED_MAX && state->merged[i][0] != '\0'; i++) {
+        ids[count++] = state->merged[i];
+    }
+    return count;
+}
+
+/* Finds out whether the working copy derives from all heads, or from a "main" that was moved. */
+static meshsync_status push_is_current(struct msy_wc_push *push, bool *is_current)
+{
+    const struct msy_wc_heads *heads = &push->heads;
+    const char *ours[MSY_WC_MERGED_MAX + 1];
+    char ancestor[MSY_WC_ID_BYTES];
+    const size_t count = push_sources(&push->call->record.state, ours);
+    meshsync_status status = MESHSYNC_OK;
+    *is_current = true;
+    if (heads->count == 1 && !msy_wc_is_head(heads, heads->main)) {
+        *is_current = strcmp(ours[0], heads->main) == 0;
+        return status;
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK && *is_current && i < heads->count; i++) {
+        status = msy_wc_ancestor(push->call, ours, count, heads->ids[i], ancestor);
+        *is_current = strcmp(ancestor, heads->ids[i]) == 0;
+    }
+    return status;
+}
+
+static meshsync_status push_check_base(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_state *state = &call->record.state;
+    bool is_current = msy_wc_has_flag(call, MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_DETACH);
+    const meshsync_status status = is_current ? MESHSYNC_OK : push_is_current(push, &is_current);
+    if (status != MESHSYNC_OK || is_current) {
+        return status;
+    }
+    /* The other members need this side's version too, whoever merges. */
+    if (state->pushing.name[0] != '\0') {
+        (void)push_finish(push);
+    } else if (push->heads.count > 1 && msy_wc_is_head(&push->heads, push->base.ref.name)) {
+        (void)msy_wc_deliver(call, &push->base, false);
+    }
+    if (push->heads.count > 1) {
+        return msy_wc_refuse_heads(call, &push->heads);
+    }
+    msy_wc_report_heads(call, &push->heads, "");
+    if (state->base.name[0] != '\0' && push->base.ref.name[0] == '\0') {
+        return msy_fail(call->error, MESHSYNC_E_CONFLICT,
+                        "%s is based on %s, which this machine lacks, as after a restore or a "
+                        "revocation: connect to a member that has it, or push with --force",
+                        call->shown, state->base.name);
+    }
+    return msy_fail(call->error, MESHSYNC_E_CONFLICT,
+                    "%s is not based on the latest version, %s: pull with --at main --merge and "
+                    "push again, or push with --force to replace it or --detach to leave it",
+                    call->shown, push->heads.main);
+}
+
+/* ---- The files ---- */
+
+static meshsync_status push_check_links(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    char first[MSY_WC_SHOWN_BYTES] = "";
+    char target[PATH_MAX];
+    struct msy_wc_entry entry;
+    for (uint32_t i = 0; i < push->edits.files.count; i++) {
+        msy_wc_listing_at(&push->edits.files, i, &entry);
+        if (entry.kind != MSY_CONTENT_SYMLINK || entry.stamp == 0) {
+            continue;
+        }
+        memcpy(target, entry.data.data, entry.data.len);
+        target[entry.data.len] = '\0';
+        if (!msy_file_link_is_inside(entry.path, target)) {
+            msy_wc_report_file(call, &entry, MESHSYNC_WORKCOPY_OUTSIDE);
+            (void)(first[0] != '\0' || msy_wc_show(entry.path, first) != NULL);
+        }
+    }
+    return first[0] == '\0'
+               ? MESHSYNC_OK
+               : msy_fail(call->error, MESHSYNC_E_INVALID,
+                          "the link %s leads outside %s; push with --copy-links to record the "
+                          "files behind such links, or list them in " MSY_WC_IGNORE_FILE,
+                          first, call->shown);
+}
+
+static meshsync_status push_scan(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_edits *edits = &push->edits;
+    struct msy_wc_entry entry;
+    bool has_files = false;
+    edits->scan.defers_hashes = true;
+    edits->scan.follows_no_links = !msy_wc_has_flag(call, MESHSYNC_WORKCOPY_COPY_LINKS);
+    meshsync_status status = msy_wc_listing_load(call, &call->record.state.base, &edits->base);
+    if (edits->only[0] == '\0' && call->record.state.only[0] == '\0') {
+        status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
+    } else if (edits->base.count == 0 && push->heads.count > 0) {
+        return msy_fail(call->error, MESHSYNC_E_STATE,
+                        "%s has no base for the files outside --only; pull with --merge first",
+                        call->shown);
+    }
+    status = status == MESHSYNC_OK ? msy_wc_edits_find(call, edits) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    /* An unmounted disk looks like this too. */
+    const struct msy_wc_listing *found =
+        edits->scan.files.count > 0 ? &edits->scan.files : &edits->files;
+    for (uint32_t i = 0; !has_files && i < found->count; i++) {
+        msy_wc_listing_at(found, i, &entry);
+        has_files = entry.kind != MSY_CONTENT_DIRECTORY && entry.stamp != 0;
+    }
+    if (!has_files || edits->files.count == 0) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "%s is empty, or all its files are ignored, so there is nothing to push",
+                        call->shown);
+    }
+    if (edits->base.count > 0 && edits->base.is_file != edits->files.is_file) {
+        return msy_fail(call->error, MESHSYNC_E_INVALID,
+                        "%s was pushed as a %s, and must stay one; push it under another name",
+                        call->shown, edits->base.is_file ? "file" : "directory");
+    }
+    return push_check_links(push);
+}
+
+/* ---- The version ---- */
+
+/* Sets *is_free, or fails unless the base has the tag and may keep it. */
+static meshsync_status push_check_tag(struct msy_wc_push *push, bool is_new, bool *is_free)
+{
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_tag tag;
+    const char *name = call->options.tag;
+    const meshsync_status status =
+        name != NULL ? msy_wc_tag_get(call, name, MSY_WC_EXACT, &tag) : MESHSYNC_OK;
+    *is_free = status == MESHSYNC_E_NOT_FOUND;
+    if (name == NULL || status != MESHSYNC_OK) {
+        return *is_free ? MESHSYNC_OK : status;
+    }
+    return !is_new && !tag.is_ambiguous && msy_wc_tag_names(&tag, &push->base)
+               ? MESHSYNC_OK
+               : msy_fail(call->error, MESHSYNC_E_EXISTS,
+                          "another version of %s already has the tag \"%s\", and tags never move; "
+                          "choose another name",
+                          call->shown, name);
+}
+
+static meshsync_status push_add_parent(struct msy_wc_push *push, const char *id)
+{
+    struct msy_wc_version *version = &push->version;
+    struct msy_wc_version parent;
+    for (uint32_t i = 0; i < version->parents_count; i++) {
+        if (strcmp(version->parents[i], id) == 0) {
+            return MESHSYNC_OK;
+        }
+    }
+    const meshsync_status status = msy_wc_version_get(push->call, id, &parent);
+    if (status == MESHSYNC_OK && parent.depth < PUSH_DEPTH_MAX) {
+        memcpy(version->parents[version->parents_count++], id, MSY_WC_ID_BYTES);
+        version->depth = parent.depth < version->depth ? version->depth : parent.depth + 1;
+    }
+    return msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
+}
+
+static meshsync_status push_describe(struct msy_wc_push *push)
+{
+    const struct msy_entropy entropy = msy_crypto_entropy();
+    struct msy_wc_version *version = &push->version;
+    const char *parents[MSY_WC_PARENTS_MAX];
+    uint8_t unique[MSY_WC_ID_RANDOM_BYTES];
+    size_t count = push_sources(&push->call->record.state, parents);
+    for (uint32_t i = 0; !version->is_detached && i < push->heads.count; i++) {
+        parents[count++] = push->heads.ids[i];
+    }
+    entropy.fill(entropy.user, unique, sizeof unique);
+    memcpy(version->ref.name, MSY_WC_ID_PREFIX, sizeof MSY_WC_ID_PREFIX);
+    msy_hex_encode(version->ref.name + strlen(MSY_WC_ID_PREFIX), unique, sizeof unique);
+    version->is_file = push->files.is_file;
+    version->files = push->files.count;
+    version->bytes = push->files.bytes;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; status == MESHSYNC_OK && i < count; i++) {
+        status = push_add_parent(push, parents[i]);
+    }
+    return status;
+}
+
+static meshsync_status push_record(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_ref *ref = &push->version.ref;
+    msy_wc_report_changes(call, &push->edits.base, &push->files, "", false);
+    msy_wc_edits_fini(&push->edits);
+    meshsync_status status = push_describe(push);
+    status = status == MESHSYNC_OK ? msy_wc_listing_save(call, &push->files, ref->hash) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_commit(push) : status;
+    if (status == MESHSYNC_OK) {
+        call->record.state.pushing = *ref;
+        status = push_save_record(call);
+    }
+    status = status == MESHSYNC_OK ? msy_wc_push_publish(push) : status;
+    call->report->created = status == MESHSYNC_OK;
+    status = status == MESHSYNC_OK ? push_advance_base(call) : status;
+    return status == MESHSYNC_OK ? msy_wc_version_get(call, ref->name, &push->base) : status;
+}
+
+static meshsync_status push_record_if_changed(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_version *base = &push->base;
+    struct msy_wc_version *version = &push->version;
+    bool adds_tag = false;
+    msy_wc_listing_hash(&push->files, version->ref.hash);
+    const bool is_new = base->is_pruned ||
+                        memcmp(version->ref.hash, base->ref.hash, sizeof base->ref.hash) != 0 ||
+                        (!version->is_detached && strcmp(base->ref.name, push->heads.main) != 0);
+    const meshsync_status status = push_check_tag(push, is_new, &adds_tag);
+    if (status != MESHSYNC_OK || is_new) {
+        return status == MESHSYNC_OK ? push_record(push) : status;
+    }
+    if (version->message[0] != '\0' && strcmp(version->message, base->message) != 0) {
+        msy_wc_note(call, "nothing has changed, so the version keeps its message");
+    }
+    const struct msy_tag_publication tag = {
+        .name = version->tag, .version = base->ref.name, .note = version->message};
+    return adds_tag ? msy_tag_publish(call->space, &tag, NULL, call->error) : MESHSYNC_OK;
+}
+
+static meshsync_status push_conclude(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    if (msy_wc_has_flag(call, MESHSYNC_WORKCOPY_APPROVE) && push->edits.only[0] == '\0' &&
+        call->record.state.only[0] == '\0') {
+        (void)unlinkat(call->record.dir_fd, MSY_WC_WITHHELD_NAME, 0);
+    }
+    const meshsync_status status = push_finish(push);
+    const meshsync_error outcome = *call->error;
+    (void)msy_wc_heads_get(call, &push->heads);
+    meshsync_workcopy_version *shown = msy_wc_report_version(call, &push->base, &push->heads);
+    if (call->options.tag != NULL) {
+        msy_wc_report_tag(call, shown, call->options.tag);
+    }
+    msy_wc_note_heads(call, &push->heads);
+    *call->error = outcome;
+    return status;
+}
+
+static meshsync_status push_steps(struct msy_wc_push *push, const char *path)
+{
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_entry entry;
+    bool is_free = false;
+    push->base.is_pruned = true;
+    meshsync_status status = push_check_options(push);
+    status = status == MESHSYNC_OK && path != NULL ? push_check_place(call, path) : status;
+    status = status == MESHSYNC_OK ? msy_wc_open_path(call, path, true) : status;
+    status = status == MESHSYNC_OK ? push_open(call) : status;
+    if (status == MESHSYNC_OK && call->space != NULL) {
+        status = push_find_base(push);
+        status = status == MESHSYNC_OK ? push_check_base(push) : status;
+        status = status == MESHSYNC_OK ? push_check_tag(push, false, &is_free) : status;
+    }
+    status = status == MESHSYNC_OK ? push_scan(push) : status;
+    if (status != MESHSYNC_OK) {
+        return status;
+    }
+    msy_wc_record_trust_link(&call->record);
+    status = call->space == NULL ? push_create(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_manifest_ensure(call) : status;
+    status = status == MESHSYNC_OK ? msy_wc_push_store(push) : status;
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < push->edits.scan.withheld.count; i++) {
+        msy_wc_listing_at(&push->edits.scan.withheld, i, &entry);
+        msy_wc_report_file(call, &entry, MESHSYNC_WORKCOPY_WITHHELD);
+    }
+    status = status == MESHSYNC_OK ? push_record_if_changed(push) : status;
+    return status == MESHSYNC_OK ? push_conclude(push) : status;
+}
+
+static meshsync_status push_run(struct msy_wc_call *call, const void *path)
+{
+    struct msy_wc_push *push = msy_new(call->alloc, sizeof *push);
+    if (push == NULL) {
+        return msy_wc_no_memory(call);
+    }
+    push->call = call;
+    const meshsync_status status = push_steps(push, path);
+    msy_wc_edits_fini(&push->edits);
+    msy_wc_listing_fini(&push->files);
+    msy_free(call->alloc, push, sizeof *push);
+    return status;
+}
+
+meshsync_status meshsync_workcopy_push(const char *path, const meshsync_workcopy_options *options,
+                                       meshsync_workcopy_report **report, meshsync_error *error)
+{
+    static const struct msy_wc_command command = {
+        "push",
+        MSY_WC_TAKES_ONLY | MSY_WC_TAKES_TAG | MESHSYNC_WORKCOPY_FORCE | MESHSYNC_WORKCOPY_DETACH |
+            MESHSYNC_WORKCOPY_COPY_LINKS | MESHSYNC_WORKCOPY_APPROVE,
+        push_run};
+    return msy_wc_run(&command, path, options, report, error);
+}

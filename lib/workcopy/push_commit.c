@@ -1,0 +1,174 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Makes the collection of a path equal to a listing, and turns that state into a version. */
+#include "api/tag_publish.h"
+#include "base/internal_collections.h"
+#include "folder/names.h"
+#include "secure/crypto.h"
+#include "workcopy/manifest.h"
+#include "workcopy/push.h"
+
+enum {
+    COMMIT_BATCH_BYTES_MAX = 1 << 19,
+    COMMIT_OP_BYTES = 32,  /* The overhead of a write, which also limits their number. */
+    COMMIT_PASSES_MAX = 12 /* Each further pass answers a simultaneous push. */
+};
+
+struct commit_pass {
+    struct msy_wc_call *call;
+    const struct msy_wc_listing *files;
+    struct msy_wc_listing current;
+    struct msy_buf value;
+    meshsync_txn *txn;
+    size_t batch_bytes;
+    bool writes, differs;
+};
+
+static meshsync_status commit_flush(struct commit_pass *pass)
+{
+    /* The tags keep whatever a push deletes. */
+    const meshsync_commit_options options = {.size = sizeof options, .mass = 1};
+    meshsync_txn *txn = pass->txn;
+    pass->txn = NULL;
+    pass->batch_bytes = 0;
+    return txn != NULL ? meshsync_txn_commit(txn, &options, NULL, pass->call->error) : MESHSYNC_OK;
+}
+
+/* Deletes the key if `entry` is NULL. */
+static meshsync_status commit_write(struct commit_pass *pass, meshsync_bytes key,
+                                    const struct msy_wc_entry *entry)
+{
+    meshsync_error *error = pass->call->error;
+    const meshsync_path path = {&key, 1};
+    struct msy_reference reference;
+    meshsync_status status = MESHSYNC_OK;
+    pass->differs = true;
+    if (!pass->writes) {
+        return status;
+    }
+    msy_buf_reset(&pass->value);
+    if (pass->txn == NULL &&
+        (status = meshsync_txn_begin(pass->call->space, &pass->txn, error)) == MESHSYNC_OK) {
+        status = meshsync_txn_set_ttl(pass->txn, MESHSYNC_TTL_NONE, error);
+    }
+    if (status == MESHSYNC_OK && entry != NULL) {
+        msy_wc_entry_reference(entry, &reference);
+        status = msy_reference_encode(&reference, &pass->value);
+    }
+    const meshsync_value value = {msy_buf_bytes(&pass->value), .type = MESHSYNC_VALUE_CONTENT};
+    if (status == MESHSYNC_OK) {
+        status = entry != NULL
+                     ? meshsync_txn_put(pass->txn, MSY_WC_FILES, &path, &value, NULL, error)
+                     : meshsync_txn_delete(pass->txn, MSY_WC_FILES, &path, NULL, error);
+    }
+    pass->batch_bytes += key.len + value.bytes.len + COMMIT_OP_BYTES;
+    return status == MESHSYNC_OK && pass->batch_bytes >= COMMIT_BATCH_BYTES_MAX ? commit_flush(pass)
+                                                                                : status;
+}
+
+static meshsync_status commit_read(void *user, meshsync_bytes key, const meshsync_entry *found)
+{
+    struct commit_pass *pass = user;
+    struct msy_wc_entry entry;
+    char path[PATH_MAX];
+    if (!msy_wc_entry_decode(key, &found->value, path, &entry)) {
+        return commit_write(pass, key, NULL);
+    }
+    entry.stamp = found->siblings_count;
+    return msy_wc_listing_add(pass->call, &pass->current, &entry);
+}
+
+/* Compares the present state, whose token it writes to `at`, with the files. */
+static meshsync_status commit_compare(struct commit_pass *pass, char *at)
+{
+    struct msy_wc_call *call = pass->call;
+    struct msy_wc_join join = {.listings = {pass->files, &pass->current}};
+    struct msy_file_key key;
+    meshsync_token token;
+    pass->differs = false;
+    meshsync_status status = meshsync_space_version(call->space, &token, call->error);
+    if (status == MESHSYNC_OK) {
+        meshsync_token_format(&token, at);
+        status = msy_wc_each_value(call, MSY_WC_FILES, at, commit_read, pass);
+    }
+    status = status == MESHSYNC_OK ? msy_wc_listing_finish(call, &pass->current) : status;
+    while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
+        /* A tag would retain the bytes of losing siblings too. */
+        if (!msy_wc_entry_equal(join.at[0], join.at[1]) || join.entries[1].stamp != 1 ||
+            join.entries[0].root.levels != join.entries[1].root.levels) {
+            call->progress.done_files = join.next[0];
+            status = commit_write(pass, msy_file_key_of(msy_key_name(join.path), &key), join.at[0]);
+            status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
+        }
+    }
+    msy_wc_listing_fini(&pass->current);
+    return status == MESHSYNC_OK ? commit_flush(pass) : status;
+}
+
+/* Lets one of two simultaneous pushes finish first. */
+static meshsync_status commit_back_off(struct msy_wc_call *call, uint32_t attempt)
+{
+    const struct msy_entropy entropy = msy_crypto_entropy();
+    meshsync_status status = MESHSYNC_OK;
+    uint32_t slices = 0;
+    entropy.fill(entropy.user, &slices, sizeof slices);
+    for (slices %= 2u << attempt; status == MESHSYNC_OK && slices > 0; slices--) {
+        status = msy_wc_pause(call, 20);
+    }
+    return status;
+}
+
+meshsync_status msy_wc_push_commit(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    struct commit_pass pass = {.call = call, .files = &push->files, .differs = true};
+    meshsync_status status = MESHSYNC_OK;
+    msy_buf_init(&pass.value, call->alloc, MSY_REFERENCE_BYTES_MAX);
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_RECORDING);
+    call->progress.total_files = push->files.count;
+    for (uint32_t i = 0; status == MESHSYNC_OK && pass.differs && i < COMMIT_PASSES_MAX; i++) {
+        status = i > 0 ? commit_back_off(call, i) : status;
+        pass.writes = true;
+        status = status == MESHSYNC_OK ? commit_compare(&pass, push->version.token) : status;
+        pass.writes = false;
+        if (status == MESHSYNC_OK && pass.differs) {
+            status = commit_compare(&pass, push->version.token);
+        }
+    }
+    meshsync_txn_abort(pass.txn);
+    msy_buf_fini(&pass.value);
+    return status == MESHSYNC_OK && pass.differs
+               ? msy_fail(call->error, MESHSYNC_E_BUSY,
+                          "another member keeps changing %s; push again later", call->shown)
+               : status;
+}
+
+meshsync_status msy_wc_push_publish(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    const struct msy_wc_version *version = &push->version;
+    const char *id = version->ref.name;
+    struct msy_buf record;
+    msy_buf_init(&record, call->alloc, sizeof *version);
+    meshsync_status status = msy_wc_version_encode(version, &record);
+    /* A head that has arrived during the push stays one. */
+    const meshsync_condition seen = {{push->heads.context, push->heads.context_len},
+                                     .kind = MESHSYNC_WITH_CONTEXT};
+    const struct msy_tag_annotation records[] = {
+        {MSY_VERSIONS_COLLECTION, msy_key_name(id), meshsync_value_bytes(record.data, record.len),
+         NULL},
+        {MSY_VERSIONS_COLLECTION, msy_key_name(MSY_WC_HEAD_KEY), meshsync_value_string(id),
+         seen.context.len > 0 ? &seen : NULL}};
+    const struct msy_tag_publication publication = {.name = id,
+                                                    .version = version->token,
+                                                    .note = version->message,
+                                                    .second_name = call->options.tag,
+                                                    .alias =
+                                                        version->is_detached ? NULL : MSY_WC_MAIN,
+                                                    .records = records,
+                                                    .records_count = version->is_detached ? 1 : 2};
+    if (status == MESHSYNC_OK) {
+        status = msy_tag_publish(call->space, &publication, NULL, call->error);
+    }
+    msy_buf_fini(&record);
+    return status;
+}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Reads the new and changed files of a push into the node. */
+#include "files/bulk.h"
+#include "workcopy/erased.h"
+#include "workcopy/manifest.h"
+#include "workcopy/push.h"
+#include "workcopy/report.h"
+
+struct push_store {
+    struct msy_wc_push *push;
+    struct msy_wc_listing held;       /* The base as the node has it. */
+    struct msy_wc_listing erased;     /* Files of the base. */
+    struct msy_wc_listing erased_ids; /* Their contents, with hexadecimal ids as paths. */
+    char first_erased[MSY_WC_SHOWN_BYTES];
+    uint8_t data[MSY_CONTENT_INLINE_BYTES_MAX];
+};
+
+static meshsync_status push_store_link(struct msy_wc_call *call, const struct msy_wc_entry *entry)
+{
+    meshsync_content_writer *writer = NULL;
+    meshsync_reference reference;
+    meshsync_status status = meshsync_content_create(call->space, NULL, &writer, call->error);
+    status =
+        status == MESHSYNC_OK ? meshsync_content_write(writer, entry->data, call->error) : status;
+    if (status != MESHSYNC_OK) {
+        meshsync_content_discard(writer);
+        return status;
+    }
+    return meshsync_content_finish(writer, &reference, call->error);
+}
+
+static bool push_store_is_hashed(const struct msy_wc_entry *entry)
+{
+    static const uint8_t none[MSY_CONTENT_ID_BYTES] = {0};
+    return memcmp(entry->root.id, none, sizeof none) != 0;
+}
+
+/* A renamed copy of an erased file would bring its bytes back too. */
+static bool push_store_refuses(struct push_store *store, const struct msy_wc_entry *entry,
+                               const struct msy_wc_entry *held)
+{
+    char id[2 * MSY_CONTENT_ID_BYTES + 1];
+    if (store->erased.count == 0 || entry->kind == MSY_CONTENT_DIRECTORY) {
+        return false;
+    }
+    msy_hex_encode(id, entry->root.id, sizeof entry->root.id);
+    if (msy_wc_listing_find(&store->erased, entry->path, NULL) ||
+        (!msy_wc_entry_equal(entry, held) && entry->root.size > MSY_CONTENT_INLINE_BYTES_MAX &&
+         msy_wc_listing_find(&store->erased_ids, id, NULL))) {
+        msy_wc_report_file(store->push->call, entry, MESHSYNC_WORKCOPY_ERASED);
+        if (store->first_erased[0] == '\0') {
+            (void)msy_wc_show(entry->path, store->first_erased);
+        }
+        return true;
+    }
+    return false;
+}
+
+/* Completes a scanned entry. `held` is the base's entry at its path, or NULL. */
+static meshsync_status push_store_entry(struct push_store *store, struct msy_wc_entry *entry,
+                                        const struct msy_wc_entry *held)
+{
+    const struct msy_wc_push *push = store->push;
+    struct msy_wc_call *call = push->call;
+    const uint64_t done_bytes = call->progress.done_bytes;
+    meshsync_status status = MESHSYNC_OK;
+    /* Hashing first spares a clone a copy of a file that was only touched. */
+    if (!push_store_is_hashed(entry) &&
+        (store->erased.count > 0 ||
+         (push->trusts_base && held != NULL && held->root.size == entry->root.size))) {
+        status = msy_wc_scan_read(call, &push->edits.scan, NULL, entry, store->data);
+    }
+    if (status != MESHSYNC_OK || push_store_refuses(store, entry, held)) {
+        return status;
+    }
+    bool is_kept = held != NULL && msy_wc_entry_equal(entry, held);
+    if (is_kept && !push->trusts_base) {
+        status = msy_bulk_is_kept(call->space, &held->root, &is_kept, call->error);
+    }
+    if (status != MESHSYNC_OK || is_kept) {
+        *entry = *held;
+        return status;
+    }
+    if (entry->kind == MSY_CONTENT_FILE) {
+        call->progress.done_bytes = done_bytes;
+        return msy_wc_scan_read(call, &push->edits.scan, call->space, entry, store->data);
+    }
+    return entry->root.size > MSY_CONTENT_INLINE_BYTES_MAX ? push_store_link(call, entry) : status;
+}
+
+static meshsync_status push_store_all(struct push_store *store)
+{
+    struct msy_wc_push *push = store->push;
+    struct msy_wc_call *call = push->call;
+    struct msy_wc_join join = {.listings = {&push->edits.files, &store->held, &store->erased}};
+    meshsync_status status = MESHSYNC_OK;
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_READING);
+    call->progress.total_files = push->edits.files.count;
+    call->progress.total_bytes = push->edits.files.bytes;
+    while (status == MESHSYNC_OK && msy_wc_join_next(&join)) {
+        struct msy_wc_entry entry = join.entries[0];
+        if (join.at[0] == NULL || (entry.stamp == 0 && join.at[2] != NULL)) {
+            continue;
+        }
+        if (entry.stamp != 0) {
+            status = push_store_entry(store, &entry, join.at[1]);
+        } else if (msy_wc_entry_equal(&entry, join.at[1])) {
+            entry = join.entries[1];
+        } else {
+            status = msy_fail(call->error, MESHSYNC_E_FORGOTTEN,
+                              "the files of %s outside --only come from %s, which is no longer "
+                              "here; pull with --at main --merge, and push again",
+                              call->shown, call->record.state.base.name);
+        }
+        status = status == MESHSYNC_OK ? msy_wc_listing_add(call, &push->files, &entry) : status;
+        call->progress.done_files = push->files.count;
+        call->progress.done_bytes = push->files.bytes;
+        status = status == MESHSYNC_OK ? msy_wc_tick(call) : status;
+    }
+    return status == MESHSYNC_OK ? msy_wc_listing_finish(call, &push->files) : status;
+}
+
+static meshsync_status push_store_read_base(struct push_store *store)
+{
+    const struct msy_wc_push *push = store->push;
+    struct msy_wc_call *call = push->call;
+    char id[2 * MSY_CONTENT_ID_BYTES + 1];
+    struct msy_wc_entry entry;
+    bool is_exact = false;
+    meshsync_status status = push->base.is_pruned
+                                 ? MESHSYNC_OK
+                                 : msy_wc_version_files(call, &push->base, &store->held, &is_exact);
+    status = msy_wc_is_unusable(status) ? MESHSYNC_OK : status;
+    if (status == MESHSYNC_OK && !is_exact && push->edits.base.count > 0) {
+        status = msy_wc_erased_files(call, MSY_WC_FILES, call->record.state.base.name,
+                                     &push->edits.base, &store->erased);
+    }
+    for (uint32_t i = 0; status == MESHSYNC_OK && i < store->erased.count; i++) {
+        msy_wc_listing_at(&store->erased, i, &entry);
+        msy_hex_encode(id, entry.root.id, sizeof entry.root.id);
+        entry.path = id;
+        status = msy_wc_listing_add(call, &store->erased_ids, &entry);
+    }
+    return status == MESHSYNC_OK ? msy_wc_listing_finish(call, &store->erased_ids) : status;
+}
+
+meshsync_status msy_wc_push_store(struct msy_wc_push *push)
+{
+    struct msy_wc_call *call = push->call;
+    struct push_store store = {.push = push};
+    push->files.is_file = push->edits.files.is_file;
+    meshsync_status status = push_store_read_base(&store);
+    status = status == MESHSYNC_OK ? push_store_all(&store) : status;
+    msy_wc_listing_fini(&store.held);
+    msy_wc_listing_fini(&store.erased);
+    msy_wc_listing_fini(&store.erased_ids);
+    if (status == MESHSYNC_OK && store.first_erased[0] != '\0') {
+        return msy_fail(call->error, MESHSYNC_E_REFUSED,
+                        "%s in %s was erased for all members, and a push would bring it back; "
+                        "delete it, and push again",
+                        store.first_erased, call->shown);
+    }
+    return status == MESHSYNC_OK ? meshsync_content_sync(call->space, call->error) : status;
+}

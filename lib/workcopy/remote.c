@@ -1,0 +1,359 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* Dials the members of a path, and waits for their versions and for their copies. */
+#include "workcopy/remote.h"
+
+#include <meshsync/catch_up.h>
+#include <meshsync/space_relay.h>
+
+#include "api/check_arguments.h"
+#include "base/deadline.h"
+#include "net/net.h"
+#include "node/node_status.h"
+#include "system/clock.h"
+#include "workcopy/manifest.h"
+#include "workcopy/report.h"
+
+enum {
+    REMOTE_POLL_MS = 10,
+    REMOTE_SLICE_MS = 100,
+    REMOTE_DIAL_MS = 4000,   /* For an address that neither accepts nor refuses. */
+    REMOTE_FURTHER_MS = 500, /* For further members, once one has answered. */
+    REMOTE_REPORT_MS = 2000  /* For a member to say whether it keeps files. */
+};
+
+static meshsync_node *remote_node(const struct msy_wc_call *call)
+{
+    meshsync_node *node = NULL;
+    return msy_check_node(call->node, &node, NULL) == MESHSYNC_OK ? node : NULL;
+}
+
+/* Returns STOPPED if there is no relay. */
+static int32_t remote_relay_state(const struct msy_wc_call *call)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    return meshsync_space_relay_get(call->space, &relay, NULL) == MESHSYNC_OK
+               ? relay.state
+               : MESHSYNC_SPACE_RELAY_STOPPED;
+}
+
+static bool remote_has_peer(const struct msy_wc_call *call)
+{
+    meshsync_space_peer peer = {.size = sizeof peer};
+    return meshsync_space_peer_at(call->space, 0, &peer, NULL) == MESHSYNC_OK;
+}
+
+/* True if nobody else can have or want the path. */
+static bool remote_is_alone(const struct msy_wc_call *call)
+{
+    meshsync_space_info info = {.size = sizeof info};
+    meshsync_space_relay relay = {.size = sizeof relay};
+    meshsync_catch_up gap = {.size = sizeof gap};
+    return call->options.peers_count == 0 &&
+           meshsync_space_get_info(call->space, &info, NULL) == MESHSYNC_OK && info.members <= 1 &&
+           meshsync_space_catch_up_get(call->space, &gap, NULL) == MESHSYNC_OK &&
+           gap.cause == MESHSYNC_GAP_NONE &&
+           meshsync_space_relay_get(call->space, &relay, NULL) == MESHSYNC_E_NOT_FOUND;
+}
+
+static bool remote_is_own(meshsync_node *node, const char *address)
+{
+    char own[MESHSYNC_ADDRESS_BYTES_MAX];
+    for (uint32_t i = 0; msy_node_listen_at(node, i, own) == MESHSYNC_OK; i++) {
+        if (strcmp(own, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void msy_wc_pin_own_addresses(struct msy_wc_call *call)
+{
+    char own[MESHSYNC_ADDRESS_BYTES_MAX];
+    meshsync_node *node = remote_node(call);
+    const struct msy_wc_pin old = call->pin;
+    call->pin.addresses_count = 0;
+    for (uint32_t i = 0; node != NULL && msy_node_listen_at(node, i, own) == MESHSYNC_OK; i++) {
+        (void)msy_wc_pin_add_address(&call->pin, own);
+    }
+    for (uint32_t i = 0; i < old.addresses_count; i++) {
+        (void)msy_wc_pin_add_address(&call->pin, old.addresses[i]);
+    }
+}
+
+static meshsync_status remote_dial(struct msy_wc_call *call, meshsync_node *node)
+{
+    struct msy_advertised_address saved;
+    meshsync_status status = MESHSYNC_OK;
+    for (size_t i = 0; status == MESHSYNC_OK && i < call->options.peers_count; i++) {
+        status = meshsync_peer_add(call->node, call->options.peers[i], call->error);
+        call->has_addresses = true;
+    }
+    /* A node that keeps running would dial the addresses of every old pin forever. */
+    for (uint32_t i = 0; i < call->pin.addresses_count && !remote_has_peer(call); i++) {
+        const char *address = call->pin.addresses[i];
+        call->has_addresses |= !remote_is_own(node, address) &&
+                               meshsync_peer_add(call->node, address, NULL) == MESHSYNC_OK;
+    }
+    call->has_addresses |= call->owns_node && node->client == NULL && node->remember != NULL &&
+                           (msy_addrfile_peer_at(node->remember, 0, saved.text) ||
+                            msy_addrfile_advertised_at(node->remember, 0, &saved));
+    return status;
+}
+
+meshsync_status msy_wc_connect(struct msy_wc_call *call)
+{
+    meshsync_owner_info owner = {.size = sizeof owner};
+    meshsync_node *node = remote_node(call);
+    if (call->has_connected || node == NULL || node->options.mode == MESHSYNC_MODE_READ ||
+        call->key.node != NULL || msy_wc_has_flag(call, MESHSYNC_WORKCOPY_OFFLINE) ||
+        remote_is_alone(call)) {
+        return MESHSYNC_OK;
+    }
+    call->has_connected = true;
+    meshsync_status status = remote_dial(call, node);
+    if (status == MESHSYNC_OK && call->owns_node) {
+        status = meshsync_node_start(call->node, call->error);
+    }
+    call->is_online = status == MESHSYNC_OK &&
+                      meshsync_node_owner(call->node, &owner, NULL) == MESHSYNC_OK &&
+                      owner.started != 0;
+    return status;
+}
+
+/* ---- Receiving ---- */
+
+struct remote_survey {
+    bool is_synced, is_fetching, is_greeting, is_dialling;
+};
+
+static void remote_survey_links(const struct msy_wc_call *call, struct remote_survey *survey)
+{
+    meshsync_peer_info link = {.size = sizeof link};
+    uint32_t count = 0;
+    for (; meshsync_peer_at(call->node, count, &link) == MESHSYNC_OK; count++) {
+        survey->is_dialling |= link.state <= MESHSYNC_PEER_DIALING && link.last_heard_ms == 0 &&
+                               link.last_error == MESHSYNC_OK;
+        survey->is_greeting |=
+            link.outbound != 0 && link.behind_changes == 0 &&
+            ((link.state == MESHSYNC_PEER_GREETING && link.last_error == MESHSYNC_OK) ||
+             link.state == MESHSYNC_PEER_SYNCING);
+    }
+    survey->is_dialling |= count == 0 && call->has_addresses;
+}
+
+static struct remote_survey remote_survey(const struct msy_wc_call *call)
+{
+    struct remote_survey survey = {.is_synced = false};
+    meshsync_space_peer peer = {.size = sizeof peer};
+    meshsync_catch_up gap = {.size = sizeof gap};
+    const meshsync_node *node = remote_node(call);
+    /* The list of links is not a snapshot, and an address moves within it as it connects. */
+    remote_survey_links(call, &survey);
+    remote_survey_links(call, &survey);
+    const bool has_heard = node != NULL &&
+                           meshsync_space_catch_up_get(call->space, &gap, NULL) == MESHSYNC_OK &&
+                           (node->client != NULL ? gap.has_data : gap.heard) != 0;
+    for (uint32_t i = 0; meshsync_space_peer_at(call->space, i, &peer, NULL) == MESHSYNC_OK; i++) {
+        const bool is_compared = has_heard && peer.lag_changes != UINT64_MAX;
+        survey.is_synced |= is_compared && peer.behind_changes == 0;
+        survey.is_fetching |= peer.metered == 0 && peer.behind_changes > 0;
+        survey.is_greeting |= peer.metered == 0 && !is_compared;
+    }
+    const int32_t relay = remote_relay_state(call);
+    survey.is_synced |= relay == MESHSYNC_SPACE_RELAY_LIVE || relay == MESHSYNC_SPACE_RELAY_FULL;
+    survey.is_greeting |= relay == MESHSYNC_SPACE_RELAY_CONNECTING;
+    return survey;
+}
+
+static meshsync_status remote_check_access(struct msy_wc_call *call)
+{
+    meshsync_refusal refusal = {.size = sizeof refusal};
+    const meshsync_status status = meshsync_space_refusal(call->space, &refusal, call->error);
+    if (status != MESHSYNC_OK || refusal.reason < MESHSYNC_REFUSAL_TICKET_USED_UP) {
+        return status;
+    }
+    return refusal.reason == MESHSYNC_REFUSAL_REMOVED
+               ? msy_fail(call->error, MESHSYNC_E_REFUSED,
+                          "this machine's access to %s was revoked; ask its owner", call->shown)
+               : msy_fail(call->error, MESHSYNC_E_REFUSED, "%s: %s", call->shown, refusal.message);
+}
+
+static struct msy_deadline remote_deadline(const struct msy_wc_call *call)
+{
+    return msy_deadline_of(msy_clock_mono_ms(), MESHSYNC_WHILE_MOVING + call->options.timeout_ms);
+}
+
+static bool remote_is_late(const struct msy_wc_call *call, struct msy_deadline *deadline)
+{
+    const uint64_t now_ms = msy_clock_mono_ms();
+    uint64_t idle_ms = 0;
+    if (now_ms >= deadline->at_ms &&
+        meshsync_space_transfer_idle(call->space, 0, &idle_ms, NULL) == MESHSYNC_OK) {
+        msy_deadline_renew(deadline, now_ms, idle_ms);
+    }
+    return now_ms >= deadline->at_ms;
+}
+
+meshsync_status msy_wc_sync(struct msy_wc_call *call)
+{
+    if (call->key.node != NULL) {
+        return msy_key_node_check(&call->key, call->error);
+    }
+    meshsync_status status = msy_wc_connect(call);
+    struct msy_deadline deadline = remote_deadline(call);
+    const uint64_t begin_ms = msy_clock_mono_ms();
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_CONNECTING);
+    while (status == MESHSYNC_OK && call->is_online) {
+        const struct remote_survey survey = remote_survey(call);
+        const uint64_t waited_ms = msy_clock_mono_ms() - begin_ms;
+        const bool waits =
+            survey.is_fetching ||
+            (survey.is_greeting && (!survey.is_synced || waited_ms < REMOTE_DIAL_MS)) ||
+            (survey.is_dialling &&
+             waited_ms < (survey.is_synced ? REMOTE_FURTHER_MS : REMOTE_DIAL_MS));
+        call->has_synced = survey.is_synced && !survey.is_fetching;
+        if (!waits || remote_is_late(call, &deadline)) {
+            return remote_check_access(call);
+        }
+        status = msy_wc_pause(call, REMOTE_POLL_MS);
+    }
+    return status;
+}
+
+/* ---- Sending ---- */
+
+bool msy_wc_is_keeper(const struct msy_wc_call *call)
+{
+    meshsync_content_rule rule = {.size = sizeof rule};
+    for (uint32_t i = 0; meshsync_content_rule_at(call->space, i, &rule, NULL) == MESHSYNC_OK;
+         i++) {
+        if (rule.want != MESHSYNC_WANT_ALL) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static meshsync_status remote_await_changes(struct msy_wc_call *call)
+{
+    struct msy_deadline deadline = remote_deadline(call);
+    meshsync_status status = MESHSYNC_E_TIMEOUT;
+    while (status == MESHSYNC_E_TIMEOUT && remote_has_peer(call) &&
+           !remote_is_late(call, &deadline)) {
+        status = msy_wc_tick(call);
+        if (status == MESHSYNC_OK) {
+            status = meshsync_wait(call->space, NULL, 1, REMOTE_SLICE_MS, call->error);
+        }
+    }
+    return status;
+}
+
+/* True if a connected member fetches all files without being asked. */
+static bool remote_has_keeper(struct msy_wc_call *call)
+{
+    meshsync_content_peer peer = {.size = sizeof peer};
+    const uint64_t until_ms = msy_clock_mono_ms() + REMOTE_REPORT_MS;
+    for (bool waits = true; waits;) {
+        uint32_t count = 0;
+        waits = false;
+        for (; meshsync_content_peer_at(call->space, count, &peer, NULL) == MESHSYNC_OK; count++) {
+            if (peer.reported != 0 && peer.wants_all != 0) {
+                return true;
+            }
+            waits = waits || peer.reported == 0;
+        }
+        waits = (waits || count == 0) && remote_has_peer(call) && msy_clock_mono_ms() < until_ms &&
+                msy_wc_pause(call, REMOTE_POLL_MS) == MESHSYNC_OK;
+    }
+    return false;
+}
+
+static meshsync_status remote_await_member(struct msy_wc_call *call,
+                                           const struct msy_wc_version *version, bool insists)
+{
+    const meshsync_content_options options = {.size = sizeof options,
+                                              .progress = msy_wc_forward_progress,
+                                              .user = call,
+                                              .stall_ms = call->options.timeout_ms,
+                                              .collection = MSY_WC_FILES};
+    meshsync_content_status contents = {.size = sizeof contents};
+    meshsync_token token;
+    meshsync_status status = remote_await_changes(call);
+    if (status == MESHSYNC_OK) {
+        status = meshsync_content_get_status(call->space, &contents, call->error);
+    }
+    if (status == MESHSYNC_OK && !insists && contents.count > 0 && !remote_has_keeper(call)) {
+        return MESHSYNC_E_TIMEOUT;
+    }
+    const bool has_token = meshsync_token_parse(version->token, &token, NULL) == MESHSYNC_OK;
+    return status == MESHSYNC_OK ? meshsync_content_wait(call->space, has_token ? &token : NULL, 1,
+                                                         &options, call->error)
+                                 : status;
+}
+
+static meshsync_status remote_await_relay(struct msy_wc_call *call)
+{
+    meshsync_space_relay relay = {.size = sizeof relay};
+    struct msy_deadline deadline = remote_deadline(call);
+    meshsync_status status = MESHSYNC_OK;
+    while (status == MESHSYNC_OK) {
+        if (meshsync_space_relay_get(call->space, &relay, NULL) != MESHSYNC_OK) {
+            return MESHSYNC_E_TIMEOUT;
+        }
+        if (relay.state > MESHSYNC_SPACE_RELAY_LIVE || remote_is_late(call, &deadline)) {
+            return msy_fail(call->error, MESHSYNC_E_TIMEOUT, "%s", relay.problem);
+        }
+        if (relay.unsent_files == 0 || relay.state < MESHSYNC_SPACE_RELAY_CONNECTING) {
+            return meshsync_space_relay_wait(
+                call->space, MESHSYNC_WHILE_MOVING + call->options.timeout_ms, call->error);
+        }
+        call->progress.done_bytes = relay.out_bytes;
+        status = msy_wc_pause(call, REMOTE_SLICE_MS);
+    }
+    return status;
+}
+
+meshsync_status msy_wc_deliver(struct msy_wc_call *call, const struct msy_wc_version *version,
+                               bool is_required)
+{
+    const char *holder = "the relay";
+    meshsync_status status = MESHSYNC_E_TIMEOUT;
+    msy_wc_phase(call, MESHSYNC_WORKCOPY_SENDING);
+    msy_error_clear(call->error);
+    if (call->is_online) {
+        status = remote_await_relay(call);
+        if (status != MESHSYNC_OK && status != MESHSYNC_E_CANCELLED) {
+            holder = "another machine";
+            status = remote_await_member(call, version, is_required);
+        }
+    }
+    call->report->copies = status == MESHSYNC_OK;
+    if (status == MESHSYNC_OK) {
+        msy_wc_note(call, "the version is held by %s%s",
+                    msy_wc_is_keeper(call) ? "this machine and by " : "", holder);
+    }
+    if (status == MESHSYNC_OK || status == MESHSYNC_E_CANCELLED) {
+        return status;
+    }
+    if (!is_required) {
+        msy_wc_note(
+            call, "the version is held only on this machine%s",
+            call->report->created != 0 || remote_is_alone(call) ? "" : ", as far as it can tell");
+        return MESHSYNC_OK;
+    }
+    if (call->error->message[0] != '\0') {
+        msy_wc_note(call, "%s", call->error->message);
+    }
+    return msy_fail(call->error, MESHSYNC_E_TIMEOUT,
+                    "version %s of %s is held only on this machine, so the pin is unchanged; push "
+                    "again when a machine that shares the path is reachable",
+                    version->ref.name, call->shown);
+}
+
+void msy_wc_announce(struct msy_wc_call *call)
+{
+    if (call->is_online) {
+        (void)remote_await_relay(call);
+        (void)remote_await_changes(call);
+    }
+}
